@@ -72,7 +72,7 @@ mod tests {
     use super::{CANDIDATES, Load};
 
     #[test]
-    fn everybody_applies_the_same_everywhere() {
+    fn every_candidate_applies_the_same_items_on_all_members() {
         for candidate in CANDIDATES {
             for window in [1, 16, 256] {
                 let mut ensemble = (candidate.start)();

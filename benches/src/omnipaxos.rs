@@ -23,7 +23,7 @@ enum Packet {
     Bytes(Vec<u8>),
 }
 
-struct Member {
+struct OmniPaxosNode {
     node: OmniPaxos<Item, MemoryStorage<Item>>,
     inbox: Vec<Packet>,
     /// The length of the applied prefix of the log.
@@ -34,7 +34,7 @@ struct Member {
 /// An ensemble of three members.
 pub(crate) struct Members {
     link: Link,
-    members: Vec<Member>,
+    members: Vec<OmniPaxosNode>,
     outgoing: Vec<Message<Item>>,
     next: usize,
     before: u64,
@@ -50,7 +50,7 @@ impl Members {
             let server = ServerConfig { pid, ..ServerConfig::default() };
             let node = cluster.clone().build_for_server(server, MemoryStorage::default());
             let node = node.expect("a good configuration");
-            Member { node, inbox: Vec::new(), upto: 0, applied: Applied::default() }
+            OmniPaxosNode { node, inbox: Vec::new(), upto: 0, applied: Applied::default() }
         };
         let members = (1..=3).map(member).collect();
         let (outgoing, next, before, leader, trimmed) = Default::default();

@@ -9,7 +9,7 @@ use paxos::Paxos;
 use raft::{Configuration, Raft};
 use std::collections::VecDeque;
 
-struct Member<E> {
+struct EngineNode<E> {
     engine: E,
     journal: VecDeque<Record>,
     written: Lsn,
@@ -23,7 +23,7 @@ struct Member<E> {
 /// An ensemble of three members.
 pub(crate) struct Members<E> {
     now: Time,
-    members: Vec<Member<E>>,
+    members: Vec<EngineNode<E>>,
     inbox: VecDeque<(usize, Input)>,
     outputs: Vec<Output>,
     /// The number of items of the load that have been proposed.
@@ -68,7 +68,7 @@ impl<E: Machine<Input = Input, Output = Output>> Members<E> {
             let mut outputs = Vec::new();
             let engine = start(NodeId(id), configuration.clone(), &mut outputs);
             let (journal, written, applied, links) = Default::default();
-            all.members.push(Member { engine, journal, written, primary: None, applied, links });
+            all.members.push(EngineNode { engine, journal, written, primary: None, applied, links });
             beginnings.push(outputs);
         }
         for (id, outputs) in beginnings.into_iter().enumerate() {

@@ -10,7 +10,7 @@ use tikv::eraftpb::{Entry, Message, MessageType};
 use tikv::storage::MemStorage;
 use tikv::{Config, RawNode, StateRole};
 
-struct Member {
+struct TikvNode {
     node: RawNode<MemStorage>,
     applied: Applied,
 }
@@ -24,7 +24,7 @@ enum Packet {
 /// An ensemble of three members.
 pub(crate) struct Members {
     link: Link,
-    members: Vec<Member>,
+    members: Vec<TikvNode>,
     inbox: Vec<VecDeque<Packet>>,
     next: usize,
     before: u64,
@@ -46,7 +46,7 @@ impl Members {
             };
             let store = MemStorage::new_with_conf_state((vec![1, 2, 3], Vec::new()));
             let node = RawNode::new(&config, store, &logger).expect("a good configuration");
-            Member { node, applied: Applied::default() }
+            TikvNode { node, applied: Applied::default() }
         };
         let members = (1..=3).map(member).collect();
         let inbox = (0..3).map(|_| VecDeque::new()).collect();

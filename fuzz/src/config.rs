@@ -44,7 +44,7 @@ pub(crate) fn properties_file(data: &[u8]) {
             Some(key)
         })
         .collect();
-    if let (Some(first), java_config::Letters::OfBytes(_)) = (keys.first(), &letters) {
+    if let (Some(first), java_config::DecodedText::OfBytes(_)) = (keys.first(), &letters) {
         let mut rest = java_config::without(data, |key| key == java_config::trim(first));
         java_config::end_last_line(&mut rest);
         let rest = rest.iter().map(|byte| char::from(*byte)).collect::<String>();

@@ -15,7 +15,7 @@ mod dns;
 mod files;
 mod frames;
 mod gossip;
-mod house;
+mod harness;
 mod journal;
 mod logins;
 mod paxos;

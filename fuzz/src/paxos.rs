@@ -25,7 +25,7 @@ pub(crate) fn synod(data: &[u8]) {
 /// selects the sender and the link, and a length byte. The member may reject them, but must not
 /// panic.
 pub(crate) fn member(mut data: &[u8]) {
-    let mut member = Member::new();
+    let mut member = PaxosHost::new();
     while let Some(([what, len], rest)) = data.split_first_chunk() {
         let (body, rest) = rest.split_at(usize::from(*len).min(rest.len()));
         member.step(*what, body);
@@ -34,7 +34,7 @@ pub(crate) fn member(mut data: &[u8]) {
 }
 
 /// Member 1, with a host whose operations all succeed immediately.
-struct Member {
+struct PaxosHost {
     engine: Paxos,
     now: Time,
     durable: Lsn,
@@ -47,8 +47,8 @@ struct Member {
     chosen: u64,
 }
 
-impl Member {
-    fn new() -> Member {
+impl PaxosHost {
+    fn new() -> PaxosHost {
         let member = |id| (NodeId(id), [id.to_string()].into());
         let initial = Configuration::new([1, 2, 3].map(member), []).expect("good members");
         let mut config = Config::new(NodeId(1), 7, initial);
@@ -58,7 +58,7 @@ impl Member {
         let (engine, view) = (engine.expect("nothing is there"), View::WithoutQuorum);
         let (asks, answers) = Default::default();
         let (durable, links, chosen) = (Lsn::ZERO, 0, 0);
-        let mut member = Member { engine, now, durable, asks, answers, links, view, chosen };
+        let mut member = PaxosHost { engine, now, durable, asks, answers, links, view, chosen };
         member.perform(out);
         member
     }
@@ -68,11 +68,11 @@ impl Member {
         match what >> 1 & 7 {
             0..3 => {
                 let link = self.asks[peer].unwrap_or_else(|| self.dialled_by(peer));
-                self.hear(link, |out| out.extend_from_slice(body));
+                self.receive_frame(link, |out| out.extend_from_slice(body));
             }
             3..6 => {
                 if let Some(link) = self.answers[peer] {
-                    self.hear(link, |out| out.extend_from_slice(body));
+                    self.receive_frame(link, |out| out.extend_from_slice(body));
                 }
             }
             6 => {
@@ -101,7 +101,7 @@ impl Member {
     }
 
     fn greet(&mut self, link: LinkId, peer: usize, is_first: bool) {
-        self.hear(link, |out| {
+        self.receive_frame(link, |out| {
             out.extend_from_slice(if is_first { b"\x01QPAX\x01\0" } else { b"\x02\x01\0" });
             put_words(out, &[7, 0, peer as u64 + 2]);
             put_words(out, if is_first { &[1] } else { &[] });
@@ -109,7 +109,7 @@ impl Member {
     }
 
     /// Delivers a message with a valid checksum.
-    fn hear(&mut self, link: LinkId, put: impl FnOnce(&mut Vec<u8>)) {
+    fn receive_frame(&mut self, link: LinkId, put: impl FnOnce(&mut Vec<u8>)) {
         let mut bytes = Vec::new();
         frame(&mut bytes, put);
         self.give(Input::Received { link, bytes: bytes.into() });

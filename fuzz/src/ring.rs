@@ -10,7 +10,7 @@ use totem::{Config, Guarantee, Input, Output, Ring, RingId};
 /// but must not panic.
 pub(crate) fn member(data: &[u8]) {
     let Some((first, mut data)) = data.split_first() else { return };
-    let mut member = Member::new(if first & 1 == 0 { 1 } else { 3 });
+    let mut member = RingHost::new(if first & 1 == 0 { 1 } else { 3 });
     while let Some(([what, low, high], rest)) = data.split_first_chunk() {
         let len = usize::from(u16::from_le_bytes([*low, *high])).min(rest.len());
         let (body, rest) = rest.split_at(len);
@@ -20,7 +20,7 @@ pub(crate) fn member(data: &[u8]) {
 }
 
 /// A member whose disk completes writes immediately.
-struct Member {
+struct RingHost {
     ring: Ring,
     now: Time,
     /// The member's last ring, and the highest safe sequence number in it.
@@ -28,14 +28,14 @@ struct Member {
     others: [NodeId; 2],
 }
 
-impl Member {
-    fn new(me: u64) -> Member {
+impl RingHost {
+    fn new(me: u64) -> RingHost {
         let mut config = Config::new(NodeId(me), [1, 2, 3].map(NodeId));
         config.stores = true;
         let (now, mut out) = (Time::from_millis(1), Vec::new());
         let ring = Ring::start(config, 0, now, &mut out);
         let others = if me == 1 { [2, 3] } else { [1, 2] }.map(NodeId);
-        let mut member = Member { ring, now, last: Default::default(), others };
+        let mut member = RingHost { ring, now, last: Default::default(), others };
         member.perform(out);
         member
     }

@@ -1,6 +1,6 @@
 //! Clients of a keeper: frames of arbitrary bytes, and well-formed requests in arbitrary order.
 
-use crate::house::House;
+use crate::harness::Harness;
 use crate::requests::{Part, Request, Step};
 use crate::trees;
 use crate::txns::{Chunk, Chunks};
@@ -101,9 +101,9 @@ fn one_frame(op: OpCode, body: &[u8]) {
     house.settle();
 }
 
-fn house(options: u8) -> House {
+fn house(options: u8) -> Harness {
     let tree = if options & FILLED == 0 { trees::empty() } else { trees::filled() };
-    House::new(tree, |config| {
+    Harness::new(tree, |config| {
         config.enforce_quota = options & 2 != 0;
         config.reconfig_enabled = options & 4 != 0;
         config.close_session_txn = options & 8 == 0;

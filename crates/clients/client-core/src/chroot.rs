@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_outside_keeps_its_name() {
+    fn paths_outside_the_chroot_are_unchanged() {
         let chroot = Chroot::new("/app").unwrap();
         assert_eq!(chroot.strip("/zookeeper/config"), "/zookeeper/config");
         assert_eq!(chroot.strip("/apple"), "/apple");

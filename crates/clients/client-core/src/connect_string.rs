@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn hosts_ports_and_chroot_are_told_apart() {
+    fn hosts_ports_and_chroot_are_parsed() {
         assert_eq!(show("a").unwrap(), "a:2181 ");
         assert_eq!(show("a:1,b , c:3/x/y").unwrap(), "a:1 b:2181 c:3 /x/y");
         assert_eq!(show("127.0.0.1:3000,").unwrap(), "127.0.0.1:3000 ");
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_meant_is_refused() {
+    fn malformed_connect_strings_are_rejected() {
         assert_eq!(show(""), Err(E::NoHosts));
         assert_eq!(show("/a"), Err(E::NoHosts));
         assert_eq!(show(&vec!["a"; HOSTS_MAX + 1].join(",")), Err(E::TooManyHosts));

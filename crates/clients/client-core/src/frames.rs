@@ -51,7 +51,7 @@ mod tests {
     use super::Frames;
 
     #[test]
-    fn frames_come_whole_however_the_bytes_are_cut() {
+    fn frames_are_reassembled_at_any_split() {
         let stream = b"\0\0\0\x03abc\0\0\0\0\0\0\0\x01z";
         for cut in 0..stream.len() {
             let mut frames = Frames::new(3);

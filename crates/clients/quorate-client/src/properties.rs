@@ -7,7 +7,7 @@
 use crate::Error;
 use crate::login::Login;
 use crate::tls::{Format, Online, Options, Password, Store, Version};
-use java_config::Letters;
+use java_config::DecodedText;
 use sasl::{Credentials, Jaas, Mechanism, Section};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -56,7 +56,7 @@ impl Properties {
     /// As [`Properties::read`].
     pub fn parse(name: &str, text: &str) -> Result<Properties, Error> {
         let mut entries = Entries::default();
-        entries.take(name, &Letters::Certain(text.to_owned()))?;
+        entries.take(name, &DecodedText::Certain(text.to_owned()))?;
         entries.properties()
     }
 
@@ -133,7 +133,7 @@ impl Entries {
         self.take(&name, &letters)
     }
 
-    fn take(&mut self, name: &str, text: &Letters) -> Result<(), Error> {
+    fn take(&mut self, name: &str, text: &DecodedText) -> Result<(), Error> {
         if text.as_str().len() > FILE_SIZE_MAX {
             return Err(wrong(name, format!("the file is larger than {FILE_SIZE_MAX} bytes")));
         }

@@ -1,6 +1,6 @@
 //! Barriers: which clients wait, and for how long.
 
-use crate::Place;
+use crate::Fixture;
 use quorate_client::{Error, Layout};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -8,7 +8,7 @@ use std::time::Duration;
 
 const MOMENT: Duration = Duration::from_millis(50);
 
-pub async fn a_barrier_keeps_everybody_back(place: Place) {
+pub async fn a_barrier_blocks_all_waiters(place: Fixture) {
     let (one, two) = (place.client().await, place.client().await);
     let (barrier, same) = (one.barrier("/a/barrier"), two.barrier("/a/barrier"));
     barrier.wait().await.unwrap();
@@ -26,7 +26,7 @@ pub async fn a_barrier_keeps_everybody_back(place: Place) {
 }
 
 /// Several rounds: a member that re-enters does not disturb the members that are still leaving.
-pub async fn members_begin_and_end_together(place: Place) {
+pub async fn members_begin_and_end_together(place: Fixture) {
     const SIZE: usize = 3;
     let (entered, left) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
     let mut tasks = Vec::new();

@@ -1,6 +1,6 @@
 //! Caches: their contents, the changes that they report, and their behaviour without a connection.
 
-use crate::Place;
+use crate::Fixture;
 use crate::proxy::Proxy;
 use quorate_client::{Acl, Cache, Changes, Client, Error, Mode, Nodes, Transaction};
 use std::time::Duration;
@@ -29,7 +29,7 @@ async fn until(cache: &Cache, expected: &[&str]) {
     }
 }
 
-pub async fn a_cache_follows_the_tree(place: Place) {
+pub async fn a_cache_follows_the_tree(place: Fixture) {
     let (client, other) = (place.client().await, place.client().await);
     for is_single in [false, true] {
         let open = |path| {
@@ -72,7 +72,7 @@ pub async fn a_cache_follows_the_tree(place: Place) {
     other.close().await;
 }
 
-pub async fn a_cache_catches_up_after_a_lost_connection(place: Place) {
+pub async fn a_cache_catches_up_after_a_lost_connection(place: Fixture) {
     let proxy = Proxy::start(&place.hosts).await;
     let client = place.builder_at(&proxy.address()).connect().await.unwrap();
     let other = place.client().await;
@@ -111,7 +111,7 @@ pub async fn a_cache_catches_up_after_a_lost_connection(place: Place) {
     other.close().await;
 }
 
-pub async fn what_may_not_be_read_is_not_there(place: Place) {
+pub async fn a_cache_omits_unreadable_znodes(place: Fixture) {
     let (client, other) = (place.client().await, place.client().await);
     other.add_auth("digest", "bob:secret").await.unwrap();
     let mine = vec![Acl {
@@ -130,7 +130,7 @@ pub async fn what_may_not_be_read_is_not_there(place: Place) {
     other.close().await;
 }
 
-pub async fn a_slow_consumer_gets_the_difference(place: Place) {
+pub async fn a_slow_consumer_gets_the_difference(place: Fixture) {
     let (client, other): (Client, Client) = (place.client().await, place.client().await);
     other.create("/a", "").await.unwrap();
     let creates =
@@ -167,7 +167,7 @@ pub async fn a_slow_consumer_gets_the_difference(place: Place) {
     other.close().await;
 }
 
-pub async fn a_node_above_the_limit_of_the_client_is_named_as_the_cause(place: Place) {
+pub async fn an_oversized_znode_fails_with_reply_too_large(place: Fixture) {
     place.client().await.create("/large", vec![0; 5000]).await.unwrap();
     let client = place.builder().frame_size_max(2000).connect().await.unwrap();
     let read = client.get("/large").await;

@@ -1,10 +1,10 @@
 //! Counters and values: each update is applied exactly once, even under contention.
 
-use crate::Place;
+use crate::Fixture;
 use crate::proxy::Proxy;
 use quorate_client::{Error, Layout};
 
-pub async fn everybody_counts_once(place: Place) {
+pub async fn each_increment_is_applied_once(place: Fixture) {
     const EACH: i64 = 25;
     let mut tasks = Vec::new();
     for _ in 0..6 {
@@ -45,7 +45,7 @@ pub async fn everybody_counts_once(place: Place) {
     client.close().await;
 }
 
-pub async fn values_are_changed_by_those_who_know_them(place: Place) {
+pub async fn compare_and_set_and_counter_formats_work(place: Fixture) {
     let (one, two) = (place.client().await, place.client().await);
     let (value, same) = (one.value("/v"), two.value("/v"));
     assert_eq!(value.get().await.unwrap(), None);
@@ -70,7 +70,7 @@ pub async fn values_are_changed_by_those_who_know_them(place: Place) {
     two.close().await;
 }
 
-pub async fn an_increment_survives_a_lost_reply(place: Place) {
+pub async fn an_increment_survives_a_lost_reply(place: Fixture) {
     let proxy = Proxy::start(&place.hosts).await;
     let client = place.builder_at(&proxy.address()).connect().await.unwrap();
     let other = place.client().await;

@@ -1,13 +1,13 @@
 //! Znodes, ACLs, transactions and ordering: the scenarios without faults.
 
-use crate::Place;
+use crate::Fixture;
 use quorate_client::{
     Acl, Bytes, Error, ErrorCode, Id, Mode, OpResult, ReadOp, ReadResult, Transaction, if_there,
     perms,
 };
 use std::time::Duration;
 
-pub async fn nodes_are_created_read_changed_and_deleted(place: Place) {
+pub async fn nodes_are_created_read_changed_and_deleted(place: Fixture) {
     let client = place.client().await;
     let created = client.create("/a", "one").await.unwrap();
     assert_eq!((created.path.as_str(), created.stat.version), ("/a", 0));
@@ -40,7 +40,7 @@ pub async fn nodes_are_created_read_changed_and_deleted(place: Place) {
     client.close().await;
 }
 
-pub async fn modes_make_what_they_say(place: Place) {
+pub async fn create_modes_behave_as_documented(place: Fixture) {
     let client = place.client().await;
     let create = |path: &'static str, mode| client.create(path, "").mode(mode).send();
     let first = create("/s-", Mode::PersistentSequential).await.unwrap().path;
@@ -78,7 +78,7 @@ pub async fn modes_make_what_they_say(place: Place) {
     other.close().await;
 }
 
-pub async fn sizes_are_kept_within_bounds(place: Place) {
+pub async fn sizes_are_kept_within_bounds(place: Fixture) {
     let client = place.client().await;
     let large = vec![7_u8; 1_000_000];
     client.create("/large", large.clone()).await.unwrap();
@@ -90,7 +90,7 @@ pub async fn sizes_are_kept_within_bounds(place: Place) {
     client.close().await;
 }
 
-pub async fn access_lists_hold_and_credentials_open_them(place: Place) {
+pub async fn acls_are_enforced_and_credentials_grant_access(place: Fixture) {
     let owner = place.builder().auth("digest", "anna:secret").connect().await.unwrap();
     let mine = vec![Acl { perms: perms::ALL, id: Id::new("auth", "") }];
     owner.create("/mine", "x").acl(mine).await.unwrap();
@@ -115,7 +115,7 @@ pub async fn access_lists_hold_and_credentials_open_them(place: Place) {
     owner.close().await;
 }
 
-pub async fn transactions_are_all_or_nothing(place: Place) {
+pub async fn transactions_are_all_or_nothing(place: Fixture) {
     let client = place.client().await;
     client.create("/a", "").await.unwrap();
     let transaction = Transaction::new()
@@ -147,7 +147,7 @@ pub async fn transactions_are_all_or_nothing(place: Place) {
     client.close().await;
 }
 
-pub async fn other_operations_answer(place: Place) {
+pub async fn other_operations_answer(place: Fixture) {
     let client = place.client().await;
     client.sync("/").await.unwrap();
     client.create("/a", "").await.unwrap();
@@ -163,7 +163,7 @@ pub async fn other_operations_answer(place: Place) {
     client.close().await;
 }
 
-pub async fn a_thousand_calls_are_answered_in_order(place: Place) {
+pub async fn a_thousand_calls_are_answered_in_order(place: Fixture) {
     let client = place.client().await;
     client.create("/n", "").await.unwrap();
     let calls: Vec<_> = (0..1000)
@@ -183,10 +183,10 @@ pub async fn a_thousand_calls_are_answered_in_order(place: Place) {
     client.close().await;
 }
 
-pub async fn a_chroot_hides_what_is_above(place: Place) {
+pub async fn a_chroot_hides_what_is_above(place: Fixture) {
     let outer = place.client().await;
     outer.create("/in", "root").await.unwrap();
-    let inner = Place { root: format!("{}/in", place.root), ..place };
+    let inner = Fixture { root: format!("{}/in", place.root), ..place };
     let inner = inner.client().await;
     assert_eq!(inner.get("/").await.unwrap().0, "root");
     let mut watch = inner.watch_recursive("/").await.unwrap();

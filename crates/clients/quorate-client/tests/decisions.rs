@@ -1,10 +1,10 @@
 //! Decisions: the first value is final, for every client and despite faults.
 
-use crate::Place;
+use crate::Fixture;
 use crate::proxy::Proxy;
 use quorate_client::{Acl, Client, Error, Id, perms};
 
-pub async fn the_first_value_holds(place: Place) {
+pub async fn the_first_value_holds(place: Fixture) {
     let (one, two) = (place.client().await, place.client().await);
     assert_eq!(one.decide("/a/b", "one").await.unwrap(), "one");
     assert_eq!(two.decide("/a/b", "two").await.unwrap(), "one");
@@ -33,7 +33,7 @@ pub async fn the_first_value_holds(place: Place) {
     rootless.close().await;
 }
 
-pub async fn only_the_owner_of_the_parent_undoes_a_decision(place: Place) {
+pub async fn only_the_owner_of_the_parent_undoes_a_decision(place: Fixture) {
     let owner = place.builder().auth("digest", "admin:secret").connect().await.unwrap();
     let anyone = Acl { perms: perms::CREATE | perms::READ, id: Id::new("world", "anyone") };
     let all = Acl { perms: perms::ALL, id: Id::new("auth", "") };
@@ -47,7 +47,7 @@ pub async fn only_the_owner_of_the_parent_undoes_a_decision(place: Place) {
     client.close().await;
 }
 
-pub async fn callers_agree_though_connections_break(place: Place) {
+pub async fn callers_agree_though_connections_break(place: Fixture) {
     let proxy = Proxy::start(&place.hosts).await;
     let one = place.builder_at(&proxy.address()).connect().await.unwrap();
     let two = place.client().await;

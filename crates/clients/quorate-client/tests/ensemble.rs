@@ -22,7 +22,7 @@ async fn a_server_without_quorum_serves_reads_until_a_better_one_is_found() {
 }
 
 #[tokio::test]
-async fn ours_without_quorum_serves_reads_until_a_better_one_is_found() {
+async fn quorate_without_quorum_serves_reads_until_a_writable_server_is_found() {
     let alone = Server::own_member_of(3).await;
     let whole = Server::own_member_of(1).await;
     reads_until_a_better_one_is_found(&alone, &whole).await;
@@ -86,7 +86,7 @@ async fn members_are_changed_and_the_configuration_is_watched() {
 }
 
 #[tokio::test]
-async fn linearizable_reads_are_granted_by_ours() {
+async fn quorate_supports_linearizable_reads() {
     let ours = Server::quorate().await;
     let client = Client::builder(&ours.hosts).linearizable_reads(true).connect().await.unwrap();
     assert!(client.exists("/zookeeper").await.unwrap().is_some());
@@ -96,7 +96,7 @@ async fn linearizable_reads_are_granted_by_ours() {
 
 #[tokio::test]
 #[ignore = "needs ZooKeeper"]
-async fn linearizable_reads_are_refused_by_theirs() {
+async fn zookeeper_rejects_linearizable_reads() {
     let wanting = |server: &Server| Client::builder(&server.hosts).linearizable_reads(true);
     let theirs = Server::reference().await;
     let refused = wanting(&theirs).connect().await.unwrap_err();

@@ -1,6 +1,6 @@
 //! Cut connections, lost responses, and sessions that end.
 
-use crate::Place;
+use crate::Fixture;
 use crate::proxy::Proxy;
 use crate::watches::next;
 use quorate_client::{Acl, Bytes, Client, Error, EventKind, Id, Mode, State, perms};
@@ -12,13 +12,13 @@ async fn until(client: &Client, state: State) {
 }
 
 /// A proxy, a client that connects through it, and a client that connects directly.
-async fn behind_proxy(place: &Place) -> (Proxy, Client, Client) {
+async fn behind_proxy(place: &Fixture) -> (Proxy, Client, Client) {
     let proxy = Proxy::start(&place.hosts).await;
     let client = place.builder_at(&proxy.address()).connect().await.unwrap();
     (proxy, client, place.client().await)
 }
 
-pub async fn watches_tell_what_happened_while_disconnected(place: Place) {
+pub async fn watches_report_changes_missed_while_disconnected(place: Fixture) {
     let (proxy, client, other) = behind_proxy(&place).await;
     other.create("/d", "").await.unwrap();
     other.create("/gone", "").await.unwrap();
@@ -53,7 +53,7 @@ pub async fn watches_tell_what_happened_while_disconnected(place: Place) {
     other.close().await;
 }
 
-pub async fn a_session_goes_on_at_another_address(place: Place) {
+pub async fn a_session_goes_on_at_another_address(place: Fixture) {
     let (first, second) = (Proxy::start(&place.hosts).await, Proxy::start(&place.hosts).await);
     let hosts = format!("{},{}", first.address(), second.address());
     let client = place.builder_at(&hosts).connect().await.unwrap();
@@ -71,7 +71,7 @@ pub async fn a_session_goes_on_at_another_address(place: Place) {
     client.close().await;
 }
 
-pub async fn a_lost_answer_is_of_unknown_outcome(place: Place) {
+pub async fn a_lost_answer_is_of_unknown_outcome(place: Fixture) {
     let (proxy, client, other) = behind_proxy(&place).await;
     other.create("/a", "0").await.unwrap();
     let (_, _, mut done) = other.get_watched("/a").await.unwrap();
@@ -94,7 +94,7 @@ pub async fn a_lost_answer_is_of_unknown_outcome(place: Place) {
     other.close().await;
 }
 
-pub async fn calls_can_be_dropped_at_any_time(place: Place) {
+pub async fn calls_can_be_dropped_at_any_time(place: Fixture) {
     let (proxy, client, other) = behind_proxy(&place).await;
     client.create("/a", "").await.unwrap();
     for round in 0..50 {
@@ -129,7 +129,7 @@ pub async fn calls_can_be_dropped_at_any_time(place: Place) {
     other.close().await;
 }
 
-pub async fn calls_end_when_their_time_is_over(place: Place) {
+pub async fn calls_time_out(place: Fixture) {
     let (proxy, client, other) = behind_proxy(&place).await;
     client.create("/a", "").await.unwrap();
     // Long enough for a busy machine to send the request.
@@ -153,7 +153,7 @@ pub async fn calls_end_when_their_time_is_over(place: Place) {
     other.close().await;
 }
 
-pub async fn an_expired_session_fails_everything(place: Place) {
+pub async fn an_expired_session_fails_everything(place: Fixture) {
     let proxy = Proxy::start(&place.hosts).await;
     let connect = place.builder_at(&proxy.address()).session_timeout(Duration::from_millis(1500));
     let client = connect.connect().await.unwrap();
@@ -175,7 +175,7 @@ pub async fn an_expired_session_fails_everything(place: Place) {
     other.close().await;
 }
 
-pub async fn credentials_are_sent_again(place: Place) {
+pub async fn credentials_are_sent_again(place: Fixture) {
     let (proxy, client, other) = behind_proxy(&place).await;
     client.add_auth("digest", "anna:secret").await.unwrap();
     let mine = vec![Acl { perms: perms::ALL, id: Id::new("auth", "") }];
@@ -190,7 +190,7 @@ pub async fn credentials_are_sent_again(place: Place) {
     other.close().await;
 }
 
-pub async fn a_session_can_be_taken_over(place: Place) {
+pub async fn a_session_can_be_taken_over(place: Fixture) {
     let (proxy, client, _other) = behind_proxy(&place).await;
     client.create("/mine", "").mode(Mode::Ephemeral).await.unwrap();
     // The first client must not reconnect and take the session back.
@@ -206,7 +206,7 @@ pub async fn a_session_can_be_taken_over(place: Place) {
     assert!(matches!(refused, Err(Error::SessionExpired)), "{refused:?}");
 }
 
-pub async fn a_client_that_is_gone_closes_its_session(place: Place) {
+pub async fn a_dropped_client_closes_its_session(place: Fixture) {
     let other = place.client().await;
     let client = place.client().await;
     client.create("/mine", "").mode(Mode::Ephemeral).await.unwrap();
@@ -220,7 +220,7 @@ pub async fn a_client_that_is_gone_closes_its_session(place: Place) {
     other.close().await;
 }
 
-pub async fn cuts_lose_and_double_nothing(place: Place) {
+pub async fn cuts_neither_lose_nor_duplicate_writes(place: Fixture) {
     let (proxy, client, other) = behind_proxy(&place).await;
     let mut outcomes = BTreeMap::new();
     for round in 0..20 {

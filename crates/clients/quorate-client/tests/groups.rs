@@ -1,6 +1,6 @@
 //! Groups: membership, and the ownership of names.
 
-use crate::Place;
+use crate::Fixture;
 use crate::proxy::Proxy;
 use quorate_client::{Error, GroupLayout, Member, Move, Transaction};
 use std::time::Duration;
@@ -9,7 +9,7 @@ fn names(members: &[Member]) -> Vec<&str> {
     members.iter().map(|member| member.name.as_str()).collect()
 }
 
-pub async fn members_see_each_other_come_and_go(place: Place) {
+pub async fn members_see_each_other_come_and_go(place: Fixture) {
     let (one, two) = (place.client().await, place.client().await);
     for layout in [GroupLayout::Curator, GroupLayout::Party, GroupLayout::ShallowParty] {
         let group = one.group(&format!("/g/{layout:?}")).layout(layout);
@@ -44,7 +44,7 @@ pub async fn members_see_each_other_come_and_go(place: Place) {
     two.close().await;
 }
 
-pub async fn a_name_waits_for_its_former_session(place: Place) {
+pub async fn a_name_waits_for_its_former_session(place: Fixture) {
     let proxy = Proxy::start(&place.hosts).await;
     let builder = place.builder_at(&proxy.address()).session_timeout(Duration::from_secs(2));
     let (former, next) = (builder.connect().await.unwrap(), place.client().await);

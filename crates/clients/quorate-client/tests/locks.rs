@@ -1,11 +1,11 @@
 //! Locks: the order of acquisition, the detection of loss, and cleanup.
 
-use crate::Place;
+use crate::Fixture;
 use crate::proxy::Proxy;
 use quorate_client::{Acl, Client, Error, Id, Layout, Locks, Mode, Transaction, perms};
 use std::time::Duration;
 
-pub async fn locks_are_held_in_turn(place: Place) {
+pub async fn locks_are_held_in_turn(place: Fixture) {
     let (one, two) = (place.client().await, place.client().await);
     let first = one.lock("/a/b").owner("one").take().await.unwrap();
     assert!(first.is_held());
@@ -38,7 +38,7 @@ pub async fn locks_are_held_in_turn(place: Place) {
     two.close().await;
 }
 
-pub async fn readers_share_and_writers_do_not(place: Place) {
+pub async fn readers_share_and_writers_do_not(place: Fixture) {
     let client = place.client().await;
     let (reads, writes) = (client.read_lock("/rw"), client.write_lock("/rw"));
     let readers = (reads.take().await.unwrap(), reads.take().await.unwrap());
@@ -54,7 +54,7 @@ pub async fn readers_share_and_writers_do_not(place: Place) {
     client.close().await;
 }
 
-pub async fn guarded_writes_need_the_lock(place: Place) {
+pub async fn guarded_writes_need_the_lock(place: Fixture) {
     let (client, other) = (place.client().await, place.client().await);
     client.create("/data", "0").await.unwrap();
     let guard = client.lock("/l").take().await.unwrap();
@@ -81,7 +81,7 @@ pub async fn guarded_writes_need_the_lock(place: Place) {
 }
 
 /// A disconnected client learns that its lock is lost before any other client can acquire it.
-pub async fn a_lock_is_doubtful_before_it_is_lost(place: Place) {
+pub async fn a_lock_is_doubtful_before_it_is_lost(place: Fixture) {
     let proxy = Proxy::start(&place.hosts).await;
     let builder = place.builder_at(&proxy.address()).session_timeout(Duration::from_secs(2));
     let client = builder.connect().await.unwrap();
@@ -106,7 +106,7 @@ pub async fn a_lock_is_doubtful_before_it_is_lost(place: Place) {
 /// The znode is created, but the response is lost. The caller then keeps waiting or cancels. It
 /// cancels only once the znode exists, because on a busy machine that can take longer than any
 /// fixed delay.
-pub async fn a_lost_reply_leaves_no_second_place(place: Place) {
+pub async fn a_lost_reply_leaves_no_second_lock_znode(place: Fixture) {
     let proxy = Proxy::start(&place.hosts).await;
     let client = place.builder_at(&proxy.address()).connect().await.unwrap();
     let other = place.client().await;
@@ -133,7 +133,7 @@ pub async fn a_lost_reply_leaves_no_second_place(place: Place) {
     other.close().await;
 }
 
-pub async fn deleted_nodes_are_told_and_foreign_ones_ignored(place: Place) {
+pub async fn deleted_lock_znodes_are_reported_and_foreign_znodes_ignored(place: Fixture) {
     let (client, other) = (place.client().await, place.client().await);
     client.create("/l", "").await.unwrap();
     for foreign in ["config", "lock-12", "x-lock-000000000x", "é-lock-", "0000000000"] {
@@ -158,7 +158,7 @@ pub async fn deleted_nodes_are_told_and_foreign_ones_ignored(place: Place) {
     other.close().await;
 }
 
-pub async fn missing_rights_are_told(place: Place) {
+pub async fn missing_permissions_are_reported(place: Fixture) {
     let owner = place.builder().auth("digest", "anna:secret").connect().await.unwrap();
     let stranger = place.client().await;
     for (path, missing) in [("/c", perms::CREATE), ("/r", perms::READ), ("/d", perms::DELETE)] {
@@ -181,7 +181,7 @@ pub async fn missing_rights_are_told(place: Place) {
 }
 
 /// Each client increments a counter, with a separate read and write.
-pub async fn a_crowd_loses_no_step(place: Place) {
+pub async fn a_contended_lock_prevents_lost_updates(place: Fixture) {
     const EACH: usize = 20;
     let base = place.client().await;
     base.create("/counter", "0").await.unwrap();
@@ -217,7 +217,7 @@ async fn add_one(client: &Client) -> Result<(), Error> {
 }
 
 /// Each client lists the locks in a different order, and all write to the same znode.
-pub async fn several_locks_are_taken_without_a_circle(place: Place) {
+pub async fn several_locks_are_taken_without_deadlock(place: Fixture) {
     const EACH: usize = 10;
     let base = place.client().await;
     base.create("/turns", "").await.unwrap();

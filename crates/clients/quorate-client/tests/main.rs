@@ -35,7 +35,7 @@ const SCENARIO_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// The environment of a scenario: the servers, and its own root znode.
 #[derive(Clone)]
-struct Place {
+struct Fixture {
     /// The connect string, without a chroot.
     hosts: String,
     root: String,
@@ -44,7 +44,7 @@ struct Place {
     tls: Option<Options>,
 }
 
-impl Place {
+impl Fixture {
     fn builder(&self) -> quorate_client::Builder {
         self.builder_at(&self.hosts)
     }
@@ -64,7 +64,7 @@ impl Place {
     }
 }
 
-type Scenario = fn(Place) -> Pin<Box<dyn Future<Output = ()>>>;
+type Scenario = fn(Fixture) -> Pin<Box<dyn Future<Output = ()>>>;
 
 /// Builds the table of scenarios, each named after its function.
 macro_rules! scenarios {
@@ -75,51 +75,51 @@ macro_rules! scenarios {
 
 const SCENARIOS: &[(&str, Scenario)] = scenarios![
     data::nodes_are_created_read_changed_and_deleted,
-    data::modes_make_what_they_say,
+    data::create_modes_behave_as_documented,
     data::sizes_are_kept_within_bounds,
-    data::access_lists_hold_and_credentials_open_them,
+    data::acls_are_enforced_and_credentials_grant_access,
     data::transactions_are_all_or_nothing,
     data::other_operations_answer,
     data::a_thousand_calls_are_answered_in_order,
     data::a_chroot_hides_what_is_above,
-    watches::one_shot_watches_tell_once,
+    watches::one_shot_watches_fire_once,
     watches::lasting_watches_go_on,
     watches::watches_are_shared_and_removed,
-    watches::a_slow_consumer_is_told_that_it_lags,
-    faults::watches_tell_what_happened_while_disconnected,
+    watches::a_slow_consumer_gets_a_lagged_event,
+    faults::watches_report_changes_missed_while_disconnected,
     faults::a_session_goes_on_at_another_address,
     faults::a_lost_answer_is_of_unknown_outcome,
     faults::calls_can_be_dropped_at_any_time,
-    faults::calls_end_when_their_time_is_over,
+    faults::calls_time_out,
     faults::an_expired_session_fails_everything,
     faults::credentials_are_sent_again,
     faults::a_session_can_be_taken_over,
-    faults::a_client_that_is_gone_closes_its_session,
-    faults::cuts_lose_and_double_nothing,
+    faults::a_dropped_client_closes_its_session,
+    faults::cuts_neither_lose_nor_duplicate_writes,
     locks::locks_are_held_in_turn,
     locks::readers_share_and_writers_do_not,
     locks::guarded_writes_need_the_lock,
     locks::a_lock_is_doubtful_before_it_is_lost,
-    locks::a_lost_reply_leaves_no_second_place,
-    locks::a_crowd_loses_no_step,
-    locks::deleted_nodes_are_told_and_foreign_ones_ignored,
-    locks::missing_rights_are_told,
-    locks::several_locks_are_taken_without_a_circle,
+    locks::a_lost_reply_leaves_no_second_lock_znode,
+    locks::a_contended_lock_prevents_lost_updates,
+    locks::deleted_lock_znodes_are_reported_and_foreign_znodes_ignored,
+    locks::missing_permissions_are_reported,
+    locks::several_locks_are_taken_without_deadlock,
     tasks::each_task_has_one_owner_and_all_are_done,
     groups::members_see_each_other_come_and_go,
     groups::a_name_waits_for_its_former_session,
     caches::a_cache_follows_the_tree,
-    caches::a_node_above_the_limit_of_the_client_is_named_as_the_cause,
+    caches::an_oversized_znode_fails_with_reply_too_large,
     caches::a_cache_catches_up_after_a_lost_connection,
-    caches::what_may_not_be_read_is_not_there,
+    caches::a_cache_omits_unreadable_znodes,
     caches::a_slow_consumer_gets_the_difference,
-    barriers::a_barrier_keeps_everybody_back,
+    barriers::a_barrier_blocks_all_waiters,
     barriers::members_begin_and_end_together,
-    queues::items_come_in_order_and_come_back,
+    queues::items_are_delivered_in_order_and_redelivered,
     queues::an_item_survives_its_taker,
     queues::many_takers_share_a_queue,
-    counters::everybody_counts_once,
-    counters::values_are_changed_by_those_who_know_them,
+    counters::each_increment_is_applied_once,
+    counters::compare_and_set_and_counter_formats_work,
     counters::an_increment_survives_a_lost_reply,
     decisions::the_first_value_holds,
     decisions::only_the_owner_of_the_parent_undoes_a_decision,
@@ -138,12 +138,12 @@ const OF_TRANSPORT: [&str; 5] = [
 
 async fn conform(server: Server) {
     let (hosts, is_ours) = (server.hosts.clone(), server.is_ours());
-    conform_with(&Place { hosts, root: String::new(), is_ours, tls: None }).await;
+    conform_with(&Fixture { hosts, root: String::new(), is_ours, tls: None }).await;
 }
 
 /// Runs all scenarios, each under its own root. `QUORATE_TEST_SCENARIO` selects the scenarios whose
 /// names contain its value.
-async fn conform_with(place: &Place) {
+async fn conform_with(place: &Fixture) {
     let only = std::env::var("QUORATE_TEST_SCENARIO").unwrap_or_default();
     for (name, scenario) in SCENARIOS.iter().filter(|(name, _)| name.contains(&only)) {
         if place.tls.is_some() && !OF_TRANSPORT.contains(name) {
@@ -153,7 +153,7 @@ async fn conform_with(place: &Place) {
         let root = format!("/conformance-{name}-{}", std::process::id());
         let client = place.client().await;
         client.create(&root, "").await.unwrap();
-        let place = Place { root: root.clone(), ..place.clone() };
+        let place = Fixture { root: root.clone(), ..place.clone() };
         if tokio::time::timeout(SCENARIO_TIME_MAX, scenario(place)).await.is_err() {
             panic!("{name} takes too long");
         }

@@ -1,11 +1,11 @@
 //! Queues: the order of items, and their redelivery and confirmation.
 
-use crate::Place;
+use crate::Fixture;
 use crate::proxy::Proxy;
 use quorate_client::{Client, Error, Layout, Transaction};
 use std::time::Duration;
 
-pub async fn items_come_in_order_and_come_back(place: Place) {
+pub async fn items_are_delivered_in_order_and_redelivered(place: Fixture) {
     let (one, two) = (place.client().await, place.client().await);
     for layout in [Layout::Curator, Layout::Kazoo] {
         let path = format!("/a/{layout:?}");
@@ -46,7 +46,7 @@ pub async fn items_come_in_order_and_come_back(place: Place) {
 }
 
 /// A producer's reply is lost, and then the consumer is disconnected.
-pub async fn an_item_survives_its_taker(place: Place) {
+pub async fn an_item_survives_its_taker(place: Fixture) {
     let proxy = Proxy::start(&place.hosts).await;
     let builder = place.builder_at(&proxy.address()).session_timeout(Duration::from_secs(2));
     let (client, other) = (builder.connect().await.unwrap(), place.client().await);
@@ -77,7 +77,7 @@ pub async fn an_item_survives_its_taker(place: Place) {
 }
 
 /// Every item is processed by exactly one consumer.
-pub async fn many_takers_share_a_queue(place: Place) {
+pub async fn many_takers_share_a_queue(place: Fixture) {
     const ITEMS: usize = 300;
     let base = place.client().await;
     let queue = base.queue("/q");

@@ -1,7 +1,7 @@
 //! TLS connections, and the error messages for those that fail.
 
 use crate::servers::{Server, free_port, quorate_serve};
-use crate::{Place, conform_with, run_test};
+use crate::{Fixture, conform_with, run_test};
 use quorate_client::tls::{Options, Store};
 use quorate_client::{Client, Error};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
@@ -96,7 +96,7 @@ async fn goes_by_tls(server: Server, secure: u16, keys: &Keys) {
     builder.connect().await.unwrap().close().await;
     let missing = Options { trust_store: Some(Store::at("/no/such.pem")), ..keys.options() };
     assert!(refusal(&hosts, missing).await.contains("/no/such.pem"));
-    let place = Place { hosts, root: String::new(), is_ours: true, tls: Some(keys.options()) };
+    let place = Fixture { hosts, root: String::new(), is_ours: true, tls: Some(keys.options()) };
     conform_with(&place).await;
 }
 

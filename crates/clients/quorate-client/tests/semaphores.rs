@@ -1,10 +1,10 @@
 //! Semaphores: the limit on leases, the order of acquisition, and cleanup.
 
-use crate::Place;
+use crate::Fixture;
 use quorate_client::{Error, Layout, Transaction};
 use std::time::Duration;
 
-pub async fn leases_are_shared_up_to_the_size(place: Place) {
+pub async fn leases_are_shared_up_to_the_size(place: Fixture) {
     let (one, two) = (place.client().await, place.client().await);
     for (layout, leases) in [(Layout::Curator, "/a/s/leases"), (Layout::Kazoo, "/a/k")] {
         let path = leases.trim_end_matches("/leases");

@@ -1,6 +1,6 @@
 //! Tasks that a group shares.
 
-use crate::Place;
+use crate::Fixture;
 use quorate_client::{Client, Error, Share};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -41,7 +41,7 @@ async fn until(owners: &Owners, shares: &[(&str, usize)]) {
     }
 }
 
-pub async fn each_task_has_one_owner_and_all_are_done(place: Place) {
+pub async fn each_task_has_one_owner_and_all_are_done(place: Fixture) {
     let owners = Owners::default();
     let (one, two, three) = (place.client().await, place.client().await, place.client().await);
     let first = join(&one, "one", &owners).await;

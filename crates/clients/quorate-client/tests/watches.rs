@@ -1,6 +1,6 @@
 //! Watches on a stable connection.
 
-use crate::Place;
+use crate::Fixture;
 use quorate_client::{Error, ErrorCode, EventKind, Watch, WatcherType};
 
 /// The next event, as its kind and path.
@@ -12,7 +12,7 @@ fn told(kind: EventKind, path: &str) -> Option<(EventKind, String)> {
     Some((kind, path.to_owned()))
 }
 
-pub async fn one_shot_watches_tell_once(place: Place) {
+pub async fn one_shot_watches_fire_once(place: Fixture) {
     let (client, other) = (place.client().await, place.client().await);
     let (stat, mut created) = client.exists_watched("/a").await.unwrap();
     assert_eq!(stat, None);
@@ -37,7 +37,7 @@ pub async fn one_shot_watches_tell_once(place: Place) {
     other.close().await;
 }
 
-pub async fn lasting_watches_go_on(place: Place) {
+pub async fn lasting_watches_go_on(place: Fixture) {
     let (client, other) = (place.client().await, place.client().await);
     let mut node = client.watch("/a").await.unwrap();
     // Servers before ZooKeeper 3.9 mix up the two kinds if one connection sets both on one path.
@@ -69,7 +69,7 @@ pub async fn lasting_watches_go_on(place: Place) {
     other.close().await;
 }
 
-pub async fn watches_are_shared_and_removed(place: Place) {
+pub async fn watches_are_shared_and_removed(place: Fixture) {
     let (client, other) = (place.client().await, place.client().await);
     other.create("/a", "").await.unwrap();
     let first = client.watch("/a").await.unwrap();
@@ -99,7 +99,7 @@ pub async fn watches_are_shared_and_removed(place: Place) {
     other.close().await;
 }
 
-pub async fn a_slow_consumer_is_told_that_it_lags(place: Place) {
+pub async fn a_slow_consumer_gets_a_lagged_event(place: Fixture) {
     let client = place.builder().watch_buffer(3).connect().await.unwrap();
     client.create("/a", "").await.unwrap();
     let mut watch = client.watch("/a").await.unwrap();

@@ -24,7 +24,7 @@ async fn a_session_expires_with_its_nodes() {
 }
 
 #[tokio::test]
-async fn time_passes_at_once() {
+async fn skipping_time_expires_ttl_znodes_and_disconnected_sessions() {
     let server = Server::with(&[("extendedTypesEnabled", "true")]).unwrap();
     let client = connect(&server).await;
     client.create("/old", "").mode(Mode::PersistentWithTtl(Duration::from_hours(5))).await.unwrap();

@@ -159,7 +159,7 @@ mod tests {
     use super::EngineKind;
 
     #[test]
-    fn no_two_engines_share_a_name_or_a_folder() {
+    fn no_two_engines_share_a_name_or_a_directory() {
         for (at, one) in EngineKind::ALL.into_iter().enumerate() {
             assert_eq!(EngineKind::named(&one.name().to_uppercase()), Some(one));
             for other in &EngineKind::ALL[at + 1..] {

@@ -99,7 +99,7 @@ mod tests {
     use bytes::Bytes;
 
     #[test]
-    fn slots_come_out_as_they_went_in() {
+    fn slots_round_trip() {
         let kinds = [(SlotKind::Empty, ""), (SlotKind::Item, "item"), (SlotKind::Control, "c")];
         for (kind, body) in kinds.into_iter().chain([(SlotKind::Items, "\0\0\0\x01\0\0\0\x01a")]) {
             let (at, body) = (Zxid(0x3_0000_0005), Bytes::from_static(body.as_bytes()));
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn bases_come_out_as_they_went_in() {
+    fn bases_round_trip() {
         for configuration in ["", "voters"] {
             let (at, configuration) = (Zxid(0x3_0000_0005), Bytes::from(configuration));
             let base = Base { index: 9, period: 3, at, configuration };

@@ -119,7 +119,7 @@ mod tests {
     use bytes::Bytes;
 
     #[test]
-    fn items_come_out_as_they_went_in_and_no_other_length_is_taken() {
+    fn items_round_trip_and_wrong_lengths_are_rejected() {
         let mut rng = Rng::new(1);
         for count in (1..20).cycle().take(500) {
             let item = |_| (0..rng.below(9)).map(|_| rng.next_u64() as u8).collect();
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_count_of_none_or_of_too_many_is_refused_at_once() {
+    fn zero_or_excessive_count_is_rejected() {
         assert_eq!(Items::read(Bytes::from_static(&[0; 4])), None);
         assert_eq!(Items::read(Bytes::from_static(&[255, 255, 255, 255, 0, 0, 0, 0])), None);
     }

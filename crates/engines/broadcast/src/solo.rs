@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proposal_is_delivered_behind_its_own_record() {
+    fn delivery_waits_for_the_proposals_own_record() {
         let mut out = Vec::new();
         let mut solo = Solo::recover(Zxid(4), &mut out);
         assert_eq!(out, [Output::View(View::Primary { last: Zxid(4) })]);
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_is_never_given_twice() {
+    fn a_position_is_never_assigned_twice() {
         let mut solo = Solo::recover(Zxid(4), &mut Vec::new());
         let rejected = Decision::Rejected(Refusal::OutOfOrder);
         let outcome = Output::Outcome { context: Context(9), decision: rejected };
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_failed_disk_nothing_is_taken() {
+    fn proposals_are_rejected_after_a_disk_failure() {
         let mut solo = Solo::recover(Zxid(4), &mut Vec::new());
         let mut out = Vec::new();
         solo.handle(Time::ZERO, Input::DiskFailed { at: Lsn(1) }, &mut out);

@@ -58,7 +58,7 @@ impl Ring {
                     // The others are waiting for this node, whose sets have changed since it
                     // agreed. A Join with their ring number makes them abandon that ring.
                     self.highest = commit.ring.seq;
-                    self.say_join(now, out);
+                    self.send_join(now, out);
                 }
             }
             State::Commit(forming) => {

@@ -67,23 +67,23 @@ impl Gather {
     /// Whether all members have announced the same sets and are fully connected.
     fn is_agreed(&self) -> bool {
         let members = self.members();
-        let hears_all = |node| self.hears.get(node).is_some_and(|heard| members.is_subset(heard));
-        members.is_subset(&self.agreed) && members.iter().all(hears_all)
+        let reaches_all = |node| self.hears.get(node).is_some_and(|heard| members.is_subset(heard));
+        members.is_subset(&self.agreed) && members.iter().all(reaches_all)
     }
 
     /// Whether this node has received messages from all candidates for the next ring.
-    fn hears_all(&self) -> bool {
+    fn reaches_all(&self) -> bool {
         self.members().is_subset(&self.hears[&self.me])
     }
 
     /// Records the nodes from which `from` receives messages.
-    fn hear(&mut self, from: NodeId, hears: BTreeSet<NodeId>) {
+    fn note_reachability(&mut self, from: NodeId, hears: BTreeSet<NodeId>) {
         self.hears.insert(from, hears);
-        self.is_heard(from);
+        self.note_received_from(from);
     }
 
     /// Records that this node has received a message from `from`.
-    pub(crate) fn is_heard(&mut self, from: NodeId) {
+    pub(crate) fn note_received_from(&mut self, from: NodeId) {
         self.hears.entry(self.me).or_default().insert(from);
     }
 
@@ -169,12 +169,12 @@ impl Ring {
         (self.held, self.copy, self.stuck) = (None, None, [None; 2]);
         self.timers.clear(Timer::TokenLoss);
         self.timers.set(Timer::Consensus, now + self.config.timing.consensus);
-        self.say_join(now, out);
+        self.send_join(now, out);
         self.try_commit(now, out);
     }
 
     /// Sends a Join with this node's sets to all potential members.
-    pub(crate) fn say_join(&mut self, now: Time, out: &mut Vec<Output>) {
+    pub(crate) fn send_join(&mut self, now: Time, out: &mut Vec<Output>) {
         let State::Gather(Gather { nodes, failed, hears, .. }) = &self.state else { return };
         let expelled = self.expelled.iter().filter(|(node, _)| failed.contains(node));
         let left = |until: Time| until.since(now).as_millis() as u64;
@@ -232,10 +232,10 @@ impl Ring {
             }
         }
         if let State::Gather(gather) = &mut self.state {
-            let heard_all = gather.hears_all();
-            gather.hear(from, join.hears.clone());
-            if !heard_all && gather.hears_all() {
-                self.say_join(now, out); // the others are waiting for this Join
+            let heard_all = gather.reaches_all();
+            gather.note_reachability(from, join.hears.clone());
+            if !heard_all && gather.reaches_all() {
+                self.send_join(now, out); // the others are waiting for this Join
             }
         }
         self.compare(now, from, join, out);

@@ -6,7 +6,7 @@ use crate::frames::PACKET_HEADER;
 use crate::gather::Ban;
 use crate::message::{Kind, Mark, Message, Packet, Token};
 use crate::packing::{RECORD_HEADER, Sending};
-use crate::questions::Questions;
+use crate::questions::Confirmations;
 use crate::ring::{Ring, State, Timer};
 use base::Time;
 use std::collections::BTreeSet;
@@ -41,7 +41,7 @@ impl Ring {
         if self.circle.members.first() == Some(&self.config.me) {
             self.timers.set(Timer::Merge, now + self.config.timing.merge);
         }
-        self.questions = Questions::default(); // they concerned the previous ring
+        self.questions = Confirmations::default(); // they concerned the previous ring
         self.deliver(out); // messages from members that installed the ring earlier
         let next = self.circle.successor(self.config.me);
         if next == self.config.me {
@@ -76,7 +76,7 @@ impl Ring {
                 token.hop += 1;
                 // A single-member ring: process the token again immediately, until nothing changes.
                 self.deliver(out);
-                self.tell_safe(is_safer, out);
+                self.report_safe(is_safer, out);
                 self.questions.visited(visit.is_back, token.seq);
                 self.confirm(out);
                 if has_sent || is_safer || self.questions.need_token() {
@@ -93,7 +93,7 @@ impl Ring {
                 self.forward(now, token, next, out);
             }
             self.deliver(out);
-            self.tell_safe(is_safer, out);
+            self.report_safe(is_safer, out);
             self.questions.visited(visit.is_back, seq);
             self.confirm(out);
             if self.questions.need_token() {
@@ -103,7 +103,7 @@ impl Ring {
         }
     }
 
-    fn tell_safe(&self, is_safer: bool, out: &mut Vec<Output>) {
+    fn report_safe(&self, is_safer: bool, out: &mut Vec<Output>) {
         if is_safer {
             out.push(Output::Safe { seq: self.safe });
         }

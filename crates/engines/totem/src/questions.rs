@@ -5,10 +5,10 @@ use std::collections::VecDeque;
 
 /// The pending confirmation requests, oldest first.
 #[derive(Clone, Debug, Default, Hash)]
-pub(crate) struct Questions(VecDeque<Question>);
+pub(crate) struct Confirmations(VecDeque<Confirmation>);
 
 #[derive(Clone, Debug, Hash)]
-struct Question {
+struct Confirmation {
     /// The host's id for the request.
     number: u64,
     /// The ring's last packet at the token's first visit after the request.
@@ -17,9 +17,9 @@ struct Question {
     went_round: bool,
 }
 
-impl Questions {
+impl Confirmations {
     pub(crate) fn ask(&mut self, number: u64) {
-        self.0.push_back(Question { number, last: None, went_round: false });
+        self.0.push_back(Confirmation { number, last: None, went_round: false });
     }
 
     /// Records a visit of the token. `seq` is the ring's last packet, and `is_back` says whether
@@ -39,7 +39,7 @@ impl Questions {
     /// Removes the next confirmed request: the token has rotated, and all packets sent before the
     /// request are safe.
     pub(crate) fn answered(&mut self, safe: u64) -> Option<u64> {
-        let is_known = |question: &mut Question| {
+        let is_known = |question: &mut Confirmation| {
             question.went_round && question.last.is_some_and(|last| last <= safe)
         };
         self.0.pop_front_if(is_known).map(|question| question.number)

@@ -177,7 +177,7 @@ impl Ring {
             let seq = recovery.safe.min(self.circle.delivered).max(self.safe);
             out.push(Output::Safe { seq });
             out.push(Output::Transitional { members: recovery.together });
-            self.deliver_behind_gaps(&recovery.obliged, out);
+            self.deliver_after_gaps(&recovery.obliged, out);
         }
         self.circle = recovery.circle;
         self.circle.stored = if self.config.stores { 0 } else { u64::MAX };
@@ -199,7 +199,7 @@ impl Ring {
         self.begin_operation(now, token, out);
     }
 
-    fn deliver_behind_gaps(&mut self, obliged: &BTreeSet<NodeId>, out: &mut Vec<Output>) {
+    fn deliver_after_gaps(&mut self, obliged: &BTreeSet<NodeId>, out: &mut Vec<Output>) {
         for seq in self.circle.delivered + 1..=self.circle.store.high() {
             if let Some(packet) = self.circle.store.get(seq).cloned()
                 && obliged.contains(&packet.sender)

@@ -60,7 +60,7 @@ use base::{Lsn, Machine, NodeId, Rng, Time, Timers, Zxid};
 use broadcast::{Addresses, Context, Engine, Input, Items, LinkId, Output, Record, View};
 use bytes::Bytes;
 use epochs::Phase;
-use message::{Letter, Said};
+use message::{LinkMessage, RingMessage};
 use pace::Pace;
 use placing::Placing;
 use reads::Reads;
@@ -272,7 +272,7 @@ impl Replica {
     }
 
     /// Broadcasts a message to all members of the ring, in total order.
-    fn tell_all(&mut self, now: Time, said: &Said) {
+    fn submit_to_ring(&mut self, now: Time, said: &RingMessage) {
         self.submit(now, said.encode());
     }
 
@@ -283,7 +283,7 @@ impl Replica {
 
     /// Performs the ring's outputs, and any that result from them, until none are left.
     fn settle(&mut self, now: Time, out: &mut Vec<Output>) {
-        self.perform_told(now, out);
+        self.perform_ring_outputs(now, out);
         if self.journal.lsn > self.journal.durable {
             self.pace.wrote(self.journal.lsn, now);
         }
@@ -295,7 +295,7 @@ impl Replica {
     }
 
     #[inline]
-    fn perform_told(&mut self, now: Time, out: &mut Vec<Output>) {
+    fn perform_ring_outputs(&mut self, now: Time, out: &mut Vec<Output>) {
         loop {
             let mut told = std::mem::take(&mut self.told);
             if told.is_empty() {
@@ -308,7 +308,7 @@ impl Replica {
             if self.told.is_empty() {
                 self.told = told;
             }
-            self.tell_stored(now);
+            self.report_stored(now);
         }
     }
 
@@ -322,18 +322,18 @@ impl Replica {
                 let lsn = self.journal.persist(record, out);
                 self.reserving.push_back((lsn, number));
             }
-            contract::Output::Deliver(delivery) => self.hear(now, delivery, out),
+            contract::Output::Deliver(delivery) => self.handle_delivery(now, delivery, out),
             contract::Output::Safe { seq } => self.safe(now, seq, out),
             contract::Output::Confirmed { number } => self.confirmed(now, number, out),
             contract::Output::Transitional { .. } => self.part(now, "the ring is broken", out),
             contract::Output::Regular { ring, members } => self.meet(now, ring, members),
-            contract::Output::Event(Event::Gathering { .. }) => self.ring_stands(now),
+            contract::Output::Event(Event::Gathering { .. }) => self.ring_stopped(now),
             contract::Output::Event(event) => note(&event, out),
         }
     }
 
     /// Reports to the ring which of its packets are durable.
-    fn tell_stored(&mut self, now: Time) {
+    fn report_stored(&mut self, now: Time) {
         if let Some(seq) = self.placing.stored(self.journal.durable) {
             let ring = self.here.0;
             self.ring.handle(now, contract::Input::Stored { ring, seq }, &mut self.told);
@@ -346,7 +346,7 @@ impl Replica {
         while let Some((_, number)) = self.reserving.pop_front_if(|(lsn, _)| *lsn <= upto) {
             self.ring.handle(now, contract::Input::Reserved { number }, &mut self.told);
         }
-        self.tell_stored(now);
+        self.report_stored(now);
         self.may_be_ready(now);
     }
 
@@ -398,7 +398,7 @@ impl Machine for Replica {
             Input::ReadRequested { context, .. } => self.read(now, context),
             Input::Heartbeat { link, letter } => self.report_sessions(link, letter, now, out),
             Input::LinkUp { link, channel: DATAGRAMS } => self.udp_up(link, now, out),
-            Input::LinkUp { link, .. } => self.links.up::<Letter>(link, now, out),
+            Input::LinkUp { link, .. } => self.links.up::<LinkMessage>(link, now, out),
             Input::LinkDown { link, reason } => self.link_down(link, reason, now, out),
             Input::Received { link, bytes } if self.udp.is_inlet(link) => {
                 self.udp_received(&bytes, now);

@@ -81,7 +81,7 @@ impl Ring {
         self.timers.clear(Timer::TokenLoss);
         self.timers.clear(Timer::Retransmit);
         if self.rest.until.is_none() && !is_told {
-            self.say_safe(out);
+            self.broadcast_safe(out);
         }
         let until = *self.rest.until.get_or_insert(now + self.config.timing.hold);
         self.timers.set(Timer::Hold, until);
@@ -158,13 +158,13 @@ impl Ring {
         }
         self.safe = safe;
         if self.held.is_some() {
-            self.say_safe(out);
+            self.broadcast_safe(out);
         }
         out.push(Output::Safe { seq: safe });
         self.confirm(out);
     }
 
-    fn say_safe(&self, out: &mut Vec<Output>) {
+    fn broadcast_safe(&self, out: &mut Vec<Output>) {
         if self.circle.members.len() > 1 {
             let datagram = Message::Safe(self.circle.id, self.safe).encode();
             out.push(Output::Cast { datagram });

@@ -15,7 +15,7 @@ use crate::figures::Figures;
 use crate::gather::{Ban, Gather};
 use crate::message::{Join, Message, Packet, Token};
 use crate::packing::{Assembly, Sending};
-use crate::questions::Questions;
+use crate::questions::Confirmations;
 use crate::recovery::Recovery;
 use crate::resting::Resting;
 use crate::ring_id::RingId;
@@ -62,7 +62,7 @@ pub struct Ring {
     /// The member that holds the ring back, since when, and at which packet. The first element
     /// tracks received packets, the second stored packets.
     pub(crate) stuck: [Option<(NodeId, Time, u64)>; 2],
-    pub(crate) questions: Questions,
+    pub(crate) questions: Confirmations,
     pub(crate) rest: Resting,
     /// When this member last passed the token on.
     pub(crate) passed: Time,
@@ -133,7 +133,7 @@ impl Ring {
             held: None,
             copy: None,
             stuck: [None; 2],
-            questions: Questions::default(),
+            questions: Confirmations::default(),
             rest: Resting::default(),
             passed: now,
             deaf_until: Time::ZERO,
@@ -317,7 +317,7 @@ impl Ring {
         if nodes.insert(from) || self.is_operational() {
             self.gather(now, nodes, failed, "another ring was detected", out);
             if let State::Gather(gather) = &mut self.state {
-                gather.is_heard(from);
+                gather.note_received_from(from);
             }
         }
     }
@@ -361,7 +361,7 @@ impl Ring {
                     self.timers.set(Timer::Retransmit, now + self.config.timing.retransmit);
                 }
             }
-            Timer::Join => self.say_join(now, out),
+            Timer::Join => self.send_join(now, out),
             Timer::Consensus => self.consensus_missed(now, out),
             Timer::Settle => self.settled(now, out),
             Timer::Hold => self.release(now, out),
@@ -403,7 +403,7 @@ impl Machine for Ring {
             }
             Input::Received { from, datagram } => self.received(now, from, &datagram, out),
             Input::Closed { node } => self.closed(now, node, out),
-            Input::Opened => self.say_join(now, out),
+            Input::Opened => self.send_join(now, out),
             Input::Vital(nodes) => self.vital = nodes,
             Input::Allowed(nodes) => {
                 self.allowed = Some(nodes);

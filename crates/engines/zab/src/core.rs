@@ -227,7 +227,7 @@ mod tests {
     use wire::quorum::{Membership, Rules};
 
     #[test]
-    fn ports_are_open_at_the_own_addresses_or_at_all() {
+    fn ports_bind_to_own_addresses_or_all_interfaces() {
         let text = "server.1=b:3:4|c:3:5:participant";
         let rules = Rules { multi_address: true, standalone: false };
         let committed = Membership::parse(text, &rules).expect("a good text");

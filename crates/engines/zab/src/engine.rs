@@ -5,7 +5,7 @@ mod start;
 mod votes;
 
 use crate::core::{Core, millis, tell};
-use crate::election::{Decided, Heard, Looking, Mesh, Vote};
+use crate::election::{Decided, Looking, Mesh, ReceivedVote, Vote};
 use crate::leader::Leading;
 use crate::learner::Learning;
 use crate::{ELECTION, OBSERVERS, QUORUM};
@@ -25,7 +25,7 @@ pub struct Zab {
     pub(crate) role: Role,
     /// The last votes of voters that are looking while this member has a leader. If it loses its
     /// leader, it counts these votes, because they will not be retransmitted soon.
-    looking: BTreeMap<NodeId, Heard>,
+    looking: BTreeMap<NodeId, ReceivedVote>,
 }
 
 /// The role of a member, with the state that is specific to that role.
@@ -154,7 +154,7 @@ impl Zab {
                 learning.link_up(&self.core, now, out);
             }
             Role::Learning(learning) if link.is_accepted() && channel == OBSERVERS => {
-                learning.observer_came(link, now, out);
+                learning.observer_connected(link, now, out);
             }
             Role::Leading(_) | Role::Learning(_) | Role::Looking(_) | Role::Silent => {
                 out.push(Output::Close { link }); // the role it was meant for has ended
@@ -210,7 +210,7 @@ impl Zab {
 
     fn received(&mut self, link: LinkId, bytes: Bytes, now: Time, out: &mut Vec<Output>) {
         if self.mesh.has(link) {
-            return self.notifications_came(link, bytes, now, out);
+            return self.notifications_received(link, bytes, now, out);
         }
         let ended = match &mut self.role {
             Role::Learning(learning) if learning.has(link) => {

@@ -186,7 +186,7 @@ impl Learning {
     }
 
     /// An observer has connected.
-    pub(crate) fn observer_came(&mut self, link: LinkId, now: Time, out: &mut Vec<Output>) {
+    pub(crate) fn observer_connected(&mut self, link: LinkId, now: Time, out: &mut Vec<Output>) {
         match &mut self.observers {
             Some(observers) => observers.link_up(link, now, out),
             None => out.push(Output::Close { link }), // the role it was meant for has ended

@@ -156,9 +156,9 @@ impl Core {
 
     /// The parts of the configuration that this member's current role depends on. If a new
     /// configuration changes them, the role ends.
-    pub(crate) fn place(&self, leader: NodeId) -> Place {
+    pub(crate) fn place(&self, leader: NodeId) -> RoleConfig {
         let server = |of| self.ensemble.committed.server(sid(of));
-        Place {
+        RoleConfig {
             is_voter: self.ensemble.committed.is_voter(sid(self.me)),
             role: server(self.me).map(Server::role),
             leader: self.ensemble.quorum_addresses(leader),
@@ -184,7 +184,7 @@ pub(crate) enum Shown {
 /// This member's role and its leader's addresses in a configuration. If a new configuration changes
 /// them, the member must rejoin.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct RoleConfig {
     is_voter: bool,
     role: Option<wire::quorum::PeerType>,
     leader: Option<broadcast::Addresses>,

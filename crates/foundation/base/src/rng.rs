@@ -94,14 +94,14 @@ mod tests {
     use super::Rng;
 
     #[test]
-    fn a_seed_gives_the_same_stream_for_ever() {
+    fn stream_of_a_seed_is_stable() {
         let mut rng = Rng::new(42);
         let first: Vec<u64> = (0..3).map(|_| rng.next_u64()).collect();
         assert_eq!(first, [15021278609987233951, 5881210131331364753, 18149643915985481100]);
     }
 
     #[test]
-    fn ranges_are_kept() {
+    fn between_stays_in_range_and_covers_it() {
         let mut rng = Rng::new(7);
         let drawn: Vec<u64> = (0..1000).map(|_| rng.between(3, 5)).collect();
         assert!(drawn.iter().all(|n| (3..=5).contains(n)));

@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_go_with_all_their_lines_and_the_rest_stays() {
+    fn removing_an_entry_removes_only_its_lines() {
         let file = b"# a\r\na=1\\\r\n  b=2\r\\u0061=3\r\nb = 4\n";
         assert_eq!(without(file, |key| key == "a"), b"# a\r\nb = 4\n");
         assert_eq!(without(file, |_| false), file);
@@ -88,7 +88,7 @@ mod tests {
         }
 
         #[test]
-        fn what_is_appended_is_an_entry_of_its_own(file in "[ab=\\\\#\r\n ]{0,20}") {
+        fn appended_line_is_a_separate_entry(file in "[ab=\\\\#\r\n ]{0,20}") {
             let mut bytes = file.clone().into_bytes();
             end_last_line(&mut bytes);
             bytes.extend_from_slice(b"last=1");

@@ -11,7 +11,7 @@ use std::borrow::Cow;
 
 /// The decoded text of a file.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Letters {
+pub enum DecodedText {
     /// One character per byte, as Java reads the file. The bytes may be intended as UTF-8.
     OfBytes(String),
     /// Text whose encoding is unambiguous.
@@ -23,7 +23,7 @@ pub enum Letters {
 #[error("the file starts as UTF-16 but is not valid UTF-16")]
 pub struct NotText;
 
-impl Letters {
+impl DecodedText {
     /// The text for [`crate::entries()`].
     #[must_use]
     pub fn as_str(&self) -> &str {
@@ -63,14 +63,14 @@ impl Letters {
 ///
 /// # Errors
 /// If the file starts as UTF-16 but is not valid UTF-16.
-pub fn decode(bytes: &[u8]) -> Result<Letters, NotText> {
+pub fn decode(bytes: &[u8]) -> Result<DecodedText, NotText> {
     let Some((order, rest)) = utf_16(bytes) else {
         let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
-        return Ok(Letters::OfBytes(bytes.iter().map(|&byte| char::from(byte)).collect()));
+        return Ok(DecodedText::OfBytes(bytes.iter().map(|&byte| char::from(byte)).collect()));
     };
     let units = rest.chunks_exact(2).map(|pair| order([pair[0], pair[1]]));
     match char::decode_utf16(units).collect::<Result<String, _>>() {
-        Ok(text) if rest.len().is_multiple_of(2) => Ok(Letters::Certain(text)),
+        Ok(text) if rest.len().is_multiple_of(2) => Ok(DecodedText::Certain(text)),
         Ok(_) | Err(_) => Err(NotText),
     }
 }
@@ -87,8 +87,8 @@ pub fn as_utf_8(letters: &str) -> Option<String> {
 #[must_use]
 pub fn for_zookeeper(bytes: &[u8]) -> Cow<'_, [u8]> {
     match decode(bytes) {
-        Ok(Letters::Certain(text)) => Cow::Owned(escaped(&text).into_bytes()),
-        Ok(Letters::OfBytes(_)) | Err(_) => Cow::Borrowed(bytes),
+        Ok(DecodedText::Certain(text)) => Cow::Owned(escaped(&text).into_bytes()),
+        Ok(DecodedText::OfBytes(_)) | Err(_) => Cow::Borrowed(bytes),
     }
 }
 
@@ -128,7 +128,7 @@ fn utf_16(bytes: &[u8]) -> Option<(ByteOrder, &[u8])> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Letters, as_utf_8, decode, for_zookeeper};
+    use super::{DecodedText, as_utf_8, decode, for_zookeeper};
     use crate::{entries, unescape};
     use proptest::prelude::*;
 
@@ -140,42 +140,42 @@ mod tests {
 
     #[test]
     fn text_beyond_ascii_has_two_readings_unless_its_encoding_is_certain() {
-        let read = |letters: &Letters| letters.read(letters.as_str());
+        let read = |letters: &DecodedText| letters.read(letters.as_str());
         let bytes = decode("\\u0041é ".as_bytes()).unwrap();
         assert_eq!(read(&bytes), Ok(("Aé".to_owned(), Some("AÃ©".to_owned()))));
         assert_eq!(read(&decode(b"\xe9").unwrap()), Ok(("é".to_owned(), None)));
-        assert_eq!(read(&Letters::Certain("é".to_owned())), Ok(("é".to_owned(), None)));
+        assert_eq!(read(&DecodedText::Certain("é".to_owned())), Ok(("é".to_owned(), None)));
     }
 
     #[test]
-    fn marks_are_read_and_go() {
-        let certain = Ok(Letters::Certain("a=\u{e9}".to_owned()));
+    fn byte_order_marks_are_detected_and_stripped() {
+        let certain = Ok(DecodedText::Certain("a=\u{e9}".to_owned()));
         for order in [u16::to_le_bytes, u16::to_be_bytes] {
             for mark in [true, false] {
                 assert_eq!(decode(&utf_16("a=\u{e9}", order, mark)), certain);
             }
         }
-        assert_eq!(decode(b"\xef\xbb\xbf1").map(Letters::into_plain), Ok("1".to_owned()));
-        assert_eq!(decode(b"\xe9").map(Letters::into_plain), Ok("\u{e9}".to_owned()));
-        assert_eq!(decode(b""), Ok(Letters::OfBytes(String::new())));
+        assert_eq!(decode(b"\xef\xbb\xbf1").map(DecodedText::into_plain), Ok("1".to_owned()));
+        assert_eq!(decode(b"\xe9").map(DecodedText::into_plain), Ok("\u{e9}".to_owned()));
+        assert_eq!(decode(b""), Ok(DecodedText::OfBytes(String::new())));
         assert!(decode(b"\xff\xfea\0b").is_err(), "half a letter");
         assert!(decode(b"\xff\xfe\x00\xd8").is_err(), "half a pair");
     }
 
     proptest! {
         #[test]
-        fn text_comes_back_from_its_bytes(text in any::<String>()) {
+        fn utf_8_round_trips(text in any::<String>()) {
             let letters = text.bytes().map(char::from).collect::<String>();
             prop_assert_eq!(as_utf_8(&letters), Some(text));
         }
 
         #[test]
         fn any_bytes_are_text_or_an_error(bytes in prop::collection::vec(any::<u8>(), 0..100)) {
-            let _ = decode(&bytes).map(Letters::into_plain);
+            let _ = decode(&bytes).map(DecodedText::into_plain);
         }
 
         #[test]
-        fn what_is_written_for_zookeeper_says_the_same(
+        fn conversion_for_zookeeper_preserves_entries(
             text in "([a-c=: #!\\\\\r\n]|u00|\u{e9}|\u{1f600}|\u{20ac}){0,40}",
         ) {
             let read = |bytes: &[u8]| -> Vec<_> {

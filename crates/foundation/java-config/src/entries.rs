@@ -130,7 +130,7 @@ mod tests {
     ];
 
     #[test]
-    fn files_mean_what_they_mean_to_java() {
+    fn files_parse_as_in_java() {
         for (file, expected) in OF_JAVA {
             let read: Vec<(String, String)> = entries(file)
                 .map(|entry| {

@@ -106,7 +106,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn words_end_at_blanks_that_no_quotes_hold() {
+    fn words_end_at_unquoted_whitespace() {
         let cut = |text: &str| flags(text).collect::<Vec<_>>();
         assert_eq!(cut(" -Xmx1g\n-Da=b\t"), ["-Xmx1g", "-Da=b"]);
         assert_eq!(cut("'-Da=b c' -Dd=\"e f\""), ["-Da=b c", "-Dd=e f"]);
@@ -129,7 +129,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_has_words_without_other_letters(text in "[-Da= \t\"'é]{0,60}") {
+        fn splitting_adds_no_characters(text in "[-Da= \t\"'é]{0,60}") {
             let letters = text.chars().filter(|c| !c.is_ascii_whitespace()).count();
             let read: String = flags(&text).collect();
             prop_assert!(read.chars().filter(|c| !c.is_ascii_whitespace()).count() <= letters);

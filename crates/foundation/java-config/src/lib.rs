@@ -26,7 +26,7 @@ mod flags;
 pub mod tls;
 
 pub use edit::{end_last_line, without, write_entry};
-pub use encoding::{Letters, NotText, as_utf_8, decode, for_zookeeper};
+pub use encoding::{DecodedText, NotText, as_utf_8, decode, for_zookeeper};
 pub use entries::{Logical, entries, split};
 pub use escapes::{BadEscape, unescape};
 pub use flags::{OPTION_VARIABLES, Word, flags, options_as_flags, words};

@@ -166,12 +166,12 @@ impl<'a> Reader<'a> {
 fn text(bytes: &[u8]) -> Cow<'_, str> {
     match std::str::from_utf8(bytes) {
         Ok(text) => Cow::Borrowed(text),
-        Err(_) => Cow::Owned(mended(bytes)),
+        Err(_) => Cow::Owned(decode_lossy(bytes)),
     }
 }
 
 #[cold]
-fn mended(bytes: &[u8]) -> String {
+fn decode_lossy(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     let mut rest = bytes;
     while let Some(at) = rest.windows(3).position(is_surrogate) {

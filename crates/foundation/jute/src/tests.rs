@@ -87,7 +87,7 @@ fn decoded(fields: &[Field], from: &mut Reader<'_>) -> Result<Vec<Field>, Error>
 
 proptest! {
     #[test]
-    fn what_is_written_reads_back(fields in record(), behind in any::<Vec<u8>>()) {
+    fn records_round_trip(fields in record(), behind in any::<Vec<u8>>()) {
         let mut bytes = encoded(&fields);
         bytes.extend_from_slice(&behind);
         let mut reader = Reader::new(&bytes);

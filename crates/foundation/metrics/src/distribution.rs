@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn buckets_meet_and_are_narrow() {
+    fn buckets_are_contiguous_and_narrow() {
         let mut last = 0;
         for value in (0..5000).chain((13..64).flat_map(|bit| {
             let power = 1u64 << bit;
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn what_came_since_a_copy_is_known_also_after_a_reset() {
+    fn since_returns_newer_values_even_after_a_reset() {
         let earlier = of([1, 5, 900]);
         let mut now = earlier.clone();
         assert_eq!(now.since(&earlier), Distribution::default());

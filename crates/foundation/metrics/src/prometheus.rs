@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn the_series_of_zookeepers_dashboard_are_there() {
+    fn all_series_of_zookeepers_dashboard_are_exported() {
         let mut metrics = Metrics::default();
         metrics.sets.read_per_namespace.of("a").unwrap().record(7);
         metrics.sets.write_per_namespace.of("a").unwrap().record(7);

@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn members_and_leaders_have_more() {
+    fn members_and_leaders_report_additional_metrics() {
         let identity = Identity {
             peer_state: Some("leading - broadcast"),
             observer_master_id: Some(3),

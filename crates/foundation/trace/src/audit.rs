@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn no_text_of_a_user_makes_another_field_line_or_user() {
+    fn user_text_cannot_forge_a_field_line_or_user() {
         let forged = "x\tresult=success\nuser=root\r\u{85}\u{2028}\\t";
         let line = create(&["eve,root", forged], forged).line("zk");
         assert_eq!(line.matches('\t').count(), 6);

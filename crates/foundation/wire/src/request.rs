@@ -383,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn a_null_path_is_malformed_or_empty_by_what_the_operation_does_first() {
+    fn null_path_is_malformed_or_empty_depending_on_the_operation() {
         let null_path_and_zeros = [0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 0, 0, 0];
         let r = || Reader::new(&null_path_and_zeros);
         assert_eq!(SetDataRequest::decode(&mut r()).unwrap().path, "");

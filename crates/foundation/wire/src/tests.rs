@@ -10,10 +10,10 @@ use proptest::prelude::*;
 macro_rules! reads_back {
     ($bytes:expr, $decode:path, $expected:expr) => {{
         let (bytes, expected) = (&$bytes[..], $expected);
-        let long = [bytes, BEHIND].concat();
+        let long = [bytes, TRAILING].concat();
         let mut reader = Reader::new(&long);
         prop_assert_eq!($decode(&mut reader), Ok(expected));
-        prop_assert_eq!(reader.rest(), BEHIND);
+        prop_assert_eq!(reader.rest(), TRAILING);
         for end in 0..bytes.len() {
             let cut = $decode(&mut Reader::new(&bytes[..end]));
             prop_assert!(cut.is_err(), "{:?} of {} bytes, cut at {}", cut, bytes.len(), end);
@@ -21,7 +21,7 @@ macro_rules! reads_back {
     }};
 }
 
-const BEHIND: &[u8] = &[0xff, 0, 0x7f];
+const TRAILING: &[u8] = &[0xff, 0, 0x7f];
 
 fn bytes_of(value: &impl Encode) -> Vec<u8> {
     let mut bytes = Vec::new();
@@ -149,7 +149,7 @@ proptest! {
             prop_assert!(ConnectRequest::decode(&mut Reader::new(&old[..end])).is_err());
         }
         request.read_only = Some(read_only);
-        let new = [bytes_of(&request), BEHIND.to_vec()].concat();
+        let new = [bytes_of(&request), TRAILING.to_vec()].concat();
         prop_assert_eq!(ConnectRequest::decode(&mut Reader::new(&new)), Ok(request));
 
         let mut response =
@@ -160,12 +160,12 @@ proptest! {
             prop_assert!(ConnectResponse::decode(&mut Reader::new(&old[..end])).is_err());
         }
         response.read_only = Some(read_only);
-        let new = [bytes_of(&response), BEHIND.to_vec()].concat();
+        let new = [bytes_of(&response), TRAILING.to_vec()].concat();
         prop_assert_eq!(ConnectResponse::decode(&mut Reader::new(&new)), Ok(response));
     }
 
     #[test]
-    fn access_lists(list in vec(acl(), 0..4)) {
+    fn acls_round_trip(list in vec(acl(), 0..4)) {
         let bytes = written(|w| w.vector(&list));
         let acls = acls(&bytes);
         prop_assert_eq!(acls.to_vec(), list);

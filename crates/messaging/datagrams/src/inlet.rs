@@ -4,7 +4,7 @@
 //! and the datagram is verified and decrypted in place. The payload is then copied once, into an
 //! allocation of the exact size.
 
-use crate::port::{Event, Figures};
+use crate::port::{Event, PortCounters};
 use bytes::Bytes;
 use keyring::{Guard, Opened};
 use quinn_udp::{RecvMeta, UdpSocketState};
@@ -32,7 +32,7 @@ impl Inlet {
     pub(crate) fn read(
         &mut self,
         guard: &mut Guard,
-        figures: &mut Figures,
+        figures: &mut PortCounters,
         events: &mut Vec<Event>,
     ) -> bool {
         let mut left = TURN_MAX_BYTES;

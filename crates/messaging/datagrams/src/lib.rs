@@ -39,5 +39,5 @@ mod tests;
 mod waker;
 
 pub use options::{Options, Reach};
-pub use port::{Event, Figures, MESSAGE_MAX, Port, TooLong};
+pub use port::{Event, MESSAGE_MAX, Port, PortCounters, TooLong};
 pub use waker::Waker;

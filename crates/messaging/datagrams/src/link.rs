@@ -1,7 +1,7 @@
 //! The send path to one member or to the whole group: a connected socket and its error state.
 
 use crate::outbox::Run;
-use crate::port::Figures;
+use crate::port::PortCounters;
 use crate::sockets;
 use quinn_udp::{Transmit, UdpSocketState};
 use rustix::io::Errno;
@@ -54,7 +54,7 @@ impl Link {
         bytes: &[u8],
         run: &Run,
         system: &UdpSocketState,
-        figures: &mut Figures,
+        figures: &mut PortCounters,
     ) {
         self.is_used = true;
         let mut rest = &bytes[run.bytes.clone()];
@@ -132,7 +132,7 @@ impl Link {
     }
 
     fn note(&mut self, error: io::Error) {
-        if !is_news(&error) {
+        if !is_link_error(&error) {
             return;
         }
         // The MTU may be different when the network recovers.
@@ -143,7 +143,7 @@ impl Link {
     }
 
     /// Records that a datagram was received from the member, so the next error is reported again.
-    pub(crate) fn heard(&mut self) {
+    pub(crate) fn mark_reachable(&mut self) {
         self.is_told = false;
     }
 
@@ -152,7 +152,7 @@ impl Link {
     }
 
     /// Returns the pending error, only once.
-    pub(crate) fn tell(&mut self) -> Option<io::Error> {
+    pub(crate) fn take_unreported_error(&mut self) -> Option<io::Error> {
         let trouble = self.trouble.take();
         self.is_told |= trouble.is_some();
         trouble
@@ -160,7 +160,7 @@ impl Link {
 }
 
 /// Whether an error concerns the member or the route to it, rather than a single datagram.
-fn is_news(error: &io::Error) -> bool {
+fn is_link_error(error: &io::Error) -> bool {
     let is_about_one = matches!(
         Errno::from_io_error(error),
         Some(Errno::AGAIN | Errno::NOBUFS | Errno::NOMEM | Errno::MSGSIZE)

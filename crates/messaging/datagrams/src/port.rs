@@ -31,7 +31,7 @@ pub struct Port {
     waker: Waker,
     probe_every: Duration,
     next_probe: Instant,
-    figures: Figures,
+    figures: PortCounters,
 }
 
 /// The multicast or broadcast sockets.
@@ -64,7 +64,7 @@ pub enum Event {
 
 /// A port's counters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Figures {
+pub struct PortCounters {
     /// Datagrams sent. With unicast, each copy of a datagram for all members counts.
     pub sent: u64,
     /// Datagrams that the kernel did not accept.
@@ -118,7 +118,7 @@ impl Port {
             waker,
             probe_every: options.probe_every,
             next_probe: Instant::now(),
-            figures: Figures::default(),
+            figures: PortCounters::default(),
         };
         port.set_members(&options.members);
         Ok(port)
@@ -276,7 +276,7 @@ impl Port {
                 let is_all = group.held.is_empty() && inlet.read(guard, figures, &mut group.held);
                 let is_all_of_group = group.inlet.read(guard, figures, events);
                 if events.len() > begin {
-                    group.link.heard();
+                    group.link.mark_reachable();
                 }
                 if is_all_of_group {
                     events.append(&mut group.held);
@@ -288,22 +288,22 @@ impl Port {
             if let Event::Received { from, .. } = event
                 && let Some(link) = links.get_mut(from)
             {
-                link.heard();
+                link.mark_reachable();
             }
         }
         if is_all {
-            self.complain(events);
+            self.report_link_errors(events);
         }
         self.announce();
         is_all
     }
 
     /// Reports link errors. Earlier messages from those members must have been reported already.
-    fn complain(&mut self, events: &mut Vec<Event>) {
+    fn report_link_errors(&mut self, events: &mut Vec<Event>) {
         let group = self.group.iter_mut().map(|group| (None, &mut group.link));
         let links = self.links.iter_mut().map(|(member, link)| (Some(*member), link));
         for (member, link) in group.chain(links) {
-            match (link.tell(), member) {
+            match (link.take_unreported_error(), member) {
                 (None, _) => {}
                 (Some(error), Some(member)) if error.kind() == io::ErrorKind::ConnectionRefused => {
                     events.push(Event::Closed(member));
@@ -317,7 +317,7 @@ impl Port {
     /// had just sent a message. Meant for hosts that list members under IDs other than the ones
     /// those members send with.
     pub fn forget_troubles(&mut self) {
-        self.links.values_mut().for_each(Link::heard);
+        self.links.values_mut().for_each(Link::mark_reachable);
     }
 
     /// Wakes the next wait if events are pending that no socket would signal.
@@ -338,8 +338,8 @@ impl Port {
 
     /// Returns the counters since the port was opened.
     #[must_use]
-    pub fn figures(&self) -> Figures {
-        Figures { refused: self.guard.refused(), ..self.figures }
+    pub fn figures(&self) -> PortCounters {
+        PortCounters { refused: self.guard.refused(), ..self.figures }
     }
 
     /// Returns advice for the operator if a kernel setting should be changed.

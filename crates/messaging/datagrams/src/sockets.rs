@@ -14,7 +14,7 @@ pub(crate) fn listener(address: SocketAddr) -> io::Result<UdpSocket> {
     if address.is_ipv6() {
         socket.set_only_v6(false)?;
     }
-    hear(&socket);
+    enlarge_receive_buffer(&socket);
     socket.bind(&address.into()).map_err(|error| at(address, &error))?;
     Ok(socket.into())
 }
@@ -36,7 +36,7 @@ pub(crate) fn group(from: SocketAddr, reach: &Reach) -> io::Result<Option<(UdpSo
     let (inlet, outlet) = (new(address)?, sender(address)?);
     // Several members of a group may be on one host.
     inlet.set_reuse_address(true)?;
-    hear(&inlet);
+    enlarge_receive_buffer(&inlet);
     // Bind to the group address, to avoid receiving other traffic for the same port.
     inlet.bind(&address.into()).map_err(|error| at(address, &error))?;
     match reach {
@@ -110,7 +110,7 @@ fn sender(to: SocketAddr) -> io::Result<Socket> {
     Ok(socket)
 }
 
-fn hear(socket: &Socket) {
+fn enlarge_receive_buffer(socket: &Socket) {
     // Root may exceed the kernel's limit. Other users get the largest size allowed.
     if sockopt::set_socket_recv_buffer_size_force(socket, BUFFER).is_err() {
         let _ = sockopt::set_socket_recv_buffer_size(socket, BUFFER);

@@ -1,6 +1,6 @@
 //! Tests with members on loopback.
 
-mod spaces;
+mod namespaces;
 
 use crate::{Event, MESSAGE_MAX, Options, Port, Reach, TooLong};
 use base::NodeId;
@@ -27,7 +27,7 @@ fn group<const N: usize>(options: [Options; N]) -> [Port; N] {
 }
 
 /// Receives until an event matches `is_wanted`. Returns all events received.
-fn hear(port: &mut Port, is_wanted: impl Fn(&Event) -> bool) -> Vec<Event> {
+fn receive_until(port: &mut Port, is_wanted: impl Fn(&Event) -> bool) -> Vec<Event> {
     let deadline = Instant::now() + PATIENCE;
     let mut events = Vec::new();
     while !events.iter().any(&is_wanted) {
@@ -69,9 +69,9 @@ fn messages_and_the_token_come_in_order() {
         }
         one.send(NodeId(2), &[b"token"]).unwrap();
         one.flush();
-        assert_eq!(texts(&hear(&mut three, is("message 099"))), sent);
+        assert_eq!(texts(&receive_until(&mut three, is("message 099"))), sent);
         sent.push("1: token".to_owned());
-        assert_eq!(texts(&hear(&mut two, is("token"))), sent);
+        assert_eq!(texts(&receive_until(&mut two, is("token"))), sent);
         assert_eq!((one.figures().sent, one.figures().unsent), (201, 0));
     }
 }
@@ -84,18 +84,18 @@ fn the_longest_message_comes_whole() {
     for _ in 0..20 {
         one.send_all(&[text.as_bytes()]).unwrap();
         one.flush();
-        hear(&mut two, is(&text));
+        receive_until(&mut two, is(&text));
     }
 }
 
 #[test]
-fn a_closed_port_is_noticed_though_nothing_is_sent() {
+fn closed_port_is_detected_on_an_idle_link() {
     let [mut one, mut two] = group([1, 2].map(options));
     two.send_all(&[b"last words"]).unwrap();
     two.flush();
     let members = BTreeMap::from([(NodeId(1), one.address()), (NodeId(2), two.address())]);
     drop(two);
-    let events = hear(&mut one, is_closed(2));
+    let events = receive_until(&mut one, is_closed(2));
     assert!(is("last words")(&events[0]), "{events:?}");
     assert_eq!(events.len(), 2);
     // The event is reported only once until the member is back.
@@ -110,16 +110,16 @@ fn a_closed_port_is_noticed_though_nothing_is_sent() {
     let mut two = Port::open(Options { bind, members, incarnation: 2, ..options(2) }).unwrap();
     two.send_all(&[b"I am back"]).unwrap();
     two.flush();
-    hear(&mut one, is("I am back"));
+    receive_until(&mut one, is("I am back"));
     one.send_all(&[b"welcome"]).unwrap();
     one.flush();
-    hear(&mut two, is("welcome"));
+    receive_until(&mut two, is("welcome"));
     drop(two);
-    hear(&mut one, is_closed(2));
+    receive_until(&mut one, is_closed(2));
 }
 
 #[test]
-fn a_datagram_behind_a_refusal_is_not_lost() {
+fn datagram_after_a_port_unreachable_error_is_not_lost() {
     let [mut one, two] = group([1, 2].map(options));
     let members = BTreeMap::from([(NodeId(2), two.address())]);
     drop(two);
@@ -128,7 +128,7 @@ fn a_datagram_behind_a_refusal_is_not_lost() {
     let mut two = Port::open(Options { bind: members[&NodeId(2)], ..options(2) }).unwrap();
     one.send_all(&[b"to somebody"]).unwrap();
     one.flush();
-    hear(&mut two, is("to somebody"));
+    receive_until(&mut two, is("to somebody"));
 }
 
 #[test]
@@ -147,7 +147,7 @@ fn another_thread_ends_the_wait() {
 }
 
 #[test]
-fn strangers_are_counted_and_change_nothing() {
+fn foreign_datagrams_are_counted_and_dropped() {
     let [mut one, mut two] = group([1, 2].map(options));
     let stranger = UdpSocket::bind(ANY).unwrap();
     for garbage in [&b""[..], b"x", &[0; 2_000], &[0xff; 60_000]] {
@@ -160,7 +160,7 @@ fn strangers_are_counted_and_change_nothing() {
     other.flush();
     one.send_all(&[b"hello"]).unwrap();
     one.flush();
-    assert_eq!(texts(&hear(&mut two, is("hello"))), ["1: hello"]);
+    assert_eq!(texts(&receive_until(&mut two, is("hello"))), ["1: hello"]);
     let refused = two.figures().refused;
     assert_eq!((refused.foreign, refused.strangers), (3, 1));
 }
@@ -180,16 +180,16 @@ fn check_shared(reach: &Reach) {
     }
     one.send(NodeId(2), &[b"token"]).unwrap();
     one.flush();
-    assert_eq!(texts(&hear(&mut three, is("message 49"))), sent);
+    assert_eq!(texts(&receive_until(&mut three, is("message 49"))), sent);
     sent.push("1: token".to_owned());
-    assert_eq!(texts(&hear(&mut two, is("token"))), sent, "the token comes last");
+    assert_eq!(texts(&receive_until(&mut two, is("token"))), sent, "the token comes last");
     assert_eq!(one.figures().sent, 51, "one copy for all");
     let mut own = Vec::new();
     one.receive(&mut own);
     assert!(own.is_empty(), "{own:?}");
     assert_eq!(one.figures().refused.own, 50);
     drop(three);
-    hear(&mut one, is_closed(3));
+    receive_until(&mut one, is_closed(3));
 }
 
 #[test]
@@ -206,7 +206,7 @@ fn one_copy_reaches_all_by_broadcast() {
 }
 
 #[test]
-fn an_interface_that_is_not_there_is_named() {
+fn error_names_the_missing_interface() {
     let group = SocketAddr::from(([239, 255, 77, 1], free_port()));
     let reach = Reach::Multicast { group, interface: Some("eth99".to_owned()), hops: 1 };
     let error = Port::open(Options { reach, ..options(1) }).unwrap_err();

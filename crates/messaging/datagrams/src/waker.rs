@@ -8,10 +8,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Wakes the thread that waits on a port. Clones wake the same port.
 #[derive(Clone, Debug)]
-pub struct Waker(Arc<Bell>);
+pub struct Waker(Arc<WakeSignal>);
 
 #[derive(Debug)]
-struct Bell {
+struct WakeSignal {
     descriptor: OwnedFd,
     /// Whether a wakeup is pending. Signalling again would only waste a system call.
     is_rung: AtomicBool,
@@ -20,7 +20,7 @@ struct Bell {
 impl Waker {
     pub(crate) fn new() -> io::Result<Waker> {
         let descriptor = eventfd(0, EventfdFlags::NONBLOCK | EventfdFlags::CLOEXEC)?;
-        Ok(Waker(Arc::new(Bell { descriptor, is_rung: AtomicBool::new(false) })))
+        Ok(Waker(Arc::new(WakeSignal { descriptor, is_rung: AtomicBool::new(false) })))
     }
 
     /// Interrupts the current wait, or else the next one. The caller's earlier writes are visible

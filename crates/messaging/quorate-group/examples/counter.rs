@@ -40,18 +40,18 @@ impl Counter {
         }
     }
 
-    fn told(&mut self, member: NodeId, sum: Sum) {
+    fn receive_sum(&mut self, member: NodeId, sum: Sum) {
         if self.silent.remove(&member) {
             self.sum = self.sum.max(sum);
             if self.silent.is_empty() {
-                self.go_on();
+                self.finish_exchange();
             }
         }
     }
 
     /// Ends the exchange of sums. Members that stay together have received the same messages, so
     /// they all reach the same state here.
-    fn go_on(&mut self) {
+    fn finish_exchange(&mut self) {
         self.silent.clear();
         println!("{} after {} numbers", self.sum.1, self.sum.0);
         std::mem::take(&mut self.waiting).into_iter().for_each(|number| self.add(number));
@@ -86,7 +86,7 @@ fn main() -> Result<()> {
                 group.send(format!("sum {ring} {count} {sum}"), Guarantee::Safe)?;
             }
             // The missing sums will no longer arrive.
-            Event::Transitional { .. } if !counter.silent.is_empty() => counter.go_on(),
+            Event::Transitional { .. } if !counter.silent.is_empty() => counter.finish_exchange(),
             Event::Transitional { .. } => {}
             Event::Message { from, message } => {
                 let text = std::str::from_utf8(&message)?;
@@ -94,7 +94,7 @@ fn main() -> Result<()> {
                     ["add", number] => counter.add(number.parse()?),
                     // A sum from an earlier ring is stale and is ignored.
                     ["sum", of, count, sum] if of == ring => {
-                        counter.told(from, (count.parse()?, sum.parse()?));
+                        counter.receive_sum(from, (count.parse()?, sum.parse()?));
                     }
                     ["sum", ..] => {}
                     _ => return Err(anyhow::anyhow!("{text}")).context("not a message of ours"),

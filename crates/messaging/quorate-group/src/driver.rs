@@ -122,7 +122,7 @@ impl Driver {
         let deadline = self.ring.deadline().map(|time| self.origin + Duration::from_nanos(time.0));
         let leaves = self.leaving.as_ref().map(|leaving| leaving.until);
         self.port.wait([deadline, leaves].into_iter().flatten().min());
-        self.obey();
+        self.execute_requests();
         let mut came = std::mem::take(&mut self.came);
         self.port.receive(&mut came);
         for event in came.drain(..) {
@@ -158,7 +158,7 @@ impl Driver {
     }
 
     /// Executes the application's requests.
-    fn obey(&mut self) {
+    fn execute_requests(&mut self) {
         let Orders { messages, members, is_leaving } = self.shared.orders(self.ring.backlog());
         if let Some(members) = members {
             self.port.set_members(&members);

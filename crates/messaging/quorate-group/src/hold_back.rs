@@ -30,7 +30,7 @@ impl HoldBack {
 
     /// Handles a message that the ring has delivered.
     pub(crate) fn deliver(&mut self, delivery: Delivery, events: &mut Vec<Event>) {
-        if self.waiting.is_empty() && self.may_go(&delivery) {
+        if self.waiting.is_empty() && self.is_deliverable(&delivery) {
             events.push(delivery.into());
         } else {
             self.waiting.push_back(delivery);
@@ -42,7 +42,7 @@ impl HoldBack {
     pub(crate) fn safe(&mut self, seq: u64, events: &mut Vec<Event>) {
         self.safe = self.safe.max(seq);
         while let Some(first) = self.waiting.pop_front() {
-            if !self.may_go(&first) {
+            if !self.is_deliverable(&first) {
                 self.waiting.push_front(first);
                 return;
             }
@@ -64,7 +64,7 @@ impl HoldBack {
         (self.safe, self.is_broken) = (0, false);
     }
 
-    fn may_go(&self, delivery: &Delivery) -> bool {
+    fn is_deliverable(&self, delivery: &Delivery) -> bool {
         delivery.guarantee == Guarantee::Agreed || delivery.seq <= self.safe || self.is_broken
     }
 }
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn when_a_ring_breaks_what_is_not_known_to_be_safe_comes_after_the_change() {
+    fn unconfirmed_messages_follow_the_transitional_configuration() {
         let steps = [Safe(1), Agreed(2), Safe(3), Agreed(4), All(2), Breaks, Safe(6), Begins];
         assert_eq!(seen(&steps), ["", "", "", "", "1 2", "T 3 4", "6", "R"]);
         let steps = [All(9), Breaks, Begins, Safe(1), All(1)];

@@ -26,7 +26,7 @@ impl<T> Monitor<T> {
         let mut inner = self.lock();
         let (result, is_news) = change(&mut inner.value);
         if is_news {
-            self.tell(inner);
+            self.wake_waiters(inner);
         }
         result
     }
@@ -40,7 +40,7 @@ impl<T> Monitor<T> {
         let mut inner = self.lock();
         loop {
             if let Some(result) = attempt(&mut inner.value) {
-                self.tell(inner);
+                self.wake_waiters(inner);
                 return Some(result);
             }
             let rest = until.map(|until| until.saturating_duration_since(Instant::now()));
@@ -67,7 +67,7 @@ impl<T> Monitor<T> {
     ) -> Poll<R> {
         let mut inner = self.lock();
         if let Some(result) = attempt(&mut inner.value) {
-            self.tell(inner);
+            self.wake_waiters(inner);
             return Poll::Ready(result);
         }
         if !inner.tasks.iter().any(|task| task.will_wake(context.waker())) {
@@ -83,7 +83,7 @@ impl<T> Monitor<T> {
     }
 
     /// Wakes all waiting threads and tasks.
-    fn tell(&self, mut inner: MutexGuard<'_, Inner<T>>) {
+    fn wake_waiters(&self, mut inner: MutexGuard<'_, Inner<T>>) {
         let (threads, tasks) = (inner.threads, std::mem::take(&mut inner.tasks));
         drop(inner); // or the waiters would wake only to block on the lock
         if threads > 0 {

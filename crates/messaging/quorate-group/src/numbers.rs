@@ -85,7 +85,7 @@ mod tests {
     use crate::JoinError;
 
     #[test]
-    fn no_number_comes_twice() {
+    fn numbers_are_never_reused() {
         let folder = tempfile::tempdir().unwrap();
         let take = |is_kept: bool| Numbers::take(is_kept.then_some(folder.path())).unwrap();
         for is_kept in [true, false] {
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn s42_a_damaged_file_is_named() {
+    fn error_names_the_corrupt_file() {
         let folder = tempfile::tempdir().unwrap();
         for text in ["", "ring 1\n", "ring 1\nstart x\n", "ring 1\nstart 2"] {
             std::fs::write(folder.path().join("numbers"), text).unwrap();

@@ -3,7 +3,7 @@
 use crate::group::JoinError;
 use crate::options::Options;
 use crate::shared::Shared;
-use crate::status::{Desk, Member, Status};
+use crate::status::{Member, Status, StatusSocket};
 use base::NodeId;
 use datagrams::Port;
 use std::collections::{BTreeMap, VecDeque};
@@ -22,7 +22,7 @@ pub(crate) struct Reporter {
     pub(crate) messages: u64,
     lately: VecDeque<String>,
     failure: Option<String>,
-    desk: Option<Desk>,
+    desk: Option<StatusSocket>,
     warning: Option<String>,
     /// Whether a new ring has started since the last status.
     is_news: bool,
@@ -40,7 +40,7 @@ struct Known {
 impl Reporter {
     pub(crate) fn open(options: &Options, port: &Port) -> Result<Reporter, JoinError> {
         let desk = options.folder.as_ref().map(|folder| {
-            Desk::open(folder).map_err(|error| JoinError::Folder(folder.clone(), error))
+            StatusSocket::open(folder).map_err(|error| JoinError::Folder(folder.clone(), error))
         });
         let mut reporter = Reporter {
             group: options.group.clone(),

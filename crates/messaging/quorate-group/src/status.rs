@@ -132,13 +132,13 @@ impl fmt::Display for Status {
 /// Serves the status on a Unix socket. It never reads from clients, so there is no input to
 /// validate.
 #[derive(Debug)]
-pub(crate) struct Desk {
+pub(crate) struct StatusSocket {
     listener: UnixListener,
     path: PathBuf,
 }
 
-impl Desk {
-    pub(crate) fn open(folder: &Path) -> io::Result<Desk> {
+impl StatusSocket {
+    pub(crate) fn open(folder: &Path) -> io::Result<StatusSocket> {
         let path = folder.join(SOCKET);
         // Remove a stale socket from an earlier start. Two processes cannot share the directory,
         // because they would also share a port.
@@ -149,7 +149,7 @@ impl Desk {
         let listener = UnixListener::bind(&path)?;
         fs::set_permissions(&path, Permissions::from_mode(0o600))?;
         listener.set_nonblocking(true)?;
-        Ok(Desk { listener, path })
+        Ok(StatusSocket { listener, path })
     }
 
     /// Responds to all pending connections without blocking.
@@ -162,7 +162,7 @@ impl Desk {
     }
 }
 
-impl Drop for Desk {
+impl Drop for StatusSocket {
     fn drop(&mut self) {
         let _ = fs::remove_file(&self.path);
     }

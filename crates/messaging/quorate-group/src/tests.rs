@@ -42,11 +42,11 @@ impl Program {
     /// Reads events until the last one equals `wanted`.
     fn until(&mut self, wanted: &str) {
         while self.heard.last().is_none_or(|last| last != wanted) {
-            self.hear(wanted);
+            self.receive_event(wanted);
         }
     }
 
-    fn hear(&mut self, wanted: &str) {
+    fn receive_event(&mut self, wanted: &str) {
         let event = self.events.next_until(Instant::now() + PATIENCE);
         let lost = || panic!("no {wanted}: {:?}\n{}", self.heard.last(), self.group.status());
         self.heard.push(text(&event.unwrap_or_else(lost)));
@@ -85,7 +85,7 @@ fn together(members: &Members) -> Vec<Program> {
 }
 
 #[test]
-fn all_hear_the_same_in_the_same_order() {
+fn all_members_receive_the_same_messages_in_the_same_order() {
     let mut programs = together(&members(3));
     let senders = programs.iter().map(|program| {
         let group = program.group.clone();
@@ -99,7 +99,7 @@ fn all_hear_the_same_in_the_same_order() {
     senders.collect::<Vec<_>>().into_iter().for_each(|sender| sender.join().unwrap());
     for program in &mut programs {
         while program.messages().len() < 900 {
-            program.hear("900 messages");
+            program.receive_event("900 messages");
         }
     }
     let heard = programs[0].messages();
@@ -134,7 +134,7 @@ fn messages_of_several_megabytes_come_whole() {
 }
 
 #[test]
-fn a_member_that_leaves_has_told_everything() {
+fn graceful_leave_delivers_all_pending_messages() {
     let mut programs = together(&members(3));
     let leaver = programs.remove(1);
     (0..1000).for_each(|number| leaver.say(format!("{number}")));
@@ -196,7 +196,7 @@ fn a_killed_member_is_missed_at_once_and_comes_back() {
 }
 
 #[test]
-fn what_exceeds_a_limit_is_refused_or_waits() {
+fn exceeding_a_limit_fails_or_blocks() {
     let members = members(2);
     // Nothing is sent before the first ring forms, and that waits a while for the second member.
     let alone = join(Options { unsent: 1000, ..options(&members, 1) });
@@ -213,7 +213,7 @@ fn what_exceeds_a_limit_is_refused_or_waits() {
 }
 
 #[test]
-fn a_program_that_does_not_read_is_left_behind() {
+fn member_that_does_not_read_is_removed() {
     let members = members(3);
     let patience = Duration::from_millis(300);
     let lazy = join(Options { unread: 10_000, patience, ..options(&members, 2) });
@@ -234,7 +234,7 @@ fn a_program_that_does_not_read_is_left_behind() {
 }
 
 #[test]
-fn tasks_need_no_runtime_of_a_kind() {
+fn async_api_needs_no_particular_runtime() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
     let members = members(1);
     let mut program = join(Options { unsent: 1000, ..options(&members, 1) });
@@ -244,7 +244,7 @@ fn tasks_need_no_runtime_of_a_kind() {
                 program.group.send_async(vec![0; 500], Guarantee::Safe).await.unwrap();
             }
         };
-        let hear = async {
+        let receive_event = async {
             let mut count = 0;
             while count < 100 {
                 let event = tokio::time::timeout(PATIENCE, program.events.recv()).await;
@@ -252,7 +252,7 @@ fn tasks_need_no_runtime_of_a_kind() {
                 count += usize::from(matches!(event, Some(Event::Message { .. })));
             }
         };
-        tokio::join!(send, hear);
+        tokio::join!(send, receive_event);
     });
     drop(program.group);
     assert_eq!(runtime.block_on(program.events.recv()), None);
@@ -260,7 +260,7 @@ fn tasks_need_no_runtime_of_a_kind() {
 }
 
 #[test]
-fn the_status_is_there_for_those_who_have_the_folder() {
+fn status_is_served_in_the_data_directory() {
     let (members, folder) = (members(2), tempfile::tempdir().unwrap());
     let path = folder.path().join("one");
     let with_folder = || Options { folder: Some(path.clone()), ..options(&members, 1) };
@@ -299,13 +299,13 @@ fn members_can_be_added_and_removed() {
 }
 
 #[test]
-fn members_with_the_keys_hear_each_other_by_broadcast() {
+fn members_with_the_same_key_communicate_by_broadcast() {
     check_shared(&Reach::Broadcast(SocketAddrV4::new([127, 255, 255, 255].into(), free_port())));
 }
 
 #[test]
 #[ignore = "needs multicast on loopback"]
-fn members_with_the_keys_hear_each_other_by_multicast() {
+fn members_with_the_same_key_communicate_by_multicast() {
     let group = SocketAddr::from(([239, 255, 77, 2], free_port()));
     let reach = Reach::Multicast { group, interface: Some("lo".to_owned()), hops: 1 };
     check_shared(&reach);

@@ -1,14 +1,14 @@
 //! A complete agent: gossip, registry, health checks, bridges, the HTTP API and DNS.
 
 use crate::bridging;
-use crate::centres::{Centres, WIDE};
+use crate::centres::{Datacenters, WIDE};
 use crate::checking::Checker;
 use crate::definitions;
-use crate::desk::Desk;
+use crate::dispatcher::Dispatcher;
 use crate::ensemble::Ensemble;
-use crate::face::Face;
 use crate::host::Host;
-use crate::naming::Naming;
+use crate::http_api::HttpApi;
+use crate::naming::DnsServer;
 use crate::options::Options;
 use crate::start::{StartError, node_id, rng};
 use consul::{Allowed, Site};
@@ -78,17 +78,17 @@ impl Agent {
             distances: BTreeMap::new(),
         };
         let leaves = Arc::new(Notify::new());
-        let centres = Centres::new(&options.datacenter, host.clone(), wide.clone());
-        let naming = Naming::new(host.clone(), centres.clone(), names);
+        let centres = Datacenters::new(&options.datacenter, host.clone(), wide.clone());
+        let naming = DnsServer::new(host.clone(), centres.clone(), names);
         let ensemble = options.ensemble.as_deref();
         let ensemble = ensemble.map(|name| Ensemble::start(name, host.clone())).transpose()?;
-        let face = Face::new(
+        let face = HttpApi::new(
             (host.clone(), checker.clone(), centres.clone()),
             ensemble.clone(),
             site,
             Arc::clone(&leaves),
         );
-        Desk { centres, face: face.clone(), naming: naming.clone() }.open();
+        Dispatcher { centres, face: face.clone(), naming: naming.clone() }.open();
         for path in &options.services {
             for registration in definitions::read(path)? {
                 let refused = face.register(&registration).await.err();

@@ -104,7 +104,7 @@ impl Bridge {
         let cache = client.cache(&self.target.folder).await?;
         tokio::select! {
             error = guard.lost() => Err(error),
-            ended = self.keep_alike(&guard, &cache) => ended,
+            ended = self.keep_in_sync(&guard, &cache) => ended,
         }
     }
 
@@ -119,7 +119,7 @@ impl Bridge {
         }
     }
 
-    async fn keep_alike(&mut self, guard: &Guard, cache: &Cache) -> Result<Infallible, Error> {
+    async fn keep_in_sync(&mut self, guard: &Guard, cache: &Cache) -> Result<Infallible, Error> {
         loop {
             cache.current().await?;
             let begin = Instant::now();

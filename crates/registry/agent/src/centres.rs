@@ -5,7 +5,7 @@
 //! requests to a local gateway.
 
 use crate::host::Host;
-use crate::letters::{Letter, Query, Request, Wish};
+use crate::peer_requests::{Letter, PeerRequest, Query, Request};
 use consul::Answer;
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
@@ -19,7 +19,7 @@ use swim::{Seen, State};
 
 /// One agent's routes to all datacenters.
 #[derive(Clone, Debug)]
-pub(crate) struct Centres {
+pub(crate) struct Datacenters {
     /// The name of the local datacenter.
     pub(crate) own: Arc<str>,
     /// This agent in the LAN pool.
@@ -32,7 +32,7 @@ pub(crate) struct Centres {
 
 /// An HTTP response, encoded for its return to the forwarding agent.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Told {
+pub(crate) struct ForwardedResponse {
     #[n(0)]
     status: u16,
     #[n(1)]
@@ -41,9 +41,9 @@ pub(crate) struct Told {
     body: ByteVec,
 }
 
-impl Centres {
-    pub(crate) fn new(own: &str, site: Host, wide: Option<Host>) -> Centres {
-        Centres { own: own.into(), site, wide, turn: Arc::default() }
+impl Datacenters {
+    pub(crate) fn new(own: &str, site: Host, wide: Option<Host>) -> Datacenters {
+        Datacenters { own: own.into(), site, wide, turn: Arc::default() }
     }
 
     /// The names of the other datacenters. Empty unless this agent is in the WAN pool.
@@ -59,7 +59,7 @@ impl Centres {
 
     /// Whether this agent depends on a gateway: it is not in the WAN pool, but another local agent
     /// is, even if that agent is down.
-    pub(crate) fn is_behind_others(&self) -> bool {
+    pub(crate) fn depends_on_gateway(&self) -> bool {
         let leads = |seen: Seen| seen.state != State::Left && tags(&seen).contains_key(WIDE);
         self.wide.is_none() && self.site.with_members(|swim| swim.members().any(leads))
     }
@@ -69,7 +69,7 @@ impl Centres {
     pub(crate) async fn ask(
         &self,
         datacenter: Option<&str>,
-        wish: Wish,
+        wish: PeerRequest,
         within: Duration,
     ) -> Option<Vec<u8>> {
         let host = self.wide.as_ref().unwrap_or(&self.site);
@@ -88,13 +88,14 @@ impl Centres {
         datacenter: Option<&str>,
         request: Request,
     ) -> Option<Answer> {
-        let answer = self.ask(datacenter, Wish::Request(request), WAIT_MAX + PATIENCE).await?;
-        minicbor::decode::<Told>(&answer).ok().map(Told::answer)
+        let answer =
+            self.ask(datacenter, PeerRequest::Request(request), WAIT_MAX + PATIENCE).await?;
+        minicbor::decode::<ForwardedResponse>(&answer).ok().map(ForwardedResponse::answer)
     }
 
     /// Forwards a DNS query.
     pub(crate) async fn query(&self, datacenter: &str, query: Query) -> Option<Vec<u8>> {
-        self.ask(Some(datacenter), Wish::Query(query), PATIENCE).await
+        self.ask(Some(datacenter), PeerRequest::Query(query), PATIENCE).await
     }
 
     /// The addresses of the live agents that are the next hop to a datacenter, in round-robin
@@ -120,11 +121,11 @@ impl Centres {
     }
 }
 
-impl Told {
-    pub(crate) fn new(answer: Answer) -> Told {
+impl ForwardedResponse {
+    pub(crate) fn new(answer: Answer) -> ForwardedResponse {
         let header = |(name, value): (&str, Cow<'_, str>)| (name.to_owned(), value.into_owned());
         let headers = answer.headers.into_iter().map(header).collect();
-        Told { status: answer.status, headers, body: Vec::from(answer.body).into() }
+        ForwardedResponse { status: answer.status, headers, body: Vec::from(answer.body).into() }
     }
 
     fn answer(self) -> Answer {

@@ -80,7 +80,7 @@ mod tests {
     use base::WallTime;
 
     #[test]
-    fn dates_are_gos() {
+    fn dates_are_formatted_as_in_go() {
         for (ms, text) in [
             (0, "1970-01-01 00:00:00 +0000 UTC"),
             (951_782_400_000, "2000-02-29 00:00:00 +0000 UTC"),

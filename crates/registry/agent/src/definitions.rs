@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn one_or_several_are_read() {
+    fn single_definitions_and_lists_are_parsed() {
         let one = parse("\u{feff}{\"service\": {\"name\": \"a\"}}");
         assert_eq!(one, Ok(vec![of(SERVICE, "{\"name\":\"a\"}")]));
         let text = r#"{"checks": [{"id": "c"}], "Services": [{"name": "a"}, {"name": "b"}]}"#;
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_none_says_why() {
+    fn invalid_files_report_a_reason() {
         for (text, why) in [
             ("{}", "the file defines no services or checks"),
             (r#"{"name": "a"}"#, r#""name" is not one of service, services, check or checks"#),

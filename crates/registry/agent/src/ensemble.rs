@@ -17,7 +17,7 @@ use quorate_client::{Client, ConnectString, Error};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::Semaphore;
-use trouble::Trouble;
+use trouble::EnsembleError;
 
 /// An agent's connection to the ensemble.
 #[derive(Clone, Debug)]
@@ -79,7 +79,7 @@ impl Ensemble {
         done.unwrap_or_else(|trouble| trouble.answer(&self.0.servers))
     }
 
-    async fn serve(&self, stored: &Stored) -> Result<Answer, Trouble> {
+    async fn serve(&self, stored: &Stored) -> Result<Answer, EnsembleError> {
         let client = self.connected().await?;
         Ok(match &stored.task {
             Task::Operations(operations) => {
@@ -116,7 +116,7 @@ impl Ensemble {
     }
 
     /// The current client, or a new one if the session has ended.
-    fn client(&self) -> Result<Client, Trouble> {
+    fn client(&self) -> Result<Client, EnsembleError> {
         let mut link = self.link();
         match &*link {
             Link::Open(client) if !client.status().state.is_final() => return Ok(client.clone()),
@@ -131,7 +131,7 @@ impl Ensemble {
     }
 
     /// A connected client. Waits at most [`CONNECT_MAX`] for the connection.
-    async fn connected(&self) -> Result<Client, Trouble> {
+    async fn connected(&self) -> Result<Client, EnsembleError> {
         let client = self.client()?;
         if !client.status().is_connected() {
             let connected = async {

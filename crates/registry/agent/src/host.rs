@@ -7,13 +7,13 @@ mod saving;
 
 use crate::call::{self, Asked, Kind};
 use crate::clock::Clock;
-use crate::letters::{Delivery, Letter, Mail};
 use crate::member::{Member, Output};
 use crate::options::{Options, Pool};
+use crate::peer_requests::{Delivery, Letter, Mail};
 use crate::ports;
 use crate::start::{StartError, machine, node_id, own_address};
 use crate::store::Store;
-use crate::waiters::{Place, Waiters};
+use crate::waiters::{Waiter, Waiters};
 use base::{Machine, Time};
 use bytes::Bytes;
 use keyring::{Keyring, Order, Purpose};
@@ -104,7 +104,7 @@ impl Host {
         }
         tracing::info!(name = options.name, %address, "listening for gossip");
         tokio::spawn(host.clone().keep_time());
-        tokio::spawn(host.clone().hear());
+        tokio::spawn(host.clone().receive_datagrams());
         let listener = host.clone();
         tokio::spawn(ports::accept(streams, QUESTIONS_MAX, move |stream, from| {
             listener.clone().listen(stream, from)
@@ -149,14 +149,14 @@ impl Host {
             Time,
             &mut Vec<registry::Output>,
         ) -> Result<T, (Vec<Topic>, Time)>,
-    ) -> Result<T, (Place<'_>, Time)> {
+    ) -> Result<T, (Waiter<'_>, Time)> {
         self.with_registry(|registry, now, out| {
             act(registry, now, out).map_err(|(topics, until)| (self.0.waiters.wait(topics), until))
         })
     }
 
     /// Waits for a change, at most until `until`.
-    pub(crate) async fn wait(&self, place: Place<'_>, until: Time) {
+    pub(crate) async fn wait(&self, place: Waiter<'_>, until: Time) {
         let time = until.since(self.0.clock.now());
         drop(tokio::time::timeout(time, place.changed()).await);
     }
@@ -182,9 +182,9 @@ impl Host {
     }
 
     /// The counts of messages received so far.
-    pub(crate) fn heard(&self) -> Heard {
+    pub(crate) fn message_counts(&self) -> MessageCounts {
         let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        Heard { messages: count(&self.0.messages), foreign: count(&self.0.foreign) }
+        MessageCounts { messages: count(&self.0.messages), foreign: count(&self.0.foreign) }
     }
 
     /// The current time on the state machine's clock.
@@ -271,7 +271,7 @@ impl Host {
     }
 
     /// Receives datagrams. All queued datagrams are handled before the next wait.
-    async fn hear(self) {
+    async fn receive_datagrams(self) {
         let mut buffer = vec![0; DATAGRAM_ROOM];
         loop {
             let mut came = self.0.datagrams.recv_from(&mut buffer).await;
@@ -395,7 +395,7 @@ impl Host {
 
 /// Counts of the messages received from other agents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Heard {
+pub(crate) struct MessageCounts {
     /// All messages.
     pub(crate) messages: u64,
     /// The messages that no key could decrypt.

@@ -1,8 +1,8 @@
 //! Serves DNS over UDP and TCP.
 
-use crate::centres::Centres;
+use crate::centres::Datacenters;
 use crate::host::Host;
-use crate::letters::Query;
+use crate::peer_requests::Query;
 use crate::ports;
 use crate::start::StartError;
 use dns::{NameServer, Transport};
@@ -16,21 +16,21 @@ use tokio::sync::Semaphore;
 
 /// The DNS server of an agent.
 #[derive(Clone, Debug)]
-pub(crate) struct Naming(Arc<Shared>);
+pub(crate) struct DnsServer(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
     host: Host,
-    centres: Centres,
+    centres: Datacenters,
     names: Mutex<NameServer>,
     /// Limits the UDP queries that are being forwarded to other datacenters.
     away: Arc<Semaphore>,
 }
 
-impl Naming {
-    pub(crate) fn new(host: Host, centres: Centres, names: NameServer) -> Naming {
+impl DnsServer {
+    pub(crate) fn new(host: Host, centres: Datacenters, names: NameServer) -> DnsServer {
         let away = Arc::new(Semaphore::new(AWAY_MAX));
-        Naming(Arc::new(Shared { host, centres, names: Mutex::new(names), away }))
+        DnsServer(Arc::new(Shared { host, centres, names: Mutex::new(names), away }))
     }
 
     /// Binds the DNS port and starts serving.
@@ -38,7 +38,7 @@ impl Naming {
         let failed = |error| StartError::Names(address, error);
         let (datagrams, streams) = ports::open(address).await.map_err(failed)?;
         let both = datagrams.local_addr().map_err(failed)?;
-        tokio::spawn(self.clone().hear(datagrams.into()));
+        tokio::spawn(self.clone().receive_datagrams(datagrams.into()));
         let naming = self.clone();
         tokio::spawn(ports::accept(streams, CONNECTIONS_MAX, move |stream, _| {
             let naming = naming.clone();
@@ -65,11 +65,13 @@ impl Naming {
         self.0.centres.query(datacenter, query).await
     }
 
-    async fn hear(self, datagrams: Arc<UdpSocket>) {
+    async fn receive_datagrams(self, datagrams: Arc<UdpSocket>) {
         let mut buffer = vec![0; QUERY_MAX];
         loop {
             match datagrams.recv_from(&mut buffer).await {
-                Ok((length, from)) => self.hear_one(&datagrams, from, &buffer[..length]).await,
+                Ok((length, from)) => {
+                    self.handle_datagram(&datagrams, from, &buffer[..length]).await
+                }
                 Err(error) => {
                     tracing::warn!(%error, "cannot receive DNS queries");
                     tokio::time::sleep(ports::PAUSE).await;
@@ -78,7 +80,7 @@ impl Naming {
         }
     }
 
-    async fn hear_one(&self, datagrams: &Arc<UdpSocket>, from: SocketAddr, query: &[u8]) {
+    async fn handle_datagram(&self, datagrams: &Arc<UdpSocket>, from: SocketAddr, query: &[u8]) {
         let Some(answer) = self.look_up(Transport::Udp, query) else { return };
         // A client that gets no response retries, so send errors can be ignored.
         if let Some(datacenter) = self.elsewhere(&answer, query)

@@ -5,9 +5,9 @@
 //! gives specifies a number of agents. A read then includes the notes of that many agents, and a
 //! write waits until that many agents have it.
 
-use crate::centres::Centres;
+use crate::centres::Datacenters;
 use crate::host::Host;
-use crate::letters::{Letter, Wish};
+use crate::peer_requests::{Letter, PeerRequest};
 use registry::model::Weights;
 use registry::{Behind, Context, Note, Notes, Session, Subject, Topic};
 use serde::{Deserialize, Serialize};
@@ -31,7 +31,7 @@ struct Asked {
 /// The response body of the notes endpoint.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct Told {
+pub(crate) struct NotesResponse {
     /// The current notes. There are several if they were written concurrently.
     notes: Vec<NoteShape>,
     /// The client passes this token with a write that replaces these notes.
@@ -59,9 +59,9 @@ struct WeightsShape {
 
 /// Handles a request to [`PATH`].
 pub(crate) async fn answer(
-    centres: &Centres,
+    centres: &Datacenters,
     request: &consul::Request<'_>,
-) -> Result<Told, Refusal> {
+) -> Result<NotesResponse, Refusal> {
     let asked = Asked::read(request)?;
     match request.method {
         "GET" => read(&centres.site, asked).await,
@@ -85,9 +85,9 @@ pub(crate) fn seen(request: &consul::Request<'_>) -> Result<Option<Session>, Ref
     text.map(|text| text.parse()).transpose().map_err(|error| (400, format!("?seen: {error}")))
 }
 
-async fn read(host: &Host, asked: Asked) -> Result<Told, Refusal> {
+async fn read(host: &Host, asked: Asked) -> Result<NotesResponse, Refusal> {
     let Asked { subject, mut seen, agents } = asked;
-    let others = ask_others(host, agents, &Wish::Seen(subject.clone())).await?;
+    let others = ask_others(host, agents, &PeerRequest::Seen(subject.clone())).await?;
     for answer in others {
         let context: Context = minicbor::decode(&answer).unwrap_or_default();
         seen.see(&subject, &context);
@@ -96,7 +96,7 @@ async fn read(host: &Host, asked: Asked) -> Result<Told, Refusal> {
     Ok(tell(host, &subject, seen))
 }
 
-async fn write(host: &Host, asked: Asked, body: &[u8]) -> Result<Told, Refusal> {
+async fn write(host: &Host, asked: Asked, body: &[u8]) -> Result<NotesResponse, Refusal> {
     let Asked { subject, mut seen, agents } = asked;
     let wanted: NoteShape =
         serde_json::from_slice(body).map_err(|error| (400, format!("invalid note: {error}")))?;
@@ -114,13 +114,13 @@ async fn write(host: &Host, asked: Asked, body: &[u8]) -> Result<Told, Refusal> 
     });
     written.map_err(|refused| (400, refused.to_string()))?;
     let told = tell(host, &subject, seen.clone());
-    ask_others(host, agents, &Wish::Knows(seen)).await.map_err(|(status, why)| {
+    ask_others(host, agents, &PeerRequest::Knows(seen)).await.map_err(|(status, why)| {
         (status, format!("{why}. The note was written and will spread to all reachable agents"))
     })?;
     Ok(told)
 }
 
-fn tell(host: &Host, subject: &Subject, mut seen: Session) -> Told {
+fn tell(host: &Host, subject: &Subject, mut seen: Session) -> NotesResponse {
     let Notes { notes, context, .. } = host.with_registry(|registry, _, _| registry.notes(subject));
     seen.see(subject, &context);
     let shape = |note: Note| NoteShape {
@@ -135,11 +135,15 @@ fn tell(host: &Host, subject: &Subject, mut seen: Session) -> Told {
     if notes == [NoteShape::default()] {
         notes.clear(); // an empty note means that the notes were withdrawn
     }
-    Told { notes, context: context.to_string(), seen: seen.to_string() }
+    NotesResponse { notes, context: context.to_string(), seen: seen.to_string() }
 }
 
 /// Sends a request to other agents until `agents` of them, counting this one, have responded.
-async fn ask_others(host: &Host, agents: usize, wish: &Wish) -> Result<Vec<Vec<u8>>, Refusal> {
+async fn ask_others(
+    host: &Host,
+    agents: usize,
+    wish: &PeerRequest,
+) -> Result<Vec<Vec<u8>>, Refusal> {
     let wanted = agents.saturating_sub(1);
     if wanted == 0 {
         return Ok(Vec::new());

@@ -1,8 +1,8 @@
 //! Key rotation: applies a keyring command on all agents of all datacenters.
 
-use crate::centres::Centres;
+use crate::centres::Datacenters;
 use crate::host::Host;
-use crate::letters::{Letter, Wish};
+use crate::peer_requests::{Letter, PeerRequest};
 use keyring::Order;
 use minicbor::{Decode, Encode};
 use serde::Serialize;
@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 /// The keys that the agents of a datacenter have, in Consul's format.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode, Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct Census {
+pub(crate) struct KeyringStatus {
     #[n(0)]
     #[serde(rename = "WAN")]
     is_wide: bool,
@@ -43,10 +43,13 @@ pub(crate) struct Census {
 /// # Errors
 /// The agents on which the command failed, or the reason why it was rejected. Every command is safe
 /// to retry.
-pub(crate) async fn rotate(centres: &Centres, order: Order) -> Result<Vec<Census>, String> {
+pub(crate) async fn rotate(
+    centres: &Datacenters,
+    order: Order,
+) -> Result<Vec<KeyringStatus>, String> {
     if let Order::Use(key) | Order::Remove(key) = &order {
         let before = everywhere(centres, &Order::List).await?;
-        let lacks = |census: &&Census| census.keys.get(key) != Some(&census.num_nodes);
+        let lacks = |census: &&KeyringStatus| census.keys.get(key) != Some(&census.num_nodes);
         if matches!(order, Order::Use(_))
             && let Some(census) = before.iter().find(lacks)
         {
@@ -67,10 +70,10 @@ pub(crate) async fn rotate(centres: &Centres, order: Order) -> Result<Vec<Census
     everywhere(centres, &order).await
 }
 
-async fn everywhere(centres: &Centres, order: &Order) -> Result<Vec<Census>, String> {
+async fn everywhere(centres: &Datacenters, order: &Order) -> Result<Vec<KeyringStatus>, String> {
     let mut all = vec![here(centres, order).await];
     for datacenter in centres.others() {
-        let wish = Wish::AllKeys(order.clone());
+        let wish = PeerRequest::AllKeys(order.clone());
         let answer = centres.ask(Some(&datacenter), wish, SITE_MAX).await;
         let census = answer.and_then(|answer| minicbor::decode(&answer).ok());
         all.push(census.ok_or_else(|| format!("no agent in {datacenter:?} responds"))?);
@@ -87,7 +90,7 @@ async fn everywhere(centres: &Centres, order: &Order) -> Result<Vec<Census>, Str
 }
 
 /// Applies a keyring command on all live agents of this datacenter.
-pub(crate) async fn here(centres: &Centres, order: &Order) -> Census {
+pub(crate) async fn here(centres: &Datacenters, order: &Order) -> KeyringStatus {
     let site = &centres.site;
     let mut waiting = site.with_members(|swim| {
         let living = swim.members().filter(|seen| seen.state == State::Alive);
@@ -95,7 +98,8 @@ pub(crate) async fn here(centres: &Centres, order: &Order) -> Census {
         living.map(agent).collect::<Vec<_>>()
     });
     let me = site.with_members(|swim| swim.me().address);
-    let mut census = Census { datacenter: centres.own.to_string(), ..Census::default() };
+    let mut census =
+        KeyringStatus { datacenter: centres.own.to_string(), ..KeyringStatus::default() };
     let mut asked = JoinSet::new();
     while !waiting.is_empty() || !asked.is_empty() {
         while asked.len() < AT_ONCE
@@ -117,13 +121,13 @@ pub(crate) async fn here(centres: &Centres, order: &Order) -> Census {
 /// Applies a keyring command on the agent at `to`, or on this agent if `to` is `None`.
 async fn obey(host: &Host, to: Option<SocketAddr>, order: Order) -> Result<Vec<String>, String> {
     let Some(address) = to else { return host.obey(order).await };
-    let letter = Letter { datacenter: None, wish: Wish::Keys(order) };
+    let letter = Letter { datacenter: None, wish: PeerRequest::Keys(order) };
     let answer = host.write_to(address, &letter, AGENT_MAX).await;
     let answer = answer.and_then(|answer| minicbor::decode(&answer).ok());
     answer.unwrap_or_else(|| Err("the agent does not respond".to_owned()))
 }
 
-impl Census {
+impl KeyringStatus {
     fn count(&mut self, name: &str, result: Result<Vec<String>, String>) {
         self.num_nodes += 1;
         match result {

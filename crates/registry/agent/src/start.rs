@@ -133,7 +133,7 @@ mod tests {
     use super::node_id;
 
     #[test]
-    fn ids_look_like_uuids_and_stay() {
+    fn ids_look_like_uuids_and_are_stable() {
         let id = node_id("web-1");
         assert_eq!((id.len(), id.matches('-').count()), (36, 4));
         assert_eq!(id, node_id("web-1"));

@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_state_is_as_none() {
+    fn a_corrupt_state_file_is_ignored() {
         let folder = tempfile::tempdir().expect("there is room");
         let store = Store::open(folder.path()).expect("it can be made");
         assert!(store.state("a").is_none());

@@ -17,7 +17,7 @@ struct Table {
 
 /// The registration of one waiting query. Dropping it removes the registration.
 #[derive(Debug)]
-pub(crate) struct Place<'w> {
+pub(crate) struct Waiter<'w> {
     waiters: &'w Waiters,
     topics: Vec<Topic>,
     number: u64,
@@ -27,7 +27,7 @@ pub(crate) struct Place<'w> {
 impl Waiters {
     /// Registers a waiter for these topics. To miss no change, call it while the queried registry
     /// is still locked.
-    pub(crate) fn wait(&self, topics: Vec<Topic>) -> Place<'_> {
+    pub(crate) fn wait(&self, topics: Vec<Topic>) -> Waiter<'_> {
         let woken = Arc::new(Notify::new());
         let mut table = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         table.last += 1;
@@ -35,7 +35,7 @@ impl Waiters {
         for topic in &topics {
             table.waiting.insert((topic.clone(), number), Arc::clone(&woken));
         }
-        Place { waiters: self, topics, number, woken }
+        Waiter { waiters: self, topics, number, woken }
     }
 
     /// Wakes all waiters of any of these topics.
@@ -48,14 +48,14 @@ impl Waiters {
     }
 }
 
-impl Place<'_> {
+impl Waiter<'_> {
     /// Completes when one of the topics has changed.
     pub(crate) async fn changed(&self) {
         self.woken.notified().await;
     }
 }
 
-impl Drop for Place<'_> {
+impl Drop for Waiter<'_> {
     fn drop(&mut self) {
         let mut table = self.waiters.0.lock().unwrap_or_else(PoisonError::into_inner);
         for topic in self.topics.drain(..) {
@@ -72,7 +72,7 @@ mod tests {
     use tokio::time::timeout;
 
     #[tokio::test]
-    async fn a_change_wakes_those_who_wait_for_it_and_nobody_else() {
+    async fn a_change_wakes_only_the_waiters_of_its_topic() {
         let waiters = Waiters::default();
         let shop = waiters.wait(vec![Topic::Service("shop".into()), Topic::Nodes]);
         let mail = waiters.wait(vec![Topic::Service("mail".into())]);

@@ -39,7 +39,7 @@ async fn shops(host: &Host, count: usize) -> Vec<u16> {
 }
 
 #[tokio::test]
-async fn what_runs_at_one_agent_is_found_at_all_others() {
+async fn a_service_registered_on_one_agent_is_found_on_all_others() {
     let first = start("a", &[], &[]).await;
     register(&first, 1);
     let second = start("b", &[&first], &[]).await;
@@ -65,7 +65,7 @@ async fn what_runs_at_one_agent_is_found_at_all_others() {
 }
 
 #[tokio::test]
-async fn agents_with_another_key_are_not_heard() {
+async fn agents_with_a_different_key_cannot_join() {
     let (old, new, other) = ([1; 32], [2; 32], [3; 32]);
     let first = start("a", &[], &[old]).await;
     register(&first, 1);

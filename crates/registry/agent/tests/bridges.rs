@@ -149,7 +149,7 @@ async fn providers_of_dubbo_are_bridged_both_ways() {
 }
 
 #[tokio::test]
-async fn a_bridge_needs_an_ensemble_that_can_be_named() {
+async fn a_bridge_requires_a_valid_connect_string() {
     let options = |ensemble: Option<&str>| Options {
         ensemble: ensemble.map(str::to_owned),
         bridges: vec!["curator:/services".parse().expect("it is good")],

@@ -58,7 +58,7 @@ async fn a_service_is_found_while_its_check_passes() {
 }
 
 #[tokio::test]
-async fn callers_cannot_have_programs_run() {
+async fn clients_cannot_register_script_checks() {
     let agent = start().await;
     let body = r#"{"Name": "x", "Check": {"Args": ["touch", "/nowhere"], "Interval": "1s"}}"#;
     let (head, answer) = ask(&agent, "PUT", "/v1/agent/service/register", body).await;
@@ -71,7 +71,7 @@ async fn callers_cannot_have_programs_run() {
 }
 
 #[tokio::test]
-async fn services_of_a_file_are_there_from_the_start() {
+async fn services_from_a_file_are_registered_at_startup() {
     let any: SocketAddr = "127.0.0.1:0".parse().expect("an address");
     let folder = tempfile::tempdir().expect("there is room");
     let start = async |text: &str| {
@@ -148,7 +148,7 @@ async fn notes_are_written_anywhere_and_change_answers_everywhere() {
 }
 
 #[tokio::test]
-async fn a_file_may_have_programs_run_if_the_operator_allows_it() {
+async fn a_file_may_define_script_checks_if_the_operator_allows_it() {
     let any: SocketAddr = "127.0.0.1:0".parse().expect("an address");
     let folder = tempfile::tempdir().expect("there is room");
     let file = folder.path().join("checks.json");
@@ -175,7 +175,7 @@ async fn a_file_may_have_programs_run_if_the_operator_allows_it() {
 }
 
 #[tokio::test]
-async fn strangers_are_counted() {
+async fn invalid_datagrams_are_counted() {
     let agent = start().await;
     let address = agent.host().with_members(|swim| swim.me().address);
     let stranger = tokio::net::UdpSocket::bind("127.0.0.1:0").await.expect("loopback is there");
@@ -192,7 +192,7 @@ async fn strangers_are_counted() {
 }
 
 #[tokio::test]
-async fn what_was_registered_survives_a_crash_right_after_the_answer() {
+async fn a_registration_survives_a_crash_right_after_the_response() {
     let any: SocketAddr = "127.0.0.1:0".parse().expect("an address");
     let (folder, copy) = [(); 2].map(|()| tempfile::tempdir().expect("there is room")).into();
     let start = async |data: &std::path::Path| {

@@ -108,7 +108,7 @@ fn keys(folder: &Path, name: &str, key: &str) -> Keyring {
 }
 
 #[tokio::test]
-async fn a_key_is_replaced_everywhere_while_all_go_on() {
+async fn a_key_is_rotated_in_all_datacenters_without_downtime() {
     let folder = tempfile::tempdir().expect("there is room");
     let (old, new) = (Keyring::generate().expect("a key"), Keyring::generate().expect("a key"));
     let ring = |name: &str| keys(folder.path(), name, &old);

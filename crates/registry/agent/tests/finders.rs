@@ -33,7 +33,7 @@ async fn ports(service: &mut Service, holds: impl Fn(&Instances) -> bool) -> Vec
 }
 
 #[tokio::test]
-async fn a_program_finds_what_others_offer() {
+async fn a_program_discovers_registered_instances() {
     let (agent, address) = start("127.0.0.1:0", Vec::new()).await;
     // An agent reports an instance as removed only after anti-entropy with a peer.
     let other = agent.host().with_members(|swim| swim.me().address.to_string());
@@ -61,7 +61,7 @@ async fn a_program_finds_what_others_offer() {
 }
 
 #[tokio::test]
-async fn all_goes_on_without_a_registry_and_with_one_that_has_forgotten_everything() {
+async fn discovery_survives_an_agent_outage_and_a_restart_without_state() {
     let (agent, address) = start("127.0.0.1:0", Vec::new()).await;
     let folder = tempfile::tempdir().expect("there is room");
     let registry = Registry::new([&address]).expect("an address");

@@ -27,7 +27,7 @@ async fn session(agent: &Agent, body: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn two_agents_share_keys_and_a_waiting_client_hears_of_changes() {
+async fn two_agents_share_keys_and_blocking_queries_see_changes() {
     let server = Server::start().expect("loopback is there");
     let (a, b) = (start("a", server.address()).await, start("b", server.address()).await);
     assert_eq!(good(&a, "PUT", "/v1/kv/d%2F%F0%9F%A6%80/..", "one").await, "true");
@@ -56,7 +56,7 @@ async fn two_agents_share_keys_and_a_waiting_client_hears_of_changes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lock_has_one_holder_and_is_free_when_its_agent_is_gone() {
+async fn a_lock_has_one_holder_and_is_released_when_its_agent_leaves() {
     let server = Server::start().expect("loopback is there");
     let (a, b) = (start("a", server.address()).await, start("b", server.address()).await);
     let options = r#"{"LockDelay": "1s"}"#;
@@ -87,7 +87,7 @@ async fn a_lock_has_one_holder_and_is_free_when_its_agent_is_gone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_session_ends_with_a_check_and_takes_its_keys_along() {
+async fn a_failing_check_ends_a_session_and_deletes_its_keys() {
     let server = Server::start().expect("loopback is there");
     let agent = start("a", server.address()).await;
     let check = r#"{"Name": "job", "TTL": "60s", "Status": "passing"}"#;
@@ -106,7 +106,7 @@ async fn a_session_ends_with_a_check_and_takes_its_keys_along() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_its_ensemble_an_agent_says_so_and_goes_on() {
+async fn an_agent_reports_an_ensemble_outage_and_keeps_serving() {
     let mut server = Server::start().expect("loopback is there");
     let agent = start("a", server.address()).await;
     good(&agent, "PUT", "/v1/kv/a", "1").await;
@@ -125,7 +125,7 @@ async fn without_its_ensemble_an_agent_says_so_and_goes_on() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn many_clients_count_without_losing_one() {
+async fn concurrent_cas_increments_lose_no_update() {
     let server = Server::start().expect("loopback is there");
     let (a, b) = (start("a", server.address()).await, start("b", server.address()).await);
     good(&a, "PUT", "/v1/kv/n", "0").await;

@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_body_is_found_for_its_question_and_index_alone() {
+    fn a_body_is_found_only_for_its_query_and_index() {
         let mut cache = Cache::default();
         let query = [("tag", "a"), ("tag", "b")];
         assert_eq!(cache.find("/x", query.into_iter(), 7), None);
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_asks_for_is_forgotten_and_memory_is_bounded() {
+    fn unused_bodies_are_evicted_and_memory_is_bounded() {
         let mut cache = Cache::default();
         let body = Bytes::from(vec![b' '; HALF_MAX_BYTES / 4]);
         for n in 0..20 {

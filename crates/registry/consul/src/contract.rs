@@ -167,7 +167,7 @@ mod tests {
     use super::Request;
 
     #[test]
-    fn an_address_is_decoded() {
+    fn a_request_target_is_decoded() {
         let target = "/v1/health/service/a%2Fb+c?passing&filter=%22x+y%22+in+Service.Tags&&tag=";
         let request = Request::new("GET", target, b"").unwrap();
         assert_eq!(request.path, "/v1/health/service/a/b+c");
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_that_is_no_text_is_refused() {
+    fn a_malformed_request_target_is_rejected() {
         for target in ["/%ff", "/%4", "/%", "/%+1", "/?a=%zz", "/?%80"] {
             assert_eq!(Request::new("GET", target, b"").unwrap_err().status, 400, "{target}");
         }

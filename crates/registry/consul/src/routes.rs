@@ -103,7 +103,7 @@ mod tests {
     use crate::stored;
 
     #[test]
-    fn the_manual_has_all_endpoints() {
+    fn the_manual_lists_every_route_of_this_crate() {
         let manual = include_str!("../../../../docs/registry/consul.md");
         let absent = ABSENT.iter().flat_map(|(paths, ..)| *paths).copied();
         let stored = stored::ROUTES.iter().map(|route| route.path);

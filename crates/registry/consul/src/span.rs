@@ -99,7 +99,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_duration_comes_back_as_it_was(ms in 0..10_000_000_000_u64) {
+        fn a_duration_round_trips(ms in 0..10_000_000_000_u64) {
             let text = format(Duration::from_millis(ms));
             prop_assert_eq!(parse(&text), Some(ms as i64 * 1_000_000), "{}", text);
         }

@@ -4,7 +4,7 @@
 //! directly, and names with capitals through this index. The index is rebuilt on demand after the
 //! registry has changed, which takes about a millisecond for 10,000 hosts.
 
-use crate::place::Place;
+use crate::location::Location;
 use registry::view::{NodeView, ServiceView};
 use registry::{Names, Nodes, Registry};
 use std::collections::{BTreeMap, BTreeSet};
@@ -82,7 +82,7 @@ impl Index {
         for (at, node) in nodes.iter().enumerate() {
             let dots = node.name.match_indices('.');
             self.above.extend(dots.map(|(dot, _)| node.name[dot + 1..].to_ascii_lowercase()));
-            for address in Place::of_node(node).addresses() {
+            for address in Location::of_node(node).addresses() {
                 self.addresses.entry(address).or_default().push(at);
             }
         }

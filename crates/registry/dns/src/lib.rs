@@ -15,7 +15,7 @@
 //!   or service as nonexistent. It returns SERVFAIL instead.
 //!
 //! Modules, from the wire format up: `query` parses a message and `reply` writes one. `question`
-//! interprets the queried name, and `place` finds the addresses of a host or an instance. `index`
+//! interprets the queried name, and `location` finds the addresses of a host or an instance. `index`
 //! finds hosts and services by case-insensitive name or by address. `service` writes the records of
 //! services, and `server` all other records.
 //!
@@ -23,7 +23,7 @@
 //! ancestors of an existing name exist).
 
 mod index;
-mod place;
+mod location;
 mod query;
 mod question;
 mod reply;

@@ -83,9 +83,9 @@ fn inside(labels: &[&[u8]], datacenter: &str) -> Asked {
     let (before, behind) = (&labels[..at], &labels[at + 1..]);
     match place(behind, datacenter) {
         // An `addr` name resolves the same way in every datacenter.
-        Place::Elsewhere if keyword != "addr" => return elsewhere(behind),
-        Place::Nowhere => return Asked::Nothing,
-        Place::Here | Place::Elsewhere => {}
+        DatacenterMatch::Elsewhere if keyword != "addr" => return elsewhere(behind),
+        DatacenterMatch::Nowhere => return Asked::Nothing,
+        DatacenterMatch::Here | DatacenterMatch::Elsewhere => {}
     }
     match (keyword, before) {
         (_, []) => Asked::Above,
@@ -107,13 +107,15 @@ fn without_keyword(labels: &[&[u8]], datacenter: &str) -> Asked {
         [] => Asked::Domain,
         [label] if is(label, "ns") => Asked::NameServer,
         [[b'_', ..], [b'_', ..], behind @ ..] => match place(behind, datacenter) {
-            Place::Here => service(&labels[..2]),
-            Place::Elsewhere => elsewhere(behind),
-            Place::Nowhere => Asked::Nothing,
+            DatacenterMatch::Here => service(&labels[..2]),
+            DatacenterMatch::Elsewhere => elsewhere(behind),
+            DatacenterMatch::Nowhere => Asked::Nothing,
         },
-        [[b'_', ..], behind @ ..] if place(behind, datacenter) == Place::Here => Asked::Above,
+        [[b'_', ..], behind @ ..] if place(behind, datacenter) == DatacenterMatch::Here => {
+            Asked::Above
+        }
         [label] if is(label, "dc") => Asked::Above,
-        _ if place(labels, datacenter) == Place::Here => Asked::Above,
+        _ if place(labels, datacenter) == DatacenterMatch::Here => Asked::Above,
         [_, dc] if is(dc, "dc") => elsewhere(labels),
         _ => Asked::Nothing,
     }
@@ -139,7 +141,7 @@ fn service(labels: &[&[u8]]) -> Asked {
 
 /// The datacenter that a name refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Place {
+enum DatacenterMatch {
     Here,
     Elsewhere,
     /// The labels are not a valid datacenter part.
@@ -147,14 +149,14 @@ enum Place {
 }
 
 /// Parses the labels between the keyword and the domain: none, `DC` or `DC.dc`.
-fn place(labels: &[&[u8]], datacenter: &str) -> Place {
+fn place(labels: &[&[u8]], datacenter: &str) -> DatacenterMatch {
     match labels {
-        [] => Place::Here,
-        [dc] if is(dc, datacenter) => Place::Here,
-        [dc, keyword] if is(keyword, "dc") && is(dc, datacenter) => Place::Here,
-        [_] => Place::Elsewhere,
-        [_, keyword] if is(keyword, "dc") => Place::Elsewhere,
-        _ => Place::Nowhere,
+        [] => DatacenterMatch::Here,
+        [dc] if is(dc, datacenter) => DatacenterMatch::Here,
+        [dc, keyword] if is(keyword, "dc") && is(dc, datacenter) => DatacenterMatch::Here,
+        [_] => DatacenterMatch::Elsewhere,
+        [_, keyword] if is(keyword, "dc") => DatacenterMatch::Elsewhere,
+        _ => DatacenterMatch::Nowhere,
     }
 }
 

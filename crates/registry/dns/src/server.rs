@@ -2,7 +2,7 @@
 //! of hosts and of the domain.
 
 use crate::index::Index;
-use crate::place::Place;
+use crate::location::Location;
 use crate::query::{self, Query, Rcode, Received};
 use crate::question::{self, Asked};
 use crate::reply::{A, AAAA, At, INTERNET, QUESTION, Reply, Section};
@@ -175,7 +175,7 @@ impl NameServer {
             let server = [b"\x02ns", &self.zones[zone].wire[..]].concat();
             let at = call.reply.record(Section::Answer, owner, NS, ttl, |data| data.extend(server));
             if let (Some(at), Some(node)) = (at, own_node(call.registry)) {
-                for address in Place::of_node(&node).addresses() {
+                for address in Location::of_node(&node).addresses() {
                     call.reply.address(Section::Additional, at, ttl, address);
                 }
             }
@@ -200,7 +200,7 @@ impl NameServer {
     /// Each agent reports itself as the domain's name server.
     fn name_server(&self, call: &mut Call<'_>, owner: At) -> Found {
         if let Some(node) = own_node(call.registry) {
-            call.addresses(owner, seconds(self.settings.node_ttl), Place::of_node(&node));
+            call.addresses(owner, seconds(self.settings.node_ttl), Location::of_node(&node));
         }
         Found::There
     }
@@ -240,7 +240,7 @@ impl NameServer {
                 call.reply.record(Section::Answer, owner, TXT, ttl, |data| data.extend(text));
             }
         }
-        let place = Place::of_node(&node);
+        let place = Location::of_node(&node);
         match place.target() {
             Some(target) if call.kind != TXT => call.alias(owner, ttl, target),
             _ => {
@@ -269,7 +269,7 @@ impl Call<'_> {
         }
     }
 
-    fn addresses(&mut self, owner: At, ttl: u32, place: Place<'_>) {
+    fn addresses(&mut self, owner: At, ttl: u32, place: Location<'_>) {
         for address in place.addresses() {
             if self.wants_address(address) {
                 self.reply.address(Section::Answer, owner, ttl, address);

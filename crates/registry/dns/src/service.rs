@@ -1,7 +1,7 @@
 //! The records of services: the instances that clients should use, shuffled for each response.
 
 use crate::index::Index;
-use crate::place::Place;
+use crate::location::Location;
 use crate::reply::{At, Section};
 use crate::server::{Call, Found, NameServer, seconds};
 use crate::zone::Zone;
@@ -51,7 +51,7 @@ impl NameServer {
     ) -> Found {
         let (mut seen, mut alias, mut has_address) = (BTreeSet::new(), None, false);
         for instance in in_any_order(&mut self.rng, offered) {
-            let place = Place::of_instance(instance);
+            let place = Location::of_instance(instance);
             alias = alias.or_else(|| place.target());
             for address in place.addresses() {
                 has_address = true;
@@ -121,10 +121,10 @@ fn target<'a>(
     index: &mut Index,
     registry: &mut Registry,
     instance: &'a Instance,
-) -> Option<(Vec<u8>, Place<'a>)> {
-    let place = Place::of_instance(instance);
+) -> Option<(Vec<u8>, Location<'a>)> {
+    let place = Location::of_instance(instance);
     let Some(address) = place.addresses().next() else {
-        return place.target().map(|target| (target, Place::default()));
+        return place.target().map(|target| (target, Location::default()));
     };
     let node = &instance.node.name;
     if instance.service.address.is_empty()
@@ -134,7 +134,7 @@ fn target<'a>(
     {
         return Some((target, place));
     }
-    Some((zone.address(address), Place::at(address)))
+    Some((zone.address(address), Location::at(address)))
 }
 
 /// Whether longer names end with this name: tags may contain dots, and `_web._tcp` ends with

@@ -82,7 +82,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn the_longest_pattern_counts() {
+    fn the_longest_matching_pattern_wins() {
         let entries = [("*", 1), ("web*", 2), ("web-a*", 3), ("web-a1", 4)];
         let entries = entries.map(|(name, s)| (name.to_owned(), Duration::from_secs(s)));
         let settings = Settings { service_ttl: entries.into(), ..Settings::new("dc1") };

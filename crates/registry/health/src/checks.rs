@@ -141,7 +141,7 @@ impl Checks {
                 self.turns.set(&id, turn);
             }
         }
-        if check.condemned_at().is_some() {
+        if check.deregistration_due().is_some() {
             self.sweep.get_or_insert(now + SWEEP);
         }
         self.checks.insert(id, check);
@@ -211,7 +211,7 @@ impl Checks {
             if !has_stalled {
                 self.deregister(now, out);
             }
-            if self.checks.values().any(|check| check.condemned_at().is_some()) {
+            if self.checks.values().any(|check| check.deregistration_due().is_some()) {
                 self.sweep = Some(now + SWEEP);
             }
         }
@@ -257,7 +257,7 @@ impl Checks {
         };
         check.finding = finding.clone();
         check.is_excused = false;
-        if check.condemned_at().is_some() {
+        if check.deregistration_due().is_some() {
             self.sweep.get_or_insert(now + SWEEP);
         }
         out.push(Output::Found { check: id.to_string(), finding });
@@ -267,7 +267,7 @@ impl Checks {
     fn deregister(&mut self, now: Time, out: &mut Vec<Output>) {
         let mut gone = BTreeSet::new();
         for (id, check) in &self.checks {
-            if let Some((service, at)) = check.condemned_at()
+            if let Some((service, at)) = check.deregistration_due()
                 && at <= now
                 && gone.insert(service)
             {
@@ -284,7 +284,7 @@ impl Check {
     }
 
     /// The instance to deregister if the check stays critical, and when.
-    fn condemned_at(&self) -> Option<(&str, Time)> {
+    fn deregistration_due(&self) -> Option<(&str, Time)> {
         let service = self.accepted.service.as_deref()?;
         Some((service, self.critical_since? + self.accepted.deregister_after?))
     }

@@ -12,16 +12,16 @@ use registry::model::{OUTPUT_MAX, Status};
 use std::time::Duration;
 
 /// A test host: the scheduler, a clock, and the scheduler's outputs.
-struct Lab {
+struct TestHost {
     checks: Checks,
     now: Time,
     out: Vec<Output>,
 }
 
-impl Lab {
-    fn new(runs_max: usize) -> Lab {
+impl TestHost {
+    fn new(runs_max: usize) -> TestHost {
         let checks = Checks::new(Config { runs_max }, Rng::new(1));
-        Lab { checks, now: Time::from_millis(5000), out: Vec::new() }
+        TestHost { checks, now: Time::from_millis(5000), out: Vec::new() }
     }
 
     fn give(&mut self, input: Input) -> Vec<Output> {
@@ -110,8 +110,8 @@ fn ttl(id: &str) -> Definition {
 }
 
 #[test]
-fn it_takes_so_many_runs_in_a_row_to_change_a_status() {
-    let mut lab = Lab::new(9);
+fn status_changes_after_the_threshold_of_consecutive_runs() {
+    let mut lab = TestHost::new(9);
     lab.define(Definition { successes: 3, failures_before_warning: 2, failures: 4, ..tcp("web") });
     let runs = [
         (Status::Passing, Status::Passing), // the first run ignores thresholds
@@ -138,8 +138,8 @@ fn it_takes_so_many_runs_in_a_row_to_change_a_status() {
 }
 
 #[test]
-fn a_silent_provider_is_critical_when_its_time_is_over() {
-    let mut lab = Lab::new(9);
+fn ttl_check_becomes_critical_when_the_ttl_expires() {
+    let mut lab = TestHost::new(9);
     lab.define(Definition { initial: Status::Passing, ..ttl("batch") });
     assert_eq!(lab.wait(Duration::from_secs(14)), []);
     let input =
@@ -159,7 +159,7 @@ fn a_silent_provider_is_critical_when_its_time_is_over() {
 
 #[test]
 fn only_checks_with_a_ttl_take_reports() {
-    let mut lab = Lab::new(9);
+    let mut lab = TestHost::new(9);
     lab.define(tcp("web"));
     for check in ["web", "nobody"] {
         let report =
@@ -169,8 +169,8 @@ fn only_checks_with_a_ttl_take_reports() {
 }
 
 #[test]
-fn an_alias_is_as_its_subject() {
-    let mut lab = Lab::new(9);
+fn alias_check_mirrors_its_subject() {
+    let mut lab = TestHost::new(9);
     let (node, service) = (Some("db-1".to_owned()), Some("postgres".to_owned()));
     let kind = Kind::Alias { node: node.clone(), service: service.clone() };
     lab.define(Definition { kind, ..tcp("database") });
@@ -189,7 +189,7 @@ fn an_alias_is_as_its_subject() {
 
 #[test]
 fn an_instance_that_stays_critical_is_deregistered() {
-    let mut lab = Lab::new(9);
+    let mut lab = TestHost::new(9);
     let shop = Definition {
         service: Some("shop-1".into()),
         deregister_after: Some(Duration::from_secs(5)), // becomes a minute
@@ -213,8 +213,8 @@ fn an_instance_that_stays_critical_is_deregistered() {
 }
 
 #[test]
-fn what_a_check_begins_with_deregisters_nothing() {
-    let mut lab = Lab::new(9);
+fn initial_critical_status_does_not_deregister() {
+    let mut lab = TestHost::new(9);
     let shop = Definition {
         service: Some("shop-1".into()),
         deregister_after: Some(Duration::from_secs(60)),
@@ -227,7 +227,7 @@ fn what_a_check_begins_with_deregisters_nothing() {
 
 #[test]
 fn a_long_output_is_cut_between_two_characters() {
-    let mut lab = Lab::new(9);
+    let mut lab = TestHost::new(9);
     lab.define(ttl("batch"));
     let finding = finding(Status::Passing, &"ä€".repeat(OUTPUT_MAX));
     lab.give(Input::Reported { check: "batch".into(), finding });
@@ -246,7 +246,7 @@ fn scripts_come_from_the_operator_only() {
 }
 
 #[test]
-fn times_and_counts_get_into_their_limits() {
+fn durations_and_thresholds_are_clamped() {
     let short = Definition {
         interval: Duration::from_millis(1),
         timeout: Duration::ZERO,

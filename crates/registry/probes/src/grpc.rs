@@ -55,7 +55,7 @@ async fn read(response: Response<Incoming>) -> Result<Serving, String> {
     if response.status() != StatusCode::OK {
         return Err(format!("not a gRPC response: HTTP status {}", response.status()));
     }
-    judge(response.headers()).unwrap_or(Ok(()))?;
+    grpc_status(response.headers()).unwrap_or(Ok(()))?;
     let mut body = response.into_body();
     let mut message = Vec::new();
     while let Some(frame) = body.frame().await {
@@ -66,7 +66,7 @@ async fn read(response: Response<Incoming>) -> Result<Serving, String> {
             Ok(data) => message.extend_from_slice(&data),
             Err(frame) => {
                 let trailers = frame.into_trailers().unwrap_or_default();
-                judge(&trailers).unwrap_or(Err("the response has no status".to_owned()))?;
+                grpc_status(&trailers).unwrap_or(Err("the response has no status".to_owned()))?;
                 return grpc_codec::response(&message).map_err(str::to_owned);
             }
         }
@@ -75,7 +75,7 @@ async fn read(response: Response<Incoming>) -> Result<Serving, String> {
 }
 
 /// Interprets the `grpc-status` header, if present.
-fn judge(headers: &HeaderMap) -> Option<Result<(), String>> {
+fn grpc_status(headers: &HeaderMap) -> Option<Result<(), String>> {
     let code = headers.get("grpc-status")?.to_str().unwrap_or("?");
     if code == "0" {
         return Some(Ok(()));

@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_no_status() {
+    fn malformed_responses_are_rejected() {
         let damaged: [&[u8]; 8] = [
             &[],
             &[0, 0, 0, 0],
@@ -138,7 +138,7 @@ mod tests {
         assert!(response(&endless).is_err());
     }
     #[test]
-    fn no_bytes_break_the_decoder() {
+    fn decoder_survives_random_bytes() {
         let mut rng = Rng::new(1);
         let mut good = 0;
         for _ in 0..200_000 {

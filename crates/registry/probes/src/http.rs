@@ -23,7 +23,7 @@ use tokio::time::{Instant, timeout_at};
 
 /// The request that a check makes.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Ask<'a> {
+pub(crate) struct CheckRequest<'a> {
     pub(crate) url: &'a str,
     pub(crate) method: &'a str,
     pub(crate) headers: &'a [(String, String)],
@@ -39,7 +39,7 @@ struct Answer {
     body: String,
 }
 
-pub(crate) async fn run(ask: &Ask<'_>, trust: &Trust, limit: Limit) -> Finding {
+pub(crate) async fn run(ask: &CheckRequest<'_>, trust: &Trust, limit: Limit) -> Finding {
     let method = if ask.method.is_empty() { "GET" } else { ask.method };
     let prepared = Target::parse(ask.url).and_then(|target| {
         let method = Method::from_bytes(method.as_bytes());
@@ -63,7 +63,7 @@ pub(crate) async fn run(ask: &Ask<'_>, trust: &Trust, limit: Limit) -> Finding {
         let Some(location) = answer.location.filter(|_| ask.follows) else {
             let output = secrets.hide(answer.body);
             let output = format!("{what}: {} Output: {output}", answer.status);
-            return Finding { status: judge(answer.status), output };
+            return Finding { status: check_status(answer.status), output };
         };
         target = match target.follow(&location) {
             Ok(next) => next,
@@ -78,7 +78,7 @@ pub(crate) async fn run(ask: &Ask<'_>, trust: &Trust, limit: Limit) -> Finding {
     critical(format!("HTTP {method} {target}"), "too many redirects")
 }
 
-fn judge(status: StatusCode) -> Status {
+fn check_status(status: StatusCode) -> Status {
     if status.is_success() {
         Status::Passing
     } else if status == StatusCode::TOO_MANY_REQUESTS {

@@ -41,7 +41,7 @@ pub async fn run(check: &Accepted, trust: &Trust) -> Finding {
     let limit = Limit::new(check.timeout);
     let (what, found) = match &check.kind {
         Kind::Http { url, method, headers, body, follows, tls } => {
-            let ask = http::Ask { url, method, headers, body, follows: *follows, tls };
+            let ask = http::CheckRequest { url, method, headers, body, follows: *follows, tls };
             return cut(http::run(&ask, trust, limit).await);
         }
         Kind::Script { args } => return cut(script::run(args, check.timeout).await),

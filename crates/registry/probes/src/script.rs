@@ -35,7 +35,7 @@ pub(crate) async fn run(args: &[String], limit: Duration) -> Finding {
     drop(script);
     let output = tail.text();
     match status {
-        Ok(Ok(status)) => judge(status, output),
+        Ok(Ok(status)) => finding_for_exit(status, output),
         Ok(Err(error)) => critical(format!("cannot wait for {program:?}"), error),
         Err(_) => critical(format!("the script was killed after {limit:?}"), output),
     }
@@ -105,7 +105,7 @@ impl Script {
     }
 }
 
-fn judge(exit: ExitStatus, output: String) -> Finding {
+fn finding_for_exit(exit: ExitStatus, output: String) -> Finding {
     let status = match exit.code() {
         Some(0) => Status::Passing,
         Some(1) => Status::Warning,

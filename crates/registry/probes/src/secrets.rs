@@ -70,7 +70,7 @@ mod tests {
     use crate::target::Target;
 
     #[test]
-    fn what_a_service_repeats_is_hidden() {
+    fn echoed_credentials_are_redacted() {
         let target =
             Target::parse("http://me:pass%20word@shop/?all=1&token=abcdef").expect("a URL");
         let headers = [("Authorization", "Bearer xyz123"), ("Accept", "text/plain")];

@@ -191,7 +191,7 @@ mod tests {
         assert!(parse("https://shop/").follow("http://shop/").is_err(), "nobody listens in");
     }
     #[test]
-    fn no_redirection_leads_away_or_astray() {
+    fn random_redirects_stay_on_the_server_and_are_valid() {
         let mut rng = Rng::new(1);
         let from = parse("http://me:secret@shop:81/a/b?c");
         let parts = [

@@ -44,7 +44,7 @@ impl Trust {
     #[must_use]
     pub fn new(strict: ClientConfig) -> Trust {
         let mut lenient = strict.clone();
-        let anybody = Anybody(Arc::clone(strict.crypto_provider()));
+        let anybody = AcceptAnyCertificate(Arc::clone(strict.crypto_provider()));
         lenient.dangerous().set_certificate_verifier(Arc::new(anybody));
         Trust { strict, lenient }
     }
@@ -68,9 +68,9 @@ pub(crate) fn provider() -> Arc<CryptoProvider> {
 
 /// Accepts any certificate, but still verifies that the server holds the matching private key.
 #[derive(Debug)]
-struct Anybody(Arc<CryptoProvider>);
+struct AcceptAnyCertificate(Arc<CryptoProvider>);
 
-impl ServerCertVerifier for Anybody {
+impl ServerCertVerifier for AcceptAnyCertificate {
     fn verify_server_cert(
         &self,
         _: &CertificateDer<'_>,

@@ -7,7 +7,7 @@
 
 use crate::hash;
 use crate::message::{Delta, Have, Rumour};
-use crate::owner::{Changed, Owner, Packed, What};
+use crate::owner::{ChangeKind, Changed, Owner, Packed};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -30,7 +30,7 @@ struct Bucket {
 pub(crate) struct Change {
     pub(crate) owner: Arc<str>,
     pub(crate) key: Packed,
-    pub(crate) what: What,
+    pub(crate) what: ChangeKind,
 }
 
 impl Default for Catalogue {
@@ -75,16 +75,18 @@ impl Catalogue {
         let owners = self.owners();
         let records = owners.flat_map(|(name, owner)| owner.records().map(move |r| (name, r)));
         let changes = records.filter_map(|(name, (key, record))| {
-            let what = What::Set { version: record.version, value: record.value.clone()? };
+            let what = ChangeKind::Set { version: record.version, value: record.value.clone()? };
             Some(Change { owner: Arc::clone(name), key: Arc::clone(key), what })
         });
         changes.collect()
     }
 
     /// Applies a rumour that an owner has gossiped.
-    pub(crate) fn hear(&mut self, rumour: &Rumour<'_>, changes: &mut Vec<Change>) {
+    pub(crate) fn apply_update(&mut self, rumour: &Rumour<'_>, changes: &mut Vec<Change>) {
         let (name, generation) = (rumour.owner, rumour.generation);
-        self.update(name, generation, changes, |owner, changed| owner.hear(rumour, changed));
+        self.update(name, generation, changes, |owner, changed| {
+            owner.apply_update(rumour, changed)
+        });
     }
 
     /// Applies a delta of an owner's state, received from another agent.
@@ -129,7 +131,7 @@ impl Catalogue {
             changes.extend(live(&owner).map(|key| Change {
                 owner: Arc::clone(&name),
                 key: Arc::clone(key),
-                what: What::Deleted,
+                what: ChangeKind::Deleted,
             }));
         }
     }

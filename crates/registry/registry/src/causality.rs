@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn s46_vectors_compare_in_all_ways_with_missing_entries_too() {
+    fn version_vectors_compare_with_missing_entries() {
         let compare = |a, b| {
             let (a, b) = (context(a), context(b));
             (a.covers(&b), b.covers(&a))
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn s47_two_clients_with_old_contexts_leave_two_values() {
+    fn two_clients_with_stale_contexts_leave_two_siblings() {
         let mut set = Set::default();
         let mut seen = [Context::default(), Context::default()];
         for round in 0..100 {
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn s48_an_agent_without_its_memory_replaces_nothing_that_it_has_not_seen() {
+    fn agent_that_lost_its_state_does_not_overwrite_unseen_values() {
         let mut others = Set::default();
         others.put(Actor(1), &Context::default(), 1);
         let mut reborn = Set::default();

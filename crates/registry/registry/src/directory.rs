@@ -20,10 +20,10 @@ use crate::config::Health;
 use crate::contract::{Presence, Topic};
 use crate::model::{Key, Status};
 use crate::notes::{Mark, Subject};
-use crate::owner::What;
+use crate::owner::ChangeKind;
 use base::Time;
 use claims::{Claim, Rivals};
-use group::{Group, Place};
+use group::{EntryId, Group};
 use host::Host;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -43,7 +43,7 @@ pub(crate) struct Directory {
     /// The effect of operators' notes on services and instances.
     marks: BTreeMap<Subject, Mark>,
     /// Checks that are not passing: status, host and ID.
-    failing: BTreeSet<(Status, Place)>,
+    failing: BTreeSet<(Status, EntryId)>,
     /// When each service must be re-evaluated.
     due: BTreeSet<(Time, Arc<str>)>,
     next_sweep: Time,
@@ -70,7 +70,7 @@ struct Vanished {
 #[derive(Clone, Debug, Default)]
 struct Touched {
     /// Instances whose health must be re-evaluated.
-    instances: BTreeSet<Place>,
+    instances: BTreeSet<EntryId>,
     /// Hosts whose own record, checks or membership state changed.
     hosts: BTreeSet<Arc<str>>,
     /// Hosts on which anything has changed.
@@ -115,12 +115,12 @@ impl Directory {
             // Newer agents may have records of kinds that this one does not know.
             let Ok(key) = minicbor::decode::<Key>(&change.key) else { continue };
             match change.what {
-                What::Set { version, value } => {
+                ChangeKind::Set { version, value } => {
                     let claim = Claim { owner: change.owner, version, value };
                     self.add_claim(now, key, claim);
                 }
-                What::Deleted => self.drop_claim(now, key, &change.owner, true),
-                What::Vanished => self.drop_claim(now, key, &change.owner, false),
+                ChangeKind::Deleted => self.drop_claim(now, key, &change.owner, true),
+                ChangeKind::Vanished => self.drop_claim(now, key, &change.owner, false),
             }
         }
         self.finish(now)
@@ -187,7 +187,7 @@ impl Directory {
             let Some(entry) = host.instances.get_mut(&place.id) else { continue };
             entry.modified = index;
             if let Some(group) = self.services.get_mut(&entry.service) {
-                group.judge(now, &place, verdict, &self.health);
+                group.apply_verdict(now, &place, verdict, &self.health);
             }
             services.insert(Arc::clone(&entry.service));
             around.insert(place.node);

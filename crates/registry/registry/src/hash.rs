@@ -25,7 +25,7 @@ mod tests {
     use super::{of, state};
 
     #[test]
-    fn hashes_stay_the_same_for_ever() {
+    fn hashes_are_stable() {
         let hashes = [of(b""), of(b"web"), of(b"a longer one"), state("web-1", 1, 2)];
         assert_eq!(hashes, HASHES);
     }

@@ -231,7 +231,7 @@ mod tests {
     use super::{Check, Key, Service, Status, Value, Weights};
 
     #[test]
-    fn records_come_out_as_they_went_in() {
+    fn records_round_trip() {
         let key = Key::Service("web-1".into(), "shop-1".into());
         let service = Service {
             name: "shop".into(),

@@ -118,7 +118,7 @@ struct Record {
 
 /// One agent's view of all notes.
 #[derive(Clone, Debug)]
-pub(crate) struct Board {
+pub(crate) struct NoteStore {
     actor: Actor,
     subjects: BTreeMap<Subject, Entry>,
     /// Notes that arrived before their dependencies, with the arrival time.
@@ -134,9 +134,9 @@ struct Entry {
     misses: BTreeSet<Subject>,
 }
 
-impl Board {
-    pub(crate) fn new(actor: Actor) -> Board {
-        Board { actor, subjects: BTreeMap::new(), waiting: Vec::new() }
+impl NoteStore {
+    pub(crate) fn new(actor: Actor) -> NoteStore {
+        NoteStore { actor, subjects: BTreeMap::new(), waiting: Vec::new() }
     }
 
     pub(crate) fn get(&self, subject: &Subject) -> Notes {
@@ -183,7 +183,7 @@ impl Board {
     }
 
     /// Applies an owner's record for a subject. Returns the subjects whose visible notes changed.
-    pub(crate) fn hear(
+    pub(crate) fn apply_update(
         &mut self,
         now: Time,
         owner: &Arc<str>,
@@ -210,7 +210,7 @@ impl Board {
     /// Makes pending notes visible once their dependencies have arrived or the wait has timed out.
     pub(crate) fn show(&mut self, now: Time) -> Vec<Subject> {
         let mut shown = Vec::new();
-        let is_ready = |board: &Board, (_, record, since): &(Subject, Record, Time)| {
+        let is_ready = |board: &NoteStore, (_, record, since): &(Subject, Record, Time)| {
             *since + DEPENDENCY_MAX <= now || board.check(&record.after).is_ok()
         };
         while let Some(at) = self.waiting.iter().position(|waiting| is_ready(self, waiting)) {

@@ -39,7 +39,7 @@ pub(crate) struct Record {
 
 /// A change to a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum What {
+pub(crate) enum ChangeKind {
     /// The record was created or updated.
     Set { version: u64, value: Packed },
     /// Its owner has deleted it.
@@ -49,7 +49,7 @@ pub(crate) enum What {
 }
 
 /// A changed key and its change.
-pub(crate) type Changed = (Packed, What);
+pub(crate) type Changed = (Packed, ChangeKind);
 
 impl Owner {
     pub(crate) fn new(generation: u64) -> Owner {
@@ -103,7 +103,7 @@ impl Owner {
 
     /// Applies a rumour from the owner. If an earlier rumour was lost, `version` does not advance
     /// until its records arrive.
-    pub(crate) fn hear(&mut self, rumour: &Rumour<'_>, changes: &mut Vec<Changed>) {
+    pub(crate) fn apply_update(&mut self, rumour: &Rumour<'_>, changes: &mut Vec<Changed>) {
         if rumour.statement.upto() <= self.collected {
             return; // Stale: its records may be deleted by now, with the tombstones collected.
         }
@@ -206,8 +206,8 @@ impl Owner {
         for (key, _) in old.records.iter().filter(|(_, record)| record.value.is_some()) {
             match self.records.get(key) {
                 Some(record) if record.value.is_some() => {}
-                Some(_) => changes.push((Arc::clone(key), What::Deleted)),
-                None => changes.push((Arc::clone(key), What::Vanished)),
+                Some(_) => changes.push((Arc::clone(key), ChangeKind::Deleted)),
+                None => changes.push((Arc::clone(key), ChangeKind::Vanished)),
             }
         }
     }
@@ -225,10 +225,10 @@ impl Owner {
             let key = key.unwrap_or_else(|| Packed::from(item.key));
             match &value {
                 Some(value) => {
-                    let what = What::Set { version: item.version, value: Arc::clone(value) };
+                    let what = ChangeKind::Set { version: item.version, value: Arc::clone(value) };
                     changes.push((Arc::clone(&key), what));
                 }
-                None if was_there => changes.push((Arc::clone(&key), What::Deleted)),
+                None if was_there => changes.push((Arc::clone(&key), ChangeKind::Deleted)),
                 None => {}
             }
             self.records.insert(key, Record { version: item.version, value });

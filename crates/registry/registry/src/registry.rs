@@ -8,8 +8,8 @@ use crate::directory::{Directory, Names, Nodes, Reason};
 use crate::limits::Refused;
 use crate::message;
 use crate::model::{Check, Key, OUTPUT_MAX, Status, Value};
-use crate::notes::{Behind, Board, Note, Notes, Session, Subject};
-use crate::owner::What;
+use crate::notes::{Behind, Note, NoteStore, Notes, Session, Subject};
+use crate::owner::ChangeKind;
 use crate::provider::{Provider, Write};
 use crate::replica::Replica;
 use crate::state::State;
@@ -37,7 +37,7 @@ pub struct Registry {
     replica: Replica,
     provider: Provider,
     directory: Directory,
-    board: Board,
+    board: NoteStore,
     /// When to next look for orphaned notes.
     next_adoption: Time,
     /// When the state that this registry resumed from was saved.
@@ -112,7 +112,7 @@ impl Registry {
     }
 
     fn with(config: Config, now: Time, mut rng: Rng, catalogue: Catalogue) -> Registry {
-        let board = Board::new(Actor(rng.next_u64()));
+        let board = NoteStore::new(Actor(rng.next_u64()));
         let replica = Replica::with(config, now, rng, catalogue);
         let config = replica.config();
         let mut directory = Directory::new(config.health.clone(), config.generation, now);
@@ -178,7 +178,7 @@ impl Registry {
         if self.own(key).is_none() {
             return Err(Refused::Unknown(key.to_string()));
         }
-        let keys = self.directory.belongings(key);
+        let keys = self.directory.with_dependents(key);
         let writes = self.provider.deregister(self.replica.own(), &keys);
         self.write(now, writes, out);
         Ok(())
@@ -246,11 +246,13 @@ impl Registry {
                 continue;
             };
             match &change.what {
-                What::Set { value, .. } => {
-                    let shown = self.board.hear(now, &change.owner, subject, value);
+                ChangeKind::Set { value, .. } => {
+                    let shown = self.board.apply_update(now, &change.owner, subject, value);
                     topics.extend(self.note_changes(now, shown));
                 }
-                What::Deleted | What::Vanished => self.board.lose(&change.owner, &subject),
+                ChangeKind::Deleted | ChangeKind::Vanished => {
+                    self.board.lose(&change.owner, &subject)
+                }
             }
         }
         if !records.is_empty() {

@@ -4,9 +4,9 @@
 //! piggybacked on each ping, and the missing records are fetched from a peer ([`comparing`]).
 //! Invariant: only the owner changes a record, so two agents with equal hashes have equal records.
 
-mod calm;
 mod comparing;
 mod dead;
+mod stable_buckets;
 
 use crate::catalogue::{Catalogue, Change, Pool};
 use crate::config::Config;
@@ -14,12 +14,12 @@ use crate::contract::{Input, Output, Presence};
 use crate::hash;
 use crate::message::{self, Item, Rumour, Statement};
 use crate::model::{Key, Value};
-use crate::owner::{Owner, What};
+use crate::owner::{ChangeKind, Owner};
 use crate::provider::{Write, pack};
 use base::{Machine, Rng, Time, Timers};
-use calm::Calm;
-use comparing::Comparing;
+use comparing::AntiEntropy;
 use dead::Dead;
+use stable_buckets::StableBuckets;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,8 +32,8 @@ pub struct Replica {
     catalogue: Catalogue,
     /// The summary of this agent's newest versions.
     statement: Statement,
-    comparing: Comparing,
-    calm: Calm,
+    comparing: AntiEntropy,
+    calm: StableBuckets,
     dead: Dead,
     /// Owners with tombstones, and their versions at the last sweep.
     marked: Vec<(Arc<str>, u64, u64)>,
@@ -95,8 +95,8 @@ impl Replica {
         let mut replica = Replica {
             catalogue,
             statement: Statement::new(version),
-            comparing: Comparing::new(rng),
-            calm: Calm::default(),
+            comparing: AntiEntropy::new(rng),
+            calm: StableBuckets::default(),
             dead: Dead::default(),
             marked: Vec::new(),
             timers,
@@ -143,7 +143,7 @@ impl Replica {
                 if let Some(rumour) = message::rumour(&bytes)
                     && self.accepts(now, rumour.owner, rumour.generation, rumour.statement.upto())
                 {
-                    self.catalogue.hear(&rumour, changes);
+                    self.catalogue.apply_update(&rumour, changes);
                 }
             }
             Input::Knows { name, hash } => self.compare(now, &name, hash, out),
@@ -156,7 +156,7 @@ impl Replica {
             }
             Input::Member { name, presence } => self.member(now, &name, &presence),
         }
-        self.tell(out);
+        self.report_hash(out);
     }
 
     /// Whether the state may be incomplete, because the agent has just started.
@@ -217,12 +217,12 @@ impl Replica {
             .map(|((key, value, _), version)| Item { version, key, value: value.as_deref() })
             .collect();
         self.spread(&items, out);
-        self.tell(out);
+        self.report_hash(out);
         let name: Arc<str> = name.into();
         let changes = writes.iter().zip(items).map(|((key, value, _), item)| {
             let what = match value.clone() {
-                Some(value) => What::Set { version: item.version, value },
-                None => What::Deleted,
+                Some(value) => ChangeKind::Set { version: item.version, value },
+                None => ChangeKind::Deleted,
             };
             Change { owner: Arc::clone(&name), key: Arc::clone(key), what }
         });
@@ -256,7 +256,7 @@ impl Replica {
     }
 
     /// Reports the state hash to the host if it has changed.
-    fn tell(&mut self, out: &mut Vec<Output>) {
+    fn report_hash(&mut self, out: &mut Vec<Output>) {
         let hash = self.catalogue.hash();
         if hash != self.told {
             self.told = hash;
@@ -273,7 +273,7 @@ impl Replica {
                 self.timers.set(Timer::Collect, now + self.config.tombstone_min.max(REPEAT_MIN));
             }
             Timer::Bury => {
-                self.bury_old(now, changes);
+                self.purge_expired(now, changes);
                 self.timers.set(Timer::Bury, now + self.config.left_max.max(REPEAT_MIN));
             }
         }
@@ -314,7 +314,7 @@ impl Replica {
     }
 
     fn member(&mut self, now: Time, name: &str, presence: &Presence) {
-        if name != self.config.name && self.dead.hear(now, name, presence) {
+        if name != self.config.name && self.dead.apply_update(now, name, presence) {
             self.comparing.welcome(now, name);
         }
         if matches!(presence, Presence::Failed | Presence::Left) {

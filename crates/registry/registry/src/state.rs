@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_comes_back_with_its_age() {
+    fn state_round_trips_with_its_age() {
         let state = state();
         let read = State::decode(&state.encode()).unwrap();
         assert_eq!(read.catalogue.hash(), state.catalogue.hash());
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn no_part_of_a_file_and_no_flipped_bit_passes_for_it() {
+    fn truncation_and_bit_flips_are_detected() {
         let bytes = state().encode();
         for end in 0..bytes.len() {
             assert!(State::decode(&bytes[..end]).is_err(), "{end}");

@@ -6,12 +6,12 @@
 //! that differ are transferred. A joining member does the same, and finds that all parts differ.
 
 use crate::contract::{Call, CallId, Output, Silence};
+use crate::dissemination::Receiver;
 use crate::id::Id;
 use crate::members::{PARTS_MAX, part_of};
 use crate::record::{Claim, State, Version};
 use crate::swim::{Purpose, Stage, Swim, Timer};
-use crate::talking::Receiver;
-use crate::wire::{self, Answer, Asked, Kind, News, Question};
+use crate::wire::{self, Answer, Asked, Kind, Question, Update};
 use base::Time;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -178,14 +178,14 @@ impl Swim {
             if claim.state == State::Dead && known.is_some_and(State::is_living) {
                 claim.state = State::Suspect;
                 if known == Some(State::Alive) {
-                    self.believe(now, id, claim, out);
+                    self.apply_claim(now, id, claim, out);
                 }
                 self.probe(now, id, out);
                 continue;
             }
-            self.believe(now, id, claim.clone(), out);
+            self.apply_claim(now, id, claim.clone(), out);
             if is_news {
-                self.tell(now, &News::Claim(claim));
+                self.queue_update(now, &Update::Claim(claim));
             }
         }
     }

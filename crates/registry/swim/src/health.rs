@@ -36,7 +36,7 @@ mod tests {
     use super::Health;
 
     #[test]
-    fn g17_it_stays_in_its_range() {
+    fn score_stays_in_range() {
         let mut health = Health::default();
         health.better();
         assert_eq!(health.score(), 0);

@@ -62,7 +62,7 @@ mod tests {
     use super::Id;
 
     #[test]
-    fn an_id_is_the_same_for_ever() {
+    fn ids_are_stable() {
         assert_eq!(Id::of("web-1").0, 14_504_880_023_684_625_546);
         assert!(Id::first(Id::of("a").short()) <= Id::of("a"));
         assert!(Id::last(Id::of("a").short()) >= Id::of("a"));

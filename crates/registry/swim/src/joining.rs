@@ -1,11 +1,11 @@
 //! Joining, reconnecting and leaving.
 
 use crate::contract::{Event, Output};
+use crate::dissemination::{NEWCOMERS_MAX, Receiver};
 use crate::id::Id;
 use crate::record::{Claim, META_MAX, Record, State};
 use crate::swim::{Stage, Swim, Timer};
-use crate::talking::{NEWCOMERS_MAX, Receiver};
-use crate::wire::{Kind, News};
+use crate::wire::{Kind, Update};
 use base::Time;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -86,7 +86,7 @@ impl Swim {
         for claim in claims.into_iter().filter(Claim::is_valid) {
             let id = claim.record.id();
             if self.members.get(id).is_none() {
-                self.believe(now, id, claim, out);
+                self.apply_claim(now, id, claim, out);
             }
         }
         for id in self.members.some(FAREWELLS, None, &mut self.rng) {
@@ -115,11 +115,11 @@ impl Swim {
         self.stage = Stage::Leaving(farewell);
         self.put_me(now, self.me().clone(), State::Left);
         self.announce(now);
-        self.say_farewell(now, out);
+        self.announce_leave(now, out);
     }
 
     /// Announces the leave to a few more members, until enough have acknowledged it.
-    pub(crate) fn say_farewell(&mut self, now: Time, out: &mut Vec<Output>) {
+    pub(crate) fn announce_leave(&mut self, now: Time, out: &mut Vec<Output>) {
         let Stage::Leaving(farewell) = &self.stage else { return };
         if self.members.others() == 0 || now >= farewell.until {
             return self.go(out);
@@ -153,14 +153,14 @@ impl Swim {
 
     /// Marks a failed member as having left.
     pub(crate) fn force_leave(&mut self, now: Time, name: &str, out: &mut Vec<Output>) {
-        self.give_up(now, Id::of(name), out);
+        self.mark_left(now, Id::of(name), out);
     }
 
-    fn give_up(&mut self, now: Time, id: Id, out: &mut Vec<Output>) {
+    fn mark_left(&mut self, now: Time, id: Id, out: &mut Vec<Output>) {
         if let Some(mut claim) = self.claim(id).filter(|claim| claim.state == State::Dead) {
             (claim.state, claim.accusation) = (State::Left, None);
-            self.believe(now, id, claim.clone(), out);
-            self.tell(now, &News::Claim(claim));
+            self.apply_claim(now, id, claim.clone(), out);
+            self.queue_update(now, &Update::Claim(claim));
         }
     }
 
@@ -200,7 +200,7 @@ impl Swim {
         }
         for (id, state, _) in old {
             if state == State::Dead {
-                self.give_up(now, id, out);
+                self.mark_left(now, id, out);
             } else {
                 self.members.remove(id);
                 self.suspicions.remove(&id);

@@ -74,11 +74,12 @@ mod agenda;
 mod comparing;
 mod config;
 mod contract;
+mod dissemination;
+mod failure_detector;
 mod fields;
 mod health;
 mod id;
 mod joining;
-mod judging;
 mod members;
 mod queue;
 mod record;
@@ -86,10 +87,9 @@ mod round_trip;
 mod rumours;
 mod suspicion;
 mod swim;
-mod talking;
 #[cfg(test)]
 mod tests;
-mod watching;
+mod transitions;
 mod wire;
 
 pub use config::{Config, Patience};

@@ -20,19 +20,19 @@ pub(crate) enum Subject {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Queue {
     items: BTreeMap<Subject, Item>,
-    order: BTreeSet<(Place, Subject)>,
+    order: BTreeSet<(SendOrder, Subject)>,
     count: u64,
 }
 
 #[derive(Clone, Debug)]
 struct Item {
-    place: Place,
+    place: SendOrder,
     version: Version,
     bytes: Vec<u8>,
 }
 
 /// The sort key: how often the update was sent, and when it was queued.
-type Place = (u32, Reverse<u64>);
+type SendOrder = (u32, Reverse<u64>);
 
 impl Queue {
     /// Queues an update, unless a newer one on the same subject is queued.
@@ -79,7 +79,7 @@ impl Queue {
             if datagram.len() + bytes.len() <= budget {
                 datagram.extend_from_slice(bytes);
                 taken.push(*subject);
-            } else if datagram.len() + NEWS_MIN > budget {
+            } else if datagram.len() + UPDATE_MIN > budget {
                 break;
             }
         }
@@ -98,7 +98,7 @@ impl Queue {
 /// the most-sent update is dropped.
 const QUEUE_MAX: usize = 16_384;
 /// Lower bound on the size of an update, in bytes.
-const NEWS_MIN: usize = 24;
+const UPDATE_MIN: usize = 24;
 
 #[cfg(test)]
 mod tests {
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn s27_least_sent_goes_first_then_newest_and_each_a_few_times() {
+    fn least_sent_update_goes_first_then_the_newest() {
         let mut queue = Queue::default();
         (1..=3).for_each(|n| queue.put(subject(n), (0, 0), vec![n as u8; 100]));
         assert_eq!(next(&mut queue, 210), [3, 2]);
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn s27_memory_is_bounded() {
+    fn queue_size_is_bounded() {
         let mut queue = Queue::default();
         let last = QUEUE_MAX as u64 + 10;
         (0..=last).for_each(|n| queue.put(subject(n), (0, 0), vec![0; 30]));

@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn s21_confirmations_shorten_it_and_one_source_counts_once() {
+    fn distinct_confirmations_shorten_the_timeout() {
         assert_eq!(lasts(&[1], 2, true), 3_000);
         assert_eq!(lasts(&[1, 1, 1, 1], 2, true), 3_000);
         assert_eq!(lasts(&[1, 2], 2, true), 1_422);
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn s22_where_nobody_could_confirm_it_is_short_at_once() {
+    fn timeout_is_minimal_when_no_member_could_confirm() {
         assert_eq!(lasts(&[1], 0, true), 500);
     }
 }

@@ -1,7 +1,7 @@
 //! One member: its state, and the dispatch of its inputs.
 //!
-//! The other modules each implement a part of [`Swim`]: [`watching`](crate::watching) probes peers,
-//! [`judging`](crate::judging) applies claims, [`talking`](crate::talking) sends and receives
+//! The other modules each implement a part of [`Swim`]: [`failure_detector`](crate::failure_detector) probes peers,
+//! [`transitions`](crate::transitions) applies claims, [`dissemination`](crate::dissemination) sends and receives
 //! datagrams, [`comparing`](crate::comparing) runs anti-entropy, and [`joining`](crate::joining)
 //! handles joining and leaving.
 
@@ -9,6 +9,7 @@ use crate::agenda::Agenda;
 use crate::comparing::{Comparing, host_answer};
 use crate::config::Config;
 use crate::contract::{CallId, Input, Output, Silence};
+use crate::failure_detector::{Errand, Probe};
 use crate::health::Health;
 use crate::id::{Id, NAME_MAX, Name, hash};
 use crate::joining::{Farewell, Seeds};
@@ -18,7 +19,6 @@ use crate::record::{META_MAX, Record, State};
 use crate::round_trip::RoundTrip;
 use crate::rumours::Heard;
 use crate::suspicion::Suspicion;
-use crate::watching::{Errand, Probe};
 use base::{Machine, Rng, Time};
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -293,7 +293,7 @@ impl Swim {
             Timer::Expect => self.expect(now, out),
             Timer::Probe(number) => self.probe_again(now, number, out),
             Timer::Errand(number) => self.errand_failed(number, out),
-            Timer::Suspicion(id) => self.bury(now, id, out),
+            Timer::Suspicion(id) => self.declare_dead(now, id, out),
             Timer::Insist(id) => self.insist(now, id, out),
             Timer::Flush => self.flush(now, out),
             Timer::Gossip => self.gossip(now, out),
@@ -301,7 +301,7 @@ impl Swim {
             Timer::Seeds => self.ask_seeds(now, out),
             Timer::Revival => self.revive(now, out),
             Timer::Memory => self.forget(now, out),
-            Timer::Farewell => self.say_farewell(now, out),
+            Timer::Farewell => self.announce_leave(now, out),
         }
     }
 
@@ -340,7 +340,7 @@ impl Machine for Swim {
                     self.expire(now, timer, out);
                 }
             }
-            Input::Datagram { from, bytes } => self.hear(now, from, &bytes, out),
+            Input::Datagram { from, bytes } => self.receive_datagram(now, from, &bytes, out),
             Input::Asked { call, from: _, bytes } => self.asked(now, call, &bytes, out),
             Input::Answered { call, answer } => self.answered(now, call, answer, out),
             Input::Join(seeds) => self.join(now, seeds, out),

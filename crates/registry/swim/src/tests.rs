@@ -25,7 +25,7 @@ mod table;
 
 use crate::id::Id;
 use crate::record::{Accusation, Claim};
-use crate::wire::{self, Header, Kind, News, Relay};
+use crate::wire::{self, Header, Kind, Relay, Update};
 use crate::{Call, Config, Event, Input, Output, Record, Silence, State, Swim};
 use ::bytes::Bytes;
 use base::{Machine, Rng, Time};
@@ -33,7 +33,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 /// A member named `me`, and its outputs.
-struct Lab {
+struct TestMember {
     swim: Swim,
     now: Time,
     out: Vec<Output>,
@@ -77,17 +77,17 @@ fn questions(out: &[Output]) -> Vec<Call> {
     calls.collect()
 }
 
-impl Lab {
+impl TestMember {
     /// Creates a member that knows these peers.
-    fn new(others: &[&str]) -> Lab {
-        Lab::with(Config::lan("test"), others)
+    fn new(others: &[&str]) -> TestMember {
+        TestMember::with(Config::lan("test"), others)
     }
 
-    fn with(config: Config, others: &[&str]) -> Lab {
+    fn with(config: Config, others: &[&str]) -> TestMember {
         let now = Time::from_millis(10_000);
         let swim = Swim::new(config, record("me", 1, 0), Rng::new(1), now);
-        let mut lab = Lab { swim, now, out: Vec::new() };
-        others.iter().for_each(|name| lab.hear(claim(name, 0, State::Alive)));
+        let mut lab = TestMember { swim, now, out: Vec::new() };
+        others.iter().for_each(|name| lab.receive_claim(claim(name, 0, State::Alive)));
         lab.out.clear();
         lab
     }
@@ -97,15 +97,15 @@ impl Lab {
     }
 
     /// Delivers a datagram from `a`'s address.
-    fn datagram(&mut self, header: Header, news: &[News]) {
+    fn datagram(&mut self, header: Header, news: &[Update]) {
         let mut bytes = wire::encode(&header);
         news.iter().for_each(|news| bytes.extend(wire::encode(news)));
         self.give(Input::Datagram { from: address(b'a'), bytes: bytes.into() });
     }
 
     /// Delivers a claim gossiped by `a`.
-    fn hear(&mut self, claim: Claim) {
-        self.datagram(header("a", Kind::Gossip, 0), &[News::Claim(claim)]);
+    fn receive_claim(&mut self, claim: Claim) {
+        self.datagram(header("a", Kind::Gossip, 0), &[Update::Claim(claim)]);
     }
 
     /// Advances time, firing all timers on schedule.
@@ -119,7 +119,7 @@ impl Lab {
     }
 
     /// Drains the outputs, and returns the datagrams of one kind with their destinations.
-    fn sent(&mut self, kind: Kind) -> Vec<(SocketAddr, Header, Vec<News>)> {
+    fn sent(&mut self, kind: Kind) -> Vec<(SocketAddr, Header, Vec<Update>)> {
         let sent = self.out.drain(..).filter_map(|output| {
             let Output::Datagram { to, bytes } = output else { return None };
             let (header, news) = wire::datagram(&bytes).unwrap();

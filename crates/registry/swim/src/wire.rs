@@ -1,7 +1,7 @@
 //! The wire format of datagrams and of requests over connections.
 //!
 //! Everything is CBOR with numbered fields. A datagram is a [`Header`] followed by any number of
-//! [`News`] items. A member skips unknown fields, updates and message kinds. For any input,
+//! [`Update`] items. A member skips unknown fields, updates and message kinds. For any input,
 //! decoding neither panics nor allocates memory based on a length field alone.
 
 use crate::fields::{octets, optional};
@@ -85,7 +85,7 @@ impl Kind {
 
 /// An update that is gossiped to all members.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) enum News {
+pub(crate) enum Update {
     /// A member's state.
     #[n(0)]
     Claim(#[n(0)] Claim),
@@ -166,7 +166,7 @@ pub(crate) fn encode<T: Encode<()>>(value: &T) -> Vec<u8> {
 
 /// Decodes a datagram. Returns `None` if it has no valid header; malformed and unknown updates are
 /// skipped.
-pub(crate) fn datagram(bytes: &[u8]) -> Option<(Header, Vec<News>)> {
+pub(crate) fn datagram(bytes: &[u8]) -> Option<(Header, Vec<Update>)> {
     let mut decoder = minicbor::Decoder::new(bytes);
     let header = decoder.decode().ok()?;
     let mut news = Vec::new();

@@ -39,7 +39,7 @@ pub(crate) fn cached(cache: &Place, principal: Option<&str>) -> Result<Cred, Str
 ///
 /// # Errors
 /// If there is no such key, or the KDC does not issue a ticket.
-pub(crate) fn earn(keytab: &Place, principal: &str, cache: &Place) -> Result<(), String> {
+pub(crate) fn obtain_tickets(keytab: &Place, principal: &str, cache: &Place) -> Result<(), String> {
     let files = [(c"client_keytab", keytab), (c"ccache", cache)];
     acquire(Some(principal), Use::Initiate, &files).map(drop)
 }

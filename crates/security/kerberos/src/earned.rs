@@ -6,7 +6,7 @@
 //! the old tickets finish with them. Only one thread at a time contacts the KDC. While the KDC is
 //! unreachable, the old tickets remain in use.
 
-use crate::credentials::{cached, earn};
+use crate::credentials::{cached, obtain_tickets};
 use libgssapi::credential::Cred;
 use sasl::Place;
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 /// The tickets of one principal, shared by all authentication exchanges of the process.
 #[derive(Debug)]
-pub(crate) struct Earned {
+pub(crate) struct KeytabTickets {
     keytab: Place,
     principal: String,
     state: Mutex<State>,
@@ -27,13 +27,13 @@ pub(crate) struct Earned {
 struct State {
     /// The number of requests to the KDC so far.
     attempts: u64,
-    kept: Option<Kept>,
+    kept: Option<CachedTickets>,
     /// The error of the last failed attempt, reported when there are no valid tickets.
     failure: String,
 }
 
 #[derive(Clone, Debug)]
-struct Kept {
+struct CachedTickets {
     tickets: Cred,
     /// Which of the two caches holds the tickets.
     is_second: bool,
@@ -41,14 +41,19 @@ struct Kept {
     end: Instant,
 }
 
-impl Earned {
+impl KeytabTickets {
     /// The shared tickets for the key of `principal` in `keytab`. Does not request any tickets yet.
-    pub(crate) fn of(keytab: &Place, principal: &str) -> Arc<Earned> {
-        static ALL: Mutex<BTreeMap<String, Arc<Earned>>> = Mutex::new(BTreeMap::new());
+    pub(crate) fn of(keytab: &Place, principal: &str) -> Arc<KeytabTickets> {
+        static ALL: Mutex<BTreeMap<String, Arc<KeytabTickets>>> = Mutex::new(BTreeMap::new());
         let (keytab, principal) = (keytab.clone(), principal.to_owned());
         let mut all = lock(&ALL);
         let one = all.entry(format!("{principal} {keytab:?}")).or_insert_with(|| {
-            Arc::new(Earned { keytab, principal, state: Mutex::default(), turn: Mutex::default() })
+            Arc::new(KeytabTickets {
+                keytab,
+                principal,
+                state: Mutex::default(),
+                turn: Mutex::default(),
+            })
         });
         Arc::clone(one)
     }
@@ -85,7 +90,8 @@ impl Earned {
             Ok(new) => state.kept = Some(new),
             Err(why) => {
                 let old = kept.filter(|kept| Instant::now() < kept.end);
-                state.kept = old.map(|old| Kept { renewal: Instant::now() + RETRY, ..old });
+                state.kept =
+                    old.map(|old| CachedTickets { renewal: Instant::now() + RETRY, ..old });
                 state.failure = why;
             }
         }
@@ -93,15 +99,15 @@ impl Earned {
         kept.as_ref().map(|kept| kept.tickets.clone()).ok_or_else(|| failure.clone())
     }
 
-    fn ask(&self, is_second: bool) -> Result<Kept, String> {
+    fn ask(&self, is_second: bool) -> Result<CachedTickets, String> {
         let number = u8::from(is_second);
         let cache = Place::At(format!("MEMORY:{} {:?} {number}", self.principal, self.keytab));
-        earn(&self.keytab, &self.principal, &cache)?;
+        obtain_tickets(&self.keytab, &self.principal, &cache)?;
         // Acquire them without the keytab, so that the library does not renew them as well.
         let tickets = cached(&cache, Some(&self.principal))?;
         let (now, left) = (Instant::now(), tickets.lifetime().unwrap_or_default());
         let (renewal, end) = (now + left.mul_f64(PART_USED), now + left);
-        Ok(Kept { tickets, is_second, renewal, end })
+        Ok(CachedTickets { tickets, is_second, renewal, end })
     }
 }
 

@@ -1,7 +1,7 @@
 //! The tickets with which this process authenticates to servers.
 
 use crate::credentials::{cached, keys, text};
-use crate::earned::Earned;
+use crate::earned::KeytabTickets;
 use crate::initiator::TicketLogin;
 use crate::renewal::Renewal;
 use crate::target::Target;
@@ -18,7 +18,7 @@ pub type Report = Box<dyn Fn(&str) + Send>;
 pub struct Holder {
     krb5: Krb5,
     target: Target,
-    earned: Option<Arc<Earned>>,
+    earned: Option<Arc<KeytabTickets>>,
     _renewal: Option<Renewal>,
 }
 
@@ -34,7 +34,7 @@ impl Holder {
             keys(keytab, krb5.principal.as_deref())?;
         }
         let earned = match (&krb5.keytab, &krb5.principal) {
-            (Some(keytab), Some(principal)) => Some(Earned::of(keytab, principal)),
+            (Some(keytab), Some(principal)) => Some(KeytabTickets::of(keytab, principal)),
             _ => None,
         };
         let renewal = krb5.cache.as_ref().map(|cache| Renewal::start(cache, kinit, report));

@@ -33,7 +33,7 @@ mod tests {
     use std::os::unix::fs::{PermissionsExt, symlink};
 
     #[test]
-    fn a_file_keeps_its_place_and_its_readers() {
+    fn replacing_a_file_preserves_symlinks_and_permissions() {
         let folder = tempfile::tempdir().expect("there is room");
         let (file, link) = (folder.path().join("a"), folder.path().join("b"));
         replace_file(&file, b"1").expect("it can be written");

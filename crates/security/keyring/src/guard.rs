@@ -152,7 +152,7 @@ impl Guard {
     /// # Errors
     /// The reason to drop the datagram. Its bytes are then unspecified.
     pub fn open(&mut self, datagram: &mut [u8]) -> Result<Opened, Refusal> {
-        let opened = self.judge(datagram);
+        let opened = self.verify_and_open(datagram);
         if let Err(refusal) = opened {
             *self.refused.of(refusal) += 1;
         }
@@ -165,7 +165,7 @@ impl Guard {
         self.refused
     }
 
-    fn judge(&mut self, datagram: &mut [u8]) -> Result<Opened, Refusal> {
+    fn verify_and_open(&mut self, datagram: &mut [u8]) -> Result<Opened, Refusal> {
         let header = Header::read(datagram).ok_or(Refusal::Foreign)?;
         let Header { sender, start, counter, .. } = header;
         if (sender, start) == (self.me, self.start) {

@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_belongs_to_its_question() {
+    fn response_is_bound_to_its_request() {
         let keys = Keyring::new(&[[1; 32]]);
         let questions = [(); 2].map(|()| keys.seal(Purpose::Question, b"what?"));
         let answer = keys.seal(Purpose::Answer(&questions[0]), b"that");

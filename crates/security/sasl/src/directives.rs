@@ -142,7 +142,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_written_is_read(value in any::<Vec<u8>>(), plain in "[a-z0-9]{0,9}") {
+        fn directives_round_trip(value in any::<Vec<u8>>(), plain in "[a-z0-9]{0,9}") {
             let mut token = Vec::new();
             put_quoted(&mut token, "a", &value);
             put(&mut token, "b", &plain);

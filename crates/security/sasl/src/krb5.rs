@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn tickets_come_from_where_the_jdk_has_them() {
+    fn ticket_sources_are_read_as_by_the_jdk() {
         let keytab = read("useKeyTab=True keyTab=\"/k\" principal=\"a/b@C\" ticketCache=\"/t\"");
         let principal = Some("a/b@C".to_owned());
         let (cache, at) = (None, |path: &str| Some(Place::At(path.to_owned())));

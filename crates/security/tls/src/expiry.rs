@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ca_that_ends_first_counts_unless_it_was_renewed() {
+    fn earlier_ca_expiry_is_reported_unless_the_ca_was_renewed() {
         let params = |name, year| {
             let mut params = CertificateParams::default();
             params.distinguished_name.push(DnType::CommonName, name);

@@ -106,7 +106,7 @@ mod tests {
     use super::matches;
 
     #[test]
-    fn a_star_stands_for_a_part_of_one_label() {
+    fn wildcard_matches_part_of_one_label() {
         for (pattern, host, expected) in [
             ("zk1.example.com", "ZK1.example.com.", true),
             ("zk1.example.com", "zk2.example.com", false),

@@ -18,9 +18,9 @@ mod ocsp;
 use crate::link::Link;
 use crate::path;
 use crate::purpose::Purpose;
-use answers::{Answer, Answers};
+use answers::{Answer, ResponseCache};
 use http::Address;
-use ocsp::Question;
+use ocsp::OcspQuery;
 use rustls::RootCertStore;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, UnixTime};
@@ -31,8 +31,8 @@ use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::time::timeout;
 use x509_parser::prelude::GeneralName;
 
-pub(crate) use lists::judge_by_all;
 pub use lists::revocation_list;
+pub(crate) use lists::status_from_lists;
 pub use message::ocsp_statuses;
 
 /// The sources of revocation status, and a cache of their results.
@@ -41,7 +41,7 @@ pub(crate) struct Revocation {
     trusted: Arc<RootCertStore>,
     provider: Arc<CryptoProvider>,
     sources: Arc<Sources>,
-    verdicts: Answers<Verdict>,
+    verdicts: ResponseCache<Verdict>,
     handle: Handle,
     /// `None` only during drop.
     thread: Option<Runtime>,
@@ -53,7 +53,7 @@ struct Sources {
     asks_responders: bool,
     /// The CRLs from a file. If there is no file, CRLs are downloaded.
     lists: Option<Vec<CertificateRevocationListDer<'static>>>,
-    downloads: Answers<Result<Arc<Vec<u8>>, String>>,
+    downloads: ResponseCache<Result<Arc<Vec<u8>>, String>>,
 }
 
 /// The revocation status of a certificate.
@@ -85,13 +85,13 @@ impl Revocation {
             .thread_name("revocation")
             .enable_all()
             .build()?;
-        let downloads = Answers::new(LISTS_MAX);
+        let downloads = ResponseCache::new(LISTS_MAX);
         let sources = Sources { asks_responders, lists, downloads };
         Ok(Revocation {
             trusted,
             provider,
             sources: Arc::new(sources),
-            verdicts: Answers::new(VERDICTS_MAX),
+            verdicts: ResponseCache::new(VERDICTS_MAX),
             handle: thread.handle().clone(),
             thread: Some(thread),
         })
@@ -127,20 +127,20 @@ impl Revocation {
             }
             Ok(())
         };
-        timeout(PATIENCE, all).await.unwrap_or_else(|_| Err(refusal(TOO_LATE.to_owned())))
+        timeout(CHECK_TIMEOUT, all).await.unwrap_or_else(|_| Err(refusal(TOO_LATE.to_owned())))
     }
 
     async fn verdict(&self, link: Link) -> Verdict {
         let mut nonce = [0; 16];
         let random = self.provider.secure_random.fill(&mut nonce);
-        let (Ok(()), Ok(question)) = (random, Question::about(link.clone(), nonce)) else {
+        let (Ok(()), Ok(question)) = (random, OcspQuery::about(link.clone(), nonce)) else {
             return Verdict::Unknown("it cannot be read".to_owned());
         };
         let (sources, handle) = (Arc::clone(&self.sources), self.handle.clone());
         let key = question.key();
         let ask = async move { sources.ask(&question, &link, &handle).await };
         let answer = self.verdicts.get(key, &self.handle, ask).await;
-        answer.map_or_else(|| Verdict::Unknown(NOBODY.to_owned()), |answer| answer.value)
+        answer.map_or_else(|| Verdict::Unknown(SHUTTING_DOWN.to_owned()), |answer| answer.value)
     }
 }
 
@@ -153,7 +153,7 @@ impl Drop for Revocation {
 
 impl Sources {
     /// Queries the OCSP responder, and falls back to CRLs if it cannot give the status.
-    async fn ask(&self, question: &Question, link: &Link, thread: &Handle) -> Answer<Verdict> {
+    async fn ask(&self, question: &OcspQuery, link: &Link, thread: &Handle) -> Answer<Verdict> {
         let mut causes = Vec::new();
         if self.asks_responders {
             match self.ask_responder(question, link).await {
@@ -165,7 +165,7 @@ impl Sources {
             Ok(answer) => answer,
             Err(cause) => {
                 causes.push(cause);
-                let until = UnixTime::now().as_secs() + BRIEFLY;
+                let until = UnixTime::now().as_secs() + SHORT_TTL;
                 Answer { value: Verdict::Unknown(causes.join("; ")), until }
             }
         }
@@ -173,25 +173,25 @@ impl Sources {
 
     async fn ask_responder(
         &self,
-        question: &Question,
+        question: &OcspQuery,
         link: &Link,
     ) -> Result<Answer<Verdict>, String> {
         let text = ocsp::responder(&link.certificate).ok_or("it names no OCSP responder")?;
         let bytes = question.encode().map_err(|error| error.to_string())?;
         let answer = fetch(&text, Some(&bytes), ANSWER_SIZE_MAX, ANSWER_MAX).await?;
-        let verdict = question.judge(&answer, UnixTime::now());
+        let verdict = question.evaluate(&answer, UnixTime::now());
         verdict.map_err(|cause| format!("the responder {text} is unusable: {cause}"))
     }
 
     async fn ask_lists(&self, link: &Link, thread: &Handle) -> Result<Answer<Verdict>, String> {
         let now = || UnixTime::now().as_secs();
         if let Some(lists) = &self.lists {
-            return lists::judge_by_all(lists, link, now());
+            return lists::status_from_lists(lists, link, now());
         }
         let mut cause = None;
         for address in lists::addresses(&link.certificate) {
             let judged = self.download(&address, thread).await.and_then(|list| {
-                lists::judge(&list, link, now())
+                lists::evaluate(&list, link, now())
                     .map_err(|why| format!("the revocation list {address} is unusable: {why}"))
             });
             match judged {
@@ -207,11 +207,11 @@ impl Sources {
         let text = address.to_owned();
         let ask = async move {
             let value = fetch(&text, None, LIST_SIZE_MAX, LIST_MAX).await.map(Arc::new);
-            let kept = if value.is_ok() { LIST_KEPT } else { BRIEFLY };
+            let kept = if value.is_ok() { LIST_KEPT } else { SHORT_TTL };
             Answer { value, until: UnixTime::now().as_secs() + kept }
         };
         let answer = self.downloads.get(address.as_bytes().to_vec(), thread, ask).await;
-        answer.map_or_else(|| Err(NOBODY.to_owned()), |answer| answer.value)
+        answer.map_or_else(|| Err(SHUTTING_DOWN.to_owned()), |answer| answer.value)
     }
 }
 
@@ -241,7 +241,7 @@ fn refusal(cause: String) -> io::Error {
 
 /// How long a handshake waits for all revocation checks. Members abandon a connection after 5
 /// seconds, and failing earlier puts the actual cause in the log.
-const PATIENCE: Duration = Duration::from_secs(4);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(4);
 /// The timeout for an OCSP request.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
 /// The size limit of an OCSP response. Real responses have less than 4 KiB, including signer
@@ -262,10 +262,10 @@ const VERDICTS_MAX: usize = 16 << 10;
 const LOOKUPS_MAX: usize = 4;
 /// How long to cache a result that may change at any time, in seconds: a failure, or a response
 /// without an expiry time. A burst of connections still causes only one query.
-const BRIEFLY: u64 = 1;
+const SHORT_TTL: u64 = 1;
 /// The allowed clock skew in seconds, as in Java.
 const SKEW: u64 = 15 * 60;
-const NOBODY: &str = "the revocation check was cancelled because this server is stopping";
+const SHUTTING_DOWN: &str = "the revocation check was cancelled because this server is stopping";
 const TOO_LATE: &str = "the revocation check of the peer's certificate timed out";
 
 #[cfg(test)]

@@ -132,7 +132,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn all_bytes_come_in_their_order(
+        fn all_bytes_arrive_in_order(
             frames in prop::collection::vec(any::<Vec<u8>>(), 0..8),
             bulk in 0..200_000usize,
             rooms in prop::collection::vec(1..100_000usize, 1..4),

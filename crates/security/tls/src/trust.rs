@@ -9,7 +9,7 @@ use crate::error::Error;
 use crate::link::Link;
 use crate::names::Host;
 use crate::purpose::{self, Misuse, Purpose};
-use crate::revocation::{Revocation, Verdict, judge_by_all};
+use crate::revocation::{Revocation, Verdict, status_from_lists};
 use crate::signature::{Key, Method, Refusal, SCHEMES};
 use crate::{path, store};
 use java_config::tls::{Online, Options};
@@ -122,7 +122,7 @@ impl Trust {
         if self.lists.is_empty() {
             return Ok(());
         }
-        match judge_by_all(&self.lists, link, now.as_secs()).map(|answer| answer.value) {
+        match status_from_lists(&self.lists, link, now.as_secs()).map(|answer| answer.value) {
             Ok(Verdict::Good) => Ok(()),
             Ok(Verdict::Revoked(_)) => Err(CertificateError::Revoked.into()),
             Ok(Verdict::Unknown(cause)) | Err(cause) => {

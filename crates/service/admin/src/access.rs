@@ -10,17 +10,17 @@ use server::{Refusal, Remote};
 use web::Peer;
 
 /// The client that sent a request, and its credentials.
-pub(crate) struct Asker {
+pub(crate) struct Requester {
     peer: Peer,
     /// The header's text, which may hold a password.
     header: String,
 }
 
-impl Asker {
+impl Requester {
     /// `None` if the header is missing.
-    pub(crate) fn of(headers: &HeaderMap, peer: Peer) -> Option<Asker> {
+    pub(crate) fn of(headers: &HeaderMap, peer: Peer) -> Option<Requester> {
         let header = headers.get(header::AUTHORIZATION)?;
-        Some(Asker { peer, header: String::from_utf8_lossy(header.as_bytes()).into_owned() })
+        Some(Requester { peer, header: String::from_utf8_lossy(header.as_bytes()).into_owned() })
     }
 
     /// Parses the header. `None` if it is malformed.
@@ -34,7 +34,11 @@ impl Asker {
 }
 
 /// Checks that the client has all permissions on `/`. Returns the error response if it does not.
-pub(crate) fn check(subject: &Subject, asker: Option<&Asker>, command: &str) -> Result<(), Answer> {
+pub(crate) fn check(
+    subject: &Subject,
+    asker: Option<&Requester>,
+    command: &str,
+) -> Result<(), Answer> {
     let refused = |status, reason| Err(Answer::error(command, status, reason));
     let Some(asker) = asker else {
         return refused(StatusCode::UNAUTHORIZED, "Auth info is missing for the command");

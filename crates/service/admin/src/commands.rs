@@ -25,7 +25,7 @@ pub(crate) struct Command {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Work {
     /// Runs even while the server is not serving clients.
-    Always(fn(&mut Asked<'_>) -> Object),
+    Always(fn(&mut CommandInput<'_>) -> Object),
     /// Reports or resets state. Requires that the server is serving clients.
     Serving(fn(&mut Facts) -> Object),
     /// Sends a snapshot. Requires all permissions on `/`.
@@ -37,7 +37,7 @@ pub(crate) enum Work {
 }
 
 /// The input of commands that also run while the server is not serving clients.
-pub(crate) struct Asked<'a> {
+pub(crate) struct CommandInput<'a> {
     pub(crate) subject: &'a Subject,
     /// `None` before the server has recovered its data, and after it has stopped.
     pub(crate) facts: Option<Facts>,

@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_is_set_again_keeps_its_place() {
+    fn overwritten_key_keeps_its_position() {
         let mut object = Object::default().with("a", 1).with("b", 2);
         object.set("a", 3);
         object.set("c", 4);

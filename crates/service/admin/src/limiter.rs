@@ -32,7 +32,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn one_in_each_interval() {
+    fn allows_one_operation_per_interval() {
         let hour = Limiter::new(Duration::from_hours(1));
         assert_eq!([hour.allows(), hour.allows()], [true, false]);
         let free = Limiter::new(Duration::ZERO);

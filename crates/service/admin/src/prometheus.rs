@@ -44,7 +44,7 @@ fn page(subject: &Subject, window: &Mutex<Window>, process: bool) -> Response {
         ));
     }
     if process {
-        text.push_str(&process::figures());
+        text.push_str(&process::process_metrics());
     }
     (StatusCode::OK, [(header::CONTENT_TYPE, CONTENT_TYPE)], text).into_response()
 }

@@ -1,8 +1,8 @@
 //! The routes of the admin server, and the dispatch of commands.
 
-use crate::access::{self, Asker};
+use crate::access::{self, Requester};
 use crate::answer::Answer;
-use crate::commands::{self, Asked, Command, Work, serves};
+use crate::commands::{self, Command, CommandInput, Work, serves};
 use crate::health;
 use crate::json::Object;
 use crate::limiter::Limiter;
@@ -77,7 +77,7 @@ async fn command(
     if command.needs_serving() && !serves(subject.facts().as_ref()) {
         return Answer::error(name, StatusCode::OK, NOT_SERVING).into_response();
     }
-    let asker = Asker::of(request.headers(), peer);
+    let asker = Requester::of(request.headers(), peer);
     if command.needs_authorization()
         && let Err(answer) = access::check(subject, asker.as_ref(), name)
     {
@@ -101,13 +101,13 @@ async fn carry_out(
     site: Arc<Site>,
     command: &'static Command,
     parameters: Vec<(String, String)>,
-    asker: Option<Asker>,
+    asker: Option<Requester>,
     body: Body,
 ) -> Response {
     match command.work {
         Work::Always(show) => blocking(move || {
             let facts = site.subject.facts();
-            let mut asked = Asked { subject: &site.subject, facts, parameters: &parameters };
+            let mut asked = CommandInput { subject: &site.subject, facts, parameters: &parameters };
             Answer::new(command.name(), show(&mut asked))
         })
         .await

@@ -1,6 +1,6 @@
 //! The `snapshot` and `restore` commands, which download and replace the whole tree.
 
-use crate::access::Asker;
+use crate::access::Requester;
 use crate::answer::Answer;
 use crate::json::Object;
 use crate::routes::Site;
@@ -72,7 +72,7 @@ pub(crate) async fn snapshot(
 pub(crate) async fn restore(
     site: Arc<Site>,
     command: &'static str,
-    asker: Option<Asker>,
+    asker: Option<Requester>,
     body: Body,
 ) -> Response {
     let refused = |status, reason: &str| Answer::error(command, status, reason).into_response();
@@ -91,7 +91,7 @@ pub(crate) async fn restore(
     let mut upload = Upload::begin(body, site.config.idle_max);
     let work = Arc::clone(&site);
     let restored = blocking(move || {
-        let (handle, remote) = (work.subject.handle(), asker.as_ref().and_then(Asker::remote));
+        let (handle, remote) = (work.subject.handle(), asker.as_ref().and_then(Requester::remote));
         // `remote` is always `Some`, because the request has been authorized.
         let (handle, remote) = handle.zip(remote).ok_or(RestoreError::Stopped)?;
         handle.restore(&mut upload, remote)

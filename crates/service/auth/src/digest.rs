@@ -98,7 +98,7 @@ mod tests {
     use super::{DigestAlg, digest_id, is_valid, user};
 
     #[test]
-    fn digests_are_the_ones_that_the_reference_makes() {
+    fn digests_match_zookeeper() {
         // The first value is from kazoo's test harness, the second from ZooKeeper's manual.
         assert_eq!(digest_id(DigestAlg::Sha1, "super:test"), "super:D/InIHSb7yEEbrWz8b9l71RjZJU=");
         assert_eq!(digest_id(DigestAlg::Sha1, "user1:12345"), "user1:+owfoSBn/am19roBPzR1/MfCblE=");

@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn duplicates_go_and_the_order_stays() {
+    fn duplicates_are_removed_in_order() {
         let (b, a) = (acl(31, "digest", "b:h"), acl(31, "digest", "a:h"));
         let list = [b.clone(), a.clone(), b.clone(), a.clone()];
         assert_eq!(fix(&Config::default(), &list, &[]), Some((true, vec![b, a])));
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn auth_becomes_the_ids_that_a_secret_proved() {
+    fn auth_expands_to_the_authenticated_ids() {
         let config = Config::default();
         let ids = [
             Id::new("ip", "127.0.0.1"),

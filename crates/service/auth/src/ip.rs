@@ -140,7 +140,7 @@ mod tests {
     use std::net::Ipv4Addr;
 
     #[test]
-    fn an_ipv4_address_is_shown_as_everywhere() {
+    fn ipv4_format_matches_display() {
         for octet in 0..=255 {
             let address = Ipv4Addr::new(octet, 0, 255 - octet, octet);
             assert_eq!(id_of(address.into()), address.to_string());
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn validity_is_the_references() {
+    fn id_validation_matches_zookeeper() {
         for id in [
             "127.0.0.1",
             "127.0.0.1/0",

@@ -131,7 +131,7 @@ mod tests {
 
     /// What `new X500Principal(id)` of Java 17 accepts.
     #[test]
-    fn validity_is_javas() {
+    fn subject_validation_matches_java() {
         for id in [
             "",
             "CN=a",

@@ -15,9 +15,9 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::ensemble::{self, Clients, Outside};
+use crate::directories;
+use crate::ensemble::{self, Clients, Environment};
 use crate::error::{At, Error};
-use crate::folders;
 use crate::model::{
     Config, ConnectionThrottle, Containers, Features, Limits, Listen, RequestThrottle, Sessions,
     SnapshotCompression, Speaks, Storage, Words,
@@ -25,7 +25,7 @@ use crate::model::{
 use crate::settings::{Settings, millis};
 
 /// Builds the configuration. Errors are collected in `settings`.
-pub(crate) fn config(settings: &mut Settings, outside: &Outside<'_>) -> Config {
+pub(crate) fn config(settings: &mut Settings, outside: &Environment<'_>) -> Config {
     let file = outside.complete.as_ref();
     let storage = storage(settings, outside);
     let (clients, ensemble) = ensemble::read(settings, outside, &storage.data_dir);
@@ -59,7 +59,7 @@ pub(crate) fn config(settings: &mut Settings, outside: &Outside<'_>) -> Config {
     }
 }
 
-fn storage(settings: &mut Settings, outside: &Outside<'_>) -> Storage {
+fn storage(settings: &mut Settings, outside: &Environment<'_>) -> Storage {
     let data_dir = data_dir(settings, outside);
     let data_log_dir = data_log_dir(settings, outside, &data_dir);
     let compression = settings.text("snapshot.compression.method");
@@ -90,8 +90,8 @@ fn storage(settings: &mut Settings, outside: &Outside<'_>) -> Storage {
     }
 }
 
-fn data_dir(settings: &mut Settings, outside: &Outside<'_>) -> PathBuf {
-    if let Some(path) = folders::folder(settings, "dataDir", outside.look) {
+fn data_dir(settings: &mut Settings, outside: &Environment<'_>) -> PathBuf {
+    if let Some(path) = directories::folder(settings, "dataDir", outside.look) {
         return path;
     }
     if let Some(file) = &outside.complete
@@ -105,8 +105,8 @@ fn data_dir(settings: &mut Settings, outside: &Outside<'_>) -> PathBuf {
 /// Resolves the transaction log directory. If `dataDir` and `dataLogDir` are two names for the same
 /// directory, `dataLogDir` is treated as unset: logs and snapshots are found either way, and the
 /// server locks the directory only once.
-fn data_log_dir(settings: &mut Settings, outside: &Outside<'_>, data_dir: &Path) -> PathBuf {
-    let named = folders::folder(settings, "dataLogDir", outside.look);
+fn data_log_dir(settings: &mut Settings, outside: &Environment<'_>, data_dir: &Path) -> PathBuf {
+    let named = directories::folder(settings, "dataLogDir", outside.look);
     let other = named.filter(|dir| (outside.look)(dir).path != (outside.look)(data_dir).path);
     other.unwrap_or_else(|| data_dir.to_owned())
 }

@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 
 use wire::quorum::{Membership, Server};
 
-use crate::folders;
+use crate::directories;
 use crate::properties;
 
 /// Parses the version from the name of a dynamic file: the hexadecimal digits after the last dot.
@@ -88,7 +88,7 @@ pub struct Written {
 #[must_use]
 pub fn committed(static_file: &Path, text: &[u8], committed: &Membership, me: i64) -> Written {
     let dynamic_file = path_of_version(static_file, committed.version());
-    let static_text = static_text(text, committed.server(me), &folders::text_of(&dynamic_file));
+    let static_text = static_text(text, committed.server(me), &directories::text_of(&dynamic_file));
     Written { dynamic_file, dynamic_text: committed.file_text(), static_text }
 }
 

@@ -22,9 +22,9 @@ use std::sync::Arc;
 use broadcast::{EngineKind, Store};
 use wire::quorum::{Membership, PeerType, Rules, Server};
 
+use crate::directories::{self, LookAt};
 use crate::dynamic;
 use crate::error::Error;
-use crate::folders::{self, LookAt};
 use crate::model::{Ensemble, Files};
 use crate::properties;
 use crate::settings::{Entry, Setting, Settings};
@@ -34,7 +34,7 @@ use crate::settings::{Entry, Setting, Settings};
 pub type ReadFile<'a> = &'a dyn Fn(&Path) -> Result<Option<Vec<u8>>, String>;
 
 /// Inputs other than the keys and server lines.
-pub(crate) struct Outside<'a> {
+pub(crate) struct Environment<'a> {
     pub(crate) read: ReadFile<'a>,
     pub(crate) look: LookAt<'a>,
     /// This server's id, if the command line sets it.
@@ -68,7 +68,7 @@ pub(crate) enum Clients {
 /// collected in `settings`.
 pub(crate) fn read(
     settings: &mut Settings,
-    outside: &Outside<'_>,
+    outside: &Environment<'_>,
     data_dir: &Path,
 ) -> (Clients, Option<Ensemble>) {
     let rules = Rules {
@@ -167,7 +167,7 @@ struct Source {
 
 /// Reads the server lines from the static or the dynamic file. Returns `None` if the dynamic file
 /// cannot be read.
-fn source(settings: &mut Settings, outside: &Outside<'_>) -> Option<Source> {
+fn source(settings: &mut Settings, outside: &Environment<'_>) -> Option<Source> {
     let lines = settings.membership_lines();
     let Some(setting) = settings.setting("dynamicConfigFile").cloned() else {
         // An invalid file name was already reported.
@@ -203,7 +203,7 @@ fn source(settings: &mut Settings, outside: &Outside<'_>) -> Option<Source> {
 /// several paths; the first that exists is used.
 fn file_lines(
     settings: &mut Settings,
-    outside: &Outside<'_>,
+    outside: &Environment<'_>,
     setting: &Setting,
 ) -> Option<(PathBuf, Vec<Entry>)> {
     let read = |path: PathBuf| match (outside.read)(&path) {
@@ -211,7 +211,7 @@ fn file_lines(
         Err(wrong) => Some(Err(wrong)),
     };
     let (path, bytes) =
-        match folders::readings(&setting.entry).into_iter().find_map(read).transpose() {
+        match directories::readings(&setting.entry).into_iter().find_map(read).transpose() {
             Ok(Some(found)) => found,
             Ok(None) => {
                 let (wrong, allowed) = ("no such file", "a file with server.N");
@@ -241,7 +241,7 @@ fn entries(settings: &mut Settings, path: &Path, bytes: &[u8]) -> Option<Vec<Ent
 /// before the configuration was committed.
 fn last_seen(
     settings: &mut Settings,
-    outside: &Outside<'_>,
+    outside: &Environment<'_>,
     source: &Source,
     rules: &Rules,
 ) -> Option<Membership> {

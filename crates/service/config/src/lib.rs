@@ -18,12 +18,12 @@
 //! - Parsing does not stop at the first error in a file: all errors are reported together.
 
 mod assemble;
+mod directories;
 pub mod dynamic;
 mod effective;
 mod ensemble;
 mod error;
 mod flags;
-mod folders;
 pub mod keys;
 mod model;
 pub mod properties;
@@ -32,11 +32,11 @@ mod sources;
 mod start_script;
 mod value;
 
+pub use directories::{Folder, Holds, LookAt};
 pub use effective::Effective;
 pub use ensemble::ReadFile;
 pub use error::{At, Error, Errors, Warning};
 pub use flags::from_jvm_flags;
-pub use folders::{Folder, Holds, LookAt};
 pub use model::{
     Admin, Audit, Auth, BetweenServers, Certificates, Config, ConnectionThrottle, Containers,
     DigestAlgorithm, Encryption, Engine, Ensemble, Features, Files, FurtherSchemes, HttpAccess,

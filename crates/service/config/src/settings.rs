@@ -14,7 +14,7 @@ use std::time::Duration;
 use crate::error::{At, Error, Warning};
 use crate::keys::{self, Disposition, Fallback, Key, Kind, PREFIX, Spelling};
 use crate::properties;
-use crate::value::{self, Parsed, Value, Wrong};
+use crate::value::{self, InvalidValue, Parsed, Value};
 use wire::quorum::Membership;
 
 /// One `key=value` of any source.
@@ -192,7 +192,13 @@ impl Settings {
 
     /// Handles an invalid value. Where ZooKeeper would start with its default, this server does
     /// too, with a warning. Otherwise the value is an error.
-    fn take_default_or_reject(&mut self, key: &Key, entry: &Entry, from: Names, wrong: Wrong) {
+    fn take_default_or_reject(
+        &mut self,
+        key: &Key,
+        entry: &Entry,
+        from: Names,
+        wrong: InvalidValue,
+    ) {
         let is_ours = from == Names::CommandLine || key.is_checked_by_zookeeper();
         if let (false, Disposition::Ignored { reason, .. }) = (is_ours, key.disposition) {
             self.warn(&entry.at, format!("{}: has no effect: {reason}", entry.key));

@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::assemble;
+use crate::directories::{Folder, Holds, LookAt};
 use crate::effective::{Effective, effective};
-use crate::ensemble::{Outside, ReadFile};
+use crate::ensemble::{Environment, ReadFile};
 use crate::error::{At, Error, Errors, Warning};
 use crate::flags::{self, Piece};
-use crate::folders::{Folder, Holds, LookAt};
 use crate::model::Config;
 use crate::properties;
 use crate::settings::{Entry, Layer, Names, Settings};
@@ -162,7 +162,7 @@ impl Sources {
             [self.flags, self.files, self.command_line].into_iter().flatten().collect();
         let mut settings = Settings::resolve(&layers);
         settings.flags.extend(self.properties);
-        let outside = Outside {
+        let outside = Environment {
             read,
             look,
             my_id: self.my_id,

@@ -76,7 +76,7 @@ fn without_any_source_the_defaults_hold() {
 }
 
 #[test]
-fn relative_folders_are_warned_of() {
+fn relative_directories_cause_a_warning() {
     check(
         "dataLogDir=logs",
         expect![[r#"

@@ -1,6 +1,6 @@
 //! Parses the text of a value into its key's type, or reports what is wrong and what is allowed.
 //!
-//! Every text yields either a value or a [`Wrong`]. The result does not depend on other keys.
+//! Every text yields either a value or a [`InvalidValue`]. The result does not depend on other keys.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ pub(crate) enum Value {
 
 /// Why a text is not a valid value for its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Wrong {
+pub(crate) struct InvalidValue {
     pub(crate) wrong: String,
     pub(crate) allowed: String,
     /// Whether Java also fails to parse the text as a number. For some keys ZooKeeper then uses the
@@ -33,9 +33,12 @@ pub(crate) struct Parsed {
 }
 
 /// Reads `text` as a value of `key`.
-pub(crate) fn parse(key: &Key, text: &str) -> Result<Parsed, Wrong> {
-    let bad =
-        |wrong: String, is_unreadable| Wrong { wrong, allowed: key.kind.describe(), is_unreadable };
+pub(crate) fn parse(key: &Key, text: &str) -> Result<Parsed, InvalidValue> {
+    let bad = |wrong: String, is_unreadable| InvalidValue {
+        wrong,
+        allowed: key.kind.describe(),
+        is_unreadable,
+    };
     let wrong = |text: String| bad(text, false);
     let plain = |value| Ok(Parsed { value, note: None });
     match key.kind {

@@ -44,7 +44,7 @@ mod tests {
     use super::java_date;
 
     #[test]
-    fn dates_are_javas() {
+    fn dates_match_java_format() {
         for (ms, text) in [
             (0, "Thu Jan 01 00:00:00 UTC 1970"),
             (-1, "Wed Dec 31 23:59:59 UTC 1969"),

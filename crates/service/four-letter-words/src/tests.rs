@@ -236,7 +236,7 @@ fn ask(word: Word) -> String {
 }
 
 #[test]
-fn answers_are_those_that_java_gave() {
+fn responses_match_zookeeper_captures() {
     for (word, captured) in [
         (Word::Srvr, include_str!("../testdata/standalone/srvr")),
         (Word::Conf, include_str!("../testdata/standalone/conf")),
@@ -257,7 +257,7 @@ fn answers_are_those_that_java_gave() {
 }
 
 #[test]
-fn stat_is_the_one_that_java_gave() {
+fn stat_matches_zookeeper_capture() {
     let source = Captured::default();
     let mut server = source.server();
     server.traffic.packets_received += 1;
@@ -269,7 +269,7 @@ fn stat_is_the_one_that_java_gave() {
 }
 
 #[test]
-fn reset_connections_have_done_nothing() {
+fn crst_clears_connection_statistics() {
     let mut source = Captured::default();
     answer(Word::Crst, &[], &mut source);
     assert_eq!(
@@ -329,7 +329,7 @@ fn members_show_their_ensemble() {
 }
 
 #[test]
-fn a_leader_dumps_what_expires() {
+fn leader_dump_groups_sessions_by_expiry() {
     let session = |n: i64| SessionId(0x0300_001a_ee76_0000 + n);
     let later = |n: i64| SessionId(0x0300_001b_6911_0000 + n);
     let dump = Dump {
@@ -466,7 +466,7 @@ fn a_read_only_server_says_so() {
 }
 
 #[test]
-fn addresses_are_javas() {
+fn addresses_match_java_format() {
     for (address, text) in [
         ("127.0.0.1:80", "/127.0.0.1:80"),
         ("[::1]:34684", "/[0:0:0:0:0:0:0:1]:34684"),

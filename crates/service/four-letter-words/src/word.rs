@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn words_are_known_by_their_bytes() {
+    fn words_are_parsed_from_their_bytes() {
         for word in Word::ALL {
             assert_eq!(Word::parse(word.name().as_bytes().try_into().unwrap()), Some(*word));
             assert!(word.help().ends_with('.'));

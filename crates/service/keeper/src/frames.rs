@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_word_is_one_only_at_the_front_of_a_connection() {
+    fn four_letter_word_is_recognized_only_before_the_first_frame() {
         let mut frames = Frames::new(8);
         assert_eq!(frames.next(b"ruok", is_word), Ok(Frame::Word(*b"ruok")));
         frames.next(&[0, 0, 0, 1, 7], is_word).unwrap();

@@ -18,7 +18,6 @@ mod active;
 mod apply;
 mod batch;
 mod divergence;
-mod heard;
 mod in_force;
 mod inflight;
 mod locals;
@@ -32,6 +31,7 @@ mod replica;
 mod reports;
 mod requests;
 mod results;
+mod session_activity;
 mod sessions;
 mod syncs;
 mod vetting;
@@ -55,7 +55,7 @@ use in_force::InForce;
 use inflight::Inflight;
 use primary::Primary;
 use replica::Replica;
-use requests::WorkedOut;
+use requests::Executed;
 use std::sync::Arc;
 use std::time::Duration;
 use trace::Event;
@@ -67,7 +67,7 @@ use wire::OpCode;
 pub struct Keeper {
     service: Service,
     role: Serving,
-    worked_out: WorkedOut,
+    worked_out: Executed,
 }
 
 /// The role of this member's service.
@@ -142,7 +142,7 @@ struct Moment<'a> {
 
 /// Identifies the request that a reply belongs to.
 #[derive(Clone, Copy, Debug)]
-struct Asked {
+struct ReplyTarget {
     connection: ConnectionId,
     xid: i32,
     op: OpCode,
@@ -174,12 +174,12 @@ enum Ready {
     CloseAll,
     /// Reply to a request that was not ordered, now that all earlier requests are answered.
     Answer {
-        origin: Asked,
+        origin: ReplyTarget,
         err: i32,
     },
     /// A sync has completed. `body` is the body of the request.
     Synced {
-        origin: Asked,
+        origin: ReplyTarget,
         body: Box<[u8]>,
     },
 }
@@ -202,7 +202,7 @@ impl Keeper {
             config,
         };
         let role = Serving::WithoutQuorum { read_only_at: None };
-        Keeper { service, role, worked_out: WorkedOut::default() }
+        Keeper { service, role, worked_out: Executed::default() }
     }
 
     /// The settings.

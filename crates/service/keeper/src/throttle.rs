@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_bucket_everyone_is_let_in() {
+    fn disabled_throttle_admits_all_connections() {
         let config = ThrottleConfig { tokens: 0, ..CONFIG };
         let mut throttle = ConnectThrottle::new(config, Time::ZERO, Rng::new(1));
         assert!((0..100).all(|_| throttle.admit(Time::ZERO, 50)));

@@ -144,21 +144,21 @@ impl Watches {
         match event {
             EventType::NodeCreated => {
                 data.trigger(path, hit);
-                settle(hit, 0, &mut counts.node_created_watch_count);
+                count_and_dedup(hit, 0, &mut counts.node_created_watch_count);
             }
             EventType::NodeDataChanged => {
                 data.trigger(path, hit);
-                settle(hit, 0, &mut counts.node_changed_watch_count);
+                count_and_dedup(hit, 0, &mut counts.node_changed_watch_count);
             }
             EventType::NodeChildrenChanged => {
                 child.trigger(path, hit);
-                settle(hit, 0, &mut counts.node_children_watch_count);
+                count_and_dedup(hit, 0, &mut counts.node_children_watch_count);
             }
             EventType::NodeDeleted => {
                 data.trigger(path, hit);
-                let of_data = settle(hit, 0, &mut counts.node_deleted_watch_count);
+                let of_data = count_and_dedup(hit, 0, &mut counts.node_deleted_watch_count);
                 child.trigger(path, hit);
-                settle(hit, of_data, &mut counts.node_deleted_watch_count);
+                count_and_dedup(hit, of_data, &mut counts.node_deleted_watch_count);
             }
         }
         &self.hit
@@ -359,7 +359,7 @@ impl Watchers {
 /// Records how many connections one manager has added (`hit[from..]`), and deduplicates `hit`: a
 /// watch on an ancestor or the second manager can add a connection again. Returns the new length of
 /// `hit`.
-fn settle(hit: &mut Vec<ConnectionId>, from: usize, count: &mut Distribution) -> usize {
+fn count_and_dedup(hit: &mut Vec<ConnectionId>, from: usize, count: &mut Distribution) -> usize {
     let of_second = hit.len() - from;
     if hit.len() > 1 && of_second > 0 {
         hit.sort_unstable();

@@ -202,7 +202,7 @@ impl<S: Shared> Member<S> {
         out: &mut Vec<Output>,
     ) {
         self.engine.oracle_says(now, may_go_on, &mut self.engine_out);
-        self.engine_told(now, wall, out);
+        self.handle_engine_outputs(now, wall, out);
         self.take_events(out);
     }
 
@@ -223,7 +223,7 @@ impl<S: Shared> Member<S> {
     /// Applies the deferred entries and ends the deferral.
     pub fn apply_deferred(&mut self, now: Time, wall: WallTime, out: &mut Vec<Output>) {
         if std::mem::take(&mut self.defers) && !self.gated.is_empty() {
-            self.engine_told(now, wall, out);
+            self.handle_engine_outputs(now, wall, out);
             self.take_events(out);
         }
     }
@@ -274,18 +274,24 @@ impl<S: Shared> Member<S> {
         }
         self.show_followed(); // a ring has no event for a membership change
         self.follow_files(now);
-        self.told(now, wall, broadcast::Input::TimerExpired, out);
+        self.drive_engine(now, wall, broadcast::Input::TimerExpired, out);
     }
 
     /// Gives the engine an input that may produce messages and deliveries, and has the service
     /// handle them.
-    fn told(&mut self, now: Time, wall: WallTime, input: broadcast::Input, out: &mut Vec<Output>) {
+    fn drive_engine(
+        &mut self,
+        now: Time,
+        wall: WallTime,
+        input: broadcast::Input,
+        out: &mut Vec<Output>,
+    ) {
         self.engine.handle(now, input, &mut self.engine_out);
-        self.engine_told(now, wall, out);
+        self.handle_engine_outputs(now, wall, out);
     }
 
     /// Lets the service handle the engine's latest outputs.
-    fn engine_told(&mut self, now: Time, wall: WallTime, out: &mut Vec<Output>) {
+    fn handle_engine_outputs(&mut self, now: Time, wall: WallTime, out: &mut Vec<Output>) {
         self.wall = wall;
         self.settle(now, out);
         // Messages from replicas may arrive before this member has applied enough to become the
@@ -346,7 +352,7 @@ impl<S: Shared> Member<S> {
             });
         };
         self.sends.release(self.durable, leave);
-        self.told(now, wall, broadcast::Input::Durable { upto }, out);
+        self.drive_engine(now, wall, broadcast::Input::Durable { upto }, out);
     }
 
     /// Prepares the requests that connections submitted in response to replies.

@@ -315,7 +315,7 @@ pub fn read_log<D: Disk>(
     // The learner already has the first entry.
     let is_recent = size <= recent.bytes && entries.len() <= recent.entries.saturating_add(1);
     let is_small = u64::try_from(size).is_ok_and(|size| size <= size_max);
-    if !(is_recent || is_small) || lacks_something(disk, dirs, &entries) {
+    if !(is_recent || is_small) || log_has_gap(disk, dirs, &entries) {
         return Vec::new();
     }
     entries.into_iter().map(|(at, payload)| (at, Item::from(payload))).collect()
@@ -323,7 +323,7 @@ pub fn read_log<D: Disk>(
 
 /// Whether a snapshot shows that the log lacks transactions at the end of an epoch. That happens if
 /// ZooKeeper ran on this data, received a snapshot from its leader, and left its log unchanged.
-fn lacks_something<D: Disk>(disk: &D, dirs: &Dirs, entries: &[(Zxid, Vec<u8>)]) -> bool {
+fn log_has_gap<D: Disk>(disk: &D, dirs: &Dirs, entries: &[(Zxid, Vec<u8>)]) -> bool {
     let snapshots = storage::list_snapshots(disk, &dirs.snapshots()).unwrap_or_default();
     let is_between = |after: Zxid, next: Zxid| {
         let mut names = snapshots.iter().map(|snapshot| snapshot.zxid);

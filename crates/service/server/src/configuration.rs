@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn files_are_written_beside_the_static_one_which_names_what_is_there_whenever_the_disk_fails() {
+    fn static_file_refers_to_a_complete_dynamic_file_after_any_disk_failure() {
         let mut failed = 0;
         for budget in 0.. {
             let disk = disk();
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_file_the_later_text_of_the_data_directory_counts() {
+    fn without_a_static_file_the_newer_stored_configuration_is_used() {
         let (disk, mut ensemble) = (disk(), ensemble(None));
         assert!(ConfigurationFiles::new(disk.clone(), &ensemble).is_none());
         let kept = Path::new("/d").join(wire::quorum::CONFIGURATION);
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_removed_does_not_start_as_a_member_of_what_was() {
+    fn removed_server_does_not_start_with_its_old_configuration() {
         let (disk, mut ensemble) = (disk(), ensemble(None));
         let kept = Path::new("/d").join(wire::quorum::CONFIGURATION);
         let without = TEXT.replace("server.1=a", "server.4=d");
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_address_that_changed_is_told_once() {
+    fn changed_client_address_is_reported_once() {
         let mut ensemble = ensemble(Some("/conf/zoo.cfg"));
         assert_eq!(changed(&mut ensemble, TEXT), None);
         let moved = TEXT.replacen(";0.0.0.0:3", ";h:4", 1);

@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_that_did_not_wait_are_not_drowned_by_those_that_did() {
+    fn immediate_reads_count_toward_latency_quantiles() {
         let mut counters = Counters::default();
         let reads_waited = latency(&[40, 60, 50]);
         counters.connection_did(&Tally { reads_at_once: 7, reads_waited, ..Tally::default() });

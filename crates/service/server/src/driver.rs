@@ -34,11 +34,11 @@ use crate::failure::Failure;
 use crate::hub::{Hub, SharedHub};
 use crate::inbox::{Inbox, Waiting};
 use crate::ledger::Ledger;
-use crate::peers::{Fact, Peers};
+use crate::peers::{LinkEvent, Peers};
 use crate::published::Published;
 use crate::reads::Read;
 use crate::restore;
-use crate::standing::{Journey, Standing};
+use crate::standing::{RoleTracker, Standing};
 use crate::tree_source::TreeSource;
 use base::{Machine, Time, Zxid};
 use broadcast::LinkId;
@@ -75,7 +75,7 @@ pub(crate) struct Driver {
     client_address: Option<Address>,
     outputs: Vec<Output>,
     /// Empty between rounds. Kept only to reuse its allocation.
-    facts: Vec<Fact>,
+    facts: Vec<LinkEvent>,
     /// The records appended to the journal since the last commit began.
     batch: Batch,
     /// The commit in progress on the `log-sync` thread, for its metrics.
@@ -86,7 +86,7 @@ pub(crate) struct Driver {
     snapshot_due: bool,
     reads_due: Vec<Read>,
     failure: Failure,
-    journey: Journey,
+    journey: RoleTracker,
     /// When the member's status was last published periodically, rather than because of an event.
     published_at: Time,
     latencies: Latencies,
@@ -142,7 +142,7 @@ impl Driver {
             snapshot_due: false,
             reads_due: Vec::new(),
             failure,
-            journey: Journey::default(),
+            journey: RoleTracker::default(),
             published_at: Time::ZERO,
             latencies: Latencies::default(),
             samples,
@@ -214,7 +214,7 @@ impl Driver {
     /// Passes events from other members to the member. This runs before the requests of local
     /// clients: acknowledgements complete older requests, the loss of a link determines how new
     /// ones are handled, and the messages that result from both are sent together.
-    fn take_in(&mut self, mut facts: Vec<Fact>) {
+    fn take_in(&mut self, mut facts: Vec<LinkEvent>) {
         for fact in facts.drain(..) {
             let wall = self.clock.wall();
             let Some(input) = self.peers.admit(fact, wall) else { continue };
@@ -299,7 +299,7 @@ impl Driver {
         self.commit_all();
         let Some(journal) = &mut self.journal else { return Err(DISK_FAILED.to_owned()) };
         let last = self.hub.tree().last_zxid();
-        restore::go_on_after(&mut tree, last, self.clock.wall());
+        restore::advance_zxid_past(&mut tree, last, self.clock.wall());
         let zxid = tree.last_zxid();
         if let Err(error) = journal.install(&tree, options) {
             self.disk_failed(&error);

@@ -1,7 +1,7 @@
 //! Logs the events of the cores, each at its level.
 
 use crate::audit::write_audit;
-use crate::listener::Quiet;
+use crate::listener::LogLimiter;
 use std::net::SocketAddr;
 use trace::{Ensemble, Event, Level};
 
@@ -29,7 +29,7 @@ pub(crate) fn notice((level, text): (Level, impl std::fmt::Display)) {
 /// Logs rejected connections on the peer ports, at most one per second. Otherwise any host that can
 /// reach those ports could fill the disk.
 #[derive(Debug, Default)]
-pub(crate) struct Refusals(Quiet);
+pub(crate) struct Refusals(LogLimiter);
 
 impl Refusals {
     /// Logs the rejection of a connection from `remote`, with the number of suppressed messages.

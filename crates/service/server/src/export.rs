@@ -7,7 +7,7 @@
 
 use crate::environment::kib;
 use crate::hub::Hub;
-use crate::restore::Folder;
+use crate::restore::StagingDir;
 use crate::service::Service;
 use crate::snapshots;
 use base::Zxid;
@@ -89,7 +89,7 @@ fn at(service: &Service, zxid: Zxid) -> Result<Snapshot, String> {
         node::reload(&StdDisk, &dirs, options, settings.tree(), zxid, RecentLimits::NONE)
             .map_err(|error| error.to_string())?;
     let data_dir = &settings.config.storage.data_dir;
-    let folder = Folder::named(data_dir, FOLDER).map_err(|error| error.to_string())?;
+    let folder = StagingDir::named(data_dir, STAGING_DIR).map_err(|error| error.to_string())?;
     let dir = folder.dirs().snapshots();
     // Like any snapshot, this one pauses regularly to leave disk time for the log.
     let taken = snapshots::take(&Hub::new(tree), &StdDisk, &dir, settings.snapshot());
@@ -107,4 +107,4 @@ fn has_memory() -> bool {
 /// The number of attempts to take a snapshot without concurrent writes, for engines whose log
 /// cannot be replayed up to a given zxid.
 const QUIET_TRIALS: usize = 3;
-pub(crate) const FOLDER: &str = "quorate.snapshot";
+pub(crate) const STAGING_DIR: &str = "quorate.snapshot";

@@ -49,7 +49,7 @@ mod tests {
     use std::task::{Context, Poll, Waker};
 
     #[test]
-    fn those_who_wait_and_those_who_ask_later_hear_the_first_reason() {
+    fn early_and_late_waiters_get_the_first_reason() {
         let failure = Failure::default();
         let mut cx = Context::from_waker(Waker::noop());
         let mut early = pin!(failure.wait());

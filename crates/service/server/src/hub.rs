@@ -139,7 +139,7 @@ impl Clients for TableClients<'_> {
     }
 
     fn close_all(&mut self) {
-        self.published.serves_nobody();
+        self.published.stop_serving();
         self.with_all(&mut |connection| connection.close());
     }
 }

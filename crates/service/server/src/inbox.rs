@@ -5,7 +5,7 @@
 //!
 //! Guarantee: the requests of each connection stay in order, and so do the events of all links.
 
-use crate::peers::Fact;
+use crate::peers::LinkEvent;
 use crate::sync::lock;
 use keeper::Submissions;
 use std::sync::Mutex;
@@ -28,7 +28,7 @@ pub(crate) struct Inbox {
 pub(crate) struct Waiting {
     pub(crate) submissions: Submissions,
     /// Events of the links to other members, and results of the member's disk reads.
-    pub(crate) facts: Vec<Fact>,
+    pub(crate) facts: Vec<LinkEvent>,
     /// The result of a snapshot.
     pub(crate) snapshot: Option<node::Input>,
     /// Whether the member's deadline may have passed.
@@ -46,7 +46,7 @@ impl Inbox {
     }
 
     /// Appends a link event.
-    pub(crate) fn tell(&self, fact: Fact) {
+    pub(crate) fn tell(&self, fact: LinkEvent) {
         lock(&self.waiting).facts.push(fact);
         self.is_pending.store(true, Ordering::SeqCst);
     }
@@ -70,7 +70,7 @@ impl Inbox {
 
     /// Takes all pending work. The two empty lists replace the current ones, so that their
     /// allocations are reused.
-    pub(crate) fn take(&self, spare: Submissions, facts: Vec<Fact>) -> Waiting {
+    pub(crate) fn take(&self, spare: Submissions, facts: Vec<LinkEvent>) -> Waiting {
         let spare = Waiting { submissions: spare, facts, ..Waiting::default() };
         let mut waiting = lock(&self.waiting);
         self.is_pending.store(false, Ordering::SeqCst);

@@ -153,7 +153,10 @@ impl<D: Disk> DiskLedger<D> {
 
     /// Maps a shortage of file descriptors to "nothing is durable yet". The disk has not failed:
     /// the records are kept, and a later commit writes them.
-    fn told(&mut self, result: Result<Progress, Error>) -> Result<Progress, Error> {
+    fn defer_if_out_of_files(
+        &mut self,
+        result: Result<Progress, Error>,
+    ) -> Result<Progress, Error> {
         match result {
             Err(error) if error.may_pass() => {
                 if !self.lacks_files {
@@ -201,15 +204,17 @@ where
         self.await_space();
         let progress = self.journal.commit();
         self.look_ahead();
-        self.told(progress)
+        self.defer_if_out_of_files(progress)
     }
 
     fn begin_commit(&mut self) -> Result<Progress, Error> {
         self.await_space();
         let job = match self.journal.begin_sync() {
             Ok(Some(job)) => job,
-            Ok(None) => return self.told(Ok(Progress::Durable(self.journal.durable()))),
-            Err(error) => return self.told(Err(error)),
+            Ok(None) => {
+                return self.defer_if_out_of_files(Ok(Progress::Durable(self.journal.durable())));
+            }
+            Err(error) => return self.defer_if_out_of_files(Err(error)),
         };
         match self.syncs.give(job) {
             Ok(()) => Ok(Progress::Idle),

@@ -21,7 +21,7 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::watch::{self, Receiver};
 
 /// An accepted connection that is being handed to another worker.
-pub(crate) struct Dealt {
+pub(crate) struct Handoff {
     pub(crate) stream: net::TcpStream,
     /// The client's address.
     pub(crate) remote: SocketAddr,
@@ -148,9 +148,9 @@ pub(crate) struct Acceptor {
     /// Receives the new listener after a reconfiguration has changed the address.
     moves: Receiver<Arc<net::TcpListener>>,
     /// The channel to each worker.
-    to: Vec<UnboundedSender<Dealt>>,
-    refusals: Quiet,
-    failures: Quiet,
+    to: Vec<UnboundedSender<Handoff>>,
+    refusals: LogLimiter,
+    failures: LogLimiter,
 }
 
 impl Acceptor {
@@ -164,7 +164,7 @@ impl Acceptor {
         service: &Arc<Service>,
         port: &Port,
         number: usize,
-        to: &[UnboundedSender<Dealt>],
+        to: &[UnboundedSender<Handoff>],
     ) -> io::Result<Acceptor> {
         let mut moves = port.socket.subscribe();
         let listener = moves.borrow_and_update().try_clone()?;
@@ -175,8 +175,8 @@ impl Acceptor {
             listener: TcpListener::from_std(listener)?,
             moves,
             to: to.to_vec(),
-            refusals: Quiet::default(),
-            failures: Quiet::default(),
+            refusals: LogLimiter::default(),
+            failures: LogLimiter::default(),
         })
     }
 
@@ -227,7 +227,7 @@ impl Acceptor {
         }
         let is_sent = stream.into_std().is_ok_and(|stream| {
             // The send fails only if the worker has exited, so the server is stopping.
-            to[number].send(Dealt { stream, remote, seat, speaks }).is_ok()
+            to[number].send(Handoff { stream, remote, seat, speaks }).is_ok()
         });
         if !is_sent {
             service.limits.leave(remote.ip());
@@ -235,7 +235,7 @@ impl Acceptor {
     }
 }
 
-fn admit(service: &Service, remote: SocketAddr, log: &mut Quiet) -> bool {
+fn admit(service: &Service, remote: SocketAddr, log: &mut LogLimiter) -> bool {
     let Err(refusal) = service.limits.enter(remote.ip()) else { return true };
     lock(&service.limits.counters).metrics.counters.connection_rejected += 1;
     if let Some(more) = log.speak() {
@@ -254,7 +254,7 @@ fn admit(service: &Service, remote: SocketAddr, log: &mut Quiet) -> bool {
 
 /// When file descriptors or memory run out, the connection stays in the backlog. Retrying
 /// immediately would only spin, so this backs off briefly.
-async fn accept_failed(error: &io::Error, log: &mut Quiet) {
+async fn accept_failed(error: &io::Error, log: &mut LogLimiter) {
     match Errno::from_io_error(error) {
         Some(Errno::INTR | Errno::CONNABORTED | Errno::PROTO) => {}
         Some(Errno::MFILE | Errno::NFILE | Errno::NOBUFS | Errno::NOMEM) => {
@@ -278,12 +278,12 @@ async fn accept_failed(error: &io::Error, log: &mut Quiet) {
 
 /// Rate-limits a log message that clients can trigger, so that it cannot fill the disk.
 #[derive(Debug, Default)]
-pub(crate) struct Quiet {
+pub(crate) struct LogLimiter {
     last: Option<Instant>,
     more: u64,
 }
 
-impl Quiet {
+impl LogLimiter {
     /// Whether to log now. If so, returns the number of messages suppressed since the last one.
     pub(crate) fn speak(&mut self) -> Option<u64> {
         if self.last.is_some_and(|last| last.elapsed() < QUIET) {
@@ -318,7 +318,7 @@ mod tests {
     use tokio::runtime::Builder;
 
     #[test]
-    fn what_is_accepted_has_its_options_from_the_listener() {
+    fn accepted_sockets_inherit_listener_options() {
         let runtime = Builder::new_current_thread().enable_io().build().unwrap();
         for tcp_keepalive in [false, true] {
             let mut listen = crate::tests::config(Path::new("/"), &[]).listen;
@@ -333,7 +333,7 @@ mod tests {
         }
     }
     #[test]
-    fn all_addresses_are_those_of_both_families() {
+    fn wildcard_address_listens_on_ipv4_and_ipv6() {
         let has_ipv6 = bind_to((Ipv6Addr::LOCALHOST, 0).into(), 1, false).is_ok();
         for all in [IpAddr::from(Ipv4Addr::UNSPECIFIED), Ipv6Addr::UNSPECIFIED.into()] {
             let listener = bind_to((all, 0).into(), 1, false).unwrap();
@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_stands_for_its_ipv4_addresses_first() {
+    fn lookup_returns_ipv4_addresses_first() {
         let [v4, other]: [SocketAddr; 2] =
             ["192.0.2.1:1", "192.0.2.2:1"].map(|a| a.parse().unwrap());
         let v6: SocketAddr = "[2001:db8::1]:1".parse().unwrap();

@@ -31,7 +31,7 @@ impl Published {
 
     /// Publishes that the member has stopped serving clients, before its connections are closed.
     /// Only the driver calls it.
-    pub(crate) fn serves_nobody(&self) {
+    pub(crate) fn stop_serving(&self) {
         let mut standing = lock(&self.standing);
         if let Some(before) = standing.take() {
             *standing = Some(Arc::new(before.without_service()));

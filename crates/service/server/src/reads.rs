@@ -1,7 +1,7 @@
 //! Disk reads that the member requests. Each runs on its own thread, because they are slow.
 
 use crate::driver::Pace;
-use crate::peers::Fact;
+use crate::peers::LinkEvent;
 use crate::service::Service;
 use base::Zxid;
 use broadcast::LinkId;
@@ -46,12 +46,12 @@ impl Reads {
         let (perform, for_thread) = (Arc::clone(&self.perform), Arc::clone(service));
         let thread = std::thread::Builder::new().name("log-read".to_owned());
         let spawned = thread.spawn(move || {
-            for_thread.inbox.tell(Fact::Answer(perform(read)));
+            for_thread.inbox.tell(LinkEvent::Answer(perform(read)));
             while for_thread.drive(Pace::Whole) {}
         });
         if let Err(error) = spawned {
             let input = read.failed(format!("cannot start a thread: {error}"));
-            service.inbox.tell(Fact::Answer(input));
+            service.inbox.tell(LinkEvent::Answer(input));
         }
     }
 }

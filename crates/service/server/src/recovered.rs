@@ -20,12 +20,12 @@ use storage::{Dirs, Disk, Finding, Restored, TxnLog};
 use tree::Tree;
 
 /// How long the parts of a recovery took, for the log and the metrics.
-pub(crate) struct Took {
+pub(crate) struct RecoveryTimes {
     pub(crate) snapshot: Duration,
     pub(crate) replay: Duration,
 }
 
-impl Took {
+impl RecoveryTimes {
     pub(crate) fn total(&self) -> Duration {
         self.snapshot + self.replay
     }
@@ -38,7 +38,7 @@ pub(crate) struct Found<D: Disk> {
     pub(crate) slots: Option<storage::journal::Journal<D>>,
     pub(crate) restored: Restored,
     pub(crate) start: Start,
-    pub(crate) took: Took,
+    pub(crate) took: RecoveryTimes,
 }
 
 /// Recovers the tree and, for a member of an ensemble, its promises to the other members: epochs,
@@ -79,7 +79,7 @@ pub(crate) fn recover<D: Disk>(disk: &D, settings: &Settings) -> Result<Found<D>
             }
             found = recover()?;
         }
-        let took = Took { snapshot: loaded - started, replay: loaded.elapsed() };
+        let took = RecoveryTimes { snapshot: loaded - started, replay: loaded.elapsed() };
         return Ok(found_slots(ensemble.engine.kind, found, took));
     }
     let mut log = Log::default();
@@ -91,7 +91,7 @@ pub(crate) fn recover<D: Disk>(disk: &D, settings: &Settings) -> Result<Found<D>
         let found = recover_telling(disk, &dirs, options, tree, snapshot, told)?;
         (found.tree, found.restored, None)
     };
-    let took = Took { snapshot: loaded - started, replay: loaded.elapsed() };
+    let took = RecoveryTimes { snapshot: loaded - started, replay: loaded.elapsed() };
     report(&tree, &restored, &took);
     let replayed = restored.replayed > 0;
     let start = match durable {
@@ -128,12 +128,16 @@ fn begun_in_memory<D: Disk>(settings: &Settings) -> Found<D> {
         "syncEnabled=false: the state is fetched from the ensemble and kept only in memory"
     );
     let node::RecoveredMember { tree, restored, durable } = node::begin_in_memory(settings.tree());
-    let took = Took { snapshot: Duration::ZERO, replay: Duration::ZERO };
+    let took = RecoveryTimes { snapshot: Duration::ZERO, replay: Duration::ZERO };
     let start = Start { is_lost: durable.is_lost, ..Start::default() };
     Found { tree, slots: None, restored, start, took }
 }
 
-fn found_slots<D: Disk>(engine: EngineKind, found: RecoveredSlots<D>, took: Took) -> Found<D> {
+fn found_slots<D: Disk>(
+    engine: EngineKind,
+    found: RecoveredSlots<D>,
+    took: RecoveryTimes,
+) -> Found<D> {
     let RecoveredSlots { tree, restored, journal, torn, log } = found;
     report(&tree, &restored, &took);
     if let Some(TornTail { path, offset, bytes, damage }) = torn {
@@ -206,7 +210,7 @@ where
     })
 }
 
-fn report(tree: &Tree, restored: &Restored, took: &Took) {
+fn report(tree: &Tree, restored: &Restored, took: &RecoveryTimes) {
     let Restored { snapshot, replayed, skipped_snapshots, findings, .. } = restored;
     for (snapshot, error) in skipped_snapshots {
         let path = snapshot.path.display();

@@ -92,8 +92,8 @@ impl Relief {
             }
             quiet = if *seen == now { quiet + 1 } else { 0 };
             *seen = now;
-            if quiet < QUIET_LOOKS {
-                std::thread::park_timeout(PATIENCE);
+            if quiet < IDLE_CHECKS_MAX {
+                std::thread::park_timeout(CHECK_INTERVAL);
                 continue;
             }
             // A worker that left before this flag was set is detected below. A worker that leaves
@@ -140,6 +140,6 @@ async fn stand_in(worker: &Worker, absence: u64) {
 
 /// The interval between two checks. A worker that is in the same round at both has blocked its
 /// connections for at least this long.
-const PATIENCE: Duration = Duration::from_millis(5);
+const CHECK_INTERVAL: Duration = Duration::from_millis(5);
 /// After this many checks without a change the thread sleeps, so that an idle server stays idle.
-const QUIET_LOOKS: u32 = 4;
+const IDLE_CHECKS_MAX: u32 = 4;

@@ -79,7 +79,7 @@ pub(crate) fn restore(
 ) -> Result<Zxid, RestoreError> {
     let settings = &service.settings;
     let started = Instant::now();
-    let folder = Folder::make(&settings.config.storage.data_dir).map_err(|error| {
+    let folder = StagingDir::make(&settings.config.storage.data_dir).map_err(|error| {
         let is_busy = error.kind() == io::ErrorKind::AlreadyExists;
         if is_busy { RestoreError::Busy } else { error.into() }
     })?;
@@ -118,7 +118,7 @@ fn bring(service: &Arc<Service>, tree: &Tree, remote: Remote<'_>) -> Result<Zxid
 }
 
 /// Advances a tree's zxid past everything that this server has shown to clients.
-pub(crate) fn go_on_after(tree: &mut Tree, last: Zxid, now: WallTime) {
+pub(crate) fn advance_zxid_past(tree: &mut Tree, last: Zxid, now: WallTime) {
     if tree.last_zxid() > last {
         return;
     }
@@ -131,7 +131,7 @@ pub(crate) fn go_on_after(tree: &mut Tree, last: Zxid, now: WallTime) {
 
 /// Removes the temporary directories of a restore or an export that a crash left behind.
 pub(crate) fn forget(data_dir: &Path) {
-    for name in [FOLDER, export::FOLDER] {
+    for name in [STAGING_DIR, export::STAGING_DIR] {
         let path = data_dir.join(name);
         if path.exists()
             && let Err(error) = fs::remove_dir_all(&path)
@@ -142,19 +142,19 @@ pub(crate) fn forget(data_dir: &Path) {
 }
 
 /// A temporary directory for a snapshot that is being restored or exported. It is removed on drop.
-pub(crate) struct Folder(PathBuf);
+pub(crate) struct StagingDir(PathBuf);
 
-impl Folder {
+impl StagingDir {
     /// Fails if another restore is in progress.
-    fn make(data_dir: &Path) -> io::Result<Folder> {
-        Folder::named(data_dir, FOLDER)
+    fn make(data_dir: &Path) -> io::Result<StagingDir> {
+        StagingDir::named(data_dir, STAGING_DIR)
     }
 
     /// Creates the directory `name` in the data directory.
-    pub(crate) fn named(data_dir: &Path, name: &str) -> io::Result<Folder> {
+    pub(crate) fn named(data_dir: &Path, name: &str) -> io::Result<StagingDir> {
         let path = data_dir.join(name);
         fs::create_dir(&path)?;
-        let folder = Folder(path);
+        let folder = StagingDir(path);
         fs::create_dir(folder.dirs().snapshots())?;
         Ok(folder)
     }
@@ -164,7 +164,7 @@ impl Folder {
     }
 }
 
-impl Drop for Folder {
+impl Drop for StagingDir {
     fn drop(&mut self) {
         if let Err(error) = fs::remove_dir_all(&self.0) {
             tracing::warn!(
@@ -175,7 +175,7 @@ impl Drop for Folder {
 }
 
 /// Stores the stream as a snapshot file, and detects its compression from the first bytes.
-fn receive(source: &mut dyn Read, folder: &Folder) -> io::Result<(PathBuf, Compression)> {
+fn receive(source: &mut dyn Read, folder: &StagingDir) -> io::Result<(PathBuf, Compression)> {
     let mut beginning = Vec::new();
     source.take(Compression::BEGINNING_SIZE as u64).read_to_end(&mut beginning)?;
     let compression = Compression::of(&beginning);
@@ -188,7 +188,7 @@ fn receive(source: &mut dyn Read, folder: &Folder) -> io::Result<(PathBuf, Compr
 }
 
 /// Loads the tree in the same way as at startup.
-fn read(settings: &Settings, folder: &Folder, file: &Path) -> Result<Tree, RestoreError> {
+fn read(settings: &Settings, folder: &StagingDir, file: &Path) -> Result<Tree, RestoreError> {
     let recovery = settings.recovery();
     let options = RecoveryOptions { create_dirs: false, create_database: false, ..recovery };
     let dirs = folder.dirs();
@@ -216,4 +216,4 @@ fn bad(file: &Path, reason: String) -> RestoreError {
     RestoreError::Bad(reason.replace(&file.display().to_string(), "the stream"))
 }
 
-const FOLDER: &str = "quorate.restore";
+const STAGING_DIR: &str = "quorate.restore";

@@ -28,10 +28,10 @@ use crate::ledger::DiskLedger;
 use crate::limits::Limits;
 use crate::listener::{self, Port};
 use crate::oracle::Oracle;
-use crate::peers::{Home, PeerSettings, Peers, Place};
+use crate::peers::{LinkContext, PeerSettings, Peers, WorkerRuntime};
 use crate::published::Published;
 use crate::purge::Purge;
-use crate::recovered::{self, Found, Took};
+use crate::recovered::{self, Found, RecoveryTimes};
 use crate::relief::{self, Relief};
 use crate::restore;
 use crate::service::Service;
@@ -216,14 +216,14 @@ impl<D: Disk + Send + Sync + 'static> Recovered<D> {
         {
             configuration::adopt(&disk, &data_dir, ensemble)?;
         }
-        let entrances = Entrances::open(&mut settings)?;
+        let entrances = Endpoints::open(&mut settings)?;
         let address = entrances.address;
         let clock = Clock::start();
         engine::check_data(&disk, &settings)?;
         let found = recovered::recover(&disk, &settings)?;
         let runtimes = (0..worker_count(options.workers)).map(|_| threads::runtime());
         let runtimes = runtimes.collect::<io::Result<Vec<_>>>().map_err(StartError::System)?;
-        let places: Vec<Place> = runtimes.iter().map(place).collect();
+        let places: Vec<WorkerRuntime> = runtimes.iter().map(place).collect();
         let service = assemble(&disk, settings, clock, found, places, entrances)?;
         Ok(Recovered { disk, service, address, runtimes, locks: Vec::new() })
     }
@@ -266,7 +266,7 @@ fn hand_over(service: &Arc<Service>) {
 
 /// The ports and TLS state for clients and other members. They are set up before recovery, so that
 /// errors are reported immediately.
-struct Entrances {
+struct Endpoints {
     /// The address of the main port.
     address: SocketAddr,
     ports: Vec<Port>,
@@ -274,16 +274,16 @@ struct Entrances {
     peers: PeerSettings,
 }
 
-impl Entrances {
+impl Endpoints {
     /// Binds the ports, records their actual numbers, and loads the certificates.
-    fn open(settings: &mut Settings) -> Result<Entrances, StartError> {
+    fn open(settings: &mut Settings) -> Result<Endpoints, StartError> {
         let (main, address) = listen(&mut settings.config.listen)?;
         let mut ports = vec![main];
         if let Some(secure) = &mut settings.config.tls.listen {
             ports.push(listen(secure)?.0);
         }
         let handshakes = handshakes(&settings.config, &ports)?;
-        Ok(Entrances { address, ports, handshakes, peers: settings.peers()? })
+        Ok(Endpoints { address, ports, handshakes, peers: settings.peers()? })
     }
 }
 
@@ -319,14 +319,14 @@ fn assemble<D>(
     settings: Settings,
     clock: Clock,
     found: Found<D>,
-    places: Vec<Place>,
-    entrances: Entrances,
+    places: Vec<WorkerRuntime>,
+    entrances: Endpoints,
 ) -> Result<Arc<Service>, StartError>
 where
     D: Disk + Send + Sync + 'static,
 {
     let mut rng = seed()?;
-    let Entrances { ports, handshakes, mut peers, .. } = entrances;
+    let Endpoints { ports, handshakes, mut peers, .. } = entrances;
     let dirs = settings.dirs();
     if let Some(options) = &mut peers.udp {
         let taken = udp::incarnation(disk, &settings.config.storage.data_dir, clock.wall());
@@ -357,7 +357,7 @@ where
     let (inbox, failure) = (Arc::new(Inbox::default()), Failure::default());
     let workers: Vec<_> = places.iter().map(|place| Arc::clone(&place.worker)).collect();
     let peer_tls = peers.tls.clone();
-    let home = Home::new(Arc::clone(&inbox), places, peers);
+    let home = LinkContext::new(Arc::clone(&inbox), places, peers);
     let driver = Driver::new(Parts {
         member,
         outputs,
@@ -409,12 +409,12 @@ where
 {
     let mut settings = Settings::new(config, String::new());
     let found = recovered::recover(disk, &settings)?;
-    let entrances = Entrances::open(&mut settings)?;
+    let entrances = Endpoints::open(&mut settings)?;
     let places = runtimes.iter().map(place).collect();
     assemble(disk, settings, Clock::start(), found, places, entrances)
 }
 
-fn count_start(metrics: &mut Metrics, took: &Took, replayed: u64) {
+fn count_start(metrics: &mut Metrics, took: &RecoveryTimes, replayed: u64) {
     let summaries = &mut metrics.summaries;
     summaries.dbinittime.record(millis(took.total()));
     summaries.startup_snap_load_time.record(millis(took.snapshot));
@@ -427,8 +427,8 @@ pub(crate) fn seed() -> Result<Rng, StartError> {
     getrandom::u64().map(Rng::new).map_err(refused)
 }
 
-fn place(runtime: &Runtime) -> Place {
-    Place { runtime: runtime.handle().clone(), worker: Arc::default() }
+fn place(runtime: &Runtime) -> WorkerRuntime {
+    WorkerRuntime { runtime: runtime.handle().clone(), worker: Arc::default() }
 }
 
 fn worker_count(asked: usize) -> usize {

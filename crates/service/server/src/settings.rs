@@ -321,7 +321,7 @@ mod tests {
     use super::Settings;
 
     #[test]
-    fn a_server_that_is_alone_has_no_engine_of_an_ensemble() {
+    fn standalone_server_uses_the_solo_engine() {
         let alone = Settings::new(config::Config::default(), String::new());
         assert!(matches!(alone.member().unwrap().engine, node::EngineConfig::Solo));
         assert_eq!(alone.keeper.server_id, 1);

@@ -80,7 +80,11 @@ impl Snapshots {
                 Began::Busy => {
                     let ended = lock(&self.ended);
                     let is_same = |ended: &mut u64| *ended == before;
-                    drop(must(self.one_ended.wait_timeout_while(ended, BUSY_LOOK, is_same)));
+                    drop(must(self.one_ended.wait_timeout_while(
+                        ended,
+                        BUSY_POLL_INTERVAL,
+                        is_same,
+                    )));
                 }
             }
         }
@@ -160,4 +164,4 @@ const WRITE_TIME_MIN: Duration = Duration::from_micros(400);
 const REST_MAX: Duration = Duration::from_millis(2);
 /// How often to recheck whether the member accepts another snapshot. The member may learn that the
 /// last snapshot has finished slightly later than the waiting threads do.
-const BUSY_LOOK: Duration = Duration::from_millis(50);
+const BUSY_POLL_INTERVAL: Duration = Duration::from_millis(50);

@@ -73,7 +73,7 @@ impl Standing {
 /// Tracks when the member changed its role, so that metrics can report how long elections and
 /// synchronizations took.
 #[derive(Debug, Default)]
-pub(crate) struct Journey {
+pub(crate) struct RoleTracker {
     looking_since: Option<Time>,
     promised_at: Option<Time>,
     unavailable_since: Option<Time>,
@@ -85,10 +85,10 @@ pub(crate) struct Journey {
     counted: Zxid,
 }
 
-impl Journey {
+impl RoleTracker {
     /// The member's current role and progress.
     pub(crate) fn standing(&self, status: Status) -> Standing {
-        let Journey { serving_since, read_only_since, .. } = *self;
+        let RoleTracker { serving_since, read_only_since, .. } = *self;
         Standing { status, relations: None, serving_since, read_only_since }
     }
 
@@ -218,7 +218,7 @@ impl Journey {
 
 #[cfg(test)]
 mod tests {
-    use super::{Event, Journey, PeerState, Status};
+    use super::{Event, PeerState, RoleTracker, Status};
     use crate::counters::Counters;
     use crate::hub::{Hub, SharedHub};
     use crate::published::Published;
@@ -254,8 +254,8 @@ mod tests {
     }
 
     #[test]
-    fn the_state_of_a_peer_has_the_references_words() {
-        let journey = Journey::default();
+    fn peer_state_uses_zookeeper_wording() {
+        let journey = RoleTracker::default();
         let state = |status: Status| journey.standing(status).peer_state();
         assert_eq!(state(status(PeerState::Looking, false, 0)), "looking");
         assert_eq!(state(status(PeerState::Leading, false, 0)), "leading - discovery");
@@ -269,22 +269,22 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_is_not_to_serve_is_nothing_for_clients() {
-        let standing = Journey::default().standing(status(PeerState::Leading, true, 0));
+    fn non_serving_leader_has_no_mode() {
+        let standing = RoleTracker::default().standing(status(PeerState::Leading, true, 0));
         assert_eq!((standing.mode(true), standing.mode(false)), (Some(Mode::Leader), None));
-        let standing = Journey::default().standing(status(PeerState::Following, true, 0));
+        let standing = RoleTracker::default().standing(status(PeerState::Following, true, 0));
         assert_eq!(standing.mode(false), Some(Mode::Follower));
-        let standing = Journey::default().standing(status(PeerState::Following, false, 0));
+        let standing = RoleTracker::default().standing(status(PeerState::Following, false, 0));
         assert_eq!(standing.mode(true), None);
     }
 
     #[test]
-    fn whoever_asks_hears_that_nobody_is_served_before_a_client_is_closed() {
+    fn not_serving_is_published_before_connections_close() {
         let published = Arc::new(Published::default());
         let hub = Arc::new(Hub::new(Tree::new(tree::Config::default())));
         let shared = SharedHub { hub, published: Arc::clone(&published) };
         let mode = || published.standing().unwrap().mode(true);
-        let mut journey = Journey::default();
+        let mut journey = RoleTracker::default();
         published.stands(journey.standing(status(PeerState::Following, true, 0)));
         assert_eq!(mode(), Some(Mode::Follower));
         shared.write(|_, _, clients| clients.close_all());
@@ -298,7 +298,7 @@ mod tests {
 
     #[test]
     fn times_count_from_the_loss_of_a_leader_and_commits_from_the_synchronization() {
-        let (mut journey, mut counters) = (Journey::default(), Counters::default());
+        let (mut journey, mut counters) = (RoleTracker::default(), Counters::default());
         let (leader, start) = (NodeId(2), 5 << 32);
         let looking = status(PeerState::Looking, false, 0);
         let lost = Event::LeaderLost { leader, reason: String::new() };

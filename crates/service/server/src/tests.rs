@@ -75,7 +75,7 @@ impl Drop for Running {
 }
 
 #[test]
-fn what_was_acknowledged_is_there_after_a_restart_and_so_is_the_session() {
+fn acknowledged_writes_and_sessions_survive_a_restart() {
     let mut running = Running::start(&[]);
     let mut client = Client::dial(running.address);
     let session = client.handshake(0, &[0; 16]).unwrap();
@@ -105,7 +105,7 @@ fn a_watch_fires_on_another_connection() {
 }
 
 #[test]
-fn pipelined_reads_see_the_writes_before_them_and_none_behind() {
+fn pipelined_reads_see_only_earlier_writes() {
     let running = Running::start(&[]);
     let mut client = Client::open(running.address);
     client.create("/p", b"");
@@ -121,7 +121,7 @@ fn pipelined_reads_see_the_writes_before_them_and_none_behind() {
 }
 
 #[test]
-fn a_silent_session_expires_and_its_nodes_go() {
+fn idle_session_expires_and_loses_its_ephemeral_nodes() {
     let options = [("tickTime", "50"), ("minSessionTimeout", "100"), ("maxSessionTimeout", "200")];
     let running = Running::start(&options);
     let mut silent = Client::open(running.address);
@@ -137,7 +137,7 @@ fn a_silent_session_expires_and_its_nodes_go() {
 }
 
 #[test]
-fn words_tell_what_is_true() {
+fn four_letter_words_report_the_server_state() {
     let running = Running::start(&[]);
     let mut client = Client::open(running.address);
     client.create("/x", b"12345");
@@ -184,7 +184,7 @@ fn words_tell_what_is_true() {
 }
 
 #[test]
-fn metrics_tell_what_clients_did() {
+fn metrics_reflect_client_activity() {
     let running = Running::start(&[]);
     let mut client = Client::open(running.address);
     client.create("/app", b"12345");
@@ -228,7 +228,7 @@ fn metrics_tell_what_clients_did() {
 }
 
 #[test]
-fn a_log_has_its_successor_ready_and_a_stop_leaves_none_behind() {
+fn next_log_is_preallocated_and_removed_on_shutdown() {
     let mut running = Running::start(&[("snapCount", "4")]);
     let mut client = Client::open(running.address);
     for node in 0..40 {
@@ -259,7 +259,7 @@ fn words_outside_the_whitelist_are_refused() {
 }
 
 #[test]
-fn after_a_failed_sync_writes_are_refused_and_reads_go_on() {
+fn after_a_failed_sync_writes_are_refused_and_reads_continue() {
     let disk = SimulatedDisk::default();
     // No space is preallocated, so the failing sync is the journal's.
     let config = config(Path::new("/data"), &[("preAllocSize", "0")]);
@@ -315,7 +315,7 @@ fn a_full_disk_refuses_writes_and_keeps_what_was_acknowledged() {
 }
 
 #[test]
-fn a_stop_answers_what_was_taken_and_keeps_it() {
+fn shutdown_answers_and_persists_accepted_requests() {
     let mut running = Running::start(&[]);
     let mut client = Client::open(running.address);
     for node in 0..500 {
@@ -338,7 +338,7 @@ fn a_stop_answers_what_was_taken_and_keeps_it() {
 }
 
 #[test]
-fn what_is_in_use_is_said_with_its_exit_code() {
+fn directory_or_port_in_use_is_reported_with_its_exit_code() {
     let running = Running::start(&[]);
     let same_dir = Server::start(config(running.dir.path(), &[]), options()).err().unwrap();
     assert!(matches!(same_dir, StartError::DataDir(LockError::InUse(_))), "{same_dir}");

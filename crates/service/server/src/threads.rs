@@ -7,7 +7,7 @@
 
 use crate::connection::{self, ConnectionTask, Stream};
 use crate::driver::Pace;
-use crate::listener::{Acceptor, Dealt};
+use crate::listener::{Acceptor, Handoff};
 use crate::service::{Seat, Service, Worker};
 use config::Speaks;
 use std::future::{Future, poll_fn};
@@ -33,7 +33,7 @@ pub(crate) fn start(
     service: &Arc<Service>,
     runtimes: &[Arc<Runtime>],
 ) -> io::Result<Vec<JoinHandle<()>>> {
-    let channels: Vec<(UnboundedSender<Dealt>, UnboundedReceiver<Dealt>)> =
+    let channels: Vec<(UnboundedSender<Handoff>, UnboundedReceiver<Handoff>)> =
         service.workers.iter().map(|_| unbounded_channel()).collect();
     let (to, from): (Vec<_>, Vec<_>) = channels.into_iter().unzip();
     let start = |(number, (runtime, dealt))| start_worker(service, number, &to, runtime, dealt);
@@ -44,9 +44,9 @@ pub(crate) fn start(
 fn start_worker(
     service: &Arc<Service>,
     number: usize,
-    to: &[UnboundedSender<Dealt>],
+    to: &[UnboundedSender<Handoff>],
     runtime: &Arc<Runtime>,
-    dealt: UnboundedReceiver<Dealt>,
+    dealt: UnboundedReceiver<Handoff>,
 ) -> io::Result<JoinHandle<()>> {
     let (service, runtime) = (Arc::clone(service), Arc::clone(runtime));
     let worker = Arc::clone(&service.workers[number]);
@@ -115,8 +115,8 @@ fn drive(service: &Arc<Service>) -> bool {
     service.drive(Pace::Whole)
 }
 
-async fn take_in_dealt(service: Arc<Service>, mut dealt: UnboundedReceiver<Dealt>) {
-    while let Some(Dealt { stream, remote, seat, speaks }) = dealt.recv().await {
+async fn take_in_dealt(service: Arc<Service>, mut dealt: UnboundedReceiver<Handoff>) {
+    while let Some(Handoff { stream, remote, seat, speaks }) = dealt.recv().await {
         match TcpStream::from_std(stream) {
             Ok(stream) => take_in(&service, seat, stream, remote, speaks),
             Err(error) => {
@@ -177,7 +177,7 @@ mod tests {
     use tokio::time::timeout;
 
     #[test]
-    fn an_idle_member_is_told_of_a_deadline_that_came_earlier_than_the_last() {
+    fn timer_fires_for_a_deadline_that_moved_earlier() {
         let (disk, runtime) = (SimulatedDisk::default(), runtime().unwrap());
         let dir = Path::new("/data");
         disk.create_dir_all(dir).unwrap();

@@ -55,7 +55,7 @@ mod tests {
     };
 
     #[test]
-    fn what_is_sent_is_the_tree_and_a_tree_that_was_replaced_is_not_sent_on() {
+    fn stream_reproduces_the_tree_and_fails_if_it_is_replaced() {
         let hub = Arc::new(Hub::new(Tree::new(CONFIG)));
         let mut source = TreeSource::begin(&hub, true);
         let mut receiver = SnapshotReceiver::new(CONFIG, Zxid::ZERO);

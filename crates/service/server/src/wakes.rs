@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn one_signal_wakes_all_that_were_left_before_it() {
+    fn one_signal_wakes_all_queued_wakers() {
         let runtime = Builder::new_current_thread().build().unwrap();
         let (wakes, count) = (Arc::new(Wakes::default()), Arc::new(Count::default()));
         let waker = || Waker::from(Arc::clone(&count));

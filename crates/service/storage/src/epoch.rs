@@ -204,7 +204,7 @@ mod tests {
     use std::path::Path;
 
     #[test]
-    fn missing_files_are_made_of_the_last_transaction() {
+    fn missing_files_are_derived_from_the_last_transaction() {
         let disk = disk();
         let epochs = load_epochs(&disk, Path::new(DIR), Zxid(0x3_0000_0001)).unwrap();
         assert_eq!(epochs, Epochs { accepted: 3, current: 3 });
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_before_the_new_epoch_was_written_is_made_good() {
+    fn a_crash_before_writing_the_new_epoch_is_repaired() {
         let disk = disk();
         write_number(&disk, &in_dir("currentEpoch"), 1).unwrap();
         write_number(&disk, &in_dir("acceptedEpoch"), 3).unwrap();
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn of_an_unknown_state_there_is_no_epoch() {
+    fn an_empty_disk_has_epoch_zero() {
         let disk = disk();
         assert_eq!(highest_epoch(&disk, Path::new(DIR)).unwrap(), 0);
         let epochs = load_epochs(&disk, Path::new(DIR), Zxid(-1)).unwrap();
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_is_replaced_and_removed_for_good() {
+    fn a_text_is_replaced_and_removed_durably() {
         let disk = disk();
         let path = in_dir("zoo.cfg.dynamic.next");
         write_text(&disk, &path, None).unwrap();

@@ -103,7 +103,7 @@ mod tests {
     use std::path::Path;
 
     #[test]
-    fn a_lost_database_is_told_from_a_new_member() {
+    fn a_lost_database_is_distinguished_from_a_new_member() {
         let disk = SimulatedDisk::default();
         let dirs = Dirs::single("/data");
         disk.install(Path::new("/data/myid"), b"1");
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_database_is_lost_until_someone_says_that_it_is_not() {
+    fn the_lost_marker_persists_until_cleared() {
         let disk = SimulatedDisk::default();
         let dirs = Dirs::single("/data");
         disk.install(&in_dir("snapshot.0"), b"");

@@ -61,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_snapshots_and_what_replays_from_them_stay() {
+    fn the_newest_snapshots_and_their_logs_are_kept() {
         let files: Vec<(&str, &[u8])> = vec![
             ("snapshot.0", GOOD),
             ("snapshot.a", GOOD),
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_good_snapshot_nothing_goes() {
+    fn nothing_is_purged_without_a_valid_snapshot() {
         assert_eq!(left(&[("snapshot.5", b"bad"), ("log.1", b""), ("log.2", b"")], 3).0, 0);
         assert_eq!(left(&[("log.1", b""), ("log.2", b"")], 3).0, 0);
     }

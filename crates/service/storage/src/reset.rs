@@ -142,7 +142,7 @@ fn truncate<D: Disk>(
     to: Zxid,
     read: ReadOptions,
 ) -> Result<Truncated, Error> {
-    let restored = recovery(disk, dirs, read)?.restore_to(&mut Nobody, to);
+    let restored = recovery(disk, dirs, read)?.restore_to(&mut NullTarget, to);
     let base = match restored {
         Ok(restored) => restored.snapshot,
         Err(RestoreError::Storage(error @ Error::Io { .. })) => return Err(error),
@@ -238,9 +238,9 @@ fn remove<D: Disk>(disk: &D, path: &Path) -> Result<(), Error> {
 const INSTALL_NOTE: &str = "quorate.install";
 
 /// A restore target that accepts and discards everything.
-pub(crate) struct Nobody;
+pub(crate) struct NullTarget;
 
-impl Restore for Nobody {
+impl Restore for NullTarget {
     type Error = Infallible;
 
     fn begin(&mut self, _: Begin) -> Result<(), Infallible> {

@@ -386,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_chunk_goes_back() {
+    fn empty_chunk_is_freed() {
         let mut blobs = Blobs::new();
         let places: Vec<u32> = (0..5000).map(|_| blobs.insert(b"n", 0, Some(&[7; 100]))).collect();
         assert!(blobs.chunks.len() > 5);

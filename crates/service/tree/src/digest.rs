@@ -244,7 +244,7 @@ mod tests {
     use wire::{StatPersisted, TxnDigest};
 
     #[test]
-    fn section_11_the_nodes_of_an_empty_tree() {
+    fn digests_of_the_nodes_of_an_empty_tree() {
         let stat = StatPersisted::default();
         assert_eq!(digest_of("", Some(b""), &stat), 68_323_592);
         assert_eq!(digest_of("/", None, &stat), 68_323_592);
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_digest_is_the_same_in_one_piece_and_in_two_and_leads_back_to_the_first() {
+    fn prefix_plus_stat_equals_the_digest_and_is_recoverable() {
         let stat = StatPersisted { czxid: 7, mtime: -1, cversion: 300, ..StatPersisted::default() };
         let bytes: Vec<u8> = (0..2 * GATHERED_MAX).map(|at| at as u8).collect();
         for path in ["", "/", "/a/path", "/zookeeper", "/zookeeper/quota"] {
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn section_11_every_128th_is_kept_up_to_1024_of_them() {
+    fn digest_log_keeps_every_128th_up_to_1024() {
         let mut digests = Digests::new(true);
         for zxid in 1..=128 * 1030 {
             assert_eq!(digests.applied(Zxid(zxid), None), None);
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn section_11_nothing_is_compared_before_the_end_of_the_fuzzy_range() {
+    fn nothing_is_compared_before_the_end_of_the_fuzzy_range() {
         let wrong = Some(TxnDigest { version: 2, tree: 5 });
         let mut digests = Digests::new(true);
         digests.expected = Some(Expected::At(Zxid(3), 0));

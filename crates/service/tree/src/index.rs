@@ -15,7 +15,7 @@ const SHARDS: usize = 4096;
 const SPARSE: usize = 8;
 
 #[derive(Clone, Copy)]
-struct Place {
+struct IndexEntry {
     /// The low half of the node's hash. The high half selects the table.
     hash: u32,
     node: u32,
@@ -23,7 +23,7 @@ struct Place {
 
 /// The sharded table. It stores no keys, so the caller verifies each match.
 pub(crate) struct Index {
-    shards: Box<[HashTable<Place>]>,
+    shards: Box<[HashTable<IndexEntry>]>,
 }
 
 impl Index {
@@ -42,7 +42,7 @@ impl Index {
 
     /// Adds a node that is not in the index yet.
     pub(crate) fn insert(&mut self, hash: u64, node: u32) {
-        let place = Place { hash: hash as u32, node };
+        let place = IndexEntry { hash: hash as u32, node };
         let table = &mut self.shards[shard(hash)];
         table.insert_unique(spread(place.hash), place, |place| spread(place.hash));
     }

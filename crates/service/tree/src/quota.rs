@@ -167,7 +167,7 @@ mod tests {
     use super::{QuotaLimits, QuotaPaths, QuotaText};
 
     #[test]
-    fn section_18_the_text_reads_back() {
+    fn quota_text_round_trips() {
         for text in ["count=4,bytes=5", "count=4,bytes=5=;byteHardLimit=10;countHardLimit=-1"] {
             assert_eq!(QuotaText::parse(Some(text.as_bytes())).format(), text);
         }
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn section_18_the_deepest_prefix_by_components_counts() {
+    fn deepest_prefix_by_components_wins() {
         let mut paths = QuotaPaths::default();
         paths.insert("/a");
         paths.insert("/a/b/c");

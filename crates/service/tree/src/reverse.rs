@@ -48,7 +48,7 @@ mod tests {
     use super::crc32;
 
     #[test]
-    fn it_leads_back_to_every_place() {
+    fn recovers_the_crc_of_every_prefix() {
         let bytes: Vec<u8> = (0..=255).chain([0, 0, 255, 255]).collect();
         let whole = crc32fast::hash(&bytes);
         for at in 0..=bytes.len() {

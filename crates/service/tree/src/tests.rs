@@ -59,7 +59,7 @@ fn text(tree: &Tree, path: &str) -> String {
 }
 
 #[test]
-fn section_11_an_empty_tree_has_the_known_digest_and_counts() {
+fn empty_tree_has_the_known_digest_and_counts() {
     let tree = Tree::new(Config::default());
     assert_eq!(tree.digest(), 1_371_985_504);
     assert_eq!(tree.node_count(), 5);
@@ -82,7 +82,7 @@ fn readers_on_several_threads_may_share_a_tree() {
 }
 
 #[test]
-fn section_7_paths_are_taken_verbatim() {
+fn paths_are_taken_verbatim() {
     let mut tree = tree();
     apply(&mut tree, 1, &create("/a"));
     assert_eq!(tree.find(""), tree.find("/"));
@@ -97,7 +97,7 @@ fn section_7_paths_are_taken_verbatim() {
 }
 
 #[test]
-fn section_10_4_changes_come_in_order() {
+fn changes_are_reported_in_order() {
     let mut tree = tree();
     let mut seen = Vec::new();
     let mut run = |zxid, op: &Op| {
@@ -128,7 +128,7 @@ fn section_10_4_changes_come_in_order() {
 }
 
 #[test]
-fn section_13_1_a_create_on_a_missing_parent_is_skipped() {
+fn create_under_a_missing_parent_is_skipped() {
     let mut tree = tree();
     assert_eq!(err(&mut tree, 1, &create("/no/x")), -101);
     assert_eq!(tree.last_zxid(), Zxid(1));
@@ -136,7 +136,7 @@ fn section_13_1_a_create_on_a_missing_parent_is_skipped() {
 }
 
 #[test]
-fn section_13_1_a_create_on_an_existing_node_replaces_its_list_and_raises_the_parent() {
+fn create_of_an_existing_node_replaces_its_acl_and_raises_the_parent_cversion() {
     let mut tree = tree();
     apply(&mut tree, 1, &create("/a"));
     for (kind, cversion, pzxid) in
@@ -160,7 +160,7 @@ fn section_13_1_a_create_on_an_existing_node_replaces_its_list_and_raises_the_pa
 }
 
 #[test]
-fn section_13_1_the_parents_cversion_is_only_ever_raised() {
+fn parent_cversion_never_decreases() {
     let mut tree = tree();
     apply(&mut tree, 1, &create("/p"));
     let parent = |tree: &Tree| {
@@ -184,7 +184,7 @@ fn section_13_1_the_parents_cversion_is_only_ever_raised() {
 }
 
 #[test]
-fn section_13_2_the_delete_of_a_missing_node_still_raises_pzxid() {
+fn delete_of_a_missing_node_still_raises_pzxid() {
     let mut tree = tree();
     apply(&mut tree, 3, &create("/p"));
     let before = tree.digest();
@@ -199,7 +199,7 @@ fn section_13_2_the_delete_of_a_missing_node_still_raises_pzxid() {
 }
 
 #[test]
-fn section_13_2_a_replayed_delete_takes_what_came_later_with_it() {
+fn replayed_delete_removes_later_descendants() {
     let mut tree = tree();
     for (zxid, path) in ["/a", "/a/b", "/a/b/c", "/a/d", "/a/d/e"].into_iter().enumerate() {
         apply(&mut tree, zxid as i64 + 1, &create(path));
@@ -212,7 +212,7 @@ fn section_13_2_a_replayed_delete_takes_what_came_later_with_it() {
 }
 
 #[test]
-fn section_13_3_set_data_takes_the_transactions_values() {
+fn set_data_uses_the_values_of_the_transaction() {
     let mut tree = tree();
     apply(&mut tree, 1, &create("/a"));
     let Results::One(result) = apply(&mut tree, 5, &set("/a", b"xyz")).results else { panic!() };
@@ -227,7 +227,7 @@ fn section_13_3_set_data_takes_the_transactions_values() {
 }
 
 #[test]
-fn section_3_results_carry_a_stat_where_replies_do() {
+fn results_carry_a_stat_where_replies_do() {
     let mut tree = tree();
     let stat_of = |tree: &mut Tree, op: &Op| match apply(tree, 1, op).results {
         Results::One(OpResult { err: 0, stat, .. }) => stat,
@@ -244,7 +244,7 @@ fn section_3_results_carry_a_stat_where_replies_do() {
 }
 
 #[test]
-fn section_4_a_multi_is_all_or_nothing() {
+fn multi_is_all_or_nothing() {
     let mut tree = tree();
     let good = Op::Multi(vec![create("/a"), create("/a/b"), set("/a", b"1"), set("/a", b"22")]);
     let Results::Multi(results) = apply(&mut tree, 1, &good).results else { panic!() };
@@ -266,7 +266,7 @@ fn section_4_a_multi_is_all_or_nothing() {
 }
 
 #[test]
-fn section_3_close_session_deletes_the_list_and_then_the_rest() {
+fn close_session_deletes_listed_and_then_remaining_ephemerals() {
     let mut tree = tree();
     apply(&mut tree, 1, &Op::CreateSession { timeout_ms: 4000 });
     assert_eq!(tree.session_timeout(SessionId(1)), Some(4000));
@@ -285,7 +285,7 @@ fn section_3_close_session_deletes_the_list_and_then_the_rest() {
 }
 
 #[test]
-fn section_12_orphans_are_killed() {
+fn orphan_sessions_are_killed() {
     let mut tree = tree();
     apply(&mut tree, 1, &create_as(Kind::Ephemeral, "/e", None));
     let mut deleted = Vec::new();
@@ -298,7 +298,7 @@ fn section_12_orphans_are_killed() {
 }
 
 #[test]
-fn section_13_containers_and_ttls_are_reaped_when_their_time_has_come() {
+fn expired_containers_and_ttl_nodes_are_reapable() {
     let mut tree = tree();
     apply(&mut tree, 1, &create_as(Kind::Container, "/used", None));
     apply(&mut tree, 2, &create("/used/x"));
@@ -319,7 +319,7 @@ fn section_13_containers_and_ttls_are_reaped_when_their_time_has_come() {
 }
 
 #[test]
-fn section_18_quotas_count_what_is_below_them() {
+fn quotas_track_the_usage_of_their_subtree() {
     let mut tree = tree();
     apply(&mut tree, 1, &create("/a"));
     apply(&mut tree, 2, &create_as(Kind::Plain, "/a/x", Some(b"12")));
@@ -351,7 +351,7 @@ fn section_18_quotas_count_what_is_below_them() {
 }
 
 #[test]
-fn section_10_lists_are_kept_once_and_ids_only_grow() {
+fn acls_are_interned_and_their_ids_only_grow() {
     let mut tree = tree();
     let ids = |tree: &Tree| {
         tree.begin_walk().acls.iter().map(|(id, list)| (*id, list.len())).collect::<Vec<_>>()
@@ -375,7 +375,7 @@ fn section_10_lists_are_kept_once_and_ids_only_grow() {
 }
 
 #[test]
-fn section_11_a_wrong_digest_is_counted_and_told() {
+fn wrong_digest_is_counted_and_reported() {
     let mut tree = tree();
     let bytes = record(1, 1, &create("/a"));
     let mut record = TxnRecord::decode(&bytes).unwrap();
@@ -418,7 +418,7 @@ fn hostile_transactions_change_nothing_that_matters() {
 }
 
 #[test]
-fn a_server_puts_its_configuration_in_place() {
+fn init_config_writes_the_config_node() {
     let mut tree = tree();
     tree.init_config(b"server.1=h", Zxid(5), WallTime(6));
     let stat = persisted(&tree, "/zookeeper/config");

@@ -57,7 +57,7 @@ impl Walk {
 
 /// The progress of a walk, shared between the tree and the walk.
 #[derive(Debug)]
-struct Course {
+struct WalkState {
     /// The next node to list, or `NONE`. Atomic because a walk has only shared access to the tree;
     /// the lock that guards the tree's writes provides the ordering.
     next: AtomicU32,
@@ -65,13 +65,13 @@ struct Course {
     is_exact: bool,
 }
 
-impl Course {
+impl WalkState {
     fn past(&self) -> MutexGuard<'_, Past> {
         self.past.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-type Cursor = Arc<Course>;
+type Cursor = Arc<WalkState>;
 
 /// The cursors of the walks in progress. They have their own lock because walks begin on a shared
 /// tree. No code blocks while holding it.
@@ -100,7 +100,7 @@ impl Cursors {
 
     fn begin(&self, start: Zxid, is_exact: bool) -> Cursor {
         let (next, past) = (AtomicU32::new(ROOT), Mutex::new(Past::new(start)));
-        let cursor = Arc::new(Course { next, past, is_exact });
+        let cursor = Arc::new(WalkState { next, past, is_exact });
         let mut cursors = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         forget_dropped(&mut cursors);
         cursors.push(Arc::clone(&cursor));

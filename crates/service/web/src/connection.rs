@@ -35,7 +35,7 @@ pub struct Peer {
 
 /// The request handlers of a port.
 #[derive(Clone, Debug)]
-pub(crate) struct Answers {
+pub(crate) struct PortHandlers {
     pub(crate) routes: Router,
     pub(crate) express: Option<Arc<dyn Express>>,
 }
@@ -91,7 +91,7 @@ pub(crate) async fn serve(
     mut stream: Box<dyn Stream>,
     (peer, guard): (Peer, Guard),
     seat: Seat,
-    Answers { routes, express }: Answers,
+    PortHandlers { routes, express }: PortHandlers,
     idle_max: Duration,
     mut stopping: watch::Receiver<bool>,
 ) {

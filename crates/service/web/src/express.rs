@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_says_its_length_and_time() {
+    fn response_has_content_length_and_date() {
         let mut reply = Reply::default();
         reply.add(200, [("x-a", "1"), ("x-b", "2\r\nx-c: 3")].into_iter(), b"body");
         reply.add(404, std::iter::empty(), b"");

@@ -1,7 +1,7 @@
 //! Opens a port and accepts its connections.
 
 use crate::access::{Access, Guard};
-use crate::connection::{self, Answers, Peer, first};
+use crate::connection::{self, Peer, PortHandlers, first};
 use crate::seats::Seats;
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -108,7 +108,7 @@ fn listen(address: SocketAddr) -> io::Result<TcpListener> {
 pub(crate) async fn serve(
     listener: TcpListener,
     port: Port,
-    answers: Answers,
+    answers: PortHandlers,
     runtimes: Arc<[Handle]>,
     mut stopping: watch::Receiver<bool>,
 ) {
@@ -119,7 +119,7 @@ pub(crate) async fn serve(
 async fn accept(
     listener: TcpListener,
     port: Port,
-    answers: Answers,
+    answers: PortHandlers,
     runtimes: Arc<[Handle]>,
     stopping: watch::Receiver<bool>,
 ) {

@@ -12,13 +12,13 @@ use tokio::sync::Notify;
 #[derive(Debug)]
 pub(crate) struct Seats {
     max: usize,
-    taken: Mutex<Vec<Arc<Place>>>,
+    taken: Mutex<Vec<Arc<Activity>>>,
     began: Instant,
 }
 
 /// The activity of one connection.
 #[derive(Debug)]
-struct Place {
+struct Activity {
     began: Instant,
     /// The time of the last traffic, in milliseconds after `began`.
     last_ms: AtomicU64,
@@ -31,16 +31,16 @@ struct Place {
 #[derive(Debug)]
 pub(crate) struct Seat {
     seats: Arc<Seats>,
-    place: Arc<Place>,
+    place: Arc<Activity>,
 }
 
 /// Records a connection's activity.
 #[derive(Clone, Debug)]
-pub(crate) struct Pulse(Arc<Place>);
+pub(crate) struct Pulse(Arc<Activity>);
 
 /// Marks a request as in progress until dropped.
 #[derive(Debug)]
-pub(crate) struct AtWork(Arc<Place>);
+pub(crate) struct RequestGuard(Arc<Activity>);
 
 impl Seats {
     pub(crate) fn new(max: usize) -> Seats {
@@ -55,7 +55,7 @@ impl Seats {
             let (at, _) = silent.min_by_key(|(_, place)| place.last_ms.load(Ordering::Relaxed))?;
             taken.swap_remove(at).given_up.notify_one();
         }
-        let place = Arc::new(Place {
+        let place = Arc::new(Activity {
             began: self.began,
             last_ms: AtomicU64::default(),
             at_work: AtomicU32::default(),
@@ -66,12 +66,12 @@ impl Seats {
         Some(Seat { seats: Arc::clone(self), place })
     }
 
-    fn lock(&self) -> MutexGuard<'_, Vec<Arc<Place>>> {
+    fn lock(&self) -> MutexGuard<'_, Vec<Arc<Activity>>> {
         self.taken.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Place {
+impl Activity {
     fn now_ms(&self) -> u64 {
         u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
@@ -110,13 +110,13 @@ impl Pulse {
     }
 
     /// Records that a request is in progress. Such a connection is not evicted.
-    pub(crate) fn work(&self) -> AtWork {
+    pub(crate) fn work(&self) -> RequestGuard {
         self.0.at_work.fetch_add(1, Ordering::Relaxed);
-        AtWork(Arc::clone(&self.0))
+        RequestGuard(Arc::clone(&self.0))
     }
 }
 
-impl Drop for AtWork {
+impl Drop for RequestGuard {
     fn drop(&mut self) {
         self.0.at_work.fetch_sub(1, Ordering::Relaxed);
         self.0.moved();

@@ -94,7 +94,7 @@ fn requests_are_answered_until_the_stop() {
 }
 
 #[test]
-fn those_who_say_nothing_make_room_for_others() {
+fn idle_connections_are_evicted_for_new_clients() {
     let (_web, address) = started(3);
     let silent: Vec<TcpStream> = (0..20).map(|_| TcpStream::connect(address).unwrap()).collect();
     // A port this small is briefly full of new connections, which cannot be evicted yet.
@@ -104,7 +104,7 @@ fn those_who_say_nothing_make_room_for_others() {
 }
 
 #[test]
-fn headers_have_to_be_short_and_to_come_in_time() {
+fn headers_have_a_size_limit_and_a_timeout() {
     let (_web, address) = started(4);
     let long = format!("GET / HTTP/1.1\r\nHost: x\r\nLong: {}\r\n\r\n", "x".repeat(20 << 10));
     assert!(ask(address, &long).starts_with("HTTP/1.1 431"));
@@ -127,7 +127,7 @@ fn bodies_are_limited_and_reach_a_reader_whole() {
 }
 
 #[test]
-fn a_client_that_takes_nothing_is_left_and_holds_nobody_up() {
+fn stalled_reader_is_disconnected_without_blocking_others() {
     let (_web, address) = started(2);
     let request = "GET /large HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
     let mut lazy = TcpStream::connect(address).unwrap();
@@ -177,7 +177,7 @@ fn a_port_speaks_tls_alone_or_beside_plain_text() {
 }
 
 #[test]
-fn hundreds_of_clients_may_come_at_once() {
+fn backlog_holds_hundreds_of_connections() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let _inside = runtime.enter();
     let (_listener, address) = crate::listener::bind(&port(0, 500)).unwrap();

@@ -112,7 +112,7 @@ mod tests {
     use std::fs;
 
     #[test]
-    fn a_changed_file_counts_and_a_bad_one_does_not() {
+    fn reload_applies_a_valid_file_and_ignores_an_invalid_one() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("tokens");
         fs::write(&path, "old").unwrap();

@@ -1,6 +1,6 @@
 //! The threads that serve all HTTP ports, and their lifecycle.
 
-use crate::connection::Answers;
+use crate::connection::PortHandlers;
 use crate::express::Express;
 use crate::listener::{self, OpenError, Port};
 use axum::Router;
@@ -62,7 +62,7 @@ impl Web {
     /// # Errors
     /// If the address does not exist, or another process is using the port.
     pub fn open(&self, port: Port, routes: Router) -> Result<SocketAddr, OpenError> {
-        self.open_for(port, Answers { routes, express: None })
+        self.open_for(port, PortHandlers { routes, express: None })
     }
 
     /// Like [`Web::open`], with a fast path for simple requests.
@@ -75,10 +75,10 @@ impl Web {
         routes: Router,
         express: Arc<dyn Express>,
     ) -> Result<SocketAddr, OpenError> {
-        self.open_for(port, Answers { routes, express: Some(express) })
+        self.open_for(port, PortHandlers { routes, express: Some(express) })
     }
 
-    fn open_for(&self, port: Port, answers: Answers) -> Result<SocketAddr, OpenError> {
+    fn open_for(&self, port: Port, answers: PortHandlers) -> Result<SocketAddr, OpenError> {
         let first = &self.runtimes[0];
         let _runtime = first.enter();
         let (listener, address) = listener::bind(&port)?;

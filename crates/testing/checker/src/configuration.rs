@@ -170,7 +170,7 @@ mod tests {
     use super::{Configuration, Reconfiguration};
 
     #[test]
-    fn servers_come_and_go_and_at_least_two_vote() {
+    fn reconfig_adds_and_removes_servers_and_requires_two_voters() {
         let server = |id: i64, role: &str| (id, format!("h{id}:1:2:{role}"));
         let all = [(1, "participant"), (2, "participant"), (3, "observer")];
         let now = Configuration {

@@ -23,7 +23,7 @@ use std::collections::BTreeMap;
 /// # Errors
 /// The first violation in zxid order.
 pub fn judge(history: &History, config: ModelConfig) -> Result<Counts, Violation> {
-    let mut judge = Judge::new(history, config)?;
+    let mut judge = HistoryChecker::new(history, config)?;
     judge.step(0, None)?;
     for commit in &history.commits {
         judge.step(commit.zxid, Some(commit))?;
@@ -32,7 +32,7 @@ pub fn judge(history: &History, config: ModelConfig) -> Result<Counts, Violation
     Ok(judge.counts)
 }
 
-struct Judge<'a> {
+struct HistoryChecker<'a> {
     history: &'a History,
     model: Model,
     lanes: Vec<Lane<'a>>,
@@ -70,8 +70,8 @@ struct Effect {
     answer: Option<(usize, usize, Outcome)>,
 }
 
-impl<'a> Judge<'a> {
-    fn new(history: &'a History, config: ModelConfig) -> Result<Judge<'a>, Violation> {
+impl<'a> HistoryChecker<'a> {
+    fn new(history: &'a History, config: ModelConfig) -> Result<HistoryChecker<'a>, Violation> {
         let mut asked = BTreeMap::new();
         for (lane, connection) in history.connections.iter().enumerate() {
             for (index, request) in connection.requests.iter().enumerate() {
@@ -90,7 +90,7 @@ impl<'a> Judge<'a> {
             watches: Watches::default(),
             over: false,
         };
-        Ok(Judge {
+        Ok(HistoryChecker {
             history,
             model: Model {
                 configuration: history.configuration.clone(),
@@ -114,7 +114,7 @@ impl<'a> Judge<'a> {
             Some(commit) => self.take(commit)?,
             None => Effect { changes: Vec::new(), answer: None },
         };
-        let Judge { lanes, model, counts, .. } = self;
+        let HistoryChecker { lanes, model, counts, .. } = self;
         for lane in lanes.iter_mut().filter(|lane| !lane.over) {
             lane.step(zxid, &effect, model, counts)?;
         }
@@ -247,9 +247,9 @@ impl<'a> Judge<'a> {
     fn has_moved(&self, commit: &Commit, lane: usize) -> bool {
         let is_same = |other: &Connection| other.session == commit.session;
         let moves = |later: &Connection| is_same(later) && later.began < commit.zxid;
-        let is_unheard = |earlier: &Connection| is_same(earlier) && earlier.frames.is_empty();
+        let has_no_frames = |earlier: &Connection| is_same(earlier) && earlier.frames.is_empty();
         let connections = &self.history.connections;
-        connections[lane + 1..].iter().any(moves) || connections[..lane].iter().any(is_unheard)
+        connections[lane + 1..].iter().any(moves) || connections[..lane].iter().any(has_no_frames)
     }
 
     /// Checks that a new sequential znode has a higher number than the previous one under its

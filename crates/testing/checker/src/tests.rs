@@ -85,14 +85,14 @@ fn rule(change: impl FnOnce(&mut History)) -> &'static str {
 }
 
 #[test]
-fn a_right_history_passes_also_when_its_end_is_cut_off() {
+fn correct_history_passes_even_if_truncated() {
     for length in 0..=6 {
         assert_eq!(rule(|h| h.connections[0].frames.truncate(length)), "right", "{length}");
     }
 }
 
 #[test]
-fn what_is_wrong_is_found() {
+fn wrong_frames_are_detected() {
     let frames = |change: fn(&mut Vec<Frame>)| rule(|h| change(&mut h.connections[0].frames));
     assert_eq!(frames(|f| f.swap(1, 2)), "watch.order");
     assert_eq!(frames(|f| drop(f.remove(1))), "watch.order");
@@ -106,7 +106,7 @@ fn what_is_wrong_is_found() {
 }
 
 #[test]
-fn the_order_itself_is_judged() {
+fn commit_order_is_checked() {
     assert_eq!(rule(|h| h.commits[2].work = Work::Asked { err: 0 }), "order.error");
     assert_eq!(rule(|h| h.commits[2].xid = 3), "order.unasked");
     assert_eq!(rule(|h| drop(h.commits.remove(1))), "order.gap");
@@ -115,7 +115,7 @@ fn the_order_itself_is_judged() {
 }
 
 #[test]
-fn a_whole_connection_must_have_every_event() {
+fn unbroken_connection_must_receive_every_event() {
     let whole = |h: &mut History| {
         h.connections[0].fate = Fate::Whole;
         h.connections[0].frames.pop();
@@ -124,7 +124,7 @@ fn a_whole_connection_must_have_every_event() {
 }
 
 #[test]
-fn a_seen_tree_is_compared_node_by_node() {
+fn observed_tree_is_compared_with_the_model() {
     let tree = crate::SeenTree { zxid: 4, nodes: Vec::new(), sessions: Vec::new() };
     assert_eq!(rule(|h| h.trees.push(tree)), "state");
 }
@@ -147,7 +147,7 @@ fn moved(began: i64) -> impl FnOnce(&mut History) {
 }
 
 #[test]
-fn a_session_has_moved_only_once_its_client_has_called_elsewhere() {
+fn session_moved_error_requires_a_newer_connection() {
     assert_eq!(rule(moved(2)), "right");
     assert_eq!(rule(moved(3)), "order.error");
 }
@@ -180,7 +180,7 @@ fn local(change: impl FnOnce(&mut History)) -> &'static str {
 }
 
 #[test]
-fn a_session_of_one_server_begins_and_ends_outside_of_the_order() {
+fn local_session_opens_and_closes_without_a_transaction() {
     assert_eq!(local(|_| ()), "right");
     let opened = |h: &mut History| {
         h.commits.insert(0, commit(1, 0, Work::Open { timeout_ms: 100 }));

@@ -1,7 +1,7 @@
 //! Decodes requests, and encodes replies and events.
 
 use crate::batch::{Batch, Benchmark};
-use crate::house::WALL;
+use crate::harness::WALL;
 use crate::requests::{DATA, PARTS, Request, frames, old};
 use jute::{Decode, Encode, Reader, put_buffer};
 use keeper::{Frame, Frames};

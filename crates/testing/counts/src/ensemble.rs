@@ -4,7 +4,7 @@
 //! Only the engines are counted, all three together. There is no tree, journal or socket.
 
 use crate::batch::{Batch, Benchmark};
-use crate::house::NOW;
+use crate::harness::NOW;
 use crate::requests::DATA;
 use base::{Lsn, NodeId, Rng, Time, Zxid};
 use broadcast::{Channel, Context, Engine, Input, Item, LinkId, Output, Proposal, View};
@@ -30,7 +30,7 @@ const ROUND: usize = 50;
 /// One end of a link: the member, and its id for the link.
 type End = (u64, LinkId);
 
-struct Member<E> {
+struct EngineNode<E> {
     engine: E,
     listening: BTreeSet<Channel>,
     /// Whether the member leads or follows.
@@ -43,7 +43,7 @@ struct Member<E> {
 
 struct Ensemble<E> {
     now: Time,
-    members: BTreeMap<u64, Member<E>>,
+    members: BTreeMap<u64, EngineNode<E>>,
     /// For each end of a link, the other end.
     links: BTreeMap<End, End>,
     accepted: u64,
@@ -108,7 +108,7 @@ impl<E: Engine> Ensemble<E> {
         let engine = start(NodeId(id), self.now, &mut self.outputs);
         let (listening, written) = Default::default();
         let (serves, leads_from, delivered) = (false, None, 0);
-        let member = Member { engine, listening, serves, leads_from, written, delivered };
+        let member = EngineNode { engine, listening, serves, leads_from, written, delivered };
         self.members.insert(id, member);
         self.perform(id);
     }
@@ -153,7 +153,7 @@ impl<E: Engine> Ensemble<E> {
         match output {
             Output::Send { link, frame, .. } => self.send((id, link), frame),
             Output::Deliver { .. } => member.delivered += 1,
-            Output::View(view) => member.told(view),
+            Output::View(view) => member.apply_view(view),
             Output::Listen { channel, .. } => {
                 member.listening.insert(channel);
             }
@@ -205,8 +205,8 @@ impl<E: Engine> Ensemble<E> {
     }
 }
 
-impl<E> Member<E> {
-    fn told(&mut self, view: View) {
+impl<E> EngineNode<E> {
+    fn apply_view(&mut self, view: View) {
         self.serves = matches!(view, View::Primary { .. } | View::Replica { .. });
         if let View::Primary { last } = view {
             self.leads_from = Some(last);

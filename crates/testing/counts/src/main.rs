@@ -14,7 +14,7 @@ mod apply;
 mod batch;
 mod codec;
 mod ensemble;
-mod house;
+mod harness;
 mod journal;
 mod prepare;
 mod requests;

@@ -2,7 +2,7 @@
 //! transactions that are not applied yet.
 
 use crate::batch::{Batch, Benchmark};
-use crate::house::{NOW, WALL, tree};
+use crate::harness::{NOW, WALL, tree};
 use crate::requests::Request;
 use base::{ConnectionId, SessionId};
 use keeper::{Config, Ids, Keeper, Origin, Outgoing, Proposal, Submissions};

@@ -2,7 +2,7 @@
 //! the output is the bytes of the replies.
 
 use crate::batch::{Batch, Benchmark};
-use crate::house::House;
+use crate::harness::Harness;
 use crate::requests::{self, Request};
 
 pub(crate) const BENCHMARKS: &[Benchmark] = &[
@@ -24,7 +24,7 @@ const SESSIONS: usize = 500;
 
 /// The pipelined reads of one client.
 struct Reading {
-    house: House,
+    house: Harness,
     slot: usize,
     rounds: Vec<Vec<u8>>,
     each: usize,
@@ -32,7 +32,7 @@ struct Reading {
 }
 
 fn reading(request: Request, nodes: usize, count: usize) -> Box<dyn Batch> {
-    let mut house = House::new(nodes);
+    let mut house = Harness::new(nodes);
     let slot = house.session();
     let each = if request == Request::Children { 1 } else { PIPELINED };
     let rounds: Vec<Vec<u8>> = (0..count / each)
@@ -68,14 +68,14 @@ impl Batch for Reading {
 
 /// A write of a node that all other clients watch.
 struct FanOut {
-    house: House,
+    house: Harness,
     writer: usize,
     watchers: Vec<usize>,
     set: Vec<u8>,
 }
 
 fn fan_out() -> Box<dyn Batch> {
-    let mut house = House::new(10);
+    let mut house = Harness::new(10);
     let watch = requests::frames(Request::Watch, 1);
     let watchers: Vec<usize> = (0..WATCHERS).map(|_| house.session()).collect();
     for watcher in &watchers {
@@ -104,7 +104,7 @@ impl Batch for FanOut {
 
 /// Sessions that are opened and closed in groups, each on its own connection.
 struct Sessions {
-    house: House,
+    house: Harness,
     connect: Vec<u8>,
     close: Vec<u8>,
     opened: usize,
@@ -112,7 +112,7 @@ struct Sessions {
 }
 
 fn sessions() -> Box<dyn Batch> {
-    let house = House::new(10);
+    let house = Harness::new(10);
     let mut connect = Vec::new();
     requests::connect(&mut connect);
     let close = requests::frames(Request::Close, 1);

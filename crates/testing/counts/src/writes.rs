@@ -2,7 +2,7 @@
 //! encoded.
 
 use crate::batch::{Batch, Benchmark};
-use crate::house::House;
+use crate::harness::Harness;
 use crate::requests::{PARTS, Request};
 
 pub(crate) const BENCHMARKS: &[Benchmark] = &[
@@ -22,7 +22,7 @@ const MULTIS: usize = 200;
 
 /// Several clients, each with several requests in a round.
 struct Writing {
-    house: House,
+    house: Harness,
     clients: Vec<usize>,
     /// For each round, the bytes of each client.
     rounds: Vec<Vec<Vec<u8>>>,
@@ -32,7 +32,7 @@ struct Writing {
 }
 
 fn writing(request: Request, count: usize) -> Box<dyn Batch> {
-    let mut house = House::new(NODES);
+    let mut house = Harness::new(NODES);
     let clients: Vec<usize> = (0..CLIENTS).map(|_| house.session()).collect();
     let mut numbers = 0..count;
     let rounds = (0..count / (CLIENTS * PIPELINED))

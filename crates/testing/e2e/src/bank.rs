@@ -45,14 +45,14 @@ pub struct Report {
 /// The client program that performs the transfers.
 #[derive(Clone, Copy, Debug)]
 pub enum Tellers<'a> {
-    /// The program at this path, which calls [`tell`].
+    /// The program at this path, which calls [`run_teller`].
     Rust(&'a Path),
     /// The Python client, through two API servers and PgBouncer. PostgreSQL also fails over.
     Python,
 }
 
 /// The status of a transfer, as printed by a teller.
-struct Told {
+struct TransferStatus {
     transfer: String,
     outcome: String,
 }
@@ -66,7 +66,7 @@ struct Bank {
     /// The Rust teller program. Python tellers use `front` instead.
     program: std::path::PathBuf,
     front: Option<Front>,
-    told: Sender<Told>,
+    told: Sender<TransferStatus>,
     hired: usize,
 }
 
@@ -83,9 +83,9 @@ pub fn run(tellers: Tellers<'_>, time: Duration, seed: u64) -> Result<Report> {
         thread::sleep(Duration::from_millis(rng.between(100, 1_500)));
         match &mut bank.front {
             Some(front) if faults % 2 == 1 => {
-                front.strike(faults / 2, &mut bank.postgres, &mut rng)?
+                front.inject_fault(faults / 2, &mut bank.postgres, &mut rng)?
             }
-            _ => bank.strike(&mut rng)?,
+            _ => bank.inject_fault(&mut rng)?,
         }
         faults += 1;
     }
@@ -101,13 +101,13 @@ pub fn run(tellers: Tellers<'_>, time: Duration, seed: u64) -> Result<Report> {
         bank.front.as_ref().map_or_else(|| bank.recover(), |front| front.recover(RECOVERY_MAX));
     let recovery = calm.elapsed();
     // Check the databases first: an inconsistency says more than a leftover transaction.
-    let report = bank.judge(&answers)?;
+    let report = bank.check_outcomes(&answers)?;
     recovered?;
     Ok(Report { faults, recovery, ..report })
 }
 
 impl Bank {
-    fn open(kind: Tellers<'_>, told: Sender<Told>) -> Result<Bank> {
+    fn open(kind: Tellers<'_>, told: Sender<TransferStatus>) -> Result<Bank> {
         let mut postgres = Server::new(Software::Postgres, &[])?;
         postgres.listen_at(free_port()?);
         postgres.start_again()?;
@@ -134,7 +134,7 @@ impl Bank {
             }
         }
         for _ in 0..TELLERS {
-            let teller = bank.hire()?;
+            let teller = bank.spawn_teller()?;
             bank.tellers.push(teller);
         }
         Ok(bank)
@@ -145,7 +145,7 @@ impl Bank {
         addresses.collect::<Vec<_>>().join(",")
     }
 
-    fn hire(&mut self) -> Result<Child> {
+    fn spawn_teller(&mut self) -> Result<Child> {
         self.hired += 1;
         let mut teller = Command::new(&self.program);
         teller.args(["--teller", &self.hired.to_string(), &self.servers()]);
@@ -160,7 +160,7 @@ impl Bank {
             for line in lines.map_while(Result::ok) {
                 if let Some((transfer, outcome)) = line.split_once(' ') {
                     let (transfer, outcome) = (transfer.to_owned(), outcome.to_owned());
-                    let _ = told.send(Told { transfer, outcome });
+                    let _ = told.send(TransferStatus { transfer, outcome });
                 }
             }
         });
@@ -169,7 +169,7 @@ impl Bank {
 
     /// Kills or briefly pauses one process. The process is running again when this returns, except
     /// for a paused teller, which stays paused until a later fault resumes or replaces it.
-    fn strike(&mut self, rng: &mut Rng) -> Result<()> {
+    fn inject_fault(&mut self, rng: &mut Rng) -> Result<()> {
         let teller = rng.below(TELLERS as u64) as usize;
         let member = rng.below(3) as usize;
         let a_while = Duration::from_millis(rng.between(10, 2_500));
@@ -177,7 +177,7 @@ impl Bank {
             0..=2 => {
                 self.tellers[teller].kill()?;
                 self.tellers[teller].wait()?;
-                self.tellers[teller] = self.hire()?;
+                self.tellers[teller] = self.spawn_teller()?;
             }
             3 => signal(&self.tellers[teller], Signal::STOP)?,
             4 => signal(&self.tellers[teller], Signal::CONT)?,
@@ -235,7 +235,7 @@ impl Bank {
     }
 
     /// Checks the reported outcomes against the databases.
-    fn judge(self, answers: &Receiver<Told>) -> Result<Report> {
+    fn check_outcomes(self, answers: &Receiver<TransferStatus>) -> Result<Report> {
         let list = |text: String| text.lines().map(str::to_owned).collect::<BTreeSet<_>>();
         let here = list(self.postgres.run("SELECT name FROM transfers")?);
         let there = list(self.mariadb.run("USE bank; SELECT name FROM transfers")?);
@@ -248,7 +248,7 @@ impl Bank {
         drop(self); // also drops the last sender
         let mut report = Report::default();
         let mut begun = 0;
-        for Told { transfer, outcome } in answers {
+        for TransferStatus { transfer, outcome } in answers {
             let has_happened = here.contains(&transfer);
             match outcome.as_str() {
                 "begins" => begun += 1,
@@ -276,7 +276,7 @@ impl Bank {
 ///
 /// # Errors
 /// If the databases cannot be set up.
-pub async fn tell(number: u64, servers: &str, postgres: &str, mariadb: &str) -> Result<()> {
+pub async fn run_teller(number: u64, servers: &str, postgres: &str, mariadb: &str) -> Result<()> {
     use mysql_async::prelude::Queryable;
     let bank = Postgres::new("bank", postgres)?;
     let branch = MariaDb::new("branch", mariadb)?;

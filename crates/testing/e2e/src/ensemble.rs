@@ -19,7 +19,7 @@ use crate::ports::lasting_port;
 use crate::raw;
 use crate::servers::{Config, Kind};
 use crate::signals::{signal, terminate, wait_until_stopped};
-use crate::{unbegun, waking};
+use crate::{headerless_logs, waking};
 use anyhow::{Context, Result, bail, ensure};
 use rustix::process::Signal;
 use std::fs::{self, File};
@@ -40,7 +40,7 @@ enum Process {
 }
 
 #[derive(Debug)]
-struct Member {
+struct EnsembleMember {
     kind: Kind,
     /// Whether ZooKeeper has ever run on the member's files.
     was_foreign: bool,
@@ -65,7 +65,7 @@ struct Member {
 /// one.
 #[derive(Debug)]
 pub struct Ensemble {
-    members: Vec<Member>,
+    members: Vec<EnsembleMember>,
     config: Config,
     directory: tempfile::TempDir,
 }
@@ -112,7 +112,7 @@ impl Ensemble {
         let directory = tempfile::Builder::new().prefix("quorate-e2e-").tempdir()?;
         let mut ensemble = Ensemble { members: Vec::new(), config, directory };
         for (n, (kind, role)) in members.iter().enumerate() {
-            ensemble.members.push(Member {
+            ensemble.members.push(EnsembleMember {
                 kind: kind.clone(),
                 was_foreign: !kind.is_ours(),
                 role: *role,
@@ -196,7 +196,7 @@ impl Ensemble {
         let path = self.write_file(n)?;
         let log = File::options().create(true).append(true).open(self.log_path(n))?;
         let kind = &self.members[n].kind;
-        unbegun::remove_for(kind, &self.data_directory(n))?;
+        headerless_logs::remove_for(kind, &self.data_directory(n))?;
         waking::starts(self.address(n), kind);
         let mut command = self.command(n)?;
         command.arg(&path).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
@@ -439,7 +439,7 @@ impl Ensemble {
     }
 }
 
-impl Member {
+impl EnsembleMember {
     fn host(&self) -> Ipv4Addr {
         self.space.as_ref().map_or(Ipv4Addr::LOCALHOST, |space| space.address)
     }

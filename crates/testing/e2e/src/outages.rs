@@ -38,7 +38,7 @@ pub fn outage(kind: &Kind, config: Config, damage: Damage) -> Result<Duration> {
     let start = |n| Writer::start(&ensemble, n, PATH, Pace::Every(INTERVAL), Arc::clone(&stop));
     let writers: Vec<Writer> = (0..kinds.len()).map(start).collect();
     thread::sleep(LOAD_TIME);
-    let began = suffer(&mut network, damage, (leader, hub));
+    let began = apply_damage(&mut network, damage, (leader, hub));
     stop.store(true, Ordering::SeqCst);
     let (began, ended) = (began?, Instant::now());
     network.heal()?;
@@ -55,7 +55,11 @@ pub fn outage(kind: &Kind, config: Config, damage: Damage) -> Result<Duration> {
 }
 
 /// Breaks connections for as long as the damage lasts. Returns when it began.
-fn suffer(network: &mut Network, damage: Damage, (leader, hub): (usize, usize)) -> Result<Instant> {
+fn apply_damage(
+    network: &mut Network,
+    damage: Damage,
+    (leader, hub): (usize, usize),
+) -> Result<Instant> {
     if damage == Damage::Constrained {
         network.cut(&BTreeSet::from([(leader, hub), (hub, leader)]))?;
         thread::sleep(Damage::LAG);

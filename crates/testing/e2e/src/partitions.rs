@@ -266,7 +266,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn ways_are_cut_as_their_names_say() {
+    fn each_fault_cuts_the_expected_directions() {
         let cuts = |fault: Fault| fault.cuts(3).into_iter().collect::<Vec<_>>();
         let split = Fault::Split(BTreeSet::from([1]));
         assert_eq!(cuts(split), [(0, 1), (1, 0), (1, 2), (2, 1)]);

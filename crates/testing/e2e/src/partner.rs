@@ -66,11 +66,15 @@ impl Partner {
     }
 
     /// Spawns a thread that passes each line of output to the callback, and `None` at the end.
-    pub fn listen(&mut self, mut hear: impl FnMut(Option<String>) + Send + 'static) {
+    pub fn listen(&mut self, mut on_line: impl FnMut(Option<String>) + Send + 'static) {
         let output = self.output.take();
         std::thread::spawn(move || {
-            output.into_iter().flat_map(BufRead::lines).flatten().for_each(|line| hear(Some(line)));
-            hear(None);
+            output
+                .into_iter()
+                .flat_map(BufRead::lines)
+                .flatten()
+                .for_each(|line| on_line(Some(line)));
+            on_line(None);
         });
     }
 

@@ -212,7 +212,7 @@ impl Subject {
 ///
 /// # Errors
 /// If there are no times.
-pub fn middle_and_worst(times: &[Duration]) -> Result<(Duration, Duration)> {
+pub fn median_and_worst(times: &[Duration]) -> Result<(Duration, Duration)> {
     match times.last() {
         Some(worst) => Ok((times[times.len() / 2], *worst)),
         None => bail!("no times"),

@@ -6,9 +6,9 @@
 //!
 //! Invariant: dropping a [`Server`] kills its process and removes its directory.
 
+use crate::headerless_logs;
 use crate::raw::{self, Connection};
 use crate::signals::terminate;
-use crate::unbegun;
 use anyhow::{Context, Result, bail};
 use broadcast::EngineKind;
 use std::fs::{self, File};
@@ -261,7 +261,7 @@ impl Server {
     fn spawn(&mut self) -> Result<()> {
         let data = self.data_directory();
         fs::create_dir_all(&data)?;
-        unbegun::remove_for(&self.kind, &data)?;
+        headerless_logs::remove_for(&self.kind, &data)?;
         let path = self.directory.path().join("zoo.cfg");
         fs::write(&path, self.file(&data))?;
         let log = File::options().create(true).append(true).open(self.log_path())?;

@@ -90,7 +90,7 @@ mod tests {
                         drop 0\nrestart kill\nburst 0\n  ping\n";
 
     #[test]
-    fn what_does_not_matter_goes() {
+    fn irrelevant_steps_and_operations_are_removed() {
         let program = Program::parse(LONG).unwrap();
         let fails = |p: &Program| {
             let text = p.to_string();

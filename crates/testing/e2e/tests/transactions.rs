@@ -119,7 +119,7 @@ fn python_programs_work_with_mysql() -> Result<()> {
 
 #[test]
 #[ignore = "needs databases"]
-fn the_list_claims_no_more_than_it_has_seen() -> Result<()> {
+fn tx_commands_report_only_what_they_have_verified() -> Result<()> {
     let mut setting = Setting::start(Software::MariaDb)?;
     let server = setting.serve(ours("tx")?)?;
     let ensemble = setting.ensemble.address().to_string();

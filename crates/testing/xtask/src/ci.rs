@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn the_full_tier_is_the_gate_and_more() {
+    fn full_tier_extends_the_gate() {
         let (gate, full) = (chosen("").unwrap(), chosen("--full").unwrap());
         assert!(full.starts_with(&gate) && full.len() > gate.len());
         assert_eq!(chosen("--from tidy").unwrap(), gate[1..]);
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_never_runs_other_steps() {
+    fn invalid_flags_are_rejected() {
         for flags in ["--only", "--only fmt,typo", "--from api", "--only fmt --from tidy", "-x"] {
             assert!(chosen(flags).is_err(), "{flags}");
         }

@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn the_sum_of_a_file_is_found_and_never_zero() {
+    fn callgrind_total_is_parsed_and_must_not_be_zero() {
         assert_eq!(total("summary: 7\nfn=(1) x\n1 7\n\ntotals: 7\n").unwrap(), 7.0);
         assert!(total("totals: 0\n").is_err());
         assert!(total("fn=(1) x\n").is_err());

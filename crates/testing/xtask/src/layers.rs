@@ -81,7 +81,7 @@ mod tests {
     use super::{LAYERS, complaint};
 
     #[test]
-    fn edges_point_up_the_list_only() {
+    fn crates_depend_only_on_earlier_layers() {
         for (at, (name, allowed)) in LAYERS.iter().enumerate() {
             for to in allowed.split_whitespace() {
                 assert!(LAYERS[..at].iter().any(|(above, _)| *above == to), "{name} -> {to}");

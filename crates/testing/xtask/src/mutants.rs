@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mutant_has_exactly_one_place() {
+    fn mutant_must_match_exactly_once() {
         let mutant = Mutant { old: "a < b".into(), new: "a > b".into(), ..Mutant::default() };
         assert_eq!(place("if a < b {", &mutant).unwrap(), "if a > b {");
         assert!(place("if a <= b {", &mutant).is_err());

@@ -71,7 +71,7 @@ mod tests {
     use super::quote;
 
     #[test]
-    fn a_quote_is_what_stands_behind_its_command() {
+    fn quote_is_the_output_after_its_command() {
         let script =
             "# why\n\n> start 1\n1 has no quorum\n> run 10\n> propose 1 a\n1 -> 2  x\n2 -> 1  y\n";
         assert_eq!(quote(script, "propose 1 a").as_deref(), Some("1 -> 2  x\n2 -> 1  y\n"));

@@ -235,14 +235,14 @@ mod tests {
     }
 
     #[test]
-    fn lines_of_one_reader_and_lines_that_nobody_writes_are_fine() {
+    fn private_and_read_only_lines_are_not_shared() {
         let trace = trace(&[" S 8000,8", " L 7000,8"], &[" M 8080,8", " L 7000,8"]);
         assert_eq!(trace.shared(), []);
         assert_eq!((trace.sizes(0), trace.sizes(1)), ((1, 2), (1, 2)));
     }
 
     #[test]
-    fn a_line_that_one_writes_and_another_looks_at_is_found() {
+    fn line_written_by_one_reader_and_read_by_another_is_shared() {
         let shared = Shared { line: 0x8000 >> 7, written: 0x40_0010, seen: 0x40_0020 };
         assert_eq!(trace(&[" S 8000,8"], &[" L 8078,4"]).shared(), [shared]);
         let back = Shared { written: 0x40_0020, seen: 0x40_0010, ..shared };
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_lies_between_marks_counts() {
+    fn accesses_outside_the_marks_are_ignored() {
         let trace = trace(&[], &[]);
         assert_eq!((trace.sizes(0), trace.sizes(1)), ((0, 0), (0, 0)));
         assert!(trace.others.is_empty());

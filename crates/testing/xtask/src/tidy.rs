@@ -17,7 +17,7 @@ pub(crate) fn run() -> Result<()> {
     }
     for manifest in tree::files(Path::new("crates"), "Cargo.toml")? {
         let dir = manifest.parent().context("a manifest lies in a folder")?;
-        crate_folder(dir, &mut complaints)?;
+        check_crate_directory(dir, &mut complaints)?;
     }
     for name in PAGES {
         if !Path::new(name).is_file() {
@@ -62,7 +62,7 @@ fn source(path: &Path, text: &str) -> Vec<String> {
     complaints
 }
 
-fn crate_folder(dir: &Path, complaints: &mut Vec<String>) -> Result<()> {
+fn check_crate_directory(dir: &Path, complaints: &mut Vec<String>) -> Result<()> {
     let name = dir.file_name().unwrap_or_default().to_string_lossy().into_owned();
     if !dir.join("README.md").is_file() {
         complaints.push(format!("{name} has no README.md"));

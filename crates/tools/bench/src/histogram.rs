@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_one_says_zero() {
+    fn empty_histogram_reports_zero() {
         let none = Histogram::default();
         assert_eq!((none.percentile(50.0), none.max(), none.count()), (0, 0, 0));
         assert!(none.mean().abs() < f64::EPSILON);

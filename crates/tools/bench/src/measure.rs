@@ -3,7 +3,7 @@
 
 use crate::histogram::Histogram;
 use crate::load::plan::Load;
-use crate::load::tally::{News, Tally, Timing};
+use crate::load::tally::{Tally, Timing, WorkerMessage};
 use crate::load::worker::Worker;
 use crate::prepare::Preparation;
 use crate::process::{self, Usage};
@@ -39,7 +39,7 @@ fn run(name: &str, load: &Load, target: &Target, root: &str) -> Result<Outcome> 
     let threads = load.threads_in_use();
     let origin = Instant::now();
     let (tell, news) = mpsc::channel();
-    let mut gathering = Gathering::new(name, load, target, origin);
+    let mut gathering = Collector::new(name, load, target, origin);
     gathering.at_rest = gathering.sample()?.resident();
     let mut starters = Vec::new();
     thread::scope(|scope| {
@@ -62,18 +62,18 @@ fn work(
     root: &str,
     numbers: impl Iterator<Item = u64>,
     origin: Instant,
-    tell: &Sender<News>,
+    tell: &Sender<WorkerMessage>,
     timing: &Receiver<Timing>,
 ) {
     match Worker::new(load, target, root, numbers, origin) {
         Ok(worker) => worker.run(tell, timing),
         // The receiver has been dropped if the measurement was aborted.
-        Err(error) => drop(tell.send(News::Failed(error.into()))),
+        Err(error) => drop(tell.send(WorkerMessage::Failed(error.into()))),
     }
 }
 
 /// Collects the results of a running measurement.
-struct Gathering<'a> {
+struct Collector<'a> {
     name: &'a str,
     load: &'a Load,
     target: &'a Target,
@@ -103,9 +103,9 @@ impl Sample {
     }
 }
 
-impl<'a> Gathering<'a> {
-    fn new(name: &'a str, load: &'a Load, target: &'a Target, origin: Instant) -> Gathering<'a> {
-        Gathering {
+impl<'a> Collector<'a> {
+    fn new(name: &'a str, load: &'a Load, target: &'a Target, origin: Instant) -> Collector<'a> {
+        Collector {
             name,
             load,
             target,
@@ -120,9 +120,13 @@ impl<'a> Gathering<'a> {
         }
     }
 
-    fn live(mut self, news: &Receiver<News>, starters: Vec<Sender<Timing>>) -> Result<Outcome> {
+    fn live(
+        mut self,
+        news: &Receiver<WorkerMessage>,
+        starters: Vec<Sender<Timing>>,
+    ) -> Result<Outcome> {
         for _ in 0..self.running {
-            if let News::Failed(error) = news.recv()? {
+            if let WorkerMessage::Failed(error) = news.recv()? {
                 return Err(error);
             }
         }
@@ -138,7 +142,7 @@ impl<'a> Gathering<'a> {
         // All sessions must be closed before the nodes are removed. The channel disconnects when
         // all workers have closed theirs.
         while let Ok(news) = news.recv() {
-            if let News::Failed(error) = news {
+            if let WorkerMessage::Failed(error) = news {
                 return Err(error);
             }
         }
@@ -146,21 +150,21 @@ impl<'a> Gathering<'a> {
     }
 
     /// Receives worker messages until the time `until`, or until all workers have ended.
-    fn listen(&mut self, news: &Receiver<News>, until: Option<u64>) -> Result<()> {
+    fn listen(&mut self, news: &Receiver<WorkerMessage>, until: Option<u64>) -> Result<()> {
         while self.running > 0 {
             let left = match until {
                 Some(at) => Duration::from_nanos(at.saturating_sub(ns(self.origin.elapsed()))),
                 None => Duration::from_secs(u64::from(u32::MAX)),
             };
             match news.recv_timeout(left) {
-                Ok(News::Ready) => {}
-                Ok(News::Interval { number, tally }) => self.interval(number, &tally),
-                Ok(News::Ended { at, last_error }) => {
+                Ok(WorkerMessage::Ready) => {}
+                Ok(WorkerMessage::Interval { number, tally }) => self.interval(number, &tally),
+                Ok(WorkerMessage::Ended { at, last_error }) => {
                     self.running -= 1;
                     self.ended_at = self.ended_at.max(at);
                     self.last_error = self.last_error.take().or(last_error);
                 }
-                Ok(News::Failed(error)) => return Err(error),
+                Ok(WorkerMessage::Failed(error)) => return Err(error),
                 Err(RecvTimeoutError::Timeout) => return Ok(()),
                 Err(RecvTimeoutError::Disconnected) => anyhow::bail!("a worker exited early"),
             }

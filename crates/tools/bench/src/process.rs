@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn this_process_has_used_something() {
+    fn usage_of_own_process_is_nonzero() {
         let mut x = 1u64;
         while own_cpu() < 0.03 {
             x = x.wrapping_mul(3);

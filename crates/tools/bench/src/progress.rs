@@ -50,7 +50,7 @@ mod tests {
     use crate::report::outcome::Point;
 
     #[test]
-    fn the_line_says_it_all() {
+    fn progress_line_shows_rate_latency_and_errors() {
         let point = Point {
             at_s: 1.5,
             operations_per_s: 123_456.0,

@@ -202,7 +202,7 @@ mod tests {
     use std::net::TcpListener;
 
     #[test]
-    fn a_pid_is_told_from_a_port() {
+    fn pid_is_distinguished_from_port() {
         assert_eq!(split_pid("h:2181"), ("h:2181", None));
         assert_eq!(split_pid("h:2181:77"), ("h:2181", Some(77)));
         assert_eq!(split_pid("[::1]:2181"), ("[::1]:2181", None));
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_names_addresses_that_which_answers_is_measured() {
+    fn reachable_address_of_a_host_is_preferred() {
         let [open, closed] = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
         let [answers, refuses] = [&open, &closed].map(|one| one.local_addr().unwrap());
         drop(closed);
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_ends_at_its_start_says_why() {
+    fn startup_failure_includes_the_server_log() {
         let parent = std::env::temp_dir();
         let failed = Target::start("x", "echo {cfg} is broken >&2; exit 3", &parent, &[]);
         let text = format!("{:#}", failed.expect_err("it ended"));

@@ -40,7 +40,7 @@ fn outcome(operations: u64) -> Outcome {
 }
 
 #[test]
-fn the_summary_tells_everything() {
+fn summary_includes_all_results() {
     expect![[r#"
         get on A: 50 connections, window 1, 1.0 s
           100,000/s, 100,000 operations, 2 errors, 1 connections lost
@@ -93,7 +93,7 @@ static OPENED: Mutex<BTreeMap<SocketAddr, usize>> = Mutex::new(BTreeMap::new());
 /// Starts a minimal stub server. It replies to the handshake, and to each request with only a
 /// header. Writes and watches fail. With `drops` it closes the connection instead of sending every
 /// hundredth reply.
-fn stand_in(drops: bool) -> Target {
+fn stub_server(drops: bool) -> Target {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     thread::spawn(move || {
@@ -109,15 +109,15 @@ fn stand_in(drops: bool) -> Target {
 
 fn converse(mut stream: TcpStream, drops: bool) -> std::io::Result<()> {
     read_frame(&mut stream)?;
-    let mut welcome = Vec::new();
+    let mut handle_connect_response = Vec::new();
     let answer = wire::ConnectResponse {
         timeout_ms: 30_000,
         session_id: 5,
         password: [1; 16],
         read_only: Some(false),
     };
-    jute::Encode::encode(&answer, &mut welcome);
-    write_frame(&mut stream, &welcome)?;
+    jute::Encode::encode(&answer, &mut handle_connect_response);
+    write_frame(&mut stream, &handle_connect_response)?;
     for n in 1u64.. {
         let request = read_frame(&mut stream)?;
         let op = i32::from_be_bytes(request[4..8].try_into().unwrap());
@@ -177,9 +177,9 @@ const SHORT: Load = Load {
 };
 
 #[test]
-fn errors_and_successes_are_told_apart() {
+fn errors_and_successes_are_counted_separately() {
     let load = Load { kind: Kind::Mixed, read_percent: 50, threads: 2, ..SHORT };
-    let outcome = measure("mixed", &load, &stand_in(false)).unwrap();
+    let outcome = measure("mixed", &load, &stub_server(false)).unwrap();
     let (gets, sets) = (outcome.latency[0].count, outcome.latency[1].count);
     assert_eq!((outcome.operations, sets), (gets, 0));
     let failed = outcome.errors["BadVersion"];
@@ -192,7 +192,7 @@ fn errors_and_successes_are_told_apart() {
 #[test]
 fn a_watch_that_is_refused_is_counted() {
     let load = Load { kind: Kind::Watch, session_timeout_ms: 600, seconds: 1.0, ..SHORT };
-    let outcome = measure("watch", &load, &stand_in(false)).unwrap();
+    let outcome = measure("watch", &load, &stub_server(false)).unwrap();
     assert_eq!(outcome.operations, 0);
     assert!(outcome.errors["NoAuth"] >= 2, "{:?}", outcome.errors);
     assert!(outcome.errors["BadVersion"] >= 1, "{:?}", outcome.errors);
@@ -202,16 +202,16 @@ fn a_watch_that_is_refused_is_counted() {
 #[test]
 fn a_single_connection_measures_like_many() {
     let load = Load { kind: Kind::Get, connections: 1, window: 1, seconds: 1.0, ..SHORT };
-    let outcome = measure_alone("get", &load, &stand_in(false)).unwrap();
+    let outcome = measure_alone("get", &load, &stub_server(false)).unwrap();
     assert!(outcome.operations > 100 && outcome.errors.is_empty(), "{:?}", outcome.errors);
     assert!((0.9..1.2).contains(&outcome.seconds) && outcome.connections_lost == 0);
-    let outcome = measure("get", &load, &stand_in(true)).unwrap();
+    let outcome = measure("get", &load, &stub_server(true)).unwrap();
     assert!(outcome.connections_lost > 1, "it is opened again: {}", outcome.connections_lost);
 }
 
 #[test]
 fn connections_spread_over_the_hosts() {
-    let (first, second) = (stand_in(false), stand_in(false));
+    let (first, second) = (stub_server(false), stub_server(false));
     let mut both = Target::parse("both", "127.0.0.1:1").unwrap();
     both.hosts = vec![first.hosts[0], second.hosts[0]];
     let load = Load { kind: Kind::Get, connections: 5, ..SHORT };
@@ -225,7 +225,7 @@ fn connections_spread_over_the_hosts() {
 #[test]
 fn a_lost_connection_is_counted_and_opened_again() {
     let load = Load { kind: Kind::Get, seconds: 1.0, ..SHORT };
-    let outcome = measure("get", &load, &stand_in(true)).unwrap();
+    let outcome = measure("get", &load, &stub_server(true)).unwrap();
     // Each of the three connections is closed after at most 99 replies, and again after it is
     // reopened.
     assert!(outcome.connections_lost > 3, "{}", outcome.connections_lost);
@@ -237,14 +237,14 @@ fn a_lost_connection_is_counted_and_opened_again() {
 fn a_rate_is_kept() {
     let rate = Some(500.0);
     let load = Load { kind: Kind::Get, rate, warm_up: 0.5, seconds: 1.0, ..SHORT };
-    let outcome = measure_alone("get", &load, &stand_in(false)).unwrap();
+    let outcome = measure_alone("get", &load, &stub_server(false)).unwrap();
     assert!((450..=550).contains(&outcome.operations), "{}", outcome.operations);
     // No backlog of requests from the warm-up remains.
     assert!(outcome.latency[0].p50_us < 100_000.0, "{:?}", outcome.latency[0]);
 }
 
 #[test]
-fn a_server_that_is_not_there_is_an_error() {
+fn unreachable_server_is_an_error() {
     let unused = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let target = Target::parse("", &unused.to_string()).unwrap();
     let error = measure("get", &SHORT, &target).expect_err("nobody listens");

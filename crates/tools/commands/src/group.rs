@@ -25,7 +25,7 @@ pub struct Arguments {
 #[derive(Debug, Subcommand)]
 enum Command {
     Join(join::Join),
-    Status(Ask),
+    Status(StatusArguments),
 }
 
 /// Show the ring of a running member: its membership, timing and message loss.
@@ -34,7 +34,7 @@ enum Command {
     after_help = "Exit codes: 0 if more than half of the members are in the ring, 2 if not, 1 if \
                   there is no response."
 )]
-struct Ask {
+struct StatusArguments {
     /// The member's state directory
     folder: PathBuf,
     /// Print JSON, with all durations in seconds and nanoseconds
@@ -55,7 +55,7 @@ pub fn run(arguments: &Arguments) -> ExitCode {
     })
 }
 
-impl Ask {
+impl StatusArguments {
     fn run(&self) -> Result<ExitCode> {
         let status = Status::ask(&self.folder).with_context(|| {
             format!("{}: no member responds at this address", self.folder.display())

@@ -27,7 +27,7 @@ use std::time::Duration;
 #[command(after_help = AFTER_HELP)]
 pub struct Lock {
     #[command(flatten)]
-    line: Line,
+    line: LockTarget,
     /// Fail if the lock is not acquired within this time, including the time to connect
     #[arg(long, value_name = "TIME", value_parser = duration)]
     wait: Option<Duration>,
@@ -48,14 +48,14 @@ Run it on each machine. One becomes the leader and runs the command; when the co
 machine fails, the next one takes over. The leader's fencing token is in QUORATE_TOKEN.")]
 pub struct Elect {
     #[command(flatten)]
-    line: Line,
+    line: LockTarget,
     #[command(flatten)]
     work: Work,
 }
 
 /// The lock or election to contend for, and how to connect.
 #[derive(Debug, Args)]
-struct Line {
+struct LockTarget {
     /// The znode of the lock or election; it is created if it does not exist
     #[arg(value_parser = node_path)]
     path: String,
@@ -64,7 +64,7 @@ struct Line {
     server: String,
     /// Use the znode layout of this client library, to interoperate with programs that use it
     #[arg(long, value_enum, default_value_t)]
-    layout: Names,
+    layout: LayoutName,
     /// The name that other contenders see for this process [default: the host name and process ID]
     #[arg(long, value_name = "TEXT")]
     owner: Option<String>,
@@ -85,7 +85,7 @@ struct Work {
 }
 
 #[derive(Clone, Copy, Debug, Default, ValueEnum)]
-enum Names {
+enum LayoutName {
     /// Apache Curator, for Java
     #[default]
     Curator,
@@ -93,11 +93,11 @@ enum Names {
     Kazoo,
 }
 
-impl Names {
+impl LayoutName {
     fn layout(self) -> Layout {
         match self {
-            Names::Curator => Layout::Curator,
-            Names::Kazoo => Layout::Kazoo,
+            LayoutName::Curator => Layout::Curator,
+            LayoutName::Kazoo => Layout::Kazoo,
         }
     }
 }

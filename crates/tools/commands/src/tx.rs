@@ -53,7 +53,7 @@ enum Command {
     /// List in-doubt transactions, with their owners and waiters
     List {
         #[command(flatten)]
-        place: Place,
+        place: TxTarget,
         /// Print JSON
         #[arg(long)]
         json: bool,
@@ -63,7 +63,7 @@ enum Command {
         /// Transaction ID, such as 12-345
         id: String,
         #[command(flatten)]
-        place: Place,
+        place: TxTarget,
         /// Print JSON
         #[arg(long)]
         json: bool,
@@ -71,7 +71,7 @@ enum Command {
     /// List in-doubt transactions periodically
     Watch {
         #[command(flatten)]
-        place: Place,
+        place: TxTarget,
         /// Seconds between listings
         #[arg(long, value_name = "SECONDS", default_value_t = 2)]
         every: u64,
@@ -79,7 +79,7 @@ enum Command {
     /// Finish the transactions that failed processes have left behind
     Recover {
         #[command(flatten)]
-        place: Place,
+        place: TxTarget,
         #[command(flatten)]
         services: Services,
     },
@@ -89,9 +89,9 @@ enum Command {
         id: String,
         /// The resolution to apply
         #[arg(value_enum)]
-        how: How,
+        how: Resolution,
         #[command(flatten)]
-        place: Place,
+        place: TxTarget,
     },
     /// Make a server retry a stuck confirm or cancel call, with its full number of retries
     Retry(Stuck),
@@ -106,11 +106,11 @@ struct Stuck {
     /// Name of the step
     step: String,
     #[command(flatten)]
-    place: Place,
+    place: TxTarget,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum How {
+enum Resolution {
     /// Commit its prepared branches
     Commit,
     /// Roll back its prepared branches
@@ -145,7 +145,7 @@ impl Services {
 
 /// The ensemble and the databases to connect to.
 #[derive(Clone, Debug, Args)]
-struct Place {
+struct TxTarget {
     /// The ensemble that stores transaction outcomes, as host:port,...
     #[arg(long, value_name = "HOSTS", default_value = "localhost:2181")]
     server: String,
@@ -159,7 +159,7 @@ struct Place {
     access: Access,
 }
 
-impl Place {
+impl TxTarget {
     /// Builds the coordinator settings for these databases. `label` is visible to other processes.
     fn setup(&self, label: &str) -> Result<(Setup, Databases)> {
         let databases = Databases::read(&self.databases)?;

@@ -61,7 +61,7 @@ fn become_command(mut command: Command) -> String {
 
 /// Prepares the container, and returns the command to exec.
 fn prepare(arguments: &Arguments) -> Result<Command, String> {
-    let places = Places::new(&variable);
+    let places = Directories::new(&variable);
     if rustix::process::geteuid().is_root()
         && let Some(user) = user_named(&arguments.user).filter(|user| user.id != 0)
     {
@@ -99,17 +99,17 @@ fn given(variable: Variable<'_>, name: &str, default: &str) -> String {
 }
 
 /// The directories of a container.
-struct Places {
+struct Directories {
     data: PathBuf,
     data_log: PathBuf,
     config: PathBuf,
     log: PathBuf,
 }
 
-impl Places {
-    fn new(variable: Variable<'_>) -> Places {
+impl Directories {
+    fn new(variable: Variable<'_>) -> Directories {
         let place = |name, default| PathBuf::from(given(variable, name, default));
-        Places {
+        Directories {
             data: place("ZOO_DATA_DIR", DATA_DIR),
             data_log: place("ZOO_DATA_LOG_DIR", DATA_LOG_DIR),
             config: place("ZOO_CONF_DIR", "/conf"),
@@ -189,7 +189,7 @@ fn user_in(passwd: &str, name: &str) -> Option<User> {
 }
 
 /// Makes `user` the owner of the directories, and returns this same command to run as that user.
-fn as_user(user: User, places: &Places) -> io::Result<Command> {
+fn as_user(user: User, places: &Directories) -> io::Result<Command> {
     let is_configured = places.config.join("zoo.cfg").exists(); // perhaps on a read-only volume
     let config = Some(&places.config).filter(|_| !is_configured);
     for place in [&places.data, &places.data_log, &places.log].into_iter().chain(config) {

@@ -4,8 +4,8 @@
 
 mod environment;
 mod pid_file;
-mod question;
 mod server;
+mod status_query;
 mod toolkits;
 
 use environment::{Environment, split_config_dir};

@@ -39,7 +39,7 @@ and a command. The response is `ok`, or `error: ` and the reason.
 
 When the input ends, the servers stop and their data is deleted.";
 
-enum Stage {
+enum Deployment {
     Alone(Box<Server>),
     Three(Ensemble),
 }
@@ -59,18 +59,18 @@ fn setting(text: &str) -> Result<(String, String), String> {
     Ok((key.to_owned(), value.to_owned()))
 }
 
-fn stage(arguments: &Arguments) -> io::Result<Stage> {
+fn stage(arguments: &Arguments) -> io::Result<Deployment> {
     if arguments.ensemble {
-        return Ensemble::start().map(Stage::Three);
+        return Ensemble::start().map(Deployment::Three);
     }
     let set: Vec<_> = arguments.set.iter().map(|(k, v)| (k.as_str(), v.as_str())).collect();
-    Ok(Stage::Alone(Box::new(Server::with(&set)?)))
+    Ok(Deployment::Alone(Box::new(Server::with(&set)?)))
 }
 
-fn serve(mut stage: Stage, input: impl BufRead, mut output: impl Write) -> io::Result<()> {
+fn serve(mut stage: Deployment, input: impl BufRead, mut output: impl Write) -> io::Result<()> {
     let addresses = match &stage {
-        Stage::Alone(server) => server.address(),
-        Stage::Three(ensemble) => ensemble.address(),
+        Deployment::Alone(server) => server.address(),
+        Deployment::Three(ensemble) => ensemble.address(),
     };
     writeln!(output, "{}", addresses.replace(',', " "))?;
     output.flush()?;
@@ -84,12 +84,12 @@ fn serve(mut stage: Stage, input: impl BufRead, mut output: impl Write) -> io::R
     Ok(())
 }
 
-impl Stage {
+impl Deployment {
     fn member(&self, n: usize) -> Result<&Server, String> {
         match self {
-            Stage::Alone(server) if n == 0 => Ok(server),
-            Stage::Three(ensemble) if n < 3 => Ok(ensemble.member(n)),
-            Stage::Alone(_) | Stage::Three(_) => Err(format!("there is no member {n}")),
+            Deployment::Alone(server) if n == 0 => Ok(server),
+            Deployment::Three(ensemble) if n < 3 => Ok(ensemble.member(n)),
+            Deployment::Alone(_) | Deployment::Three(_) => Err(format!("there is no member {n}")),
         }
     }
 
@@ -114,16 +114,16 @@ impl Stage {
         let done = match (words, &mut *self) {
             (["expire", id, password], _) => self.member(n)?.expire(identity(id, password)?),
             (["skip", time], _) => self.member(n)?.skip(seconds(time)?),
-            (["stop"], Stage::Alone(server)) => {
+            (["stop"], Deployment::Alone(server)) => {
                 server.stop();
                 Ok(())
             }
-            (["stop"], Stage::Three(ensemble)) => {
+            (["stop"], Deployment::Three(ensemble)) => {
                 ensemble.stop(n);
                 Ok(())
             }
-            (["start"], Stage::Alone(server)) => server.start_again(),
-            (["start"], Stage::Three(ensemble)) => ensemble.start_again(n),
+            (["start"], Deployment::Alone(server)) => server.start_again(),
+            (["start"], Deployment::Three(ensemble)) => ensemble.start_again(n),
             _ => return Err("no such command; see quorate test-server --help".to_owned()),
         };
         done.map_err(|error| error.to_string())
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_done_is_said() {
+    fn invalid_commands_get_an_error_response() {
         let commands = "\n1 cut\nx cut\n0 dance\n0 delay -1\n0 refuse maybe\n0 expire x y\n\
                         0 stop\n0 skip 1\n";
         let answers = answers(commands);

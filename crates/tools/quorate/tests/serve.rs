@@ -138,7 +138,7 @@ impl Client {
 }
 
 #[test]
-fn either_signal_stops_it_in_good_order() {
+fn sigterm_and_sigint_stop_the_server_gracefully() {
     for signal in [rustix::process::Signal::TERM, rustix::process::Signal::INT] {
         let dir = tempfile::tempdir().unwrap();
         let served = Served::start(dir.path(), &[]);
@@ -213,7 +213,7 @@ fn a_flood_of_connections_leaves_files_for_the_journal() {
 }
 
 #[test]
-fn a_bad_configuration_is_told_whole_and_ends_with_2() {
+fn bad_configuration_reports_all_errors_and_exits_with_2() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("zoo.cfg");
     std::fs::write(&file, "dataDir=/nonexistent\nclientPort=no\ntickTime=-5\n").unwrap();
@@ -279,7 +279,7 @@ fn logs_come_as_text_or_as_json_at_the_level_asked_for() {
 }
 
 #[test]
-fn version_and_help_are_there() {
+fn version_and_help_are_printed() {
     let output = run(&["--version"]);
     let text = String::from_utf8(output.stdout).unwrap();
     assert_eq!(text, format!("quorate {}\n", env!("CARGO_PKG_VERSION")));

@@ -240,12 +240,12 @@ impl Manager {
     }
 
     /// Advances to the next phase, once no order is in flight and no branch has failed.
-    fn go_on(&mut self, now: Time, out: &mut Vec<Order>) {
+    fn advance(&mut self, now: Time, out: &mut Vec<Order>) {
         match self.phase {
             Phase::Asking => {
                 self.vote(out);
                 if self.is_quiet() {
-                    self.go_on(now, out);
+                    self.advance(now, out);
                 }
             }
             Phase::Clearing(Some(writer)) => {
@@ -322,7 +322,7 @@ impl Manager {
     }
 
     /// Handles the result of a branch's order. The branch can then take the next order.
-    fn heard(&mut self, now: Time, fact: Fact, branch: Branch, out: &mut Vec<Order>) {
+    fn branch_responded(&mut self, now: Time, fact: Fact, branch: Branch, out: &mut Vec<Order>) {
         self.parts[branch].is_busy = false;
         match (self.phase, fact) {
             (Phase::Finishing(outcome, _), _) => {
@@ -357,7 +357,7 @@ impl Manager {
 
     fn next_step(&mut self, now: Time, out: &mut Vec<Order>) {
         if self.is_quiet() {
-            self.go_on(now, out);
+            self.advance(now, out);
         }
     }
 
@@ -457,7 +457,7 @@ impl Machine for Manager {
             | Fact::Prepared(branch)
             | Fact::Refused(branch)
             | Fact::Finished(branch)
-            | Fact::Unclear(branch) => self.heard(now, fact, branch, out),
+            | Fact::Unclear(branch) => self.branch_responded(now, fact, branch, out),
             Fact::TimerExpired => self.expired(now, out),
             Fact::Recorded
             | Fact::NotRecorded

@@ -27,7 +27,7 @@ fn give<M: Machine<Input = Input, Output = Output>>(machine: &mut M, input: Inpu
     out
 }
 
-fn hears(from: u64, message: Message) -> Input {
+fn message_from(from: u64, message: Message) -> Input {
     Input::Received { from: NodeId(from), message }
 }
 
@@ -36,12 +36,12 @@ fn send(to: u64, message: Message, after: u64) -> Output {
 }
 
 #[test]
-fn a_commit_is_told_to_nobody_before_it_is_durable() {
+fn commit_is_not_announced_before_it_is_durable() {
     let mut coordinator = Coordinator::new(config(0, Protocol::TwoPhase));
     let asked = give(&mut coordinator, Input::Begin);
     assert_eq!(asked, [send(1, Message::Prepare, 0), send(2, Message::Prepare, 0)]);
-    assert_eq!(give(&mut coordinator, hears(1, Message::Vote(true))), []);
-    let decided = give(&mut coordinator, hears(2, Message::Vote(true)));
+    assert_eq!(give(&mut coordinator, message_from(1, Message::Vote(true))), []);
+    let decided = give(&mut coordinator, message_from(2, Message::Vote(true)));
     let decision = Message::Decision(Outcome::Commit);
     let expected = [
         Output::Persist { lsn: Lsn(1), record: Record::Committed },
@@ -50,48 +50,48 @@ fn a_commit_is_told_to_nobody_before_it_is_durable() {
         send(2, decision, 1),
     ];
     assert_eq!(decided, expected);
-    assert_eq!(give(&mut coordinator, hears(2, Message::Inquiry)), [send(2, decision, 1)]);
+    assert_eq!(give(&mut coordinator, message_from(2, Message::Inquiry)), [send(2, decision, 1)]);
 }
 
 #[test]
-fn s10_a_commit_is_told_until_all_have_it_and_then_forgotten() {
+fn commit_is_retransmitted_until_all_acknowledge() {
     let mut coordinator =
         Coordinator::recover(config(0, Protocol::TwoPhase), Some(Record::Committed));
     let decision = Message::Decision(Outcome::Commit);
     let told = give(&mut coordinator, Input::TimerExpired);
     assert_eq!(told, [send(1, decision, 0), send(2, decision, 0)]);
-    assert_eq!(give(&mut coordinator, hears(1, Message::Done)), []);
+    assert_eq!(give(&mut coordinator, message_from(1, Message::Done)), []);
     assert_eq!(give(&mut coordinator, Input::TimerExpired), [send(2, decision, 0)]);
-    let ended = give(&mut coordinator, hears(2, Message::Done));
+    let ended = give(&mut coordinator, message_from(2, Message::Done));
     assert_eq!(ended, [Output::Persist { lsn: Lsn(1), record: Record::Ended }]);
     assert_eq!(coordinator.deadline(), None);
 }
 
 #[test]
-fn s5_without_a_record_a_transaction_was_aborted() {
+fn missing_record_means_abort() {
     let mut coordinator = Coordinator::recover(config(0, Protocol::TwoPhase), None);
-    let answer = give(&mut coordinator, hears(1, Message::Inquiry));
+    let answer = give(&mut coordinator, message_from(1, Message::Inquiry));
     assert_eq!(answer, [send(1, Message::Decision(Outcome::Abort), 0)]);
 }
 
 #[test]
-fn s22_a_vote_that_comes_twice_counts_once_and_a_late_one_changes_nothing() {
+fn duplicate_and_late_votes_are_ignored() {
     let mut coordinator = Coordinator::new(config(0, Protocol::TwoPhase));
     give(&mut coordinator, Input::Begin);
     for _ in 0..2 {
-        assert_eq!(give(&mut coordinator, hears(1, Message::Vote(true))), []);
+        assert_eq!(give(&mut coordinator, message_from(1, Message::Vote(true))), []);
     }
     let decided = give(&mut coordinator, Input::TimerExpired);
     assert_eq!(decided[0], Output::Answer { outcome: Outcome::Abort, after: Lsn::ZERO });
-    assert_eq!(give(&mut coordinator, hears(2, Message::Vote(true))), []);
+    assert_eq!(give(&mut coordinator, message_from(2, Message::Vote(true))), []);
     assert_eq!(coordinator.outcome(), Some(Outcome::Abort));
 }
 
 #[test]
-fn s23_nobody_waits_for_others_after_a_no() {
+fn no_vote_aborts_immediately() {
     let mut coordinator = Coordinator::new(config(0, Protocol::TwoPhase));
     give(&mut coordinator, Input::Begin);
-    let decided = give(&mut coordinator, hears(2, Message::Vote(false)));
+    let decided = give(&mut coordinator, message_from(2, Message::Vote(false)));
     let abort = Message::Decision(Outcome::Abort);
     let answer = Output::Answer { outcome: Outcome::Abort, after: Lsn::ZERO };
     assert_eq!(decided, [answer, send(1, abort, 0), send(2, abort, 0)]);
@@ -99,21 +99,21 @@ fn s23_nobody_waits_for_others_after_a_no() {
 }
 
 #[test]
-fn s46_with_an_ensemble_its_choice_counts_and_not_the_proposal() {
+fn outcome_chosen_by_the_ensemble_overrides_the_proposal() {
     let mut coordinator = Coordinator::new(config(0, Protocol::Replicated));
     give(&mut coordinator, Input::Begin);
-    give(&mut coordinator, hears(1, Message::Vote(true)));
-    let proposed = give(&mut coordinator, hears(2, Message::Vote(true)));
+    give(&mut coordinator, message_from(1, Message::Vote(true)));
+    let proposed = give(&mut coordinator, message_from(2, Message::Vote(true)));
     assert_eq!(proposed, [Output::Propose(Outcome::Commit)]);
-    assert_eq!(give(&mut coordinator, hears(1, Message::Inquiry)), [], "nobody knows yet");
+    assert_eq!(give(&mut coordinator, message_from(1, Message::Inquiry)), [], "nobody knows yet");
     let told = give(&mut coordinator, Input::Chosen(Outcome::Abort));
     assert_eq!(told[0], Output::Answer { outcome: Outcome::Abort, after: Lsn::ZERO });
 }
 
 #[test]
-fn a_yes_waits_for_the_disk_and_binds() {
+fn yes_vote_waits_for_the_disk_and_is_binding() {
     let mut participant = Participant::new(config(1, Protocol::TwoPhase), NOW);
-    let voted = give(&mut participant, hears(0, Message::Prepare));
+    let voted = give(&mut participant, message_from(0, Message::Prepare));
     let record = Record::Participant(Stage::Prepared);
     let expected = [Output::Persist { lsn: Lsn(1), record }, send(0, Message::Vote(true), 1)];
     assert_eq!(voted, expected);
@@ -124,32 +124,33 @@ fn a_yes_waits_for_the_disk_and_binds() {
 }
 
 #[test]
-fn s28_one_who_has_not_voted_ends_the_doubts_of_another() {
+fn inquiry_aborts_a_participant_that_has_not_voted() {
     let mut participant = Participant::new(config(2, Protocol::TwoPhase), NOW);
-    let told = give(&mut participant, hears(1, Message::Inquiry));
+    let told = give(&mut participant, message_from(1, Message::Inquiry));
     assert!(told.contains(&Output::Finish(Outcome::Abort)), "{told:?}");
     let aborted = Stage::Finished(Outcome::Abort);
     assert!(told.contains(&send(1, Message::Tells(aborted), 1)), "{told:?}");
-    let late = give(&mut participant, hears(0, Message::Prepare));
+    let late = give(&mut participant, message_from(0, Message::Prepare));
     assert_eq!(late, [send(0, Message::Vote(false), 1)], "s29");
 }
 
 #[test]
-fn s28_one_who_knows_the_outcome_ends_the_doubts_of_another() {
+fn in_doubt_participant_learns_the_outcome_from_a_peer() {
     for outcome in [Outcome::Commit, Outcome::Abort] {
         let prepared = Some(Record::Participant(Stage::Prepared));
         let mut participant = Participant::recover(config(1, Protocol::TwoPhase), prepared);
         give(&mut participant, Input::TimerExpired);
-        assert_eq!(give(&mut participant, hears(2, Message::Tells(Stage::Prepared))), []);
-        let told = give(&mut participant, hears(2, Message::Tells(Stage::Finished(outcome))));
+        assert_eq!(give(&mut participant, message_from(2, Message::Tells(Stage::Prepared))), []);
+        let told =
+            give(&mut participant, message_from(2, Message::Tells(Stage::Finished(outcome))));
         assert!(told.contains(&Output::Finish(outcome)), "{told:?}");
     }
 }
 
 #[test]
-fn s30_lost_work_is_a_no() {
+fn participant_that_lost_its_work_votes_no() {
     let mut participant = Participant::recover(config(1, Protocol::Replicated), None);
-    let voted = give(&mut participant, hears(0, Message::Prepare));
+    let voted = give(&mut participant, message_from(0, Message::Prepare));
     assert_eq!(voted, [send(0, Message::Vote(false), 0)]);
 }
 
@@ -185,7 +186,7 @@ mod managers {
     }
 
     #[test]
-    fn s25_if_nobody_has_written_nothing_is_prepared_and_nothing_recorded() {
+    fn read_only_transaction_is_neither_prepared_nor_recorded() {
         let (mut manager, orders) = asked(&[false, false]);
         assert_eq!(orders, [Order::CommitAlone(0), Order::CommitAlone(1)]);
         assert_eq!(give(&mut manager, Fact::Finished(1)), []);
@@ -194,7 +195,7 @@ mod managers {
     }
 
     #[test]
-    fn s26_the_only_one_that_has_written_commits_alone_when_the_others_have_ended() {
+    fn single_writer_commits_in_one_phase_after_the_readers_end() {
         let (mut manager, orders) = asked(&[false, true]);
         assert_eq!(orders, [Order::CommitAlone(0)]);
         assert_eq!(give(&mut manager, Fact::Finished(0)), [Order::CommitAlone(1)]);
@@ -205,7 +206,7 @@ mod managers {
     }
 
     #[test]
-    fn two_that_have_written_commit_when_the_ensemble_has_the_record() {
+    fn two_writers_commit_after_the_record_is_stored() {
         let (mut manager, orders) = asked(&[true, true]);
         assert_eq!(orders, [Order::Prepare(0), Order::Prepare(1)]);
         assert_eq!(give(&mut manager, Fact::Prepared(0)), []);
@@ -217,7 +218,7 @@ mod managers {
     }
 
     #[test]
-    fn s24_a_database_that_was_only_read_has_no_part_in_the_outcome() {
+    fn read_only_branch_skips_the_second_phase() {
         let (mut manager, orders) = asked(&[false, true, true]);
         assert_eq!(orders, [Order::CommitAlone(0), Order::Prepare(1), Order::Prepare(2)]);
         for fact in [Fact::Finished(0), Fact::Prepared(1)] {
@@ -228,7 +229,7 @@ mod managers {
     }
 
     #[test]
-    fn s51_a_time_limit_that_passes_behind_the_vote_aborts_only_what_has_no_record() {
+    fn deadline_after_the_vote_aborts_only_without_a_record() {
         let (mut manager, _) = asked(&[true, true]);
         give(&mut manager, Fact::Prepared(0));
         assert_eq!(give(&mut manager, Fact::Prepared(1)), [Order::Record]);
@@ -242,7 +243,7 @@ mod managers {
     }
 
     #[test]
-    fn s72_the_client_does_not_wait_for_a_database_that_is_away() {
+    fn client_does_not_wait_for_an_unreachable_database() {
         let (mut manager, _) = asked(&[true, true]);
         for fact in [Fact::Prepared(0), Fact::Prepared(1), Fact::Recorded, Fact::Finished(0)] {
             give(&mut manager, fact);
@@ -306,19 +307,19 @@ mod sweeps {
     }
 
     #[test]
-    fn s15_an_ensemble_that_has_lost_its_memory_decides_nothing() {
+    fn wiped_ensemble_leaves_branches_to_the_operator() {
         let unborn = first_of(ME + 1);
         assert_eq!(sweeps(&[ME + 1], None, true), [Step::Ask("bank", unborn, 0)]);
     }
 
     #[test]
-    fn s16_only_what_a_dead_process_has_left_is_rolled_back() {
+    fn only_branches_of_a_dead_process_are_rolled_back() {
         let expected = [Step::Finish("bank", first_of(DEAD), 0, Outcome::Abort)];
         assert_eq!(sweeps(&[DEAD, OTHER, ME], None, true), expected);
     }
 
     #[test]
-    fn s67_a_record_stays_until_all_its_databases_say_that_they_have_nothing_left() {
+    fn record_is_kept_until_no_database_lists_its_branch() {
         let commit = Step::Finish("bank", first_of(DEAD), 0, Outcome::Commit);
         assert_eq!(sweeps(&[DEAD], Some(DEAD), true), [commit]);
         assert_eq!(sweeps(&[], Some(DEAD), false), []);

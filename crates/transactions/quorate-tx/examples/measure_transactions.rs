@@ -31,7 +31,7 @@ enum Way {
     Quorate,
 }
 
-struct House {
+struct Testbed {
     postgres: Server,
     mariadb: Server,
     coordinator: Coordinator,
@@ -68,7 +68,7 @@ async fn main() -> Outcome {
     };
     let coordinator = Coordinator::at(&servers).database(&bank).database(&shop);
     let coordinator = coordinator.sweep_every(None).start().await?;
-    let house = Arc::new(House { postgres, mariadb, coordinator, bank, shop });
+    let house = Arc::new(Testbed { postgres, mariadb, coordinator, bank, shop });
     let clients = std::env::args().nth(2).and_then(|text| text.parse().ok());
     for clients in clients.map_or(vec![1, 50], |clients| vec![clients]) {
         for round in 1..=ROUNDS {
@@ -80,12 +80,12 @@ async fn main() -> Outcome {
             }
         }
     }
-    open_ones(&house, &servers, 100_000).await
+    measure_recovery(&house, &servers, 100_000).await
 }
 
 /// Creates the records of `count` transactions, like a process that crashes before it deletes any,
 /// and measures how long it takes to list and recover them.
-async fn open_ones(house: &House, servers: &str, count: usize) -> Outcome {
+async fn measure_recovery(house: &Testbed, servers: &str, count: usize) -> Outcome {
     let client = quorate_client::Client::connect(servers).await?;
     let live = client.create("/quorate/tx/live/c-", "").mode(Mode::EphemeralSequential).await?;
     let epoch: u64 = live.path.rsplit('-').next().unwrap_or_default().parse()?;
@@ -118,7 +118,7 @@ async fn open_ones(house: &House, servers: &str, count: usize) -> Outcome {
 /// Runs transfers for [`TIME`], each client on its own account. Returns the transfers per second
 /// and the median latency.
 async fn measure(
-    house: &Arc<House>,
+    house: &Arc<Testbed>,
     way: Way,
     clients: u64,
 ) -> Result<(f64, Duration), Box<dyn std::error::Error + Send + Sync>> {
@@ -160,7 +160,7 @@ struct Client {
 
 impl Client {
     async fn open(
-        house: &House,
+        house: &Testbed,
         way: Way,
         row: u64,
     ) -> Result<Client, Box<dyn std::error::Error + Send + Sync>> {
@@ -175,7 +175,7 @@ impl Client {
         Ok(Client { row, way, own })
     }
 
-    async fn transfer(&mut self, house: &House, number: u64) -> Outcome {
+    async fn transfer(&mut self, house: &Testbed, number: u64) -> Outcome {
         let row = self.row;
         let take = format!("UPDATE accounts SET balance = balance - 1 WHERE id = {row}");
         let give = format!("UPDATE accounts SET balance = balance + 1 WHERE id = {row}");

@@ -91,7 +91,7 @@ impl Drive {
                 return self.ask_ensemble(order, may_be_recorded, tasks);
             }
             Order::Forget => return self.write(Entry::Forget),
-            Order::Answer(answer) => return self.tell(answer),
+            Order::Answer(answer) => return self.send_answer(answer),
         };
         let mut slot = self.slots[branch].take().expect("a branch gets one order at a time");
         tasks.add(async move {
@@ -139,7 +139,7 @@ impl Drive {
         self.slots[branch] = Some(slot);
     }
 
-    fn tell(&mut self, answer: Answer) {
+    fn send_answer(&mut self, answer: Answer) {
         let answer = match answer {
             Answer::Committed => Ok(Committed::Everywhere),
             Answer::Committing => Ok(Committed::BeingFinished),

@@ -10,7 +10,7 @@
 //! | `ROOT/fence` | written before a read that must not miss a record |
 
 use crate::marks::{Mark, Retention};
-use crate::record::{Place, Record};
+use crate::record::{DatabaseKey, Record};
 use crate::seat::{self, Seat, Taken};
 use crate::writer::{self, Commit, Entry};
 use crate::{Domain, Error};
@@ -243,7 +243,7 @@ impl Ledger {
         &self,
         client: &Client,
         wanted: impl Fn(u64) -> bool,
-    ) -> Result<(View<Place>, Records), Error> {
+    ) -> Result<(View<DatabaseKey>, Records), Error> {
         self.fence(client).await?;
         let (live, log) = (format!("{}/live", self.root), format!("{}/log", self.root));
         let (live, log) = (client.children_with_stat(&live), client.children(&log));
@@ -253,14 +253,14 @@ impl Ledger {
         let mut records = BTreeMap::new();
         for epoch in log.await?.iter().filter_map(|name| name.parse::<u64>().ok()) {
             if wanted(epoch) || !living.contains(&epoch) {
-                self.read_folder(client, epoch, &mut records).await?;
+                self.read_epoch_records(client, epoch, &mut records).await?;
             }
         }
         let short = records.iter().map(|(id, record)| (*id, record.for_sweep())).collect();
         Ok((View { living, next_epoch, records: short }, records))
     }
 
-    async fn read_folder(
+    async fn read_epoch_records(
         &self,
         client: &Client,
         epoch: u64,
@@ -301,7 +301,11 @@ impl Ledger {
     }
 
     /// Deletes the `log` znodes of these epochs, if they have no children.
-    pub(crate) async fn delete_folders(&self, client: &Client, epochs: impl Iterator<Item = u64>) {
+    pub(crate) async fn delete_epoch_nodes(
+        &self,
+        client: &Client,
+        epochs: impl Iterator<Item = u64>,
+    ) {
         for epoch in epochs {
             let _ = client.delete(&format!("{}/log/{epoch}", self.root), None).await;
         }

@@ -132,7 +132,7 @@ mod tests {
     use atomic_commit::sweep::Id;
 
     #[test]
-    fn a_name_says_what_it_was_made_of() {
+    fn branch_name_round_trips() {
         let (epoch, number) = (u64::from(u32::MAX), u64::MAX);
         let domain = Domain::draw().expect("the system has random numbers");
         let name = BranchName { domain, id: Id { epoch, number }, branch: 12, holder: 4711 };
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn the_names_of_others_are_nobodys() {
+    fn foreign_names_are_rejected() {
         let name = "quorate/abcdefgh/7-1/0";
         assert!(BranchName::parse(name).is_some());
         for other in [

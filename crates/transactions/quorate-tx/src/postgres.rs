@@ -81,7 +81,7 @@ impl Postgres {
         let trust::Split { rest, root } = trust::split(parameters);
         let fail = |text| SetupError::Parameters(name.clone(), text);
         // The library's error does not quote any parameter value.
-        let mut config = rest.parse::<Config>().map_err(|error| fail(words(&error)))?;
+        let mut config = rest.parse::<Config>().map_err(|error| fail(error_chain(&error)))?;
         let hosts = config.get_hosts().len().max(config.get_hostaddrs().len());
         if hosts > 1 && config.get_target_session_attrs() == TargetSessionAttrs::Any {
             config.target_session_attrs(TargetSessionAttrs::ReadWrite);
@@ -345,7 +345,7 @@ fn idle_limit(time: Duration) -> String {
 /// Classifies an error as a rejection or an unknown outcome.
 fn fault(error: &tokio_postgres::Error) -> Fault {
     let Some(reason) = error.as_db_error() else {
-        return Fault { code: String::new(), failure: Failure::Unclear(words(error)) };
+        return Fault { code: String::new(), failure: Failure::Unclear(error_chain(error)) };
     };
     let code = reason.code().code();
     let text = format!("{} ({code})", reason.message());
@@ -358,7 +358,7 @@ fn fault(error: &tokio_postgres::Error) -> Fault {
 }
 
 /// Formats an error together with its causes, which the library's message omits.
-fn words(error: &dyn std::error::Error) -> String {
+fn error_chain(error: &dyn std::error::Error) -> String {
     let causes = std::iter::successors(error.source(), |error| error.source());
     causes.fold(error.to_string(), |text, cause| format!("{text}: {cause}"))
 }

@@ -14,7 +14,7 @@ use std::fmt;
 
 /// A database, identified by its name and the identity of its server.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Place {
+pub(crate) struct DatabaseKey {
     pub(crate) name: String,
     pub(crate) identity: String,
 }
@@ -29,7 +29,7 @@ pub(crate) struct Record {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Part {
     pub(crate) branch: Branch,
-    pub(crate) place: Place,
+    pub(crate) place: DatabaseKey,
     pub(crate) receipt: String,
 }
 
@@ -47,7 +47,7 @@ impl Record {
             let mut words = line.split(' ');
             let branch = words.next()?.parse().ok()?;
             let place =
-                Place { name: words.next()?.to_owned(), identity: words.next()?.to_owned() };
+                DatabaseKey { name: words.next()?.to_owned(), identity: words.next()?.to_owned() };
             let receipt = words.next().unwrap_or_default().to_owned();
             Some(Part { branch, place, receipt })
         });
@@ -55,7 +55,7 @@ impl Record {
     }
 
     /// The part of the record that a sweep needs.
-    pub(crate) fn for_sweep(&self) -> sweep::Record<Place> {
+    pub(crate) fn for_sweep(&self) -> sweep::Record<DatabaseKey> {
         let branches = self.branches.iter().map(|part| (part.branch, part.place.clone()));
         sweep::Record { outcome: self.outcome, branches: branches.collect() }
     }
@@ -85,7 +85,7 @@ mod tests {
     use super::Record;
 
     #[test]
-    fn a_record_says_what_it_was_made_of() {
+    fn record_round_trips() {
         let text = "commit\n0 bank 77.16 745\n1 shop vIfm=";
         let record = Record::parse(text.as_bytes()).expect("it is one");
         assert_eq!(record.branches[1].place.name, "shop");
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_record_is_none() {
+    fn malformed_record_is_rejected() {
         for text in
             [&b""[..], b"perhaps", b"commit\n", b"commit\nx bank 7", b"commit\n0 bank", b"\xff"]
         {

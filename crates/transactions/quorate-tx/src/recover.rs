@@ -5,7 +5,7 @@ use crate::coordinator::{Coordinator, Shared};
 use crate::ledger::Records;
 use crate::marks::Mark;
 use crate::outcomes::Expiry;
-use crate::record::Place;
+use crate::record::DatabaseKey;
 use crate::slot::{Database, contradiction, report_text};
 use crate::{BranchName, Domain, Error, Failure, Found, Listing, Prepared, show_id};
 use atomic_commit::Outcome;
@@ -25,7 +25,7 @@ pub(crate) struct Sweep {
     /// database.
     strangers: BTreeSet<String>,
     /// The leftovers that the last full sweep saw.
-    seen: Option<Sight>,
+    seen: Option<Observation>,
     /// The backoff: how many more sweeps stop early if nothing has changed, and the length of this
     /// pause, which doubles each time.
     rests: (u32, u32),
@@ -33,7 +33,7 @@ pub(crate) struct Sweep {
 
 /// The first observation of a sweep: dead epochs that left records, abandoned branches, and the
 /// databases that responded.
-type Sight = (Vec<u64>, BTreeSet<(Place, Id, Branch)>, BTreeSet<Place>);
+type Observation = (Vec<u64>, BTreeSet<(DatabaseKey, Id, Branch)>, BTreeSet<DatabaseKey>);
 
 /// The state of the other processes, as seen by a sweep.
 pub(crate) struct Others {
@@ -76,7 +76,7 @@ pub(crate) type Branches = BTreeMap<(Id, Branch), (BranchName, Option<Duration>)
 
 /// The prepared branches of one database, by transaction and branch index.
 struct Left {
-    place: Place,
+    place: DatabaseKey,
     database: Arc<dyn Database>,
     branches: Branches,
 }
@@ -106,7 +106,8 @@ impl Shared {
             one.branches.keys().map(|(id, branch)| (one.place.clone(), *id, *branch))
         });
         let places = found.iter().map(|one| one.place.clone()).collect();
-        let sight: Sight = (gone.clone(), keys.filter(|(_, id, _)| is_left(*id)).collect(), places);
+        let sight: Observation =
+            (gone.clone(), keys.filter(|(_, id, _)| is_left(*id)).collect(), places);
         // The common case: there are no leftovers.
         if sight.0.is_empty() && sight.1.is_empty() {
             *last = Sweep::default();
@@ -118,12 +119,12 @@ impl Shared {
         }
         let (view, records) = self.ledger.view(&seat.client, |epoch| mine.contains(&epoch)).await?;
         let found = self.list(seat.domain, &mut Swept::default()).await;
-        let listed: Listed<Place> = found
+        let listed: Listed<DatabaseKey> = found
             .iter()
             .map(|one| (one.place.clone(), one.branches.keys().copied().collect()))
             .collect();
         let mut steps = plan(&view, &listed, &mine, is_under_way);
-        self.heed_marks(&seat.client, &records, &mut steps).await?;
+        self.apply_marks(&seat.client, &records, &mut steps).await?;
         let has_work = steps.iter().any(|step| matches!(step, Step::Finish(..)));
         let finished = self.finish(steps, &found, &mut last, &mut swept).await;
         let forget = self.verify(finished, &records, &found, &mut swept).await?;
@@ -137,11 +138,11 @@ impl Shared {
 
     /// Corrects the plan by the retained outcomes. A branch without a record is rolled back, unless
     /// its transaction has committed and the record was already deleted.
-    async fn heed_marks(
+    async fn apply_marks(
         &self,
         client: &Client,
         records: &Records,
-        steps: &mut [Step<Place>],
+        steps: &mut [Step<DatabaseKey>],
     ) -> Result<(), Error> {
         for step in steps {
             let Step::Finish(place, id, branch, outcome) = step else { continue };
@@ -190,7 +191,7 @@ impl Shared {
 
     async fn forget(&self, client: &Client, ids: &[Id], gone: &[u64]) -> Result<(), Error> {
         self.ledger.delete(client, ids).await?;
-        self.ledger.delete_folders(client, gone.iter().copied()).await;
+        self.ledger.delete_epoch_nodes(client, gone.iter().copied()).await;
         Ok(())
     }
 
@@ -216,7 +217,7 @@ impl Shared {
     /// Performs the steps on the databases, and returns the records that may be deleted.
     async fn finish(
         &self,
-        steps: Vec<Step<Place>>,
+        steps: Vec<Step<DatabaseKey>>,
         found: &[Left],
         last: &mut Sweep,
         swept: &mut Swept,
@@ -281,7 +282,7 @@ type Finished = (Arc<dyn Database>, BranchName, Outcome, Result<Found, Failure>)
 pub(crate) async fn list_one(
     database: &dyn Database,
     domain: Domain,
-) -> Result<(Place, Branches), Failure> {
+) -> Result<(DatabaseKey, Branches), Failure> {
     let (place, all) = list_all(database).await?;
     let ours = all.into_iter().filter(|(name, _)| name.domain == domain);
     Ok((place, ours.map(|(name, age)| ((name.id, name.branch), (name, age))).collect()))
@@ -290,11 +291,11 @@ pub(crate) async fn list_one(
 /// The branches in a database that belong to any domain, with their ages.
 pub(crate) async fn list_all(
     database: &dyn Database,
-) -> Result<(Place, Vec<(BranchName, Option<Duration>)>), Failure> {
+) -> Result<(DatabaseKey, Vec<(BranchName, Option<Duration>)>), Failure> {
     let Listing { identity, branches } = database.listing().await?;
     let names = branches.into_iter();
     let names = names.filter_map(|Prepared { name, age }| Some((BranchName::parse(&name)?, age)));
-    Ok((Place { name: database.name().to_owned(), identity }, names.collect()))
+    Ok((DatabaseKey { name: database.name().to_owned(), identity }, names.collect()))
 }
 
 /// Sweeps at this interval. The oldest process also sweeps as soon as another process fails. If all

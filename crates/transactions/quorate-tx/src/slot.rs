@@ -1,6 +1,6 @@
 //! One branch of a transaction in progress in this process, independent of the kind of database.
 
-use crate::record::{Part, Place};
+use crate::record::{DatabaseKey, Part};
 use crate::{Advice, BranchName, Failure, Found, Listing, Resource};
 use atomic_commit::Outcome;
 use atomic_commit::manager::{Fact, Order};
@@ -191,7 +191,7 @@ impl<R: Resource> Slot for Held<R> {
 
     fn part(&self) -> Part {
         let place =
-            Place { name: self.resource.name().to_owned(), identity: self.identity.clone() };
+            DatabaseKey { name: self.resource.name().to_owned(), identity: self.identity.clone() };
         Part { branch: self.name.branch, place, receipt: self.receipt.clone() }
     }
 

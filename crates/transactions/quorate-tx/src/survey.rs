@@ -3,7 +3,7 @@
 use crate::coordinator::Coordinator;
 use crate::ledger::Records;
 use crate::marks::Mark;
-use crate::record::Place;
+use crate::record::DatabaseKey;
 use crate::recover::{list_all, list_one};
 use crate::seat::Seat;
 use crate::slot::Database;
@@ -85,7 +85,9 @@ impl Coordinator {
         }
         for (id, record) in records.iter().filter(|(id, _)| !view.living.contains(&id.epoch)) {
             let mut places = record.branches.iter().map(|part| &part.place);
-            if let Some(Place { name, identity }) = places.find(|place| !seen.contains(*place)) {
+            if let Some(DatabaseKey { name, identity }) =
+                places.find(|place| !seen.contains(*place))
+            {
                 let (id, why) = (show_id(*id), "was not seen, and may still have its branch");
                 survey
                     .failures
@@ -102,7 +104,7 @@ impl Coordinator {
         database: &dyn Database,
         records: &Records,
         survey: &mut Survey,
-    ) -> Result<Option<Place>, Error> {
+    ) -> Result<Option<DatabaseKey>, Error> {
         let (ledger, name) = (&self.shared.ledger, database.name());
         let (place, branches) = match list_all(database).await {
             Ok(listed) => listed,

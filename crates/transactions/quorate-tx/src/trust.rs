@@ -63,7 +63,7 @@ mod tests {
     use super::{Split, split};
 
     #[test]
-    fn the_file_of_the_authorities_is_taken_out() {
+    fn sslrootcert_is_extracted() {
         for (text, rest, root) in [
             ("postgres://a@h/b", "postgres://a@h/b", None),
             ("postgres://a@h/b?sslrootcert=/ca.pem", "postgres://a@h/b", Some("/ca.pem")),

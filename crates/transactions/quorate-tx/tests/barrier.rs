@@ -1,6 +1,6 @@
 //! The barrier for services, in both kinds of database.
 
-use crate::house::House;
+use crate::fixture::Fixture;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, TxOpts};
 use quorate_tx::barrier::Verdict::{Refuse, Run, Skip};
@@ -21,7 +21,7 @@ const CALLS: [(&str, &str, Verdict); 11] = [
     ("b", "try", Refuse),
 ];
 
-pub(crate) async fn in_mysql(house: &House) {
+pub(crate) async fn in_mysql(house: &Fixture) {
     let mut conn = Conn::from_url(house.mariadb.parameters("shop")).await.unwrap();
     conn.query_drop(MYSQL_TABLE).await.unwrap();
     for (step, action, verdict) in CALLS {
@@ -35,7 +35,7 @@ pub(crate) async fn in_mysql(house: &House) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn the_barrier_handles_repeated_missing_and_late_calls() {
-    let house = House::open();
+    let house = Fixture::open();
     in_mysql(&house).await;
     let parameters = house.postgres.parameters("postgres");
     let (mut client, connection) =
@@ -51,7 +51,7 @@ async fn the_barrier_handles_repeated_missing_and_late_calls() {
 }
 
 #[test]
-fn headers_that_are_no_names_make_no_barrier() {
+fn barrier_rejects_invalid_headers() {
     assert_eq!(Barrier::new("1-2", "a'; DROP TABLE accounts; --", "try"), None);
     assert_eq!(Barrier::new("1-2", "a", "undo"), None);
 }

@@ -1,6 +1,6 @@
 //! Branches that clients prepare on their own connections, in MariaDB and MySQL.
 
-use crate::house::{House, TIME, soon, transfer};
+use crate::fixture::{Fixture, TIME, soon, transfer};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use quorate_tx::{Committed, Coordinator, Lent, MariaDb, Outcome, Owner, Resource, Statements};
@@ -25,7 +25,7 @@ async fn prepare(conn: &mut Conn, sql: &Statements, work: &str) {
 /// Each client closes its connection while the coordinator commits.
 async fn close_then_commit(count: usize) {
     const CLIENTS: usize = 8;
-    let house = House::with_shop(Kind::MariaDb, &["--log-bin", "--server-id=1"]);
+    let house = Fixture::with_shop(Kind::MariaDb, &["--log-bin", "--server-id=1"]);
     house.mariadb.run("CREATE TABLE shop.orders (id INT PRIMARY KEY)").unwrap();
     let (coordinator, mut clients) = (house.setup().start().await.unwrap(), JoinSet::new());
     for client in 0..CLIENTS {
@@ -63,7 +63,7 @@ async fn none_of_100_000_commits_while_the_connection_closes_is_lost() {
 
 const GIVE: &str = "UPDATE accounts SET balance = balance + 1 WHERE id = 1";
 
-async fn statements_work(house: &House, coordinator: &Coordinator) {
+async fn statements_work(house: &Fixture, coordinator: &Coordinator) {
     let mut conn = Conn::from_url(house.mariadb.parameters("shop")).await.unwrap();
     let limit =
         async |conn: &mut Conn| conn.query_first::<u64, _>("SELECT @@wait_timeout").await.unwrap();
@@ -100,14 +100,14 @@ async fn statements_work(house: &House, coordinator: &Coordinator) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn mariadb_runs_the_statements_for_clients() {
-    let house = House::open();
+    let house = Fixture::open();
     statements_work(&house, &house.setup().start().await.unwrap()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases, MySQL; slow"]
-async fn mysql_takes_part() {
-    let mut house = House::with_shop(Kind::MySql, &[]);
+async fn transactions_work_with_mysql() {
+    let mut house = Fixture::with_shop(Kind::MySql, &[]);
     let coordinator = house.setup().start().await.unwrap();
     let moved = transfer(&house, &coordinator, 10).await.unwrap();
     assert_eq!(moved.commit().await, Ok(Committed::Everywhere));
@@ -137,7 +137,7 @@ async fn mysql_takes_part() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn a_branch_that_is_prepared_again_after_the_commit_does_not_commit_twice() {
-    let house = House::open();
+    let house = Fixture::open();
     let coordinator = house.setup().start().await.unwrap();
     let mut conn = Conn::from_url(house.mariadb.parameters("shop")).await.unwrap();
     for (requests, balance) in [(2, 101), (1, 102)] {

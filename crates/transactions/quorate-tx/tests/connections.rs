@@ -1,6 +1,6 @@
 //! Pools, poolers, and which server a connection reaches.
 
-use crate::house::{House, TIME, free_port, transfer};
+use crate::fixture::{Fixture, TIME, free_port, transfer};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use quorate_tx::{BranchName, Committed, Coordinator, Found, MariaDb, Outcome, Postgres, Resource};
@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn many_commits_at_once_share_few_connections() {
-    let house = House::open();
+    let house = Fixture::open();
     house.postgres.run("CREATE ROLE app LOGIN SUPERUSER").unwrap();
     let parameters = house.postgres.parameters("postgres").replace("user=postgres", "user=app");
     let (bank, mut tasks) = (Postgres::new("bank", &parameters).unwrap(), JoinSet::new());
@@ -27,7 +27,7 @@ async fn many_commits_at_once_share_few_connections() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn dead_connections_abort_no_transaction() {
-    let house = House::open();
+    let house = Fixture::open();
     let coordinator = house.setup().start().await.unwrap();
     let mut killer = Conn::from_url(house.mariadb.parameters("mysql")).await.unwrap();
     for _ in 0..3 {
@@ -46,7 +46,7 @@ async fn dead_connections_abort_no_transaction() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn pgbouncer_in_transaction_mode_works() {
-    let (mut house, port) = (House::open(), free_port());
+    let (mut house, port) = (Fixture::open(), free_port());
     let _bouncer = Bouncer::start(&house.postgres, port).unwrap();
     let parameters = format!("host=127.0.0.1 port={port} user=postgres dbname=postgres");
     let pooled = || Postgres::new("bank", &parameters).unwrap();
@@ -70,7 +70,7 @@ async fn pgbouncer_in_transaction_mode_works() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn the_idle_limit_holds_after_a_rollback() {
-    let house = House::open();
+    let house = Fixture::open();
     let coordinator = house.setup().start().await.unwrap();
     for _ in 0..2 {
         let mut transaction = coordinator.begin(Duration::from_millis(20_900)).await.unwrap();
@@ -84,7 +84,7 @@ async fn the_idle_limit_holds_after_a_rollback() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn one_database_has_two_branches() {
-    let house = House::open();
+    let house = Fixture::open();
     let coordinator = house.setup().start().await.unwrap();
     let mut transaction = transfer(&house, &coordinator, 10).await.unwrap();
     let sql = "UPDATE accounts SET balance = 7 WHERE id = 2";
@@ -120,7 +120,7 @@ async fn a_connection_by_tcp_does_not_move_to_a_socket() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn the_connection_in_an_old_name_is_not_killed() {
-    let house = House::open();
+    let house = Fixture::open();
     let mut unrelated = Conn::from_url(house.mariadb.parameters("shop")).await.unwrap();
     let xid = format!("'quorate/aaaaaaaa/1-1','0.{}',5338232", unrelated.id());
     let work = "UPDATE shop.accounts SET balance = 0";

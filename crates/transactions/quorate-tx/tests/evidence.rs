@@ -1,12 +1,12 @@
 //! Which database responses allow a sweep to delete the record of a commit.
 
-use crate::house::{House, TIME, children, free_port, soon, transfer};
+use crate::fixture::{Fixture, TIME, children, free_port, soon, transfer};
 use quorate_client::{Client, Mode};
 use quorate_tx::{Coordinator, Outcome, Owner, Postgres, Resource, parse_id};
 
 /// Creates the state of a process that crashed after its decision: a record, and a prepared branch
 /// in each database.
-async fn decided(house: &House, coordinator: &Coordinator) -> String {
+async fn decided(house: &Fixture, coordinator: &Coordinator) -> String {
     let client = Client::connect(house.ensemble.address()).await.unwrap();
     let live =
         client.create("/quorate/tx/live/c-", "").mode(Mode::EphemeralSequential).await.unwrap();
@@ -36,7 +36,7 @@ async fn sweep_twice(coordinator: &Coordinator) -> usize {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn a_standby_is_no_evidence_until_it_is_promoted() {
-    let mut house = House::open();
+    let mut house = Fixture::open();
     let standby = house.postgres.standby(free_port(), &[]).unwrap();
     let id = decided(&house, &house.setup().start().await.unwrap()).await;
     let end = house.postgres.run("SELECT pg_current_wal_flush_lsn()").unwrap();
@@ -62,7 +62,7 @@ async fn a_standby_is_no_evidence_until_it_is_promoted() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn a_read_only_mariadb_is_no_evidence() {
-    let house = House::open();
+    let house = Fixture::open();
     let coordinator = house.setup().start().await.unwrap();
     decided(&house, &coordinator).await;
     house.mariadb.run("SET GLOBAL read_only = 1").unwrap();
@@ -76,8 +76,8 @@ async fn a_read_only_mariadb_is_no_evidence() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
-async fn a_sweep_reports_a_rollback_by_hand() {
-    let house = House::open();
+async fn sweep_reports_a_manual_rollback() {
+    let house = Fixture::open();
     let coordinator = house.setup().start().await.unwrap();
     let id = decided(&house, &coordinator).await;
     let name = house.postgres.run("SELECT gid FROM pg_prepared_xacts").unwrap();
@@ -89,7 +89,7 @@ async fn a_sweep_reports_a_rollback_by_hand() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn a_branch_whose_commit_the_database_has_lost_is_committed_again() {
-    let house = House::open();
+    let house = Fixture::open();
     let coordinator = house.setup().start().await.unwrap();
     let moved = transfer(&house, &coordinator, 10).await.unwrap();
     let name = format!("quorate/{}/{}/0", coordinator.domain().await.unwrap(), moved.id());
@@ -103,7 +103,7 @@ async fn a_branch_whose_commit_the_database_has_lost_is_committed_again() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn branches_from_before_a_reset_are_listed_and_can_be_resolved() {
-    let house = House::open();
+    let house = Fixture::open();
     let before = house.setup().start().await.unwrap();
     let (id, domain) = (decided(&house, &before).await, before.domain().await.unwrap());
     before.close(TIME).await;

@@ -1,7 +1,7 @@
 //! The outcome of a transaction when its process, its session or a database fails. A [`Witness`]
 //! pauses the transaction once both databases are prepared.
 
-use crate::house::{House, TIME, children, soon, transfer};
+use crate::fixture::{Fixture, TIME, children, soon, transfer};
 use crate::witness::Witness;
 use quorate_tx::{
     Abort, BranchName, Committed, Coordinator, Error, Found, Outcome, Resource, Swept,
@@ -16,7 +16,7 @@ type Answer = oneshot::Receiver<Result<Committed, Error>>;
 
 /// Starts a process whose transaction is prepared in both databases, and continues when the witness
 /// votes.
-async fn stopped(house: &Arc<House>) -> (Runtime, Witness, Answer) {
+async fn stopped(house: &Arc<Fixture>) -> (Runtime, Witness, Answer) {
     let runtime = Runtime::new().unwrap();
     let witness = Witness { may_vote: Some(Arc::new(Notify::new())), ..Witness::default() };
     let (answer, told) = oneshot::channel();
@@ -38,19 +38,19 @@ fn vote(witness: &Witness) {
 }
 
 /// Starts a second process.
-async fn another(house: &House) -> Coordinator {
+async fn another(house: &Fixture) -> Coordinator {
     house.setup().start().await.unwrap()
 }
 
 /// Advances the ensemble's clock until the sessions of dead processes have expired.
-fn expire(house: &House) {
+fn expire(house: &Fixture) {
     house.ensemble.skip(2 * TIME).unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
-async fn what_a_dead_process_has_prepared_is_rolled_back_when_its_session_is_over() {
-    let house = Arc::new(House::open());
+async fn branches_of_a_dead_process_are_rolled_back_after_session_expiry() {
+    let house = Arc::new(Fixture::open());
     let (runtime, ..) = stopped(&house).await;
     runtime.shutdown_background();
     let other = another(&house).await;
@@ -67,8 +67,8 @@ async fn what_a_dead_process_has_prepared_is_rolled_back_when_its_session_is_ove
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
-async fn a_database_that_was_away_commits_when_it_is_back() {
-    let house = Arc::new(House::open());
+async fn unreachable_database_commits_when_it_returns() {
+    let house = Arc::new(Fixture::open());
     let (runtime, witness, told) = stopped(&house).await;
     house.mariadb.pause(true).unwrap();
     vote(&witness);
@@ -81,8 +81,8 @@ async fn a_database_that_was_away_commits_when_it_is_back() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
-async fn others_commit_what_was_decided() {
-    let mut house = Arc::new(House::open());
+async fn another_process_finishes_a_recorded_commit() {
+    let mut house = Arc::new(Fixture::open());
     let (runtime, witness, told) = stopped(&house).await;
     house.mariadb.pause(true).unwrap();
     vote(&witness);
@@ -105,8 +105,8 @@ async fn others_commit_what_was_decided() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
-async fn who_has_lost_its_session_commits_nothing() {
-    let house = Arc::new(House::open());
+async fn process_that_lost_its_session_cannot_commit() {
+    let house = Arc::new(Fixture::open());
     let (runtime, witness, told) = stopped(&house).await;
     let live = "/quorate/tx/live";
     let before = children(&house, live).await;
@@ -127,8 +127,8 @@ async fn who_has_lost_its_session_commits_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
-async fn s31_what_somebody_has_finished_by_hand_is_reported() {
-    let house = Arc::new(House::open());
+async fn manually_finished_branch_is_reported() {
+    let house = Arc::new(Fixture::open());
     let (runtime, witness, told) = stopped(&house).await;
     let name = house.postgres.run("SELECT gid FROM pg_prepared_xacts").unwrap();
     house.postgres.run(&format!("ROLLBACK PREPARED '{name}'")).unwrap();
@@ -141,7 +141,7 @@ async fn s31_what_somebody_has_finished_by_hand_is_reported() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn s27_one_that_cannot_commit_now_is_told_again_until_it_does() {
+async fn failed_branch_commit_is_retried_until_it_succeeds() {
     let ensemble = quorate_test::Server::start().unwrap();
     let coordinator = Coordinator::at(ensemble.address()).sweep_every(None).start().await.unwrap();
     let full = Witness { refusals: Arc::new(AtomicU32::new(3)), ..Witness::default() };
@@ -157,8 +157,8 @@ async fn s27_one_that_cannot_commit_now_is_told_again_until_it_does() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
-async fn s60_a_database_that_dies_before_its_vote_has_voted_no() {
-    let mut house = House::open();
+async fn database_crash_before_the_vote_aborts() {
+    let mut house = Fixture::open();
     let coordinator = house.setup().start().await.unwrap();
     let transfer = transfer(&house, &coordinator, 10).await.unwrap();
     house.mariadb.kill().unwrap();
@@ -173,7 +173,7 @@ async fn s60_a_database_that_dies_before_its_vote_has_voted_no() {
 /// Pauses a transaction once both databases are prepared, runs `meddle` to finish a branch
 /// manually, and lets the transaction continue to `outcome`. Returns its id.
 async fn meddled(
-    house: &House,
+    house: &Fixture,
     coordinator: &Coordinator,
     outcome: Outcome,
     meddle: impl AsyncFnOnce(),
@@ -193,8 +193,8 @@ async fn meddled(
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
-async fn s62_what_a_person_finishes_in_postgresql_is_reported_unless_it_is_the_outcome() {
-    let house = House::open();
+async fn manual_finish_in_postgresql_is_reported_only_if_it_contradicts_the_outcome() {
+    let house = Fixture::open();
     let coordinator = house.setup().start().await.unwrap();
     // MariaDB does not report the outcome of a finished branch.
     let at_shop = async || {

@@ -6,7 +6,7 @@ mod barrier;
 mod clients;
 mod connections;
 mod evidence;
-mod house;
+mod fixture;
 mod losses;
 mod manual;
 mod outcomes;

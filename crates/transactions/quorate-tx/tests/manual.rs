@@ -1,6 +1,6 @@
 //! The manual's Rust example and SQL.
 
-use crate::house::House;
+use crate::fixture::Fixture;
 use mysql_async::prelude::Queryable;
 use quorate_tx::barrier::{MYSQL_TABLE, POSTGRES_TABLE};
 use quorate_tx::{Coordinator, MariaDb, Postgres};
@@ -38,7 +38,7 @@ async fn the_examples_of_the_manual_work() {
         .replace("\"mysql://app@db2/shop\"", "mariadb")
         .replace("\"zk1:2181\"", "servers");
     assert!(include_str!("manual.rs").replace("\n    ", "\n").contains(&shown), "{shown}");
-    let house = House::open();
+    let house = Fixture::open();
     let (postgres, mariadb) =
         (house.postgres.parameters("postgres"), house.mariadb.parameters("shop"));
     example(&postgres, &mariadb, house.ensemble.address()).await.unwrap();

@@ -1,6 +1,6 @@
 //! Queries for the status of a transaction after it has ended, from any process.
 
-use crate::house::{TIME, soon};
+use crate::fixture::{TIME, soon};
 use crate::witness::Witness;
 use quorate_client::Client;
 use quorate_test::Server;

@@ -1,6 +1,6 @@
 //! TLS connections to both databases.
 
-use crate::house::free_port;
+use crate::fixture::free_port;
 use mysql_async::prelude::Queryable;
 use quorate_tx::{Committed, Coordinator, MariaDb, Postgres};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
@@ -9,7 +9,7 @@ use test_env::databases::{Kind, Server};
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
-async fn databases_prove_who_they_are() {
+async fn database_certificates_are_verified() {
     let authority_key = KeyPair::generate().unwrap();
     let mut authority = CertificateParams::new(Vec::new()).unwrap();
     authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);

@@ -1,13 +1,13 @@
 //! Prepared transactions of other ensembles and other software are left untouched.
 
-use crate::house::House;
+use crate::fixture::Fixture;
 use quorate_client::Client;
 use quorate_tx::{BranchName, Found, Outcome, Resource, Swept};
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
-async fn s63_the_prepared_transactions_of_others_stay() {
-    let house = House::open();
+async fn foreign_prepared_transactions_are_left_alone() {
+    let house = Fixture::open();
     let coordinator = house.setup().start().await.unwrap();
     let client = Client::connect(house.ensemble.address()).await.unwrap();
     let (domain, _) = client.get("/quorate/tx").await.unwrap();
@@ -42,8 +42,8 @@ async fn s63_the_prepared_transactions_of_others_stay() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
-async fn a_branch_of_another_ensemble_is_another_one_though_its_numbers_are_the_same() {
-    let house = House::open();
+async fn branch_with_the_same_numbers_in_another_domain_is_not_finished() {
+    let house = Fixture::open();
     let xid = "'quorate/zzzzzzzz/1-1','0.4',5338232";
     let change = "UPDATE accounts SET balance = 0 WHERE id = 1";
     let sql = format!("USE shop; XA START {xid}; {change}; XA END {xid}; XA PREPARE {xid}");

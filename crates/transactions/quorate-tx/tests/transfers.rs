@@ -1,6 +1,6 @@
 //! Transactions without crashes.
 
-use crate::house::{House, TIME, children, soon, transfer};
+use crate::fixture::{Fixture, TIME, children, soon, transfer};
 use crate::witness::Witness;
 use mysql_async::prelude::Queryable;
 use quorate_tx::{Abort, Committed, Error, Failure, MariaDb, Postgres};
@@ -8,8 +8,8 @@ use test_env::databases::{Kind, Server};
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
-async fn money_moves_or_stays() {
-    let house = House::open();
+async fn transfer_is_atomic() {
+    let house = Fixture::open();
     let coordinator = house.setup().start().await.unwrap();
     let moved = transfer(&house, &coordinator, 10).await.unwrap();
     assert_eq!(moved.commit().await, Ok(Committed::Everywhere));
@@ -34,8 +34,8 @@ async fn money_moves_or_stays() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
-async fn one_that_cannot_commit_rolls_back_all() {
-    let house = House::open();
+async fn one_failed_branch_rolls_back_all() {
+    let house = Fixture::open();
     let coordinator = house.setup().start().await.unwrap();
     // A statement fails, and the client ignores the error.
     let mut careless = transfer(&house, &coordinator, 10).await.unwrap();
@@ -72,7 +72,7 @@ async fn one_that_cannot_commit_rolls_back_all() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn reading_and_one_database_need_no_record() {
-    let house = House::open();
+    let house = Fixture::open();
     let coordinator = house.setup().start().await.unwrap();
     // The ensemble is unreachable from here on, so nothing can be recorded.
     house.ensemble.network().refuse(true);
@@ -97,7 +97,7 @@ async fn reading_and_one_database_need_no_record() {
 }
 
 #[test]
-fn s68_a_bad_url_is_refused_with_its_name_and_without_its_password() {
+fn invalid_url_error_names_the_database_and_hides_the_password() {
     let url = "postgres://app:s3cret@db/bank?sslrootcert=/nowhere.pem";
     for url in [url, "host=db port=x password=s3cret"] {
         let error = Postgres::new("bank", url).unwrap_err().to_string();
@@ -109,8 +109,8 @@ fn s68_a_bad_url_is_refused_with_its_name_and_without_its_password() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
-async fn s68_what_a_database_cannot_do_is_said_by_its_name() {
-    let house = House::open();
+async fn database_errors_name_the_database() {
+    let house = Fixture::open();
     let coordinator = house.setup().start().await.unwrap();
     let parameters = house.postgres.parameters("nowhere");
     let nowhere = Postgres::new("nowhere", &format!("{parameters} password=s3cret")).unwrap();

@@ -1,7 +1,7 @@
 //! The responses of the databases themselves in each state of a branch. The resource
 //! implementations depend on this behaviour.
 
-use crate::house::{House, TIME, transfer};
+use crate::fixture::{Fixture, TIME, transfer};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
 use quorate_tx::{BranchName, Committed, Found, Outcome, Postgres, Resource};
@@ -22,8 +22,8 @@ async fn code(conn: &mut Conn, sql: &str) -> u16 {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
-async fn s55_mariadb_takes_each_verb_in_its_state_alone() {
-    let house = House::open();
+async fn mariadb_accepts_each_xa_statement_only_in_its_state() {
+    let house = Fixture::open();
     let mut conn = Conn::from_url(house.mariadb.parameters("shop")).await.unwrap();
     let verbs = [
         "XA START *",
@@ -58,8 +58,8 @@ async fn s55_mariadb_takes_each_verb_in_its_state_alone() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
-async fn s56_one_of_two_that_wait_for_each_other_is_rolled_back_everywhere() {
-    let house = House::open();
+async fn deadlock_victim_is_rolled_back_everywhere() {
+    let house = Fixture::open();
     let coordinator = house.setup().start().await.unwrap();
     let (mut one, mut other) =
         (coordinator.begin(TIME).await.unwrap(), coordinator.begin(TIME).await.unwrap());
@@ -84,8 +84,8 @@ async fn s56_one_of_two_that_wait_for_each_other_is_rolled_back_everywhere() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
-async fn s59_a_branch_that_has_only_read_can_be_finished_by_others_and_once() {
-    let house = House::open();
+async fn read_only_branch_can_be_finished_once_by_another_connection() {
+    let house = Fixture::open();
     let read = "SELECT balance FROM accounts";
     let sql = format!("USE shop; XA START {XID}; {read}; XA END {XID}; XA PREPARE {XID}");
     house.mariadb.run(&sql).unwrap();
@@ -97,8 +97,8 @@ async fn s59_a_branch_that_has_only_read_can_be_finished_by_others_and_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
-async fn s68_postgresql_keeps_what_is_prepared_from_all_who_may_not_finish_it() {
-    let mut house = House::open();
+async fn postgresql_rejects_invalid_use_of_prepared_transactions() {
+    let mut house = Fixture::open();
     let parameters = house.postgres.parameters("postgres");
     let (client, connection) = tokio_postgres::connect(&parameters, NoTls).await.unwrap();
     tokio::spawn(connection);

@@ -60,7 +60,7 @@ mod tests {
     use super::Allowed;
 
     #[test]
-    fn only_what_begins_with_a_prefix_is_called() {
+    fn only_urls_with_an_allowed_prefix_are_called() {
         let prefixes = ["https://Stock.example/orders/", "http://[::1]:8080"].map(str::to_owned);
         let allowed = Allowed::new(&prefixes).unwrap();
         for url in [

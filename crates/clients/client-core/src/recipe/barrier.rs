@@ -89,7 +89,7 @@ fn fail(error: Error) -> News {
 #[cfg(test)]
 mod tests {
     use super::Barrier;
-    use crate::recipe::world::{Judge, World, open, run};
+    use crate::recipe::world::{Scenario, World, open, run};
     use crate::recipe::{News, Recipe};
 
     struct Closed;
@@ -99,7 +99,7 @@ mod tests {
     }
 
     /// The first client sets the barrier, the second removes it, and the others wait.
-    impl Judge for Closed {
+    impl Scenario for Closed {
         const PATIENCE: u64 = 10;
 
         fn begin(_: &mut World<Closed>, at: usize) -> Box<dyn Recipe> {
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_passes_a_barrier_while_it_is_there() {
+    fn no_client_passes_a_barrier_that_is_set() {
         let marks = run(1000, 400, || Closed);
         assert!([marks.done, marks.stopped, marks.unknown].iter().all(|mark| *mark > 200));
     }

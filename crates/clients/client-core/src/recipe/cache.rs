@@ -5,7 +5,7 @@
 //! sets again.
 //!
 //! An event names the changed znode but not its new state, so each event queues a read (a
-//! `Question`). A response reflects all changes whose events arrived before it. This determines the
+//! `CacheRead`). A response reflects all changes whose events arrived before it. This determines the
 //! order of notifications: a change is held back while a pending read may still reveal an older
 //! change.
 //!
@@ -26,7 +26,7 @@ use super::nodes::{CachedNode, Change, Nodes, below};
 use super::{Fact, News, Recipe, Step};
 use crate::{Error, Event, EventKind, Reply, Request, WatcherId};
 use bytes::Bytes;
-use questions::{Question, Questions, What};
+use questions::{CacheRead, CacheReads, What};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wire::{AddWatchMode, ErrorCode, Stat};
@@ -91,7 +91,7 @@ pub struct Cache {
     watching: Watching,
     /// The znodes as last reported to the caller.
     nodes: Nodes,
-    questions: Questions,
+    questions: CacheReads,
     /// Known changes that are held back because earlier changes may still be unknown.
     changes: BTreeMap<(Moment, Rank, Arc<str>), State>,
     /// The changes found while the copy is not current: the latest state of each znode.
@@ -128,7 +128,7 @@ impl Cache {
             // A cache of a single znode does not need the events of its descendants.
             watching: if depth == Depth::Node { Watching::Apart } else { watching },
             nodes: Nodes::default(),
-            questions: Questions::default(),
+            questions: CacheReads::default(),
             changes: BTreeMap::new(),
             missed: BTreeMap::new(),
             unseen: Nodes::default(),
@@ -261,7 +261,9 @@ impl Cache {
 
     /// Handles the one-time watch that read `n` has set.
     fn changed(&mut self, n: u32) {
-        let Some(Question { path, what, .. }) = self.questions.watching(n).cloned() else { return };
+        let Some(CacheRead { path, what, .. }) = self.questions.watching(n).cloned() else {
+            return;
+        };
         let since = Moment { event: self.events, zxid: self.zxid + 1 };
         if what == What::Stat {
             self.questions.drop(&path, what);
@@ -291,7 +293,7 @@ impl Cache {
         }
     }
 
-    fn read(&mut self, n: u32, question: &Question, data: Option<Bytes>, stat: Stat) {
+    fn read(&mut self, n: u32, question: &CacheRead, data: Option<Bytes>, stat: Stat) {
         if stat.mzxid < question.zxid && question.stale_reads < STALE_READS_MAX {
             return self.questions.again(n, true);
         }
@@ -324,8 +326,8 @@ impl Cache {
         self.note(path, question.since, moment, Some(Arc::new(CachedNode { data, stat })));
     }
 
-    fn listed(&mut self, n: u32, question: &Question, names: &[String], stat: &Stat) {
-        let Question { path, since, .. } = question;
+    fn listed(&mut self, n: u32, question: &CacheRead, names: &[String], stat: &Stat) {
+        let CacheRead { path, since, .. } = question;
         let mut child = below(path);
         let folder = child.len();
         for name in names {
@@ -345,8 +347,8 @@ impl Cache {
 
     /// Handles the response to an `exists`. Without a recursive watch, only the root is read this
     /// way.
-    fn found(&mut self, n: u32, question: &Question, stat: Option<&Stat>) {
-        let Question { path, since, .. } = question;
+    fn found(&mut self, n: u32, question: &CacheRead, stat: Option<&Stat>) {
+        let CacheRead { path, since, .. } = question;
         match (self.watching, stat) {
             (Watching::Apart, None) => return self.questions.settle(n, true),
             (Watching::Apart, Some(_)) => {
@@ -371,8 +373,8 @@ impl Cache {
         self.unseen.remove(path);
     }
 
-    fn missing(&mut self, n: u32, question: &Question) {
-        let Question { path, since, .. } = question;
+    fn missing(&mut self, n: u32, question: &CacheRead) {
+        let CacheRead { path, since, .. } = question;
         if self.watching == Watching::Apart && question.what == What::Data {
             if *path == self.root {
                 self.questions.open(path, What::Stat, *since);

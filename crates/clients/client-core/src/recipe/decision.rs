@@ -58,7 +58,7 @@ impl Decision {
                         .unfit("no server accepted the value: it may exceed their size limit");
                 }
                 Err(Error::Refused(ErrorCode::NoNode)) if !folder.is_empty() => {
-                    link.make_folder(folder, &Bytes::new(), &Acl::open()).await?;
+                    link.ensure_path(folder, &Bytes::new(), &Acl::open()).await?;
                 }
                 Err(error) => return Err(error.into()),
             }
@@ -101,7 +101,7 @@ fn is_fixed(acl: &[Acl]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::{Decision, LOST_MAX, is_fixed};
-    use crate::recipe::world::{Judge, Node, World, run};
+    use crate::recipe::world::{Node, Scenario, World, run};
     use crate::recipe::{Fact, Loss, News, Recipe, Step};
     use crate::{Error, Request};
     use wire::ErrorCode;
@@ -112,7 +112,7 @@ mod tests {
     /// with an ordinary one.
     struct Once;
 
-    impl Judge for Once {
+    impl Scenario for Once {
         const PATIENCE: u64 = 10;
 
         fn begin(world: &mut World<Once>, _: usize) -> Box<dyn Recipe> {
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn everybody_is_told_the_value_that_holds() {
+    fn every_proposer_learns_the_decided_value() {
         let marks = run(1000, 1000, || Once);
         let reached = [marks.done, marks.held, marks.stopped, marks.unknown];
         assert!(reached.iter().all(|mark| *mark > 200), "{marks:?}");
@@ -164,7 +164,7 @@ mod tests {
 
     /// A server closes the connection on a request above its size limit.
     #[test]
-    fn a_value_that_no_server_takes_is_given_up() {
+    fn an_oversized_value_fails_after_limited_retries() {
         let decision = Decision { path: "/a".to_owned(), value: vec![0; 1000].into() };
         let mut recipe = decision.recipe();
         let (mut steps, mut creates) = (Vec::new(), 0);

@@ -176,7 +176,7 @@ fn fail<T>(error: Error) -> Result<T, News> {
 #[cfg(test)]
 mod tests {
     use super::{DoubleBarrier, is_member};
-    use crate::recipe::world::{Judge, World, children, open, run};
+    use crate::recipe::world::{Scenario, World, children, open, run};
     use crate::recipe::{Layout, News, Recipe};
     use bytes::Bytes;
 
@@ -184,7 +184,7 @@ mod tests {
 
     struct Together(Layout);
 
-    impl Judge for Together {
+    impl Scenario for Together {
         const PATIENCE: u64 = 20;
 
         fn begin(world: &mut World<Together>, _: usize) -> Box<dyn Recipe> {
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn members_begin_together_and_nobody_waits_for_ever() {
+    fn members_enter_together_and_none_is_stuck() {
         for layout in [Layout::Curator, Layout::Kazoo] {
             let marks = run(400, 2000, || Together(layout));
             let reached = [marks.held, marks.doubtful, marks.stopped, marks.unknown];

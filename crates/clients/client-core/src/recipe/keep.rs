@@ -113,9 +113,9 @@ impl Link {
                 Ok(_) => return Err(Error::BadReply),
                 Err(Error::Refused(ErrorCode::NodeExists)) => return Ok(None),
                 Err(Error::Unknown) => {}
-                Err(Error::Refused(ErrorCode::NoNode)) if folders < FOLDERS_MAX => {
+                Err(Error::Refused(ErrorCode::NoNode)) if folders < PATH_RETRIES_MAX => {
                     folders += 1;
-                    self.make_folder(folder, &Bytes::new(), acl).await?;
+                    self.ensure_path(folder, &Bytes::new(), acl).await?;
                 }
                 Err(error) => return Err(error),
             }
@@ -142,7 +142,7 @@ impl Link {
     }
 
     /// Creates a znode and its ancestors. Existing znodes are left unchanged.
-    pub(super) async fn make_folder(
+    pub(super) async fn ensure_path(
         &self,
         folder: &str,
         data: &Bytes,
@@ -182,4 +182,4 @@ impl Link {
 const ATTEMPTS_MAX: usize = 50;
 
 /// How many times a parent znode is recreated if it keeps being deleted.
-pub(super) const FOLDERS_MAX: usize = 10;
+pub(super) const PATH_RETRIES_MAX: usize = 10;

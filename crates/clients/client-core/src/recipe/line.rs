@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn only_rivals_count_and_only_with_a_number() {
+    fn only_conflicting_sequential_znodes_are_rivals() {
         let rival = |role, name: &str| line(Layout::Curator, role).rival(name);
         assert_eq!(rival(Role::Lock, "_c_x-lock-0000000012"), Some(12));
         assert_eq!(rival(Role::Lock, "x__lock__0000000012"), Some(12));
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn readers_hold_it_together() {
+    fn leading_readers_share_the_lock() {
         let line = line(Layout::Curator, Role::Read);
         let names = ["x__rlock__0000000003", "a-__READ__0000000002", "c", "b-__WRIT__0000000004"];
         let sorted = line.sorted(names.map(str::to_owned).to_vec());
@@ -200,7 +200,7 @@ mod tests {
 
     /// After 2147483647 the server's counter wraps to -2147483648.
     #[test]
-    fn numbers_that_have_run_out_are_none() {
+    fn overflowed_sequence_numbers_are_rejected() {
         for (text, expected) in [
             ("0000000000", Some(0)),
             ("2147483647", Some(i32::MAX)),

@@ -192,7 +192,7 @@ mod tests {
     use wire::Stat;
 
     #[test]
-    fn children_are_found_between_the_nodes_below_them() {
+    fn children_skips_deeper_descendants() {
         let node = Arc::new(CachedNode { data: Bytes::new(), stat: Stat::default() });
         let mut nodes = Nodes::default();
         for path in ["/", "/a", "/a-b", "/a/b", "/a/b/c", "/a/b/c/d", "/a/b0", "/a/c", "/ab", "/b"]

@@ -10,7 +10,7 @@
 //! client has one mark per concurrent write.
 
 use super::flow::Link;
-use super::keep::FOLDERS_MAX;
+use super::keep::PATH_RETRIES_MAX;
 use crate::{Error, Mode, Op, OpResult, Reply, Request};
 use bytes::Bytes;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -103,11 +103,11 @@ impl Link {
                 },
                 // The mark or its parent is missing, and nothing was applied.
                 Err(Error::MultiRefused { index: 0, code })
-                    if code == ErrorCode::NoNode.number() && folders < FOLDERS_MAX =>
+                    if code == ErrorCode::NoNode.number() && folders < PATH_RETRIES_MAX =>
                 {
                     folders += 1;
                     mark.version = None;
-                    self.make_folder(&marks.folder, &Bytes::new(), acl).await?;
+                    self.ensure_path(&marks.folder, &Bytes::new(), acl).await?;
                     continue;
                 }
                 Err(error) => {

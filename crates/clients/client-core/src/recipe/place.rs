@@ -143,7 +143,7 @@ impl Place {
                     self.leave(out);
                 }
             }
-            Err(Error::Refused(ErrorCode::NoNode)) if self.folders < FOLDERS_MAX => {
+            Err(Error::Refused(ErrorCode::NoNode)) if self.folders < PATH_RETRIES_MAX => {
                 match self.folder_error.take() {
                     Some(error) => self.fail(error.into(), out),
                     None => self.stage = Stage::Homeless,
@@ -156,7 +156,7 @@ impl Place {
     }
 
     /// Creates the parent znode and its ancestors. Existing znodes are left unchanged.
-    fn make_folder(&mut self, out: &mut Vec<Step>) {
+    fn ensure_path(&mut self, out: &mut Vec<Step>) {
         if self.is_stopped {
             return self.end(News::Left, out);
         }
@@ -192,7 +192,7 @@ impl Place {
             Err(error) => return self.fail(error.into(), out),
         };
         match self.stage {
-            Stage::Homeless => self.make_folder(out),
+            Stage::Homeless => self.ensure_path(out),
             Stage::Searching { is_synced: false } => self.sync(out),
             Stage::Searching { is_synced: true } => self.search(&names.unwrap_or_default(), out),
             Stage::Waiting => self.compare(&names.unwrap_or_default(), out),
@@ -412,4 +412,4 @@ impl Recipe for Place {
 }
 
 /// How many times the parent znode is recreated. It can be deleted whenever it is empty.
-const FOLDERS_MAX: u32 = 10;
+const PATH_RETRIES_MAX: u32 = 10;

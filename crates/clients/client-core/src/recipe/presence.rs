@@ -10,7 +10,7 @@
 //! - The recipe never deletes a znode of another session. Curator's service discovery does.
 
 use super::flow::{Flow, Link};
-use super::keep::FOLDERS_MAX;
+use super::keep::PATH_RETRIES_MAX;
 use super::{Loss, News, Recipe};
 use crate::{ANY_VERSION, Error, Mode, Op, Reply, Request};
 use bytes::Bytes;
@@ -68,9 +68,9 @@ impl Presence {
             match link.write(op).await {
                 Ok(_) => return Ok(()),
                 Err(Error::Refused(ErrorCode::NodeExists)) => {}
-                Err(Error::Refused(ErrorCode::NoNode)) if folders < FOLDERS_MAX => {
+                Err(Error::Refused(ErrorCode::NoNode)) if folders < PATH_RETRIES_MAX => {
                     folders += 1;
-                    link.make_folder(folder, &Bytes::new(), &self.acl).await.map_err(fail)?;
+                    link.ensure_path(folder, &Bytes::new(), &self.acl).await.map_err(fail)?;
                     continue;
                 }
                 Err(Error::Unknown) => {
@@ -126,7 +126,7 @@ fn is_own(stat: &Stat, link: &Link) -> bool {
 #[cfg(test)]
 mod tests {
     use super::Presence;
-    use crate::recipe::world::{Judge, World, open, run};
+    use crate::recipe::world::{Scenario, World, open, run};
     use crate::recipe::{News, Recipe};
     use bytes::Bytes;
 
@@ -141,7 +141,7 @@ mod tests {
         Some((NAMES.iter().position(|name| *name == paths[0]).unwrap(), *token))
     }
 
-    impl Judge for Names {
+    impl Scenario for Names {
         const CLIENTS: usize = 5;
 
         fn begin(world: &mut World<Names>, _: usize) -> Box<dyn Recipe> {
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_belongs_to_one_session_and_nobody_waits_for_ever() {
+    fn a_name_has_one_owner_and_no_waiter_starves() {
         let marks = run(1500, 1000, Names::default);
         let reached = [marks.held, marks.doubtful, marks.stopped, marks.unknown];
         assert!(reached.iter().all(|mark| *mark > 200), "{marks:?}");

@@ -68,7 +68,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn an_answer_counts_only_if_the_leader_hears_of_the_client_in_time() {
+    fn a_sync_is_proof_only_if_sent_well_before_expiry() {
         let at = |ms| Time::ZERO + Duration::from_millis(ms);
         let mut config = Config::new("a".parse::<ConnectString>().unwrap());
         config.session_timeout = Duration::from_secs(4);

@@ -12,7 +12,7 @@
 //!   same multi.
 
 use super::flow::{Flow, Link, WATCHES};
-use super::keep::FOLDERS_MAX;
+use super::keep::PATH_RETRIES_MAX;
 use super::{Layout, Line, Loss, News, Place, Recipe, Role};
 use crate::{ANY_VERSION, Error, Mode, Op, OpResult, Reply, Request};
 use bytes::Bytes;
@@ -94,13 +94,13 @@ impl Semaphore {
             let names = match list.await {
                 Ok(Reply::Children(names)) => names.to_vec(),
                 Ok(_) => return fail(Error::BadReply),
-                Err(Error::Refused(ErrorCode::NoNode)) if folders < FOLDERS_MAX => {
+                Err(Error::Refused(ErrorCode::NoNode)) if folders < PATH_RETRIES_MAX => {
                     folders += 1;
                     let data = match self.layout {
                         Layout::Curator => Bytes::new(),
                         Layout::Kazoo => self.size.to_string().into(),
                     };
-                    link.make_folder(&path, &data, &self.acl).await.or_else(fail)?;
+                    link.ensure_path(&path, &data, &self.acl).await.or_else(fail)?;
                     continue;
                 }
                 Err(error) => return fail(error),
@@ -191,7 +191,7 @@ fn fail<T>(error: Error) -> Result<T, News> {
 #[cfg(test)]
 mod tests {
     use super::Semaphore;
-    use crate::recipe::world::{Judge, World, open, run};
+    use crate::recipe::world::{Scenario, World, open, run};
     use crate::recipe::{Layout, News, Recipe};
     use bytes::Bytes;
 
@@ -199,7 +199,7 @@ mod tests {
 
     struct Shared(Layout);
 
-    impl Judge for Shared {
+    impl Scenario for Shared {
         const CLIENTS: usize = 5;
         const PATIENCE: u64 = 10;
 
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn there_are_never_too_many_leases_and_nobody_waits_for_ever() {
+    fn leases_never_exceed_the_limit_and_no_waiter_starves() {
         for layout in [Layout::Curator, Layout::Kazoo] {
             let marks = run(600, 2000, || Shared(layout));
             let reached = [marks.held, marks.doubtful, marks.stopped, marks.unknown];

@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn everybody_has_a_fair_share_of_all_tasks() {
+    fn every_member_gets_a_fair_share() {
         for (members, tasks) in [(1, 0), (1, 5), (3, 10), (7, 7), (10, 3), (20, 1000)] {
             let owners = owners(&names("m", members), &names("t", tasks));
             assert_eq!(owners.len(), tasks);
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn few_tasks_move_when_a_member_goes() {
+    fn few_tasks_move_when_a_member_leaves() {
         let tasks = names("t", 1000);
         for count in [3, 10, 30] {
             let members = names("m", count);

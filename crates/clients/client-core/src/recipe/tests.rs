@@ -1,6 +1,6 @@
 //! Contenders in one lock queue: at most one holds the lock, and no waiter starves.
 
-use super::world::{Judge, World, open, run};
+use super::world::{Scenario, World, open, run};
 use super::{Fact, Layout, Line, Loss, News, Place, Recipe, Role, Step};
 use crate::{Error, Op, Reply, Request};
 use bytes::Bytes;
@@ -12,7 +12,7 @@ const FOLDER: &str = "/a/line";
 #[derive(Default)]
 struct Alone(i64);
 
-impl Judge for Alone {
+impl Scenario for Alone {
     fn begin(world: &mut World<Alone>, _: usize) -> Box<dyn Recipe> {
         let line = Line::new(FOLDER, Layout::Curator, Role::Lock, world.random());
         Box::new(Place::new(line, Bytes::new(), open()))
@@ -55,7 +55,7 @@ fn begun() -> (Place, Vec<Step>) {
 
 /// Otherwise every release would wake all waiters.
 #[test]
-fn a_waiter_watches_only_the_one_before_it() {
+fn a_waiter_watches_only_its_predecessor() {
     let (mut place, mut steps) = begun();
     let [Step::Ask(create, Request::Write(Op::Create { path, .. })), Step::Ask(list, _)] =
         &steps[..]
@@ -79,7 +79,7 @@ fn a_waiter_watches_only_the_one_before_it() {
 
 /// After 2147483647 the sequence numbers turn negative, and would overtake all other waiters.
 #[test]
-fn a_number_that_is_none_is_given_back() {
+fn a_znode_with_an_overflowed_sequence_number_is_deleted() {
     let (mut place, mut steps) = begun();
     let Some(Step::Ask(create, Request::Write(Op::Create { path, .. }))) = steps.first() else {
         panic!("{steps:?}");
@@ -120,7 +120,7 @@ fn a_node_is_not_created_again_before_a_sync_has_succeeded() {
 }
 
 #[test]
-fn nobody_holds_it_twice_and_nobody_is_forgotten() {
+fn the_lock_is_exclusive_and_no_waiter_starves() {
     let marks = run(4000, 400, Alone::default);
     let reached = [marks.held, marks.doubtful, marks.stopped, marks.unknown];
     assert!(reached.iter().all(|mark| *mark > 400), "{marks:?}");

@@ -8,7 +8,7 @@
 //! Guarantee: each update is applied exactly once, even if the reply is lost (see `once`).
 
 use super::flow::{Flow, Link, Turn};
-use super::keep::FOLDERS_MAX;
+use super::keep::PATH_RETRIES_MAX;
 use super::once::{Marks, alone};
 use super::{Layout, Line, Loss, News, Place, Recipe, Role};
 use crate::{Error, Mode, Op, Reply, Request};
@@ -129,7 +129,7 @@ impl Value {
             }
             None => (Op::Create { path, data, acl, mode: Mode::Persistent }, 0),
         };
-        for _ in 0..FOLDERS_MAX {
+        for _ in 0..PATH_RETRIES_MAX {
             match link.once(vec![op.clone()], &self.marks, &self.acl, random).await {
                 Ok(_) => return Ok(Some(next)),
                 Err(Error::MultiRefused { index: 0, code }) => match ErrorCode::from_number(code) {
@@ -137,7 +137,7 @@ impl Value {
                     Some(ErrorCode::NoNode) if before.is_some() => return Ok(None),
                     Some(ErrorCode::NoNode) => {
                         let folder = self.path.rsplit_once('/').map_or("", |(folder, _)| folder);
-                        link.make_folder(folder, &Bytes::new(), &self.acl).await?;
+                        link.ensure_path(folder, &Bytes::new(), &self.acl).await?;
                     }
                     _ => return Err(Error::of_code(code)),
                 },
@@ -173,7 +173,7 @@ fn fail<T>(error: Error) -> Result<T, News> {
 mod tests {
     use super::Value;
     use crate::Error;
-    use crate::recipe::world::{Judge, World, open, run};
+    use crate::recipe::world::{Scenario, World, open, run};
     use crate::recipe::{Loss, News, Recipe};
     use bytes::Bytes;
     use std::collections::BTreeMap;
@@ -192,7 +192,7 @@ mod tests {
         data.map_or(0, |data| std::str::from_utf8(data).unwrap().parse().unwrap())
     }
 
-    impl Judge for Count {
+    impl Scenario for Count {
         const PATIENCE: u64 = 10;
 
         fn begin(world: &mut World<Count>, at: usize) -> Box<dyn Recipe> {

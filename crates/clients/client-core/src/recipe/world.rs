@@ -2,7 +2,7 @@
 //! connections that are lost with writes in flight, sessions that expire while their client is
 //! paused, callers that cancel at any moment, and operators who delete znodes.
 //!
-//! A [`Judge`] defines which recipes run, and which invariants must hold.
+//! A [`Scenario`] defines which recipes run, and which invariants must hold.
 
 mod client;
 mod server;
@@ -18,7 +18,7 @@ use tree::{Tree, apply};
 use wire::{Acl, Id, perms};
 
 /// A test scenario: the recipes to run, and the checks on them.
-pub(super) trait Judge: Sized {
+pub(super) trait Scenario: Sized {
     /// The number of clients.
     const CLIENTS: usize = 4;
     /// A client that holds nothing cancels at one in this many opportunities.
@@ -84,7 +84,7 @@ pub(super) fn open() -> Vec<Acl> {
 }
 
 /// Runs one simulation for each seed, and returns the summed coverage counters.
-pub(super) fn run<J: Judge>(seeds: u64, steps: usize, judge: impl Fn() -> J) -> Marks {
+pub(super) fn run<J: Scenario>(seeds: u64, steps: usize, judge: impl Fn() -> J) -> Marks {
     let mut marks = Marks::default();
     for seed in 0..seeds {
         let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
@@ -102,7 +102,7 @@ pub(super) fn run<J: Judge>(seeds: u64, steps: usize, judge: impl Fn() -> J) -> 
     marks
 }
 
-impl<J: Judge> World<J> {
+impl<J: Scenario> World<J> {
     fn new(seed: u64, judge: J) -> World<J> {
         World {
             judge,

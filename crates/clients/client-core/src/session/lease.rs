@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_proves_that_its_request_was_heard() {
+    fn a_response_extends_the_lease_from_its_send_time() {
         let mut lease = Lease::new(at(0));
         lease.connects(at(1));
         assert_eq!(lease.heard, at(0));
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn the_answer_of_an_earlier_ping_proves_nothing_of_a_later_one() {
+    fn an_earlier_ping_response_does_not_count_for_a_later_ping() {
         let mut lease = Lease::new(at(0));
         lease.asks(at(1), 3);
         lease.asks(at(2), xid::PING);

@@ -51,7 +51,7 @@ impl Session {
             read_only: Some(self.config.read_only),
         }
         .encode(&mut bytes);
-        seal(&mut bytes);
+        write_frame_length(&mut bytes);
         self.lease.connects(now);
         self.send(now, link, bytes, out);
     }
@@ -328,12 +328,12 @@ pub(super) fn frame(xid: i32, op: OpCode, body: impl FnOnce(&mut Vec<u8>)) -> Ve
     put_int(&mut bytes, xid);
     put_int(&mut bytes, op.number());
     body(&mut bytes);
-    seal(&mut bytes);
+    write_frame_length(&mut bytes);
     bytes
 }
 
 /// Writes a frame's length into its first four bytes.
-pub(super) fn seal(bytes: &mut [u8]) {
+pub(super) fn write_frame_length(bytes: &mut [u8]) {
     let length = i32::try_from(bytes.len() - 4).expect("frames are bounded far below 2 GiB");
     bytes[..4].copy_from_slice(&length.to_be_bytes());
 }

@@ -9,7 +9,7 @@
 //! A watch removal succeeds on connection loss, because the server's watches end with the
 //! connection.
 
-use super::link::seal;
+use super::link::write_frame_length;
 use super::watching::Removal;
 use super::{Ctx, Output, Phase, Session, Timer};
 use crate::reply::{Expect, Reply};
@@ -148,7 +148,7 @@ impl Session {
         if size > limit {
             return Err(Error::TooLarge { size, limit });
         }
-        seal(&mut bytes);
+        write_frame_length(&mut bytes);
         let work = if let Request::RemoveWatcher(watcher) = &request {
             Work::Remove(Removal::One(*watcher))
         } else if let Request::RemoveWatches { path, which } = &request {

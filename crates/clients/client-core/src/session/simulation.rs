@@ -389,7 +389,7 @@ impl World {
 }
 
 #[test]
-fn no_reply_is_lost_or_doubled_and_no_watcher_waits_in_vain() {
+fn no_reply_is_lost_or_duplicated_and_no_watcher_misses_a_change() {
     let mut all = Marks::default();
     for seed in 0..4000 {
         // Name the failing seed in the test output.

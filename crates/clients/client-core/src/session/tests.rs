@@ -195,7 +195,7 @@ fn data_bytes(data: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn a_session_is_opened_then_renewed_with_what_the_server_gave() {
+fn a_session_is_resumed_with_its_id_password_and_zxid() {
     let mut world = World::new("a,b");
     world.wait(0);
     let (link, _) = world.dialed();
@@ -240,7 +240,7 @@ fn nothing_is_sent_before_the_handshake_is_answered_and_a_refusal_fails_all() {
 }
 
 #[test]
-fn a_lost_link_leaves_writes_unknown_and_sends_reads_again_before_what_was_queued() {
+fn connection_loss_leaves_writes_unknown_and_retries_reads_first() {
     let mut world = World::new("a");
     let link = world.connect();
     world.submit(1, get("/1", None));
@@ -263,7 +263,7 @@ fn a_lost_link_leaves_writes_unknown_and_sends_reads_again_before_what_was_queue
 }
 
 #[test]
-fn a_read_is_sent_again_only_so_often() {
+fn read_retries_are_limited() {
     let mut world = World::with("a", |config| config.read_attempts = 2);
     let link = world.connect();
     world.submit(1, get("/1", None));
@@ -275,7 +275,7 @@ fn a_read_is_sent_again_only_so_often() {
 }
 
 #[test]
-fn an_answer_to_something_else_ends_the_link() {
+fn an_unexpected_xid_closes_the_connection() {
     let mut world = World::new("a");
     let link = world.connect();
     world.submit(1, set("/1"));
@@ -302,7 +302,7 @@ fn an_answer_that_cannot_be_read_fails_its_request_and_the_link() {
 }
 
 #[test]
-fn xids_wrap_to_one_and_never_meet_those_with_a_meaning() {
+fn xids_wrap_to_one_and_skip_reserved_values() {
     let mut world = World::new("a");
     world.session.next_xid = i32::MAX;
     let link = world.connect();
@@ -315,7 +315,7 @@ fn xids_wrap_to_one_and_never_meet_those_with_a_meaning() {
 }
 
 #[test]
-fn pings_fill_silence_and_silence_of_the_server_ends_the_link() {
+fn an_idle_client_pings_and_disconnects_from_a_silent_server() {
     let mut world = World::new("a");
     let link = world.connect();
     world.take();
@@ -352,7 +352,7 @@ fn hosts_share_the_time_to_connect_and_are_tried_in_turn() {
 }
 
 #[test]
-fn watches_are_set_again_before_the_queue_and_tell_what_was_missed() {
+fn watches_are_restored_before_queued_requests_and_report_missed_changes() {
     let mut world = World::new("a/app");
     let link = world.connect();
     world.submit(1, get("/d", Some(1)));
@@ -394,7 +394,7 @@ fn watches_are_set_again_before_the_queue_and_tell_what_was_missed() {
 }
 
 #[test]
-fn watches_are_set_again_from_where_none_can_be_missing() {
+fn watches_are_restored_from_a_zxid_that_misses_no_event() {
     let mut world = World::new("a");
     let link = world.connect();
     world.submit(1, get("/a", Some(1)));
@@ -420,7 +420,7 @@ fn watches_are_set_again_from_where_none_can_be_missing() {
 }
 
 #[test]
-fn one_server_watch_serves_all_local_watchers_and_goes_with_the_last() {
+fn a_shared_server_watch_is_removed_with_its_last_watcher() {
     let mut world = World::new("a");
     let link = world.connect();
     for (ctx, watcher) in [(1, 1), (2, 2), (3, 3)] {
@@ -526,7 +526,7 @@ fn credentials_go_first_on_every_link_and_a_refusal_is_final() {
 }
 
 #[test]
-fn a_server_without_linearizable_reads_is_told_from_one_that_refuses_credentials() {
+fn missing_linearizable_reads_are_not_reported_as_bad_credentials() {
     let mut world = World::new("a");
     let credentials = Bytes::from(LINEARIZABLE_READS);
     world.submit(1, Request::Auth { scheme: READS_SCHEME.into(), credentials });
@@ -574,7 +574,7 @@ fn deadlines_tell_whether_a_write_may_have_been_done() {
 }
 
 #[test]
-fn closing_answers_what_was_sent_and_refuses_what_follows() {
+fn close_completes_sent_requests_and_rejects_new_ones() {
     let mut world = World::new("a");
     let link = world.connect();
     world.submit(1, set("/1"));
@@ -623,7 +623,7 @@ fn a_read_only_server_serves_until_a_probe_finds_a_better_one() {
 }
 
 #[test]
-fn a_session_may_be_given_up_when_no_server_is_heard_of() {
+fn a_session_can_expire_locally_when_no_server_responds() {
     let limit = Duration::from_millis(T);
     let mut world = World::with("a", |config| config.expire_unheard_after = Some(limit));
     let link = world.connect();
@@ -676,7 +676,7 @@ fn bad_arguments_and_overload_are_refused_and_nothing_is_sent() {
 }
 
 #[test]
-fn the_results_of_a_multi_are_all_or_the_one_refusal() {
+fn a_multi_returns_all_results_or_the_failed_operation() {
     let mut world = World::new("a/app");
     let link = world.connect();
     let ops = || {

@@ -64,7 +64,7 @@ fn flags_of_java_count_and_the_last_one_wins() {
 }
 
 #[test]
-fn what_would_make_a_connection_less_safe_than_asked_is_refused() {
+fn unsupported_security_settings_and_malformed_values_are_rejected() {
     for (line, part) in [
         ("zookeeper.ssl.context.supplier.class=a.B", "cannot load Java classes"),
         ("zookeeper.ssl.enabledProtocols=TLSv1", "line 2"),

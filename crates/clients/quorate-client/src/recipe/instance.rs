@@ -192,7 +192,7 @@ mod tests {
     const SPRING: &str = r#"{"name":"shop","id":"6d4e","address":"shop1","port":8005,"sslPort":null,"payload":{"@class":"org.springframework.cloud.zookeeper.discovery.ZookeeperInstance","id":"application-1","metadata":{"instance_status":"UP"},"name":"shop"},"registrationTimeUTC":1610116500446,"serviceType":"DYNAMIC","uriSpec":{"parts":[{"value":"scheme","variable":true},{"value":"://","variable":false},{"value":"address","variable":true},{"value":":","variable":false},{"value":"port","variable":true}]},"enabled":true,"later":[1,{"a":2.5}]}"#;
 
     #[test]
-    fn instances_of_other_programs_come_back_as_they_were() {
+    fn foreign_instances_round_trip_unchanged() {
         let instance = Instance::from_json(SPRING.as_bytes()).unwrap();
         let value = |json: &str| serde_json::from_str::<serde_json::Value>(json).unwrap();
         assert_eq!(value(&instance.to_json()), value(SPRING));
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn little_is_enough_and_less_is_an_error() {
+    fn only_name_and_id_are_required() {
         let little = br#"{"name":"a","id":"b","serviceType":"ETERNAL","sslPort":443}"#;
         let instance = Instance::from_json(little).unwrap();
         assert_eq!(instance.service_type, ServiceType::Other("ETERNAL".to_owned()));

@@ -85,7 +85,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn all_are_asked_before_there_is_a_pause_which_grows() {
+    fn all_agents_are_tried_before_a_growing_backoff() {
         let mut agents = Agents::new(2, Rng::new(1));
         let mut now = Time::ZERO;
         let mut last = Duration::ZERO;
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_one_is_asked_again_after_some_time() {
+    fn the_preferred_agent_is_retried_after_some_time() {
         let mut agents = Agents::new(3, Rng::new(1));
         agents.failed(Time::ZERO);
         agents.answered();

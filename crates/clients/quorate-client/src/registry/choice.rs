@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn equal_ones_take_turns() {
+    fn equal_weights_give_plain_round_robin() {
         assert_eq!(turns(&[5, 5, 5], 7), [0, 1, 2, 0, 1, 2, 0]);
         assert!(turns(&[], 3).is_empty());
     }
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn the_turns_of_one_that_is_avoided_are_spread() {
+    fn the_turns_of_an_avoided_instance_are_spread() {
         let shares = Shares::new([1; 5].into_iter());
         let mut counts = [0; 5];
         for turn in 0..5000 {
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn failures_are_avoided_longer_each_time_and_forgiven() {
+    fn the_failure_backoff_doubles_and_resets() {
         let calls = Calls::default();
         let mut now = Time::ZERO + Duration::from_secs(1000);
         let mut pauses = Vec::new();

@@ -6,7 +6,7 @@
 //! ```
 
 use super::agents::Agents;
-use super::instance::{Instance, Word};
+use super::instance::{Health, Instance};
 use super::known::{Gap, Instances, Known};
 use base::{Rng, Time};
 use std::time::Duration;
@@ -34,14 +34,14 @@ pub(super) struct Follower {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     /// Send this query to the agent with this index.
-    Ask(usize, Question),
+    Ask(usize, Query),
     /// Wait until this time.
     Wait(Time),
 }
 
 /// A query to an agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Question {
+pub(super) enum Query {
     /// A blocking query for the healthy instances, which returns once they have changed since this
     /// index.
     Working { index: u64, wait: Duration },
@@ -55,7 +55,7 @@ pub(super) struct Answer {
     pub(super) index: u64,
     /// Whether the agent may have only a partial view.
     pub(super) is_partial: bool,
-    pub(super) instances: Vec<(Instance, Word)>,
+    pub(super) instances: Vec<(Instance, Health)>,
 }
 
 impl Follower {
@@ -95,8 +95,8 @@ impl Follower {
             (false, false) => WAIT,
         };
         let question = match self.gap {
-            Some(_) => Question::All,
-            None => Question::Working { index: self.index, wait },
+            Some(_) => Query::All,
+            None => Query::Working { index: self.index, wait },
         };
         Step::Ask(agent, question)
     }
@@ -120,7 +120,7 @@ impl Follower {
                 let has_changed = index != self.index;
                 let places = instances.iter().map(|(instance, word)| (instance.place(), *word));
                 let listed = places.collect();
-                if self.known.judge(now, &gap, &listed, is_partial, has_changed)
+                if self.known.resolve_missing(now, &gap, &listed, is_partial, has_changed)
                     && self.agents.turn(now)
                 {
                     // Another agent may know the missing instances.

@@ -50,17 +50,17 @@ impl Instance {
     }
 
     /// The key that identifies the instance within its service.
-    pub(super) fn place(&self) -> Place {
+    pub(super) fn place(&self) -> InstanceKey {
         (self.node.clone(), self.id.clone())
     }
 }
 
 /// A host, and an instance id on that host.
-pub(super) type Place = (String, String);
+pub(super) type InstanceKey = (String, String);
 
 /// The health of an instance, as an agent reports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Word {
+pub(super) enum Health {
     /// All checks pass.
     Works,
     /// A check of the instance or its host is not passing.
@@ -73,7 +73,7 @@ pub(super) enum Word {
 ///
 /// # Errors
 /// A description of the JSON error and its position.
-pub(super) fn read(json: &[u8]) -> Result<Vec<(Instance, Word)>, String> {
+pub(super) fn read(json: &[u8]) -> Result<Vec<(Instance, Health)>, String> {
     let entries: Vec<Entry> = serde_json::from_slice(json).map_err(|error| error.to_string())?;
     Ok(entries.into_iter().map(Entry::instance).collect())
 }
@@ -123,16 +123,16 @@ struct Check {
 }
 
 impl Entry {
-    fn instance(self) -> (Instance, Word) {
+    fn instance(self) -> (Instance, Health) {
         let Entry { node, service, checks } = self;
         let checks = checks.unwrap_or_default();
         let mut failing = checks.iter().filter(|check| check.status != "passing").peekable();
         let word = if failing.peek().is_none() {
-            Word::Works
+            Health::Works
         } else if failing.all(|check| check.id == MEMBER_CHECK) {
-            Word::Silence
+            Health::Silence
         } else {
-            Word::Fails
+            Health::Fails
         };
         let own = service.address.filter(|address| !address.is_empty());
         let weight = service.weights.map_or(1, |weights| weights.passing);
@@ -159,7 +159,7 @@ const WEIGHT_MAX: i64 = 65_535;
 
 #[cfg(test)]
 mod tests {
-    use super::{Word, read};
+    use super::{Health, read};
 
     /// An entry as Consul's servers send it, with unused fields and `null` values.
     fn entry(checks: &str) -> String {
@@ -172,14 +172,14 @@ mod tests {
     }
 
     #[test]
-    fn instances_are_read_with_what_their_checks_say() {
+    fn instances_are_parsed_with_their_health() {
         let check = |id: &str, status: &str| format!(r#"{{"CheckID":"{id}","Status":"{status}"}}"#);
         let (host, own) = ("serfHealth", "service:shop-1");
         for (checks, word) in [
-            ("null".to_owned(), Word::Works),
-            (format!("[{}]", check(host, "passing")), Word::Works),
-            (format!("[{}]", check(host, "critical")), Word::Silence),
-            (format!("[{},{}]", check(host, "critical"), check(own, "warning")), Word::Fails),
+            ("null".to_owned(), Health::Works),
+            (format!("[{}]", check(host, "passing")), Health::Works),
+            (format!("[{}]", check(host, "critical")), Health::Silence),
+            (format!("[{},{}]", check(host, "critical"), check(own, "warning")), Health::Fails),
         ] {
             let (instance, said) = read(entry(&checks).as_bytes()).unwrap().remove(0);
             assert_eq!(said, word, "{checks}");

@@ -13,7 +13,7 @@
 //! view proves nothing, and does not start this timer.
 
 use super::choice::{Calls, Shares};
-use super::instance::{Instance, Place, Word};
+use super::instance::{Health, Instance, InstanceKey};
 use base::Time;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
@@ -60,7 +60,7 @@ impl Instances {
 
 /// All known instances.
 #[derive(Debug, Default)]
-pub(super) struct Known(BTreeMap<Place, Entry>);
+pub(super) struct Known(BTreeMap<InstanceKey, Entry>);
 
 #[derive(Debug)]
 struct Entry {
@@ -80,7 +80,7 @@ struct Doubt {
 /// A response that does not list all known instances.
 #[derive(Clone, Debug)]
 pub(super) struct Gap {
-    named: BTreeSet<Place>,
+    named: BTreeSet<InstanceKey>,
     /// How many instances were known before.
     before: usize,
 }
@@ -97,7 +97,7 @@ impl Known {
     /// from it.
     pub(super) fn name(&mut self, instances: Vec<Instance>) -> Option<Gap> {
         let before = self.0.len();
-        let named: BTreeSet<Place> = instances.iter().map(Instance::place).collect();
+        let named: BTreeSet<InstanceKey> = instances.iter().map(Instance::place).collect();
         for instance in instances {
             self.place(instance, None);
         }
@@ -123,15 +123,15 @@ impl Known {
 
     /// Removes or doubts each missing instance, based on the registry's full list. Returns whether
     /// there are new doubts.
-    pub(super) fn judge(
+    pub(super) fn resolve_missing(
         &mut self,
         now: Time,
         gap: &Gap,
-        listed: &BTreeMap<Place, Word>,
+        listed: &BTreeMap<InstanceKey, Health>,
         is_partial: bool,
         has_changed: bool,
     ) -> bool {
-        let speaking = listed.values().filter(|word| **word != Word::Silence).count();
+        let speaking = listed.values().filter(|word| **word != Health::Silence).count();
         let is_believed = !is_partial && speaking * 2 >= gap.before;
         let mut has_doubts = false;
         self.0.retain(|place, entry| {
@@ -140,14 +140,14 @@ impl Known {
             }
             match (listed.get(place), entry.doubt) {
                 // It has recovered since the last response, and the next one will list it.
-                (Some(Word::Works), _) if has_changed => return true,
-                (Some(Word::Works | Word::Fails), _) => return false,
-                (Some(Word::Silence) | None, Some(Doubt { since, is_vague: false })) => {
+                (Some(Health::Works), _) if has_changed => return true,
+                (Some(Health::Works | Health::Fails), _) => return false,
+                (Some(Health::Silence) | None, Some(Doubt { since, is_vague: false })) => {
                     let is_over = since + DOUBT_MAX <= now || entry.calls.has_failed_since(since);
                     return is_partial || !is_over;
                 }
-                (Some(Word::Silence) | None, _) if is_believed => return false,
-                (Some(Word::Silence) | None, _) => {}
+                (Some(Health::Silence) | None, _) if is_believed => return false,
+                (Some(Health::Silence) | None, _) => {}
             }
             has_doubts |= !is_partial;
             entry.doubt = Some(Doubt { since: now, is_vague: is_partial });

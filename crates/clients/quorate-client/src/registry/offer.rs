@@ -158,7 +158,7 @@ mod tests {
     use super::Offer;
 
     #[test]
-    fn ids_tell_instances_apart() {
+    fn default_ids_distinguish_instances() {
         let offer = Offer::new("shop", 80);
         assert_eq!(offer.own_id(), "shop-80");
         assert_eq!(offer.clone().at("10.0.0.7").own_id(), "shop-10.0.0.7-80");

@@ -2,7 +2,7 @@
 
 use super::http::{self, encode};
 use super::offer::Offer;
-use super::tenure::{Outcome, Step, Tenure};
+use super::tenure::{Outcome, Registrar, Step};
 use super::{Error, Settings};
 use crate::clock;
 use base::Rng;
@@ -36,7 +36,7 @@ impl Registration {
         let (leaves, leaving) = oneshot::channel::<oneshot::Sender<_>>();
         tokio::spawn(async move {
             let agents = settings.agents.len();
-            let mut tenure = Tenure::new(agents, offer.ttl, Rng::new(seed));
+            let mut tenure = Registrar::new(agents, offer.ttl, Rng::new(seed));
             let caller = tokio::select! {
                 () = keep(&settings, &offer, &mut tenure, &sender) => return,
                 caller = leaving => caller,
@@ -92,7 +92,7 @@ impl Registration {
 async fn keep(
     settings: &Settings,
     offer: &Offer,
-    tenure: &mut Tenure,
+    tenure: &mut Registrar,
     state: &watch::Sender<State>,
 ) {
     // One agent's rejection is more informative than another agent's lack of response.
@@ -136,7 +136,7 @@ async fn keep(
     }
 }
 
-async fn leave(settings: &Settings, offer: &Offer, tenure: &Tenure) -> Result<(), Error> {
+async fn leave(settings: &Settings, offer: &Offer, tenure: &Registrar) -> Result<(), Error> {
     // A registration may have been in flight. Assume that it went to the first agent.
     let agent = tenure.holder().unwrap_or(0);
     let target = format!("/v1/agent/service/deregister/{}", encode(&offer.own_id()));

@@ -59,7 +59,7 @@ mod tests {
     use std::time::SystemTime;
 
     #[test]
-    fn what_was_written_is_read_until_it_is_old() {
+    fn saved_instances_are_read_back_until_they_are_too_old() {
         let folder = tempfile::tempdir().unwrap();
         let folder = folder.path().join("made");
         let now = SystemTime::now();

@@ -1,7 +1,7 @@
 //! The handle of a watched service, and its background task.
 
 use super::choice::Choice;
-use super::follower::{Answer, Follower, Question, Step};
+use super::follower::{Answer, Follower, Query, Step};
 use super::http::{self, encode};
 use super::instance::{self, Instance};
 use super::known::Instances;
@@ -175,12 +175,12 @@ impl Shared {
         }
     }
 
-    async fn ask(&self, agent: usize, question: Question) -> Result<Answer, Error> {
+    async fn ask(&self, agent: usize, question: Query) -> Result<Answer, Error> {
         let (query, wait) = match question {
-            Question::Working { index, wait } => {
+            Query::Working { index, wait } => {
                 (format!("?passing&index={index}&wait={}s", wait.as_secs()), wait)
             }
-            Question::All => (String::new(), Duration::ZERO),
+            Query::All => (String::new(), Duration::ZERO),
         };
         let target = format!("/v1/health/service/{}{query}", encode(&self.name));
         let answer = http::ask(&self.settings, agent, "GET", &target, String::new(), wait).await?;

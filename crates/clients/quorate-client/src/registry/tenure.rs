@@ -12,7 +12,7 @@ use std::time::Duration;
 
 /// The state machine that keeps an instance registered.
 #[derive(Debug)]
-pub(super) struct Tenure {
+pub(super) struct Registrar {
     agents: Agents,
     ttl: Duration,
     /// The agent with which the instance is registered, and when it last responded.
@@ -41,9 +41,9 @@ pub(super) enum Outcome {
     Silent,
 }
 
-impl Tenure {
-    pub(super) fn new(agents: usize, ttl: Duration, rng: Rng) -> Tenure {
-        Tenure { agents: Agents::new(agents, rng), ttl, holder: None, next: Time::ZERO }
+impl Registrar {
+    pub(super) fn new(agents: usize, ttl: Duration, rng: Rng) -> Registrar {
+        Registrar { agents: Agents::new(agents, rng), ttl, holder: None, next: Time::ZERO }
     }
 
     pub(super) fn step(&mut self, now: Time) -> Step {
@@ -96,7 +96,7 @@ impl Tenure {
 
 #[cfg(test)]
 mod tests {
-    use super::{Outcome, Step, Tenure};
+    use super::{Outcome, Registrar, Step};
     use base::{Rng, Time};
     use std::time::Duration;
 
@@ -104,7 +104,7 @@ mod tests {
 
     /// Runs the state machine for some time, and returns its steps. Each entry of `agents` gives
     /// that agent's outcomes for registrations and for heartbeats.
-    fn run(tenure: &mut Tenure, now: &mut Time, agents: &[(Outcome, Outcome)]) -> Vec<Step> {
+    fn run(tenure: &mut Registrar, now: &mut Time, agents: &[(Outcome, Outcome)]) -> Vec<Step> {
         let end = *now + TTL * 4;
         let mut steps = Vec::new();
         while *now < end {
@@ -125,9 +125,9 @@ mod tests {
     }
 
     #[test]
-    fn it_reports_three_times_in_a_ttl_and_goes_to_another_agent_if_one_is_lost() {
+    fn heartbeats_come_three_times_per_ttl_and_fail_over() {
         use Outcome::{Done, Refused, Silent};
-        let (mut tenure, mut now) = (Tenure::new(2, TTL, Rng::new(1)), Time::ZERO);
+        let (mut tenure, mut now) = (Registrar::new(2, TTL, Rng::new(1)), Time::ZERO);
         let steps = run(&mut tenure, &mut now, &[(Done, Done), (Done, Done)]);
         assert_eq!(steps[..2], [Step::Register(0), Step::Report(0)]);
         assert_eq!((steps.len(), tenure.holder()), (13, Some(0)));
@@ -142,8 +142,8 @@ mod tests {
     }
 
     #[test]
-    fn an_agent_that_has_forgotten_it_gets_it_again() {
-        let (mut tenure, mut now) = (Tenure::new(1, TTL, Rng::new(1)), Time::ZERO);
+    fn a_forgotten_instance_is_registered_again() {
+        let (mut tenure, mut now) = (Registrar::new(1, TTL, Rng::new(1)), Time::ZERO);
         run(&mut tenure, &mut now, &[(Outcome::Done, Outcome::Done)]);
         let steps = run(&mut tenure, &mut now, &[(Outcome::Done, Outcome::Refused)]);
         assert_eq!(steps[..3], [Step::Report(0), Step::Register(0), Step::Report(0)]);

@@ -16,7 +16,7 @@ async fn listen() -> (TcpListener, SocketAddr) {
 }
 
 #[test]
-fn each_attempt_begins_with_the_address_whose_use_is_the_longest_ago() {
+fn each_attempt_starts_with_the_least_recently_used_address() {
     let [a, b, c]: [SocketAddr; 3] =
         ["[::1]:1", "127.0.0.1:1", "127.0.0.2:1"].map(|a| a.parse().unwrap());
     let mut used = Used::default();
@@ -50,7 +50,7 @@ fn an_address_that_refuses_is_followed_by_the_next() {
 
 /// A listener with a full backlog does not respond, like a machine that is down.
 #[test]
-fn an_address_that_says_nothing_is_waited_for_beside_the_next() {
+fn an_unresponsive_address_is_raced_against_the_next() {
     run(async {
         let socket = tokio::net::TcpSocket::new_v4().unwrap();
         socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();

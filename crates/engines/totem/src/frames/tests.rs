@@ -77,7 +77,7 @@ fn all() -> Vec<Message> {
 }
 
 #[test]
-fn every_datagram_comes_out_as_it_went_in() {
+fn every_datagram_round_trips() {
     for message in all() {
         assert_eq!(Message::decode(&message.encode()).as_ref(), Ok(&message));
     }
@@ -86,7 +86,7 @@ fn every_datagram_comes_out_as_it_went_in() {
 }
 
 #[test]
-fn a_cut_datagram_is_refused_or_has_fewer_items() {
+fn truncated_datagram_is_rejected_or_has_fewer_items() {
     for message in all() {
         let bytes = message.encode();
         for len in 0..bytes.len() {
@@ -99,7 +99,7 @@ fn a_cut_datagram_is_refused_or_has_fewer_items() {
 }
 
 #[test]
-fn whatever_is_read_says_the_same_again() {
+fn mutated_datagram_round_trips_if_it_decodes() {
     let (mut rng, all) = (Rng::new(1), all());
     let (mut read, mut refused) = (0, 0);
     for _ in 0..50_000 {
@@ -121,7 +121,7 @@ fn whatever_is_read_says_the_same_again() {
 }
 
 #[test]
-fn pitfall_12_what_no_member_says_is_refused() {
+fn invalid_field_values_are_rejected() {
     let refused =
         |message: Message| Message::decode(&message.encode()).expect_err("nobody says it");
     let high = "a number is out of range";

@@ -11,7 +11,7 @@ fn message(rng: &mut Rng, size_max: usize) -> (Bytes, Guarantee) {
 }
 
 #[test]
-fn all_messages_come_out_whole_in_their_order_and_no_packet_is_too_large() {
+fn messages_round_trip_in_order_and_no_packet_is_too_large() {
     let mut rng = Rng::new(1);
     for _ in 0..2000 {
         let size_max = rng.between(40, 1500) as usize;
@@ -32,7 +32,7 @@ fn all_messages_come_out_whole_in_their_order_and_no_packet_is_too_large() {
 }
 
 #[test]
-fn a_message_that_was_begun_is_sent_as_a_whole_in_the_next_ring() {
+fn partly_sent_message_is_resent_in_full_in_the_next_ring() {
     let (mut sending, mut assembly) = (Sending::default(), Assembly::default());
     let text = Bytes::from(vec![7; 1000]);
     sending.push(text.clone(), Guarantee::Agreed);
@@ -51,7 +51,7 @@ fn a_message_that_was_begun_is_sent_as_a_whole_in_the_next_ring() {
 }
 
 #[test]
-fn what_is_no_message_is_refused_and_costs_no_memory() {
+fn malformed_messages_are_rejected_and_retain_no_memory() {
     let mut assembly = Assembly::default();
     let mut take = |bytes: &[u8]| {
         let body = Bytes::copy_from_slice(bytes);

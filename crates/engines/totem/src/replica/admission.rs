@@ -6,7 +6,7 @@
 //! disk.
 
 use super::epochs::Phase;
-use super::message::Said;
+use super::message::RingMessage;
 use super::{Replica, tell};
 use base::{NodeId, Time};
 use broadcast::Output;
@@ -50,7 +50,7 @@ impl Replica {
         }
         let is_lost = !self.links.admission.votes();
         if is_lost && !self.is_lost && self.ring.is_operational() {
-            self.tell_all(now, &Said::Again); // its last report is outdated
+            self.submit_to_ring(now, &RingMessage::Again); // its last report is outdated
         }
         self.is_lost = is_lost;
         self.allow(now, out);
@@ -74,9 +74,10 @@ impl Replica {
         }
         let is_synced = |node| epoch.members.contains(&node);
         if let Some(target) = self.links.next_members(members, is_synced, out) {
-            let said = Said::Members { epoch: epoch.number, configuration: members.enter(&target) };
+            let said =
+                RingMessage::Members { epoch: epoch.number, configuration: members.enter(&target) };
             self.has_proposed_members = Some(index);
-            self.tell_all(now, &said);
+            self.submit_to_ring(now, &said);
         }
     }
 

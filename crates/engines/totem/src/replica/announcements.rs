@@ -4,10 +4,10 @@
 //! An announcement is a list of `name=value` lines. It is the first message after the greeting, and
 //! is resent whenever it changes. A *legacy* member runs a release that does not record settings in
 //! the log. It requires each of its own settings among the lines and ignores all others, so new
-//! lines are safe to add. It cannot read [`Letter::Reversed`].
+//! lines are safe to add. It cannot read [`LinkMessage::Reversed`].
 
 use super::Replica;
-use super::message::Letter;
+use super::message::LinkMessage;
 use super::pace::Condition;
 use super::settings::{Evidence, Settings, difference};
 use base::{Lsn, NodeId, Time};
@@ -42,7 +42,7 @@ impl Announcement {
 }
 
 impl Replica {
-    pub(super) fn tell_settings(&mut self, link: LinkId, out: &mut Vec<Output>) {
+    pub(super) fn send_announcement(&mut self, link: LinkId, out: &mut Vec<Output>) {
         let Settings { file, origin, evidence } = &self.settings.own;
         // A legacy member executes all requests under its file, which must therefore be the origin.
         let mut settings = [&self.config.alike[..], origin].concat();
@@ -51,13 +51,13 @@ impl Replica {
         settings.extend(origin.iter().map(|line| format!("{ORIGIN}={line}")));
         settings.extend(file.iter().map(|line| format!("{FILE}={line}")));
         settings.push(format!("{CONDITION}={}", self.pace.announced.name()));
-        let letter = Letter::Alike { settings, is_back: link.is_accepted() };
+        let letter = LinkMessage::Alike { settings, is_back: link.is_accepted() };
         self.links.send(link, &letter, Lsn::ZERO, out);
     }
 
-    pub(super) fn tell_all_settings(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn send_announcement_to_all(&mut self, out: &mut Vec<Output>) {
         let links: Vec<LinkId> = self.links.ready().map(|(link, _)| link).collect();
-        links.into_iter().for_each(|link| self.tell_settings(link, out));
+        links.into_iter().for_each(|link| self.send_announcement(link, out));
     }
 
     /// Handles another member's announcement.
@@ -105,9 +105,14 @@ impl Replica {
     }
 
     /// Sends a request or a reply, whichever side has dialled the connection.
-    pub(super) fn send_letter(&mut self, link: LinkId, letter: Letter, out: &mut Vec<Output>) {
+    pub(super) fn send_on_link(
+        &mut self,
+        link: LinkId,
+        letter: LinkMessage,
+        out: &mut Vec<Output>,
+    ) {
         let is_reversed = replication::Message::is_asked(&letter) == link.is_accepted();
-        let letter = if is_reversed { Letter::Reversed(Box::new(letter)) } else { letter };
+        let letter = if is_reversed { LinkMessage::Reversed(Box::new(letter)) } else { letter };
         self.links.send(link, &letter, Lsn::ZERO, out);
     }
 }

@@ -1,7 +1,7 @@
 //! Epochs: how the members of a ring agree on one history and then extend it.
 
 use super::frames::RUNS_MAX;
-use super::message::{Report, Said};
+use super::message::{Report, RingMessage};
 use super::{HISTORY, Replica, Timer, tell};
 use crate::contract::Delivery;
 use crate::replica::config::EPOCH;
@@ -57,7 +57,7 @@ impl Replica {
     /// Handles a broken ring, whose successor may take long to form. Meanwhile, the other members
     /// can continue without this one and expire its clients' sessions, so it must not keep those
     /// clients for long.
-    pub(super) fn ring_stands(&mut self, now: Time) {
+    pub(super) fn ring_stopped(&mut self, now: Time) {
         if matches!(self.phase, Phase::Primary(_)) && !self.is_without_ring {
             self.is_without_ring = true;
             self.timers.set(Timer::Patience, now + self.config.limits.election_timeout);
@@ -98,7 +98,7 @@ impl Replica {
             fetches: self.fetching.is_some(),
             configuration: replication::Configuration::clone(self.log.configuration().1),
         };
-        self.tell_all(now, &Said::Report(report));
+        self.submit_to_ring(now, &RingMessage::Report(report));
     }
 
     /// Summarizes the log as runs of entries that were written in the same epoch.
@@ -116,23 +116,23 @@ impl Replica {
     }
 
     /// Handles a message that the ring has delivered.
-    pub(super) fn hear(&mut self, now: Time, delivery: Delivery, out: &mut Vec<Output>) {
+    pub(super) fn handle_delivery(&mut self, now: Time, delivery: Delivery, out: &mut Vec<Output>) {
         let Delivery { seq, sender, message, .. } = delivery;
         self.placing.saw(seq);
-        match Said::decode(&message) {
-            Ok(Said::Proposed { epoch, items }) => self.proposed(sender, epoch, items, out),
-            Ok(Said::Report(report)) => self.reported(now, sender, report, out),
-            Ok(Said::Fill { epoch, first, entries }) => {
+        match RingMessage::decode(&message) {
+            Ok(RingMessage::Proposed { epoch, items }) => self.proposed(sender, epoch, items, out),
+            Ok(RingMessage::Report(report)) => self.reported(now, sender, report, out),
+            Ok(RingMessage::Fill { epoch, first, entries }) => {
                 self.filled(now, epoch, first, entries, out);
             }
-            Ok(Said::Ready { epoch }) => self.ready(now, sender, epoch, out),
-            Ok(Said::Touch { letter }) => self.sessions_reported(sender, letter, out),
-            Ok(Said::Again) => {
+            Ok(RingMessage::Ready { epoch }) => self.ready(now, sender, epoch, out),
+            Ok(RingMessage::Touch { letter }) => self.sessions_reported(sender, letter, out),
+            Ok(RingMessage::Again) => {
                 self.part(now, "a member has caught up", out);
                 self.round += 1;
                 self.report(now);
             }
-            Ok(Said::Members { epoch, configuration }) => {
+            Ok(RingMessage::Members { epoch, configuration }) => {
                 if self.is_in(epoch) {
                     let payload = Payload::Configuration(Arc::new(configuration));
                     self.append(epoch, payload, None, out);
@@ -234,7 +234,7 @@ impl Replica {
             if reports.get(&me).is_some_and(|report| report.fetches) && self.fetching.is_none() {
                 // The snapshot arrived during the reports. Without a new round, nothing would
                 // trigger another attempt.
-                return self.tell_all(now, &Said::Again);
+                return self.submit_to_ring(now, &RingMessage::Again);
             }
             return self.fall_behind(now, *owner, out);
         }
@@ -275,7 +275,7 @@ impl Replica {
         while first <= self.log.last_index() {
             let entries = self.piece(first, self.log.last_index());
             let next = first + entries.len() as u64;
-            self.tell_all(now, &Said::Fill { epoch, first, entries });
+            self.submit_to_ring(now, &RingMessage::Fill { epoch, first, entries });
             first = next;
         }
     }
@@ -335,7 +335,7 @@ impl Replica {
         if !filling.has_told && filling.written.is_some_and(|lsn| lsn <= durable) {
             filling.has_told = true;
             let epoch = filling.epoch.number;
-            self.tell_all(now, &Said::Ready { epoch });
+            self.submit_to_ring(now, &RingMessage::Ready { epoch });
         }
     }
 
@@ -370,7 +370,7 @@ impl Replica {
         self.phase = Phase::Primary(epoch);
         self.say(View::Primary { last: self.log.last_at() }, out);
         if !self.ring.is_operational() {
-            self.ring_stands(now); // it broke before its last messages were handled
+            self.ring_stopped(now); // it broke before its last messages were handled
         }
         self.ask_anew(now);
         self.change_members(now);
@@ -420,7 +420,7 @@ impl Replica {
         };
         let Some(next) = next else { return };
         self.has_proposed_members = Some(index);
-        self.tell_all(now, &Said::Members { epoch: number, configuration: next });
+        self.submit_to_ring(now, &RingMessage::Members { epoch: number, configuration: next });
     }
 
     /// The history id sent in greetings: 0 while the log is empty, 1 if the log started from an

@@ -1,7 +1,7 @@
 //! The wire format of the replicas' messages. [`replication::frames`] describes the framing on
 //! connections.
 
-use super::message::{Letter, Members, Report, Said, State};
+use super::message::{LinkMessage, Members, Report, RingMessage, State};
 use base::{NodeId, Zxid};
 use broadcast::{Items, Slot};
 use bytes::{BufMut, Bytes};
@@ -13,15 +13,15 @@ use replication::{Configuration, Greeting};
 
 type Read<T> = Result<T, &'static str>;
 
-impl Said {
+impl RingMessage {
     pub(crate) fn encode(&self) -> Bytes {
         let mut out = Vec::with_capacity(64);
         match self {
-            Said::Proposed { epoch, items } => {
+            RingMessage::Proposed { epoch, items } => {
                 begin_proposed(&mut out, *epoch);
                 out.put_slice(items.bytes());
             }
-            Said::Report(report) => {
+            RingMessage::Report(report) => {
                 let Report { round, epoch, runs, is_lost, fetches, configuration } = report;
                 out.put_slice(&[REPORT, u8::from(*is_lost) | u8::from(*fetches) << 1]);
                 out.put_u16_le(*round);
@@ -29,21 +29,21 @@ impl Said {
                 runs.iter().for_each(|(epoch, last)| put_words(&mut out, &[*epoch, *last]));
                 configuration.encode(&mut out);
             }
-            Said::Fill { epoch, first, entries } => {
+            RingMessage::Fill { epoch, first, entries } => {
                 out.put_u8(FILL);
                 put_words(&mut out, &[*epoch]);
                 put_entries(&mut out, *first, entries);
             }
-            Said::Ready { epoch } => {
+            RingMessage::Ready { epoch } => {
                 out.put_u8(READY);
                 put_words(&mut out, &[*epoch]);
             }
-            Said::Again => out.put_u8(AGAIN),
-            Said::Touch { letter } => {
+            RingMessage::Again => out.put_u8(AGAIN),
+            RingMessage::Touch { letter } => {
                 out.put_u8(TOUCH);
                 out.put_slice(letter);
             }
-            Said::Members { epoch, configuration } => {
+            RingMessage::Members { epoch, configuration } => {
                 out.put_u8(MEMBERS);
                 put_words(&mut out, &[*epoch]);
                 configuration.encode(&mut out);
@@ -52,37 +52,37 @@ impl Said {
         out.into()
     }
 
-    pub(crate) fn decode(message: &Bytes) -> Read<Said> {
+    pub(crate) fn decode(message: &Bytes) -> Read<RingMessage> {
         let mut body = &message[..];
         Ok(match byte(&mut body)? {
             PROPOSED => {
                 let [epoch] = words(&mut body)?;
                 let items = Items::read(message.slice_ref(body))
                     .ok_or("the items do not match the message length")?;
-                Said::Proposed { epoch, items }
+                RingMessage::Proposed { epoch, items }
             }
-            REPORT => Said::Report(report(&mut body)?),
+            REPORT => RingMessage::Report(report(&mut body)?),
             FILL => {
                 let [epoch] = words(&mut body)?;
                 let (first, entries) = entries(&mut body)?;
-                Said::Fill { epoch, first, entries }
+                RingMessage::Fill { epoch, first, entries }
             }
             READY => {
                 let [epoch] = words(&mut body)?;
-                Said::Ready { epoch }
+                RingMessage::Ready { epoch }
             }
-            AGAIN => Said::Again,
-            TOUCH => Said::Touch { letter: message.slice_ref(body) },
+            AGAIN => RingMessage::Again,
+            TOUCH => RingMessage::Touch { letter: message.slice_ref(body) },
             MEMBERS => {
                 let [epoch] = words(&mut body)?;
-                Said::Members { epoch, configuration: configuration(&mut body)? }
+                RingMessage::Members { epoch, configuration: configuration(&mut body)? }
             }
             _ => return Err("unknown message type"),
         })
     }
 }
 
-/// Writes the header of a [`Said::Proposed`]. The caller appends the items with [`Items::put`].
+/// Writes the header of a [`RingMessage::Proposed`]. The caller appends the items with [`Items::put`].
 pub(crate) fn begin_proposed(out: &mut Vec<u8>, epoch: u64) {
     out.put_u8(PROPOSED);
     put_words(out, &[epoch]);
@@ -95,14 +95,14 @@ pub(crate) fn begin_proposed(out: &mut Vec<u8>, epoch: u64) {
 #[doc(hidden)]
 pub fn reread(data: &[u8]) {
     use replication::Message;
-    if let Ok(said) = Said::decode(&Bytes::copy_from_slice(data)) {
-        assert_eq!(Said::decode(&said.encode()), Ok(said));
+    if let Ok(said) = RingMessage::decode(&Bytes::copy_from_slice(data)) {
+        assert_eq!(RingMessage::decode(&said.encode()), Ok(said));
     }
     let (mut sealed, mut again) = (Vec::new(), Vec::new());
     frame(&mut sealed, |out| out.put_slice(data));
-    if let Ok(letter) = Letter::decode(&sealed.into()) {
+    if let Ok(letter) = LinkMessage::decode(&sealed.into()) {
         letter.put(&mut again);
-        assert_eq!(Letter::decode(&again.into()), Ok(letter));
+        assert_eq!(LinkMessage::decode(&again.into()), Ok(letter));
     }
 }
 
@@ -149,41 +149,41 @@ fn configuration(body: &mut &[u8]) -> Read<Configuration> {
     Configuration::decode(std::mem::take(body)).map_err(|_| "invalid member list")
 }
 
-impl Letter {
+impl LinkMessage {
     fn put_body(&self, out: &mut Vec<u8>) {
         match self {
-            Letter::Hello { version, cluster, history, from, to } => {
+            LinkMessage::Hello { version, cluster, history, from, to } => {
                 out.put_slice(&[HELLO, b'Q', b'T', b'O', b'T']);
                 out.put_u16_le(*version);
                 put_words(out, &[*cluster, *history, from.0, to.0]);
             }
-            Letter::Welcome { version, cluster, history, from } => {
+            LinkMessage::Welcome { version, cluster, history, from } => {
                 out.put_u8(WELCOME);
                 out.put_u16_le(*version);
                 put_words(out, &[*cluster, *history, from.0]);
             }
-            Letter::Alike { settings, is_back } => {
+            LinkMessage::Alike { settings, is_back } => {
                 out.put_u8(if *is_back { ALIKE_BACK } else { ALIKE });
                 settings.iter().for_each(|setting| put_bytes(out, setting.as_bytes()));
             }
-            Letter::Datagram { datagram, is_back } => {
+            LinkMessage::Datagram { datagram, is_back } => {
                 out.put_u8(if *is_back { DATAGRAM_BACK } else { DATAGRAM });
                 out.put_slice(datagram);
             }
-            Letter::Fetch { behind } => {
+            LinkMessage::Fetch { behind } => {
                 out.put_u8(FETCH);
                 behind.iter().for_each(|(index, epoch)| put_words(out, &[*index, *epoch]));
             }
-            Letter::Entries { first, entries, is_all } => {
+            LinkMessage::Entries { first, entries, is_all } => {
                 out.put_slice(&[ENTRIES, u8::from(*is_all)]);
                 put_entries(out, *first, entries);
             }
-            Letter::State(State { history, index, epoch, at, configuration }) => {
+            LinkMessage::State(State { history, index, epoch, at, configuration }) => {
                 out.put_u8(STATE);
                 put_words(out, &[*history, *index, *epoch, at.0.cast_unsigned()]);
                 configuration.encode(out);
             }
-            Letter::Members { members, is_back } => {
+            LinkMessage::Members { members, is_back } => {
                 let Members { index, decided, with_added } = members;
                 out.put_u8(if *is_back { DECIDED_BACK } else { DECIDED });
                 put_words(out, &[*index]);
@@ -192,30 +192,30 @@ impl Letter {
                 put_bytes(out, &bytes);
                 with_added.encode(out);
             }
-            Letter::Touch { letter } => {
+            LinkMessage::Touch { letter } => {
                 out.put_u8(TOUCH);
                 out.put_slice(letter);
             }
-            Letter::Reversed(letter) => {
+            LinkMessage::Reversed(letter) => {
                 out.put_u8(REVERSED);
                 letter.put_body(out);
             }
         }
     }
 
-    fn read_body(frame: &Bytes, body: &mut &[u8]) -> Read<Letter> {
+    fn read_body(frame: &Bytes, body: &mut &[u8]) -> Read<LinkMessage> {
         Ok(match byte(body)? {
             HELLO => {
                 *body = body.strip_prefix(b"QTOT").ok_or("not a Totem handshake")?;
                 let version = short_word(body)?;
                 let [cluster, history, from, to] = words(body)?;
                 let (from, to) = (NodeId(from), NodeId(to));
-                Letter::Hello { version, cluster, history, from, to }
+                LinkMessage::Hello { version, cluster, history, from, to }
             }
             WELCOME => {
                 let version = short_word(body)?;
                 let [cluster, history, from] = words(body)?;
-                Letter::Welcome { version, cluster, history, from: NodeId(from) }
+                LinkMessage::Welcome { version, cluster, history, from: NodeId(from) }
             }
             kind @ (ALIKE | ALIKE_BACK) => {
                 let mut settings = Vec::new();
@@ -224,89 +224,93 @@ impl Letter {
                     settings
                         .push(setting.map_err(|_| "the settings are not valid UTF-8")?.to_owned());
                 }
-                Letter::Alike { settings, is_back: kind == ALIKE_BACK }
+                LinkMessage::Alike { settings, is_back: kind == ALIKE_BACK }
             }
             kind @ (DATAGRAM | DATAGRAM_BACK) => {
                 let datagram = frame.slice_ref(std::mem::take(body));
-                Letter::Datagram { datagram, is_back: kind == DATAGRAM_BACK }
+                LinkMessage::Datagram { datagram, is_back: kind == DATAGRAM_BACK }
             }
-            FETCH if body.is_empty() => Letter::Fetch { behind: None },
-            FETCH => Letter::Fetch { behind: Some(words::<2>(body)?.into()) },
+            FETCH if body.is_empty() => LinkMessage::Fetch { behind: None },
+            FETCH => LinkMessage::Fetch { behind: Some(words::<2>(body)?.into()) },
             ENTRIES => {
                 let is_all = flags(body, 1)? == 1;
                 let (first, entries) = entries(body)?;
-                Letter::Entries { first, entries, is_all }
+                LinkMessage::Entries { first, entries, is_all }
             }
             STATE => {
                 let [history, index, epoch, at] = words(body)?;
                 let (at, configuration) = (Zxid(at.cast_signed()), configuration(body)?);
-                Letter::State(State { history, index, epoch, at, configuration })
+                LinkMessage::State(State { history, index, epoch, at, configuration })
             }
             kind @ (DECIDED | DECIDED_BACK) => {
                 let [index] = words(body)?;
                 let decided = configuration(&mut bytes(body)?)?;
                 let members = Members { index, decided, with_added: configuration(body)? };
-                Letter::Members { members, is_back: kind == DECIDED_BACK }
+                LinkMessage::Members { members, is_back: kind == DECIDED_BACK }
             }
-            TOUCH => Letter::Touch { letter: frame.slice_ref(std::mem::take(body)) },
+            TOUCH => LinkMessage::Touch { letter: frame.slice_ref(std::mem::take(body)) },
             REVERSED if matches!(body.first(), Some(&(FETCH | TOUCH | ENTRIES | STATE))) => {
-                Letter::Reversed(Box::new(Letter::read_body(frame, body)?))
+                LinkMessage::Reversed(Box::new(LinkMessage::read_body(frame, body)?))
             }
             _ => return Err("unknown message type"),
         })
     }
 }
 
-impl replication::Message for Letter {
+impl replication::Message for LinkMessage {
     const VERSION: u16 = 3;
 
     fn put(&self, out: &mut Vec<u8>) {
         frame(out, |out| self.put_body(out));
     }
 
-    fn decode(frame: &Bytes) -> Read<Letter> {
+    fn decode(frame: &Bytes) -> Read<LinkMessage> {
         let mut body = body(frame)?;
-        let letter = Letter::read_body(frame, &mut body)?;
+        let letter = LinkMessage::read_body(frame, &mut body)?;
         if body.is_empty() { Ok(letter) } else { Err("trailing bytes after the last field") }
     }
 
     fn is_asked(&self) -> bool {
         match self {
-            Letter::Hello { .. } | Letter::Fetch { .. } | Letter::Touch { .. } => true,
-            Letter::Alike { is_back, .. }
-            | Letter::Datagram { is_back, .. }
-            | Letter::Members { is_back, .. } => !is_back,
-            Letter::Welcome { .. } | Letter::State(_) | Letter::Entries { .. } => false,
-            Letter::Reversed(letter) => !letter.is_asked(),
+            LinkMessage::Hello { .. } | LinkMessage::Fetch { .. } | LinkMessage::Touch { .. } => {
+                true
+            }
+            LinkMessage::Alike { is_back, .. }
+            | LinkMessage::Datagram { is_back, .. }
+            | LinkMessage::Members { is_back, .. } => !is_back,
+            LinkMessage::Welcome { .. } | LinkMessage::State(_) | LinkMessage::Entries { .. } => {
+                false
+            }
+            LinkMessage::Reversed(letter) => !letter.is_asked(),
         }
     }
 
-    fn hello(greeting: Greeting, to: NodeId) -> Letter {
+    fn hello(greeting: Greeting, to: NodeId) -> LinkMessage {
         let Greeting { version, cluster, history, from } = greeting;
-        Letter::Hello { version, cluster, history, from, to }
+        LinkMessage::Hello { version, cluster, history, from, to }
     }
 
-    fn welcome(greeting: Greeting) -> Letter {
+    fn welcome(greeting: Greeting) -> LinkMessage {
         let Greeting { version, cluster, history, from } = greeting;
-        Letter::Welcome { version, cluster, history, from }
+        LinkMessage::Welcome { version, cluster, history, from }
     }
 
     fn greeting(&self) -> Option<(Greeting, Option<NodeId>)> {
         let (version, cluster, history, from, to) = match *self {
-            Letter::Hello { version, cluster, history, from, to } => {
+            LinkMessage::Hello { version, cluster, history, from, to } => {
                 (version, cluster, history, from, Some(to))
             }
-            Letter::Welcome { version, cluster, history, from } => {
+            LinkMessage::Welcome { version, cluster, history, from } => {
                 (version, cluster, history, from, None)
             }
-            Letter::Alike { .. }
-            | Letter::Datagram { .. }
-            | Letter::Fetch { .. }
-            | Letter::Entries { .. }
-            | Letter::State(_)
-            | Letter::Members { .. }
-            | Letter::Touch { .. }
-            | Letter::Reversed(_) => return None,
+            LinkMessage::Alike { .. }
+            | LinkMessage::Datagram { .. }
+            | LinkMessage::Fetch { .. }
+            | LinkMessage::Entries { .. }
+            | LinkMessage::State(_)
+            | LinkMessage::Members { .. }
+            | LinkMessage::Touch { .. }
+            | LinkMessage::Reversed(_) => return None,
         };
         Some((Greeting { version, cluster, history, from }, to))
     }

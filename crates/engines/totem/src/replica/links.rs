@@ -1,7 +1,7 @@
 //! Connections: the messages that members exchange outside the ring, and the handling of lost
 //! connections.
 
-use super::message::{Letter, Members};
+use super::message::{LinkMessage, Members};
 use super::{Replica, Timer, tell};
 use crate::contract;
 use crate::message::Message;
@@ -22,7 +22,7 @@ impl Replica {
         now: Time,
         out: &mut Vec<Output>,
     ) {
-        self.state_goes_on(link, now);
+        self.state_progressed(link, now);
         self.links.push(link, bytes);
         loop {
             let result = match self.links.next(link, now, &mut self.journal, out) {
@@ -39,8 +39,8 @@ impl Replica {
                         self.udp.hang_up(node, out);
                     }
                     self.forget_announcements();
-                    self.tell_settings(link, out);
-                    self.tell_members(link, out);
+                    self.send_announcement(link, out);
+                    self.send_members(link, out);
                     self.ring.handle(now, contract::Input::Opened, &mut self.told);
                     self.fetch_due(now, out);
                     Ok(())
@@ -57,30 +57,30 @@ impl Replica {
         &mut self,
         from: NodeId,
         link: LinkId,
-        letter: Letter,
+        letter: LinkMessage,
         now: Time,
         out: &mut Vec<Output>,
     ) -> Result<(), String> {
         match letter {
-            Letter::Alike { settings, .. } => {
+            LinkMessage::Alike { settings, .. } => {
                 let checked = self.announced((from, link), &settings, now, out);
                 checked.inspect_err(|_| self.udp.forget(from, out))?;
             }
-            Letter::Datagram { datagram, .. } => {
+            LinkMessage::Datagram { datagram, .. } => {
                 let input = contract::Input::Received { from, datagram };
                 self.ring.handle(now, input, &mut self.told);
             }
-            Letter::Members { members, .. } => self.members_told(from, members, now, out),
-            Letter::Fetch { behind } => self.send_missing(link, behind, out),
-            Letter::Entries { first, entries, is_all } => {
+            LinkMessage::Members { members, .. } => self.members_received(from, members, now, out),
+            LinkMessage::Fetch { behind } => self.send_missing(link, behind, out),
+            LinkMessage::Entries { first, entries, is_all } => {
                 self.catch_up((first, entries, is_all), now, out);
             }
-            Letter::State(state) => self.fetch_state(link, state, now, out)?,
-            Letter::Touch { letter } => {
+            LinkMessage::State(state) => self.fetch_state(link, state, now, out)?,
+            LinkMessage::Touch { letter } => {
                 out.push(Output::HeartbeatHeard { from: link, node: from, letter });
             }
-            Letter::Reversed(letter) => self.letter(from, link, *letter, now, out)?,
-            Letter::Hello { .. } | Letter::Welcome { .. } => {
+            LinkMessage::Reversed(letter) => self.letter(from, link, *letter, now, out)?,
+            LinkMessage::Hello { .. } | LinkMessage::Welcome { .. } => {
                 unreachable!("the connections greet by themselves")
             }
         }
@@ -104,24 +104,30 @@ impl Replica {
         if index > self.members.0 { latest } else { &self.members.1 }
     }
 
-    fn tell_members(&mut self, link: LinkId, out: &mut Vec<Output>) {
+    fn send_members(&mut self, link: LinkId, out: &mut Vec<Output>) {
         let (index, decided) = (self.members.0, Configuration::clone(&self.members.1));
         // Send only first-hand knowledge, or members would echo a change back and forth
         // indefinitely.
         let with_added = Configuration::clone(self.own_members());
         let (members, is_back) = (Members { index, decided, with_added }, link.is_accepted());
-        self.links.send(link, &Letter::Members { members, is_back }, Lsn::ZERO, out);
+        self.links.send(link, &LinkMessage::Members { members, is_back }, Lsn::ZERO, out);
     }
 
-    fn tell_all_members(&mut self, out: &mut Vec<Output>) {
+    fn send_members_to_all(&mut self, out: &mut Vec<Output>) {
         let links: Vec<LinkId> = self.links.ready().map(|(link, _)| link).collect();
-        links.into_iter().for_each(|link| self.tell_members(link, out));
+        links.into_iter().for_each(|link| self.send_members(link, out));
     }
 
-    fn members_told(&mut self, from: NodeId, members: Members, now: Time, out: &mut Vec<Output>) {
+    fn members_received(
+        &mut self,
+        from: NodeId,
+        members: Members,
+        now: Time,
+        out: &mut Vec<Output>,
+    ) {
         let Members { index, decided, with_added } = members;
         // Earlier datagrams may commit the change here, too.
-        self.perform_told(now, out);
+        self.perform_ring_outputs(now, out);
         self.added.insert(from, (index, Arc::new(with_added)));
         self.know_members(index, Arc::new(decided), now, out);
         self.allow(now, out);
@@ -139,7 +145,7 @@ impl Replica {
             let me = self.config.me;
             let is_removed = self.members.1.is_member(me) && !configuration.is_member(me);
             if self.members.1.members().any(|node| !configuration.is_member(node)) {
-                self.tell_all_safe(out);
+                self.send_safe_to_all(out);
             }
             self.members = (index, configuration);
             if is_removed {
@@ -149,7 +155,7 @@ impl Replica {
                 self.say(View::WithoutQuorum, out);
             }
             self.links.leave(&self.members.1, out);
-            self.tell_all_members(out);
+            self.send_members_to_all(out);
             self.allow(now, out);
         }
     }
@@ -157,12 +163,12 @@ impl Replica {
     /// Sends the safe mark on all connections. A removed member receives nothing more from the
     /// ring, and may have a client that is waiting for the reconfiguration. It must therefore learn
     /// of the commit before it learns of its removal, whichever connection it reads first.
-    fn tell_all_safe(&mut self, out: &mut Vec<Output>) {
+    fn send_safe_to_all(&mut self, out: &mut Vec<Output>) {
         let datagram = Message::Safe(self.ring.id(), self.ring.safe).encode();
         let links: Vec<LinkId> = self.links.ready().map(|(link, _)| link).collect();
         for link in links {
             let letter =
-                Letter::Datagram { datagram: datagram.clone(), is_back: link.is_accepted() };
+                LinkMessage::Datagram { datagram: datagram.clone(), is_back: link.is_accepted() };
             self.links.send(link, &letter, Lsn::ZERO, out);
         }
     }
@@ -177,7 +183,7 @@ impl Replica {
             let voters = own.members().filter(|node| own.is_voter(*node)).collect();
             self.ring.handle(now, contract::Input::Vital(voters), &mut self.told);
             self.own_told = Some(own);
-            self.tell_all_members(out);
+            self.send_members_to_all(out);
         }
         (self.around, self.is_around_new) = (self.find_around().into(), true);
         let is_apart = self.pace.is_withdrawn() || self.links.admission.is_empty();

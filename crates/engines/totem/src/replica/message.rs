@@ -9,7 +9,7 @@ use replication::log::Entry;
 
 /// A message that all members of a ring receive in the same order.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Said {
+pub(crate) enum RingMessage {
     /// A member proposes items for one log entry. They are valid only in the epoch in which they
     /// were proposed.
     Proposed { epoch: u64, items: Items },
@@ -24,7 +24,7 @@ pub(crate) enum Said {
     /// The first voter changes the configuration: first to a joint configuration, then to the new
     /// one.
     Members { epoch: u64, configuration: Configuration },
-    /// Like [`Letter::Touch`]. Legacy members cannot read it.
+    /// Like [`LinkMessage::Touch`]. Legacy members cannot read it.
     Touch { letter: Bytes },
 }
 
@@ -79,7 +79,7 @@ impl Report {
 
 /// A message from one member to another on a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Letter {
+pub(crate) enum LinkMessage {
     /// Greetings: see [`replication::Message`].
     Hello {
         version: u16,
@@ -132,7 +132,7 @@ pub(crate) enum Letter {
     },
     /// `Fetch` or `Touch` from the member that has accepted the connection, or `Entries` or `State`
     /// from the member that has dialled it. Legacy members cannot read it.
-    Reversed(Box<Letter>),
+    Reversed(Box<LinkMessage>),
 }
 
 /// The nodes that may be in a ring, as one member sees them.

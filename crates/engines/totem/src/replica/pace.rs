@@ -163,7 +163,7 @@ impl Replica {
             Condition::Prompt
         };
         if std::mem::replace(&mut self.pace.announced, condition) != condition {
-            self.tell_all_settings(out);
+            self.send_announcement_to_all(out);
         }
     }
 

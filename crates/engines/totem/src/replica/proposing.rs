@@ -86,7 +86,7 @@ mod tests {
     use broadcast::{Context, Proposal};
 
     #[test]
-    fn an_entry_ends_at_its_size_and_at_a_gap_in_the_marks() {
+    fn batch_ends_at_its_size_limit_and_at_a_gap_in_the_contexts() {
         let count = |proposals: &[(u64, usize)]| {
             let proposal = |(mark, size): &(u64, usize)| {
                 let (context, item) = (Context(*mark), vec![0; *size].into());

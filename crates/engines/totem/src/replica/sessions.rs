@@ -6,7 +6,7 @@
 //! where legacy members expect it.
 
 use super::Replica;
-use super::message::{Letter, Said};
+use super::message::{LinkMessage, RingMessage};
 use base::{NodeId, Time};
 use broadcast::{LinkId, Output};
 use bytes::Bytes;
@@ -27,10 +27,10 @@ impl Replica {
         out: &mut Vec<Output>,
     ) {
         if self.reports_in_ring() && !letter.is_empty() {
-            self.tell_all(now, &Said::Touch { letter: letter.clone() });
+            self.submit_to_ring(now, &RingMessage::Touch { letter: letter.clone() });
         }
         if link != LinkId::NONE {
-            self.send_letter(link, Letter::Touch { letter }, out);
+            self.send_on_link(link, LinkMessage::Touch { letter }, out);
         }
     }
 

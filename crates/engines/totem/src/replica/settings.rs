@@ -166,7 +166,7 @@ impl Replica {
 
     fn take_origin(&mut self, origin: &[String], evidence: Evidence, out: &mut Vec<Output>) {
         (self.settings.own.origin, self.settings.own.evidence) = (origin.to_vec(), evidence);
-        self.tell_all_settings(out);
+        self.send_announcement_to_all(out);
     }
 
     /// Checks that another member's settings are compatible with this one's.

@@ -10,7 +10,7 @@
 //!    part in the next epoch.
 
 use super::epochs::Phase;
-use super::message::{Letter, Said, State};
+use super::message::{LinkMessage, RingMessage, State};
 use super::{Replica, Timer};
 use base::{NodeId, Time};
 use broadcast::{LinkId, Output, View};
@@ -52,7 +52,7 @@ impl Replica {
             if let Some(link) = self.link_to_ask(owner) {
                 let last = self.log.last_index();
                 let behind = (last == self.log.committed()).then(|| (last, self.log.last_term()));
-                self.send_letter(link, Letter::Fetch { behind }, out);
+                self.send_on_link(link, LinkMessage::Fetch { behind }, out);
             }
         } else {
             return;
@@ -60,7 +60,7 @@ impl Replica {
         self.timers.set(Timer::Fetch, now + limits.heartbeat * 5);
     }
 
-    /// Responds to [`Letter::Fetch`].
+    /// Responds to [`LinkMessage::Fetch`].
     pub(super) fn send_missing(
         &mut self,
         link: LinkId,
@@ -74,10 +74,10 @@ impl Replica {
         let (first, decided) = (last + 1, self.log.committed());
         let entries = self.piece(first, decided);
         let is_all = last + entries.len() as u64 >= decided;
-        self.send_letter(link, Letter::Entries { first, entries, is_all }, out);
+        self.send_on_link(link, LinkMessage::Entries { first, entries, is_all }, out);
     }
 
-    /// Applies [`Letter::Entries`], unless it responds to an outdated request. The log must not
+    /// Applies [`LinkMessage::Entries`], unless it responds to an outdated request. The log must not
     /// change once this member has reported it.
     pub(super) fn catch_up(
         &mut self,
@@ -92,7 +92,11 @@ impl Replica {
         }
         entries.into_iter().for_each(|entry| self.log.append(entry, &mut self.journal, out));
         self.decide(now, self.log.last_index(), out);
-        if is_all { self.tell_all(now, &Said::Again) } else { self.fetch_due(now, out) }
+        if is_all {
+            self.submit_to_ring(now, &RingMessage::Again)
+        } else {
+            self.fetch_due(now, out)
+        }
     }
 
     /// Sends this member's snapshot to another member. A snapshot includes only committed entries,
@@ -106,7 +110,7 @@ impl Replica {
         let (history, configuration) =
             (self.greeted_history(), Configuration::clone(&configuration));
         let state = State { history, index, epoch, at, configuration };
-        self.send_letter(link, Letter::State(state), out);
+        self.send_on_link(link, LinkMessage::State(state), out);
         self.links.flush(link, out);
         out.push(Output::SendSnapshot { link });
     }
@@ -132,7 +136,7 @@ impl Replica {
             if is_behind {
                 // A snapshot that was in flight during the reports has since arrived or been lost.
                 // The other members' logs may now have all missing entries.
-                self.tell_all(now, &Said::Again);
+                self.submit_to_ring(now, &RingMessage::Again);
             }
             return Err(format!("the state at {index} is not needed"));
         }
@@ -149,7 +153,7 @@ impl Replica {
     }
 
     /// Records that bytes have arrived on a connection, which may be carrying the snapshot.
-    pub(super) fn state_goes_on(&mut self, link: LinkId, now: Time) {
+    pub(super) fn state_progressed(&mut self, link: LinkId, now: Time) {
         if let Some(fetching) = self.fetching.as_mut().filter(|f| f.link == link) {
             fetching.heard = now;
         }

@@ -24,7 +24,7 @@ fn an_item_of_any_member_is_applied_by_all() {
 }
 
 #[test]
-fn an_item_as_large_as_a_frame_is_applied_behind_small_ones() {
+fn an_item_as_large_as_a_frame_is_applied_in_order_with_small_ones() {
     let mut room = Room::empty(&[1, 2, 3], &[]);
     room.setup.limits.frame_size_max = 100_000;
     let large = "x".repeat(room.setup.limits.frame_size_max);
@@ -89,7 +89,7 @@ fn a_member_with_other_settings_is_left_out_and_says_why() {
 }
 
 #[test]
-fn s54_members_are_changed_while_others_write() {
+fn reconfiguration_succeeds_during_writes() {
     let mut room = Room::of(5);
     room.elect();
     room.propose(2, &["a", &::room::members_item(&[1, 2, 3], &[]), "b"]);
@@ -107,7 +107,7 @@ fn s54_members_are_changed_while_others_write() {
 }
 
 #[test]
-fn random_worlds_keep_what_an_engine_promises() {
+fn random_simulations_uphold_the_engine_contract() {
     if let Some(reached) = ::room::chaos::run::<Setup>("REPLICA", 150) {
         assert!(reached.applied > 60 && reached.led > 60 && reached.reads > 60, "{reached:?}");
         assert!(reached.states > 0 && reached.changes > 5, "{reached:?}");
@@ -116,7 +116,7 @@ fn random_worlds_keep_what_an_engine_promises() {
 
 /// Golden transcripts. `docs/protocols/totem.md` explains how to read them.
 #[test]
-fn scripts_lead_to_what_they_say() {
+fn scripts_match_their_golden_transcripts() {
     let scripts = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts");
     ::room::scripts::check::<Setup>(&scripts);
 }

@@ -2,7 +2,7 @@
 
 use crate::message::{Kind, Message, Packet};
 use crate::packing::Assembly;
-use crate::replica::message::{Letter, Report, Said};
+use crate::replica::message::{LinkMessage, Report, RingMessage};
 use ::room::quoted;
 use base::{NodeId, Zxid};
 use broadcast::{Record, Slot, SlotKind};
@@ -34,20 +34,24 @@ pub(crate) fn recorded(record: &Record) -> String {
 }
 
 /// Formats a message on a connection. `None` if transcripts omit it.
-pub(crate) fn said(letter: &Letter) -> Option<String> {
+pub(crate) fn said(letter: &LinkMessage) -> Option<String> {
     match letter {
-        Letter::Hello { .. }
-        | Letter::Welcome { .. }
-        | Letter::Alike { .. }
-        | Letter::Members { .. }
-        | Letter::Touch { .. } => None,
-        Letter::Reversed(letter) => said(letter),
-        Letter::Fetch { .. } => Some("Fetch".to_owned()),
-        Letter::Entries { first, entries, .. } => {
+        LinkMessage::Hello { .. }
+        | LinkMessage::Welcome { .. }
+        | LinkMessage::Alike { .. }
+        | LinkMessage::Members { .. }
+        | LinkMessage::Touch { .. } => None,
+        LinkMessage::Reversed(letter) => said(letter),
+        LinkMessage::Fetch { .. } => Some("Fetch".to_owned()),
+        LinkMessage::Entries { first, entries, .. } => {
             Some(format!("{} entries from {first}", entries.len()))
         }
-        Letter::State(state) => Some(format!("State of entry {} at {}", state.index, state.at)),
-        Letter::Datagram { datagram, .. } => datagram_of_ring(&Message::decode(datagram).ok()?),
+        LinkMessage::State(state) => {
+            Some(format!("State of entry {} at {}", state.index, state.at))
+        }
+        LinkMessage::Datagram { datagram, .. } => {
+            datagram_of_ring(&Message::decode(datagram).ok()?)
+        }
     }
 }
 
@@ -100,7 +104,7 @@ fn contents(packet: &Packet) -> String {
     }
     let mut texts = Vec::new();
     let take = |message, _| {
-        texts.push(match Said::decode(&message) {
+        texts.push(match RingMessage::decode(&message) {
             Ok(said) => of(&said),
             Err(_) => quoted(&message),
         });
@@ -109,24 +113,24 @@ fn contents(packet: &Packet) -> String {
     texts.join("; ")
 }
 
-fn of(said: &Said) -> String {
+fn of(said: &RingMessage) -> String {
     match said {
-        Said::Proposed { items, .. } => {
+        RingMessage::Proposed { items, .. } => {
             let items: Vec<String> =
                 items.ending_at(Zxid::ZERO).map(|(_, item)| quoted(item)).collect();
             format!("Proposed {}", items.join(", "))
         }
-        Said::Report(report) => {
+        RingMessage::Report(report) => {
             let Report { epoch, .. } = report;
             format!("Report: the history of epoch {epoch}, up to entry {}", report.last())
         }
-        Said::Fill { first, entries, .. } => {
+        RingMessage::Fill { first, entries, .. } => {
             format!("Fill: entries {first} to {}", first + entries.len() as u64 - 1)
         }
-        Said::Ready { epoch } => format!("Ready for epoch {epoch}"),
-        Said::Again => "Again".to_owned(),
-        Said::Touch { .. } => "Touch".to_owned(),
-        Said::Members { configuration, .. } => {
+        RingMessage::Ready { epoch } => format!("Ready for epoch {epoch}"),
+        RingMessage::Again => "Again".to_owned(),
+        RingMessage::Touch { .. } => "Touch".to_owned(),
+        RingMessage::Members { configuration, .. } => {
             let members = configuration.members().collect();
             let how = if configuration.is_joint() { "joint, " } else { "" };
             format!("Members: {how}{}", ids(&members))

@@ -11,7 +11,7 @@
 //! A UDP datagram starts with the sender's id: 8 bytes, little-endian.
 
 use super::config::Transport;
-use super::message::Letter;
+use super::message::LinkMessage;
 use super::{Replica, Timer};
 use crate::contract;
 use base::{Lsn, Machine, NodeId, Time};
@@ -126,7 +126,7 @@ impl Replica {
         self.timers.set(Timer::Offer, now + self.config.timing.merge);
         for node in self.connected() {
             if let Some(link) = self.links.either(node) {
-                self.tell_settings(link, out);
+                self.send_announcement(link, out);
             }
         }
     }
@@ -147,7 +147,7 @@ impl Replica {
         {
             // This member's last offer may have arrived before the peer's port was open. Without a
             // new offer, the peer would drop the following datagrams.
-            self.tell_settings(link, out);
+            self.send_announcement(link, out);
         }
         if let Transport::Group(address) = &self.config.transport {
             self.udp.dial(To::Group, &[address.clone()].into(), out);
@@ -204,7 +204,7 @@ impl Replica {
                 let is_back = link.is_accepted();
                 let frame = frames[usize::from(is_back)].get_or_insert_with(|| {
                     let mut frame = Vec::with_capacity(datagram.len() + 16);
-                    Letter::Datagram { datagram: datagram.clone(), is_back }.put(&mut frame);
+                    LinkMessage::Datagram { datagram: datagram.clone(), is_back }.put(&mut frame);
                     Bytes::from(frame)
                 });
                 self.links.send_frame(link, frame.clone(), Lsn::ZERO, out);

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 /// `TOTEM_SEEDS` sets the number of simulations, and `TOTEM_SEED` the first seed.
 #[test]
-fn random_worlds_keep_what_the_protocol_promises() {
+fn random_simulations_uphold_the_protocol_guarantees() {
     let number = |name| std::env::var(name).ok().and_then(|text| text.parse().ok());
     let first = number("TOTEM_SEED");
     let count = number("TOTEM_SEEDS").unwrap_or(if first.is_some() { 1 } else { SEEDS });

@@ -196,7 +196,7 @@ fn explore(stores: bool, faults: Faults) -> (usize, usize) {
 
 /// `TOTEM_DEEP` combines more faults, which takes minutes.
 #[test]
-fn all_worlds_with_few_faults_keep_what_the_protocol_promises() {
+fn all_executions_with_few_faults_uphold_the_protocol_guarantees() {
     let all = [(1, 1, 1, true), (1, 0, 1, false)];
     let deep =
         [(2, 0, 1, false), (1, 1, 1, false), (2, 1, 1, true), (1, 2, 1, true), (3, 3, 0, true)];

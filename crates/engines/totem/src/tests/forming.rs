@@ -7,7 +7,7 @@ use crate::ring::State;
 use crate::{Event, Input, Ring};
 
 #[test]
-fn s01_three_nodes_that_start_together_are_in_one_ring_at_once() {
+fn three_nodes_that_start_together_form_one_ring_immediately() {
     let mut world = World::new(3, 1);
     (0..3).for_each(|node| world.start(node));
     world.run(ms(3));
@@ -21,7 +21,7 @@ fn s01_three_nodes_that_start_together_are_in_one_ring_at_once() {
 }
 
 #[test]
-fn s02_nodes_that_start_one_after_the_other_need_a_ring_each() {
+fn each_node_that_starts_later_causes_one_new_ring() {
     let mut world = World::new(3, 1);
     for node in 0..3 {
         world.start(node);
@@ -35,7 +35,7 @@ fn s02_nodes_that_start_one_after_the_other_need_a_ring_each() {
 }
 
 #[test]
-fn s02_rings_of_one_become_one_ring_when_they_hear_each_other() {
+fn singleton_rings_merge_once_they_can_reach_each_other() {
     let mut world = World::new(3, 1);
     world.split(&[0]);
     world.split(&[1]);
@@ -49,7 +49,7 @@ fn s02_rings_of_one_become_one_ring_when_they_hear_each_other() {
 }
 
 #[test]
-fn s03_the_representative_starts_again_before_anybody_misses_it() {
+fn representative_restarts_before_its_failure_is_detected() {
     for tells_closed in [true, false] {
         let mut world = World::together(3, 1);
         world.manners.tells_closed = tells_closed;
@@ -63,7 +63,7 @@ fn s03_the_representative_starts_again_before_anybody_misses_it() {
 }
 
 #[test]
-fn pitfall_1_no_two_runs_make_rings_with_the_same_name() {
+fn ring_ids_are_not_reused_after_a_restart() {
     let mut world = World::new(1, 1);
     world.manners.disk = ms(1);
     for _ in 0..20 {
@@ -94,7 +94,7 @@ fn with_a_new_member() -> World {
 }
 
 #[test]
-fn s18_s19_a_commit_token_that_is_lost_once_is_sent_again() {
+fn lost_commit_token_is_retransmitted() {
     for hop in 1..=8 {
         let mut world = with_a_new_member();
         let is_it =
@@ -109,7 +109,7 @@ fn s18_s19_a_commit_token_that_is_lost_once_is_sent_again() {
 }
 
 #[test]
-fn s18_s19_if_a_commit_token_is_gone_the_next_ring_has_a_larger_number() {
+fn permanently_lost_commit_token_leads_to_a_ring_with_a_larger_number() {
     for hop in 1..=8 {
         let mut world = with_a_new_member();
         let first = world.member(0).highest;
@@ -122,7 +122,7 @@ fn s18_s19_if_a_commit_token_is_gone_the_next_ring_has_a_larger_number() {
 }
 
 #[test]
-fn a_second_copy_of_a_commit_token_does_not_begin_the_ring_early() {
+fn duplicate_commit_token_does_not_start_the_ring_early() {
     let mut world = with_a_new_member();
     // The representative gets the token back twice, while the next member still waits for the
     // second rotation.
@@ -148,7 +148,7 @@ const COMMIT: Phase = |ring| matches!(ring.state, State::Commit(_));
 const RECOVERY: Phase = |ring| matches!(ring.state, State::Recovery(_));
 
 #[test]
-fn s20_s21_any_member_may_fall_while_a_ring_begins() {
+fn any_member_may_crash_during_commit_or_recovery() {
     for phase in [COMMIT, RECOVERY] {
         for (node, tells_closed) in (0..4).flat_map(|node| [(node, true), (node, false)]) {
             let mut world = with_a_new_member();
@@ -165,7 +165,7 @@ fn s20_s21_any_member_may_fall_while_a_ring_begins() {
 }
 
 #[test]
-fn s22_a_ring_may_break_when_only_one_member_has_installed_it() {
+fn ring_may_break_when_only_one_member_has_installed_it() {
     for tells_closed in [true, false] {
         // The crashing member is either the first to install the ring, or one that has not
         // installed it yet.
@@ -188,7 +188,7 @@ fn s22_a_ring_may_break_when_only_one_member_has_installed_it() {
 }
 
 #[test]
-fn s23_a_node_that_has_failed_has_no_say_until_the_next_ring_is_there() {
+fn failed_node_is_ignored_until_the_next_ring_is_installed() {
     let mut world = World::together(3, 1);
     world.kill(1);
     world.run_until(ms(1), |world| !world.member(0).is_operational());
@@ -200,7 +200,7 @@ fn s23_a_node_that_has_failed_has_no_say_until_the_next_ring_is_there() {
 }
 
 #[test]
-fn s25_a_node_that_comes_while_a_ring_begins_is_in_the_next_one() {
+fn node_that_starts_during_ring_formation_joins_the_next_ring() {
     for phase in [COMMIT, RECOVERY] {
         let mut world = World::new(5, 1);
         (0..3).for_each(|node| world.start(node));
@@ -215,7 +215,7 @@ fn s25_a_node_that_comes_while_a_ring_begins_is_in_the_next_one() {
 }
 
 #[test]
-fn s58_sixteen_nodes_are_in_one_ring_within_20_ms() {
+fn sixteen_nodes_form_one_ring_within_20_ms() {
     let mut world = World::new(16, 1);
     (0..16).for_each(|node| world.start(node));
     world.run(ms(20));
@@ -227,7 +227,7 @@ fn s58_sixteen_nodes_are_in_one_ring_within_20_ms() {
 }
 
 #[test]
-fn pitfall_6_the_first_message_of_a_ring_is_safe_at_once() {
+fn first_message_of_a_ring_becomes_safe_promptly() {
     for count in 1..4 {
         let mut world = World::together(count, 1);
         let names = world.send(count - 1, 1, 10);
@@ -238,7 +238,7 @@ fn pitfall_6_the_first_message_of_a_ring_is_safe_at_once() {
 }
 
 #[test]
-fn pitfall_9_an_operator_reads_one_story() {
+fn one_crash_causes_one_event_per_member() {
     let mut world = World::together(3, 1);
     world.events.clear();
     world.kill(2);
@@ -253,7 +253,7 @@ fn pitfall_9_an_operator_reads_one_story() {
 }
 
 #[test]
-fn a_late_join_that_puts_a_member_off_does_not_break_the_next_ring() {
+fn late_join_that_bans_a_member_does_not_break_the_next_ring() {
     let mut world = World::together(3, 1);
     let (before, [from, me]) = (world.gatherings(), [0, 1].map(id));
     let join = Join {

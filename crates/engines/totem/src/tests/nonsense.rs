@@ -134,7 +134,7 @@ fn listens(seed: u64) -> u64 {
 }
 
 #[test]
-fn pitfall_12_whatever_a_member_says_the_others_go_on() {
+fn member_survives_arbitrary_messages_from_a_faulty_peer() {
     let mut rings = 0;
     for seed in 0..300 {
         println!("seed {seed}");

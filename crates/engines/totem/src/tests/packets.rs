@@ -12,7 +12,7 @@ fn is_packet(message: &Message) -> bool {
 }
 
 #[test]
-fn s08_if_the_sender_cannot_reach_a_member_another_one_sends_for_it() {
+fn another_member_retransmits_if_the_sender_cannot_reach_a_member() {
     for (from, to) in [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)] {
         let mut world = World::together(3, 1);
         world.lose(usize::MAX, move |a, b, message| (a, b) == (from, to) && is_packet(message));
@@ -26,7 +26,7 @@ fn s08_if_the_sender_cannot_reach_a_member_another_one_sends_for_it() {
 }
 
 #[test]
-fn s09_a_packet_that_only_its_sender_has_is_sent_again() {
+fn packet_that_only_its_sender_has_is_retransmitted() {
     let mut world = World::together(4, 1);
     let lost = world.lose(3, |_, _, message| is_packet(message));
     let names = world.send(1, 1, 10);
@@ -53,7 +53,7 @@ fn with_a_gap() -> (World, Vec<Name>, Vec<Vec<Name>>) {
 }
 
 #[test]
-fn s10_behind_a_gap_only_those_that_stay_deliver_what_they_have_sent() {
+fn after_a_gap_only_messages_from_remaining_members_are_delivered() {
     let (mut world, lost, others) = with_a_gap();
     world.kill(0);
     world.kill(1);
@@ -67,7 +67,7 @@ fn s10_behind_a_gap_only_those_that_stay_deliver_what_they_have_sent() {
 }
 
 #[test]
-fn s22_what_one_has_delivered_behind_a_gap_the_others_deliver_without_it() {
+fn messages_that_one_member_delivered_after_a_gap_are_delivered_by_the_others() {
     let (mut world, _, others) = with_a_gap();
     world.kill(0);
     let is_there = |world: &World, node| world.member(node).figures().rings == 2;
@@ -84,7 +84,7 @@ fn s22_what_one_has_delivered_behind_a_gap_the_others_deliver_without_it() {
 }
 
 #[test]
-fn s11_a_member_that_lacks_more_than_a_token_may_ask_for_gets_all_of_it() {
+fn member_recovers_more_packets_than_fit_in_the_retransmission_list() {
     let mut world = World::together(3, 1);
     let lost = world.lose(300, |_, to, message| to == 2 && is_packet(message));
     let names = world.send(0, 400, 1200);
@@ -120,7 +120,7 @@ fn is_expelled_and_comes_back(mut world: World, ill: usize) {
 }
 
 #[test]
-fn s14_a_member_that_gets_tokens_and_no_packets_is_left_out_for_a_while() {
+fn member_that_receives_tokens_but_no_packets_is_expelled_temporarily() {
     for ill in 0..3 {
         let mut world = World::together(3, 1);
         world.lose(usize::MAX, move |_, to, message| to == ill && is_packet(message));
@@ -129,7 +129,7 @@ fn s14_a_member_that_gets_tokens_and_no_packets_is_left_out_for_a_while() {
 }
 
 #[test]
-fn pitfall_5_large_packets_that_never_arrive_cost_no_more_than_their_share() {
+fn retransmissions_of_undeliverable_packets_stay_within_the_window() {
     let mut world = World::together(3, 1);
     let is_large =
         |message: &Message| matches!(message, Message::Packet(packet) if packet.frame.len() > 1000);
@@ -145,7 +145,7 @@ fn pitfall_5_large_packets_that_never_arrive_cost_no_more_than_their_share() {
 }
 
 #[test]
-fn s36_what_one_member_may_lack_nobody_calls_safe() {
+fn message_is_not_safe_while_one_member_may_lack_it() {
     let mut world = World::together(3, 1);
     // Member 2 never receives the message, so the others deliver it but must not consider it safe.
     world.lose(usize::MAX, |_, to, message| to == 2 && is_packet(message));
@@ -160,7 +160,7 @@ fn s36_what_one_member_may_lack_nobody_calls_safe() {
 }
 
 #[test]
-fn s37_what_one_member_has_called_safe_the_others_deliver_before_they_part() {
+fn safe_message_is_delivered_by_all_members_despite_a_partition() {
     for node in 0..3 {
         let mut world = World::together(3, 1);
         let names = world.send(1, 1, 10);
@@ -175,7 +175,7 @@ fn s37_what_one_member_has_called_safe_the_others_deliver_before_they_part() {
 }
 
 #[test]
-fn s40_while_a_member_lacks_many_packets_the_others_wait_and_then_go_on() {
+fn senders_pause_while_a_member_lacks_many_packets() {
     let mut world = World::new(3, 1);
     world.limits.unstable = 200;
     (0..3).for_each(|node| world.start(node));
@@ -193,7 +193,7 @@ fn s40_while_a_member_lacks_many_packets_the_others_wait_and_then_go_on() {
 }
 
 #[test]
-fn s43_a_slow_disk_holds_up_only_what_is_to_be_safe() {
+fn slow_disk_delays_only_safe_delivery() {
     for count in [1, 3] {
         let mut world = World::new(count, 1);
         world.stores = true;
@@ -210,7 +210,7 @@ fn s43_a_slow_disk_holds_up_only_what_is_to_be_safe() {
 }
 
 #[test]
-fn s44_a_member_whose_disk_stands_still_is_left_out_even_if_the_others_are_busy() {
+fn member_with_a_stalled_disk_is_expelled_even_on_a_busy_ring() {
     let mut world = World::new(3, 1);
     (world.stores, world.dead_disk) = (true, Some(2));
     // Some packets are always in flight when the token arrives.
@@ -228,7 +228,7 @@ fn s44_a_member_whose_disk_stands_still_is_left_out_even_if_the_others_are_busy(
 }
 
 #[test]
-fn s60_a_large_message_that_a_broken_ring_has_cut_arrives_whole_in_the_next_one() {
+fn large_message_interrupted_by_a_ring_change_arrives_whole() {
     let mut world = World::together(3, 1);
     let names = world.send(0, 1, 1_000_000);
     world.run_until(ms(10), |world| world.member(0).backlog() < 700_000);
@@ -239,7 +239,7 @@ fn s60_a_large_message_that_a_broken_ring_has_cut_arrives_whole_in_the_next_one(
 }
 
 #[test]
-fn a_large_message_on_a_slow_ring_holds_nobody_up() {
+fn large_message_on_a_slow_ring_is_not_mistaken_for_a_stall() {
     let mut world = World::together(3, 1);
     world.stores = true;
     (0..3).for_each(|node| world.kill(node));

@@ -30,7 +30,7 @@ fn share_together(world: &mut World, nodes: &[usize], time: Duration) -> u32 {
 }
 
 #[test]
-fn s24_two_that_have_given_each_other_up_are_in_two_rings() {
+fn two_partitioned_nodes_form_two_stable_rings() {
     let mut world = World::together(2, 1);
     world.split(&[0]);
     world.run(ms(1000));
@@ -41,7 +41,7 @@ fn s24_two_that_have_given_each_other_up_are_in_two_rings() {
 }
 
 #[test]
-fn s26_both_parts_of_a_ring_go_on_and_become_one_again() {
+fn both_partitions_continue_and_merge_again() {
     let mut world = World::together(5, 1);
     world.split(&[3, 4]);
     world.run(ms(700));
@@ -62,7 +62,7 @@ fn s26_both_parts_of_a_ring_go_on_and_become_one_again() {
 }
 
 #[test]
-fn s27_three_parts_come_together_one_after_the_other() {
+fn three_partitions_merge_one_after_the_other() {
     let mut world = World::together(6, 1);
     world.split(&[0, 1]);
     world.split(&[2, 3]);
@@ -80,7 +80,7 @@ fn s27_three_parts_come_together_one_after_the_other() {
 }
 
 #[test]
-fn s28_a_node_that_is_heard_and_hears_nobody_does_not_disturb_the_others() {
+fn node_that_can_send_but_not_receive_does_not_disturb_the_others() {
     // Datagrams from node 3 reach all other nodes, or only one.
     for heard in [vec![0, 1, 2], vec![1]] {
         let mut world = World::together(4, 1);
@@ -101,7 +101,7 @@ fn s28_a_node_that_is_heard_and_hears_nobody_does_not_disturb_the_others() {
 }
 
 #[test]
-fn s28_a_node_that_hears_the_others_and_is_not_heard_does_not_disturb_them() {
+fn node_that_can_receive_but_not_send_does_not_disturb_the_others() {
     let mut world = World::together(4, 1);
     (0..3).for_each(|node| _ = world.cut.insert((3, node)));
     world.run(ms(2000));
@@ -111,7 +111,7 @@ fn s28_a_node_that_hears_the_others_and_is_not_heard_does_not_disturb_them() {
 }
 
 #[test]
-fn s29_a_link_that_comes_and_goes_leaves_no_lasting_harm() {
+fn flapping_link_causes_no_lasting_harm() {
     let mut world = World::together(3, 1);
     for _ in 0..20 {
         world.split(&[2]);
@@ -128,7 +128,7 @@ fn s29_a_link_that_comes_and_goes_leaves_no_lasting_harm() {
 }
 
 #[test]
-fn s30_a_node_that_hears_two_parts_belongs_to_one_of_them() {
+fn node_that_bridges_two_partitions_joins_one_of_them() {
     let mut world = World::together(5, 1);
     for (one, other) in [(0, 3), (0, 4), (1, 3), (1, 4)] {
         world.cut.extend([(one, other), (other, one)]);
@@ -144,7 +144,7 @@ fn s30_a_node_that_hears_two_parts_belongs_to_one_of_them() {
 }
 
 #[test]
-fn pitfall_8_one_bad_link_leaves_most_members_together() {
+fn one_bad_link_leaves_most_members_together() {
     let mut world = World::together(4, 1);
     world.cut.extend([(2, 3), (3, 2)]);
     world.run(ms(10_000));
@@ -159,7 +159,7 @@ fn pitfall_8_one_bad_link_leaves_most_members_together() {
 }
 
 #[test]
-fn pitfall_8_a_node_that_answers_after_seconds_does_not_disturb_the_others() {
+fn node_with_seconds_of_latency_does_not_disturb_the_others() {
     let mut world = World::together(4, 1);
     let slow = |from, to, _: &Message| {
         if from == 3 || to == 3 { Fate::Late(ms(1500)) } else { Fate::Arrives }
@@ -175,7 +175,7 @@ fn pitfall_8_a_node_that_answers_after_seconds_does_not_disturb_the_others() {
 }
 
 #[test]
-fn s31_pitfall_2_a_process_that_stood_still_costs_the_others_two_rings() {
+fn paused_process_costs_the_others_two_ring_changes() {
     let mut world = World::together(4, 1);
     let names = world.send(0, 1, 10);
     world.pause(2, ms(1000));
@@ -191,23 +191,22 @@ fn s31_pitfall_2_a_process_that_stood_still_costs_the_others_two_rings() {
 }
 
 #[test]
-fn s32_s33_pitfall_11_a_member_that_leaves_is_missed_at_once_if_it_is_heard_and_else_a_little_later()
- {
-    for (node, is_heard) in [(0, true), (1, true), (0, false), (1, false)] {
+fn departure_is_detected_by_leave_message_or_else_by_token_timeout() {
+    for (node, note_received_from) in [(0, true), (1, true), (0, false), (1, false)] {
         let mut world = World::together(3, 1);
-        if !is_heard {
+        if !note_received_from {
             world.lose(usize::MAX, |_, _, message| matches!(message, Message::Leave(_)));
         }
         world.leave(node);
         world.manners.tells_closed = false;
-        world.run(if is_heard { ms(5) } else { ms(550) });
+        world.run(if note_received_from { ms(5) } else { ms(550) });
         assert!(world.is_whole(), "{node} has left: {:?}", world.rings());
         assert_eq!(world.member(2).figures().rings, 2);
     }
 }
 
 #[test]
-fn s34_s35_idle_rings_find_each_other_even_if_they_are_not_heard_at_first() {
+fn idle_rings_merge_even_if_the_first_announcements_are_lost() {
     for lost in [0, 3, 30] {
         let mut world = World::together(4, 1);
         world.split(&[2, 3]);

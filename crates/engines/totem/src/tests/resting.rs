@@ -23,7 +23,7 @@ fn rotations(world: &World) -> u64 {
 }
 
 #[test]
-fn s17_who_sends_alone_need_not_pass_the_token_on() {
+fn sole_sender_need_not_pass_the_token_on() {
     let mut world = resting();
     let before = rotations(&world);
     for _ in 0..100 {
@@ -38,7 +38,7 @@ fn s17_who_sends_alone_need_not_pass_the_token_on() {
 }
 
 #[test]
-fn s17_others_get_the_token_while_one_sends_all_the_time() {
+fn others_get_the_token_while_one_member_sends_continuously() {
     let mut world = resting();
     for number in 0..300 {
         let _ = world.send(1, 1, 10);
@@ -58,7 +58,7 @@ fn s17_others_get_the_token_while_one_sends_all_the_time() {
 }
 
 #[test]
-fn s17_if_what_others_have_stored_does_not_arrive_the_token_says_it_a_little_later() {
+fn token_carries_stored_marks_if_direct_reports_are_lost() {
     let is_mark = |message: &Message| matches!(message, Message::Stored(..) | Message::Safe(..));
     for lost_by in 0..3 {
         let mut world = resting();
@@ -75,7 +75,7 @@ fn s17_if_what_others_have_stored_does_not_arrive_the_token_says_it_a_little_lat
 }
 
 #[test]
-fn s17_a_lone_packet_that_is_lost_comes_when_the_token_has_rested() {
+fn lost_lone_packet_is_retransmitted_after_the_hold_time() {
     let mut world = resting();
     let lost = world.lose(1, |_, to, message| to == 2 && matches!(message, Message::Packet(_)));
     let names = world.send(1, 1, 10);
@@ -86,7 +86,7 @@ fn s17_a_lone_packet_that_is_lost_comes_when_the_token_has_rested() {
 }
 
 #[test]
-fn s17_who_sends_alone_keeps_to_the_window() {
+fn sole_sender_respects_the_window() {
     let mut world = resting();
     let names = world.send(1, 3 * world.limits.window / 1000, 1000);
     world.run(ms(20));

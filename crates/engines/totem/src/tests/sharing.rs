@@ -9,7 +9,7 @@ fn most(world: &World, members: usize) -> usize {
 }
 
 #[test]
-fn s38_one_that_floods_the_ring_leaves_room_for_the_others_and_keeps_to_the_window() {
+fn flooding_member_respects_the_window_and_does_not_starve_others() {
     for (flooding, other) in [(0, 1), (1, 0), (2, 1)] {
         let mut world = World::together(3, 1);
         world.visits.clear();
@@ -28,7 +28,7 @@ fn s38_one_that_floods_the_ring_leaves_room_for_the_others_and_keeps_to_the_wind
 }
 
 #[test]
-fn s39_busy_members_get_equal_shares_and_an_idle_one_takes_nothing_from_them() {
+fn busy_members_share_the_whole_window_equally() {
     let mut world = World::together(3, 1);
     world.visits.clear();
     let names: Vec<_> = [0, 2].map(|node| world.send(node, 20_000, 1000)).into();

@@ -18,7 +18,7 @@ fn is_undisturbed(world: &World) -> bool {
 }
 
 #[test]
-fn s04_a_token_that_is_lost_once_is_sent_again_and_the_ring_stays() {
+fn lost_token_is_retransmitted_without_a_ring_change() {
     for node in 0..3 {
         let mut world = World::together(3, 1);
         let lost = world.lose(1, move |from, _, message| from == node && is_token(0, 0, message));
@@ -31,7 +31,7 @@ fn s04_a_token_that_is_lost_once_is_sent_again_and_the_ring_stays() {
 }
 
 #[test]
-fn s04_an_old_packet_is_no_sign_that_the_next_member_has_the_token() {
+fn old_packet_does_not_cancel_token_retransmission() {
     let mut world = World::together(3, 1);
     let mut lost = false;
     world.filter = Some(Box::new(move |from, _, message| {
@@ -50,7 +50,7 @@ fn s04_an_old_packet_is_no_sign_that_the_next_member_has_the_token() {
 }
 
 #[test]
-fn s05_a_token_that_stays_away_costs_one_new_ring_and_no_message() {
+fn token_timeout_costs_one_new_ring_and_no_message() {
     let mut world = World::together(3, 1);
     let names = world.send(1, 10, 10);
     world.filter =
@@ -75,7 +75,7 @@ fn s05_a_token_that_stays_away_costs_one_new_ring_and_no_message() {
 }
 
 #[test]
-fn s06_second_copies_of_tokens_change_nothing() {
+fn duplicate_tokens_have_no_effect() {
     let mut world = World::together(3, 1);
     world.filter = Some(Box::new(|from, to, message| {
         if is_token(from, to, message) { Fate::Twice(ms(1)) } else { Fate::Arrives }
@@ -89,7 +89,7 @@ fn s06_second_copies_of_tokens_change_nothing() {
 }
 
 #[test]
-fn s07_a_token_that_arrives_after_its_copy_is_ignored() {
+fn token_that_arrives_after_its_retransmission_is_ignored() {
     let mut world = World::together(3, 1);
     let mut left = 1;
     world.filter = Some(Box::new(move |from, to, message| {
@@ -106,7 +106,7 @@ fn s07_a_token_that_arrives_after_its_copy_is_ignored() {
 }
 
 #[test]
-fn s15_a_member_that_falls_with_the_token_before_it_sends_takes_only_its_own_messages() {
+fn token_holder_that_crashes_before_sending_loses_only_its_own_messages() {
     let mut world = World::together(3, 1);
     world.lose(usize::MAX, |_, to, message| to == 0 && is_token(0, 0, message));
     world.run(ms(60)); // the idle token is on its way to node 0
@@ -121,7 +121,7 @@ fn s15_a_member_that_falls_with_the_token_before_it_sends_takes_only_its_own_mes
 }
 
 #[test]
-fn s15_what_a_member_has_sent_before_it_falls_with_the_token_is_delivered_by_all_others() {
+fn messages_sent_before_the_token_holder_crashes_are_delivered() {
     let mut world = World::together(3, 1);
     world.lose(usize::MAX, |from, _, message| from == 0 && is_token(0, 0, message));
     let names = world.send(0, 5, 10);
@@ -133,7 +133,7 @@ fn s15_what_a_member_has_sent_before_it_falls_with_the_token_is_delivered_by_all
 }
 
 #[test]
-fn s16_a_representative_that_falls_with_the_idle_token_is_missed() {
+fn crash_of_a_representative_holding_the_idle_token_is_detected() {
     for tells_closed in [true, false] {
         let mut world = World::together(3, 1);
         world.manners.tells_closed = tells_closed;
@@ -147,7 +147,7 @@ fn s16_a_representative_that_falls_with_the_idle_token_is_missed() {
 }
 
 #[test]
-fn s17_an_idle_ring_rests_and_yet_takes_a_message_at_once() {
+fn idle_ring_rotates_slowly_but_sends_a_message_immediately() {
     for node in 0..3 {
         let mut world = World::together(3, 1);
         let before = world.member(1).figures().rotations;
@@ -162,7 +162,7 @@ fn s17_an_idle_ring_rests_and_yet_takes_a_message_at_once() {
 }
 
 #[test]
-fn s17_a_message_never_waits_for_a_ring_that_rests() {
+fn message_never_waits_for_the_hold_time() {
     let mut world = World::together(3, 1);
     for number in 0..300 {
         // Covers every moment of the occasional rotation of an idle token.
@@ -182,7 +182,7 @@ fn s17_a_message_never_waits_for_a_ring_that_rests() {
 }
 
 #[test]
-fn a_ring_is_whole_only_if_the_token_has_gone_round_since_the_question() {
+fn confirmation_needs_a_full_rotation_after_the_request() {
     for from in 0..3 {
         let mut world = World::together(3, 1);
         // The token is on its way to the confirming member, and the others continue without that
@@ -203,7 +203,7 @@ fn a_ring_is_whole_only_if_the_token_has_gone_round_since_the_question() {
 }
 
 #[test]
-fn s17_if_the_request_for_the_idle_token_is_lost_it_comes_a_little_later() {
+fn idle_token_arrives_after_the_hold_time_if_the_request_is_lost() {
     let mut world = World::together(3, 1);
     assert!(world.run_until(ms(100), |world| world.member(0).held.is_some()));
     let lost = world.lose(usize::MAX, |_, _, message| matches!(message, Message::Release(_)));
@@ -214,7 +214,7 @@ fn s17_if_the_request_for_the_idle_token_is_lost_it_comes_a_little_later() {
 }
 
 #[test]
-fn s59_a_member_that_adds_100_ms_to_each_rotation_slows_the_ring_and_does_not_break_it() {
+fn member_that_adds_100_ms_per_rotation_does_not_break_the_ring() {
     let mut world = World::together(3, 1);
     let slow =
         |from, _: usize, _: &Message| if from == 1 { Fate::Late(ms(100)) } else { Fate::Arrives };
@@ -228,7 +228,7 @@ fn s59_a_member_that_adds_100_ms_to_each_rotation_slows_the_ring_and_does_not_br
 }
 
 #[test]
-fn pitfall_10_a_token_of_an_older_ring_with_the_same_members_is_ignored() {
+fn token_of_an_older_ring_with_the_same_members_is_ignored() {
     let mut world = World::together(3, 1);
     let mut count = 0;
     world.filter = Some(Box::new(move |from, to, message| {
@@ -248,7 +248,7 @@ fn pitfall_10_a_token_of_an_older_ring_with_the_same_members_is_ignored() {
 
 /// Sequence and hop numbers have 64 bits, so they do not wrap where 32-bit ones would.
 #[test]
-fn s12_s13_packets_and_hops_count_on_beyond_31_and_32_bits() {
+fn sequence_and_hop_numbers_pass_31_and_32_bits() {
     for bound in [1_u64 << 31, 1 << 32] {
         let mut world = World::together(3, 1);
         assert!(world.run_until(ms(100), |world| world.member(0).held.is_some()));
@@ -269,7 +269,7 @@ fn s12_s13_packets_and_hops_count_on_beyond_31_and_32_bits() {
 }
 
 #[test]
-fn pitfall_7_a_token_that_is_far_ahead_of_all_packets_costs_a_ring_and_no_member() {
+fn token_far_ahead_of_all_packets_costs_a_ring_but_no_member() {
     let mut world = World::together(3, 1);
     assert!(world.run_until(ms(100), |world| world.member(0).held.is_some()));
     let token = world.hosts[0].ring.as_mut().and_then(|ring| ring.held.as_mut()).unwrap();

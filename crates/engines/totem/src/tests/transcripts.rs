@@ -66,7 +66,7 @@ fn play(command: &str) -> String {
 }
 
 #[test]
-fn rings_send_what_their_transcripts_say() {
+fn rings_match_their_golden_transcripts() {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/rings");
     let before = std::fs::read_to_string(&file).expect("it is there");
     let mut after = String::new();

@@ -1,15 +1,15 @@
 //! Vote counting: which members agree with a vote, and whether their leader can be followed.
 
-use super::vote::{Heard, State};
+use super::vote::{ReceivedVote, State};
 use crate::core::Core;
 use base::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The last vote received from each voter.
-pub(crate) type Votes = BTreeMap<NodeId, Heard>;
+pub(crate) type Votes = BTreeMap<NodeId, ReceivedVote>;
 
 /// The voters that agree with this vote.
-pub(crate) fn supporters(votes: &Votes, heard: &Heard) -> BTreeSet<NodeId> {
+pub(crate) fn supporters(votes: &Votes, heard: &ReceivedVote) -> BTreeSet<NodeId> {
     votes.iter().filter(|(_, vote)| vote.agrees(heard)).map(|(node, _)| *node).collect()
 }
 

@@ -8,7 +8,7 @@
 //!
 //! Deviation: ZooKeeper counts the vote.
 
-use super::vote::{Heard, Vote};
+use super::vote::{ReceivedVote, Vote};
 use crate::core::Core;
 use base::{NodeId, Zxid};
 use std::collections::BTreeMap;
@@ -23,7 +23,7 @@ pub(super) struct EmptyVoter {
 
 impl EmptyVoter {
     /// Records a voter's vote. Returns whether it is the first evidence of an existing history.
-    pub(super) fn note(&mut self, core: &Core, from: NodeId, heard: &Heard) -> bool {
+    pub(super) fn note(&mut self, core: &Core, from: NodeId, heard: &ReceivedVote) -> bool {
         if !core.guards_empty_vote || core.is_lost || core.standing() != (0, Zxid::ZERO) {
             return false;
         }

@@ -6,7 +6,7 @@
 use super::count::{Votes, leader_knows, supporters};
 use super::empty::{self, EmptyVoter};
 use super::mesh::Mesh;
-use super::vote::{Heard, State, Vote, notification};
+use super::vote::{ReceivedVote, State, Vote, notification};
 use crate::core::{Core, NOT_INITIALISED, millis, tell};
 use base::{NodeId, Time};
 use broadcast::Output;
@@ -29,7 +29,7 @@ pub(crate) struct Looking {
     settled: Votes,
     /// The last vote of each looking voter, with its arrival time. Used only if this member has no
     /// vote of its own.
-    joinable: BTreeMap<NodeId, (Heard, Time)>,
+    joinable: BTreeMap<NodeId, (ReceivedVote, Time)>,
     /// When this member returns to an earlier round, if the voters are still in that round.
     back_at: Option<Time>,
     /// The current interval between retransmissions of the vote.
@@ -110,8 +110,8 @@ impl Looking {
         }
     }
 
-    fn own(&self, core: &Core) -> Heard {
-        Heard { vote: self.proposal, round: core.round, state: State::Looking, version: 2 }
+    fn own(&self, core: &Core) -> ReceivedVote {
+        ReceivedVote { vote: self.proposal, round: core.round, state: State::Looking, version: 2 }
     }
 
     /// Handles an expired deadline. Returns the outcome if the election is now decided.
@@ -151,7 +151,7 @@ impl Looking {
         core: &mut Core,
         mesh: &mut Mesh,
         from: NodeId,
-        heard: Heard,
+        heard: ReceivedVote,
         now: Time,
         out: &mut Vec<Output>,
     ) -> Option<Decided> {
@@ -192,7 +192,7 @@ impl Looking {
         core: &mut Core,
         mesh: &mut Mesh,
         from: NodeId,
-        heard: Heard,
+        heard: ReceivedVote,
         now: Time,
         out: &mut Vec<Output>,
     ) {
@@ -275,7 +275,12 @@ impl Looking {
     /// A later configuration that only this member has seen is not consulted, because its quorum
     /// may require this member itself. Deviation: ZooKeeper requires a quorum of both
     /// configurations, and then never joins.
-    fn heard_settled(&mut self, core: &mut Core, from: NodeId, heard: Heard) -> Option<Decided> {
+    fn heard_settled(
+        &mut self,
+        core: &mut Core,
+        from: NodeId,
+        heard: ReceivedVote,
+    ) -> Option<Decided> {
         if !may_win(core, &heard.vote) {
             return None;
         }

@@ -5,7 +5,7 @@
 //! matters, so it replaces any unsent one. Source: ZooKeeper's `QuorumCnxManager`.
 
 use super::settings::Settings;
-use super::vote::Heard;
+use super::vote::ReceivedVote;
 use crate::ELECTION;
 use crate::core::{Core, tell};
 use crate::ensemble::{node, sid};
@@ -77,7 +77,7 @@ struct Peer {
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Message {
     pub(crate) from: NodeId,
-    pub(crate) heard: Heard,
+    pub(crate) heard: ReceivedVote,
     /// The text of the sender's configuration.
     pub(crate) configuration: Option<String>,
     pub(crate) identity: Option<Identity>,
@@ -328,7 +328,7 @@ impl Mesh {
                     let Ok(said) = Notification::decode(&frame[MESSAGE_HEAD..]) else { continue };
                     let configuration = said.config.map(str::to_owned);
                     let (heard, (rest, identity)) =
-                        (Heard::from_wire(&said), Identity::split(&frame));
+                        (ReceivedVote::from_wire(&said), Identity::split(&frame));
                     let settings = Settings::of_suffix(rest).unwrap_or_default();
                     messages.push(Message { from, heard, configuration, identity, settings });
                 }

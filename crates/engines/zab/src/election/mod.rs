@@ -24,4 +24,4 @@ pub(crate) use files::OtherFiles;
 pub(crate) use looking::{Decided, Looking};
 pub(crate) use mesh::Mesh;
 pub(crate) use settings::Settings;
-pub(crate) use vote::{Heard, Vote, notification};
+pub(crate) use vote::{ReceivedVote, Vote, notification};

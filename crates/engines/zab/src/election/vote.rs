@@ -42,7 +42,7 @@ impl Vote {
 
 /// A vote received from another member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Heard {
+pub(crate) struct ReceivedVote {
     pub(crate) vote: Vote,
     /// The sender's round. Votes of looking members are compared only within the same round.
     pub(crate) round: i64,
@@ -60,9 +60,9 @@ pub(crate) enum State {
     Observing,
 }
 
-impl Heard {
-    pub(crate) fn from_wire(notification: &Notification<'_>) -> Heard {
-        Heard {
+impl ReceivedVote {
+    pub(crate) fn from_wire(notification: &Notification<'_>) -> ReceivedVote {
+        ReceivedVote {
             vote: Vote {
                 leader: node(notification.leader),
                 zxid: Zxid(notification.zxid),
@@ -86,7 +86,7 @@ impl Heard {
     /// Whether both votes count for the same leader. Votes of looking members must be equal.
     /// Members that already have a leader may have joined it at different times, so their zxids and
     /// rounds may differ.
-    pub(crate) fn agrees(&self, other: &Heard) -> bool {
+    pub(crate) fn agrees(&self, other: &ReceivedVote) -> bool {
         if self.state == State::Looking || other.state == State::Looking {
             return self.vote == other.vote && self.round == other.round;
         }

@@ -1,7 +1,7 @@
 //! Election notifications from other members: which ones count, and how this member responds.
 
 use super::{Role, Zab};
-use crate::election::{Heard, Vote, notification};
+use crate::election::{ReceivedVote, Vote, notification};
 use crate::learner::is_observer;
 use base::{Lsn, NodeId, Time};
 use broadcast::{LinkId, Output};
@@ -10,7 +10,7 @@ use wire::quorum::ServerState;
 
 impl Zab {
     /// Handles bytes received on an election connection.
-    pub(super) fn notifications_came(
+    pub(super) fn notifications_received(
         &mut self,
         link: LinkId,
         bytes: Bytes,
@@ -19,7 +19,7 @@ impl Zab {
     ) {
         for message in self.mesh.received(&mut self.core, link, bytes, out) {
             if let Err(reason) = self.core.check_identity(message.identity) {
-                return self.refuse_stranger(link, message.from, reason, now, out);
+                return self.refuse_foreign_member(link, message.from, reason, now, out);
             }
             self.core.note_settings(message.from, &message.settings, out);
             if let Some(text) = &message.configuration {
@@ -36,7 +36,7 @@ impl Zab {
 
     /// Closes the connection to a member of another ensemble. A notification is sent first, so that
     /// the peer also logs the reason, or joins this ensemble if its own identity is only tentative.
-    fn refuse_stranger(
+    fn refuse_foreign_member(
         &mut self,
         link: LinkId,
         from: NodeId,
@@ -57,7 +57,7 @@ impl Zab {
     pub(super) fn notified(
         &mut self,
         from: NodeId,
-        heard: Heard,
+        heard: ReceivedVote,
         now: Time,
         out: &mut Vec<Output>,
     ) {

@@ -118,19 +118,19 @@ mod tests {
     const RING: &[Zxid] = &[z(1, 7), z(1, 8), z(2, 1), z(2, 2)];
 
     #[test]
-    fn who_is_there_gets_an_empty_difference() {
+    fn up_to_date_learner_gets_an_empty_diff() {
         assert_eq!(plan(at(2, 2), RING, at(2, 2)), Plan::Diff { upto: at(2, 2), from: 4 });
         assert_eq!(plan(at(3, 0), RING, at(3, 0)), Plan::Diff { upto: at(3, 0), from: 4 });
     }
 
     #[test]
-    fn who_lacks_the_end_gets_it() {
+    fn lagging_learner_gets_the_missing_entries() {
         assert_eq!(plan(at(1, 7), RING, at(2, 2)), Plan::Diff { upto: at(2, 2), from: 1 });
         assert_eq!(plan(at(2, 2), RING, at(3, 0)), Plan::Diff { upto: at(2, 2), from: 4 });
     }
 
     #[test]
-    fn who_has_more_cuts_it() {
+    fn learner_with_extra_entries_truncates_them() {
         assert_eq!(plan(at(2, 5), RING, at(2, 2)), Plan::Trunc { to: at(2, 2), from: 4 });
         assert_eq!(plan(at(1, 9), RING, at(2, 2)), Plan::Snap, "not across an epoch");
         let ring = [at(1, 7), at(1, 8), at(1, 12)];
@@ -138,14 +138,14 @@ mod tests {
     }
 
     #[test]
-    fn where_an_epoch_begins_nothing_is_cut() {
+    fn learner_at_the_start_of_an_epoch_is_not_truncated() {
         assert_eq!(plan(at(2, 0), RING, at(2, 2)), Plan::Diff { upto: at(2, 2), from: 2 });
         let nothing = Plan::Diff { upto: at(2, 2), from: 4 };
         assert_eq!(plan(at(3, 0), RING, at(4, 0)), nothing, "a leader without a proposal");
     }
 
     #[test]
-    fn who_is_between_the_entries_and_the_place_before_them_needs_no_log() {
+    fn learner_in_the_gap_before_the_cached_entries_needs_no_log() {
         let plan = |p, before, entries: &[Zxid]| {
             choose(p, Some(before), entries.iter().copied(), at(4, 0))
         };
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_right_before_the_entries_gets_them_all() {
+    fn learner_just_before_the_cached_entries_gets_them_all() {
         let before = Some(at(1, 6));
         let plan = choose(at(1, 6), before, RING.iter().copied(), at(2, 2));
         assert_eq!(plan, Plan::Diff { upto: at(2, 2), from: 0 });
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_far_behind_needs_the_log() {
+    fn learner_far_behind_needs_the_log() {
         assert_eq!(plan(at(1, 6), RING, at(2, 2)), Plan::ReadLog);
         assert_eq!(plan(at(1, 6), &[], at(2, 0)), Plan::ReadLog);
         assert_eq!(plan(at(2, 6), &[], at(2, 0)), Plan::Trunc { to: at(2, 0), from: 0 });

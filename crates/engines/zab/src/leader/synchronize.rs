@@ -30,7 +30,7 @@ impl Leading {
         } else {
             plan
         };
-        if self.must_wait(core, p, plan) || self.waits_its_turn(core, link, plan) {
+        if self.must_wait(core, p, plan) || self.is_throttled(core, link, plan) {
             return;
         }
         if plan == Plan::ReadLog && core.limits.read_log == ReadLogLimit::Host {
@@ -62,7 +62,7 @@ impl Leading {
     }
 
     /// Whether an observer must wait because too many learners are being synchronized.
-    fn waits_its_turn(&self, core: &Core, link: LinkId, plan: Plan) -> bool {
+    fn is_throttled(&self, core: &Core, link: LinkId, plan: Plan) -> bool {
         let observes = self.learners.get(&link).is_some_and(|learner| learner.observes);
         observes && !self.is_early(core, link) && is_full(core, &self.learners, plan)
     }
@@ -86,7 +86,7 @@ impl Leading {
         let Some(learner) = self.learners.get_mut(&link) else { return };
         let Stage::ReadingLog(p) = learner.stage else { return };
         let (plan, log) = choose_with_log(core, p, log, decided(core, self.phase));
-        if self.waits_its_turn(core, link, plan) {
+        if self.is_throttled(core, link, plan) {
             if let Some(learner) = self.learners.get_mut(&link) {
                 learner.stage = Stage::Promised(p);
             }
@@ -107,7 +107,7 @@ impl Leading {
     ) {
         let Some(learner) = self.learners.get_mut(&link) else { return };
         let (last, decided) = decided(core, self.phase);
-        let to = ForWhom { link, observes: learner.observes, epoch: self.epoch };
+        let to = SyncTarget { link, observes: learner.observes, epoch: self.epoch };
         let frame = put_difference(core, to, (plan, log), (last, decided), out);
         learner.was_sent(plan, p, last, out);
         self.send(link, frame, Lsn::ZERO, out);
@@ -189,7 +189,7 @@ impl Leading {
 }
 
 /// The learner to synchronize.
-pub(crate) struct ForWhom {
+pub(crate) struct SyncTarget {
     pub(crate) link: LinkId,
     pub(crate) observes: bool,
     /// The epoch that NEWLEADER names.
@@ -247,12 +247,12 @@ pub(crate) fn choose_with_log<'l>(
 /// memory, if the plan uses them.
 pub(crate) fn put_difference(
     core: &Core,
-    to: ForWhom,
+    to: SyncTarget,
     (plan, log): (Plan, &[(Zxid, Item)]),
     (last, decided): (Zxid, usize),
     out: &mut Vec<Output>,
 ) -> Vec<u8> {
-    let ForWhom { link, observes, epoch } = to;
+    let SyncTarget { link, observes, epoch } = to;
     let mut frame = Vec::new();
     let from = match plan {
         Plan::Diff { upto, from } => {

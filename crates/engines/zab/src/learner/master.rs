@@ -19,7 +19,7 @@ use crate::leader::peers::{Learner, Learners, Stage};
 use base::{Lsn, NodeId, Time};
 use broadcast::{LinkId, Output};
 use bytes::Bytes;
-use relay::Asked;
+use relay::PendingRequests;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use trace::Ensemble as Event;
@@ -38,7 +38,7 @@ pub(crate) struct ObserverMaster {
     /// The next attempt to open the port, if the last one failed.
     listen_at: Option<Time>,
     /// Requests that were relayed to the leader and await a response.
-    asked: Asked,
+    asked: PendingRequests,
     /// The sessions that have been active on observers since the last response to a leader's ping,
     /// each with its timeout in ms.
     touched: BTreeMap<i64, i32>,
@@ -59,7 +59,7 @@ impl ObserverMaster {
             observers: Learners::new(),
             tick_at: now + core.limits.tick / 2,
             listen_at: None,
-            asked: Asked::default(),
+            asked: PendingRequests::default(),
             touched: BTreeMap::new(),
         };
         master.listen(core, out);

@@ -30,7 +30,7 @@ fn refused(room: &mut Room, link: LinkId, reason: &str) {
 }
 
 #[test]
-fn first_packets_that_are_none() {
+fn invalid_first_packets_are_rejected() {
     let info = |version: i32, config_version: i64, id: i64| {
         let mut info = LearnerInfo::new(id, config_version);
         info.protocol_version = version;
@@ -74,7 +74,7 @@ fn first_packets_that_are_none() {
 }
 
 #[test]
-fn packets_out_of_turn() {
+fn unexpected_handshake_packets_are_rejected() {
     let cases: [(&[(PacketKind, i64)], &str); 4] = [
         (&[(PacketKind::Ack, 0)], "expected ACKEPOCH, got packet 3"),
         (&[(PacketKind::AckEpoch, 0)], ""), // no epoch
@@ -92,7 +92,7 @@ fn packets_out_of_turn() {
 }
 
 #[test]
-fn another_acknowledgement_than_that_of_newleader() {
+fn wrong_zxid_in_newleader_ack_is_rejected() {
     for zxid in [z(1, 1), z(2, 0), 0] {
         let mut room = serving();
         let link = room.learner(1, 3, PacketKind::FollowerInfo);
@@ -112,7 +112,7 @@ fn follower(room: &mut Room) -> LinkId {
 }
 
 #[test]
-fn an_acknowledgement_of_nothing_counts_for_nothing() {
+fn ack_of_an_unknown_zxid_is_ignored() {
     let mut room = serving();
     let link = follower(&mut room);
     room.hold_disk(2);
@@ -166,7 +166,7 @@ fn garbage_on_the_election_port() {
 }
 
 #[test]
-fn election_messages_of_bad_lengths_and_unreadable_ones() {
+fn unreadable_notification_is_skipped_but_bad_length_closes_the_link() {
     let mut room = Room::empty(&ensemble_text(3, 0));
     room.play(3);
     room.restart(1);
@@ -200,7 +200,7 @@ fn under_peer() -> (Room, LinkId) {
 }
 
 #[test]
-fn a_leader_that_says_what_cannot_be_is_left() {
+fn follower_leaves_a_leader_that_sends_invalid_packets() {
     let p = |zxid: i64| packet(PacketKind::Proposal, zxid, Some(b"x"));
     let cases = [
         (vec![packet(PacketKind::Commit, z(1, 1), None)], "was not proposed"),
@@ -227,7 +227,7 @@ fn a_leader_that_says_what_cannot_be_is_left() {
 }
 
 #[test]
-fn a_leader_that_says_what_is_out_of_turn_is_left() {
+fn follower_leaves_a_leader_that_sends_unexpected_handshake_packets() {
     let cases = [
         (packet(PacketKind::Diff, 0, None), "expected LEADERINFO"),
         (packet(PacketKind::UpToDate, -1, None), "expected LEADERINFO"),

@@ -11,7 +11,7 @@ fn three_members_elect_the_largest_id_and_take_proposals() {
 }
 
 #[test]
-fn the_others_go_on_when_the_leader_crashes() {
+fn ensemble_continues_after_the_leader_crashes() {
     let mut room = Room::of(3);
     room.elect();
     room.propose(3, &["a", "b"]);
@@ -25,7 +25,7 @@ fn the_others_go_on_when_the_leader_crashes() {
 }
 
 #[test]
-fn a_minority_serves_nobody() {
+fn a_minority_has_no_leader() {
     let mut room = Room::of(3);
     room.settle();
     room.crash(1);
@@ -45,7 +45,7 @@ fn one_member_alone_is_a_quorum_of_itself() {
 }
 
 #[test]
-fn frames_may_come_byte_by_byte() {
+fn frames_may_arrive_byte_by_byte() {
     let mut room = Room::of(3);
     room.cut_into(1);
     room.elect();

@@ -8,7 +8,7 @@ use trace::Ensemble as Event;
 use wire::quorum::PeerState;
 
 #[test]
-fn scenario_49_of_a_pipeline_the_survivors_keep_a_prefix() {
+fn survivors_keep_a_prefix_of_pipelined_proposals() {
     for reached in 0..=4 {
         let mut room = Room::of(3);
         room.elect();
@@ -32,7 +32,7 @@ fn scenario_49_of_a_pipeline_the_survivors_keep_a_prefix() {
 /// The Zab paper's counterexample for Paxos: P1 has A and B in flight, and Paxos could keep B but
 /// lose A.
 #[test]
-fn scenario_50_no_later_entry_of_a_primary_is_kept_without_the_earlier_one() {
+fn no_later_entry_of_a_primary_is_kept_without_the_earlier_one() {
     let mut room = Room::of(3);
     room.elect();
     room.hold(3, 1, QUORUM);
@@ -52,7 +52,7 @@ fn scenario_50_no_later_entry_of_a_primary_is_kept_without_the_earlier_one() {
 }
 
 #[test]
-fn scenario_51_nothing_is_decided_before_what_is_ahead_of_it() {
+fn entries_commit_in_order() {
     let mut room = Room::of(3);
     room.elect();
     room.crash(2);
@@ -73,7 +73,7 @@ fn scenario_51_nothing_is_decided_before_what_is_ahead_of_it() {
 }
 
 #[test]
-fn scenario_53_what_an_older_connection_brings_is_ignored() {
+fn data_from_an_older_connection_is_ignored() {
     let mut room = Room::of(3);
     room.elect();
     room.hold(3, 1, QUORUM);
@@ -86,7 +86,7 @@ fn scenario_53_what_an_older_connection_brings_is_ignored() {
 }
 
 #[test]
-fn scenario_54_a_leader_without_quorum_steps_down_and_does_not_know_what_becomes_of_it() {
+fn leader_without_quorum_steps_down_with_outcomes_unknown() {
     let mut room = Room::of(3);
     room.elect();
     room.hold(3, 1, QUORUM);
@@ -102,7 +102,7 @@ fn scenario_54_a_leader_without_quorum_steps_down_and_does_not_know_what_becomes
 }
 
 #[test]
-fn scenario_54_a_leader_that_hears_nobody_steps_down_within_the_limit() {
+fn leader_with_silent_followers_steps_down_within_sync_limit() {
     let mut room = Room::of(3);
     room.elect();
     for follower in [1, 2] {
@@ -116,7 +116,7 @@ fn scenario_54_a_leader_that_hears_nobody_steps_down_within_the_limit() {
 /// The leader is established once its own disk is ready. By then, the follower that completed its
 /// quorum has crashed.
 #[test]
-fn scenario_54_a_leader_that_lost_its_quorum_before_it_was_established_steps_down() {
+fn leader_that_lost_its_quorum_before_it_was_established_steps_down() {
     let mut room = Room::empty(&ensemble_text(3, 0));
     room.restart(1);
     room.restart(3);
@@ -130,7 +130,7 @@ fn scenario_54_a_leader_that_lost_its_quorum_before_it_was_established_steps_dow
 }
 
 #[test]
-fn scenario_55_a_write_without_quorum_survives_everywhere_or_nowhere() {
+fn write_without_quorum_survives_everywhere_or_nowhere() {
     for survives in [false, true] {
         let mut room = Room::of(3);
         room.elect();
@@ -151,7 +151,7 @@ fn scenario_55_a_write_without_quorum_survives_everywhere_or_nowhere() {
 }
 
 #[test]
-fn scenario_56_an_old_leaders_tail_is_cut() {
+fn old_leaders_uncommitted_tail_is_truncated() {
     let mut room = Room::of(3);
     room.elect();
     room.propose(3, &["a"]);
@@ -169,7 +169,7 @@ fn scenario_56_an_old_leaders_tail_is_cut() {
 }
 
 #[test]
-fn scenario_57_an_old_leaders_tail_that_another_kept_stays() {
+fn old_leaders_tail_survives_if_a_follower_has_it() {
     let mut room = Room::of(3);
     room.elect();
     room.hold(3, 1, QUORUM);
@@ -184,7 +184,7 @@ fn scenario_57_an_old_leaders_tail_that_another_kept_stays() {
 }
 
 #[test]
-fn scenario_62_zk_1277_an_epoch_ends_before_its_counter_does() {
+fn zk_1277_epoch_ends_before_the_counter_overflows() {
     let mut room = Room::empty(&ensemble_text(3, 0));
     room.setup.limits.counter_max = 4;
     room.start_all();
@@ -201,7 +201,7 @@ fn scenario_62_zk_1277_an_epoch_ends_before_its_counter_does() {
 }
 
 #[test]
-fn scenario_62_a_batch_over_the_end_is_kept() {
+fn batch_that_crosses_the_counter_limit_is_kept() {
     let mut room = Room::empty(&ensemble_text(3, 0));
     room.setup.limits.counter_max = 2;
     room.start_all();
@@ -212,7 +212,7 @@ fn scenario_62_a_batch_over_the_end_is_kept() {
 }
 
 #[test]
-fn scenario_63_a_slow_follower_is_left_and_comes_back() {
+fn slow_follower_is_dropped_and_rejoins() {
     let mut room = Room::of(3);
     room.elect();
     room.hold_disk(1);
@@ -227,7 +227,7 @@ fn scenario_63_a_slow_follower_is_left_and_comes_back() {
 }
 
 #[test]
-fn scenario_64_followers_decide_before_the_leaders_disk_and_it_applies_when_it_has() {
+fn followers_commit_without_the_leaders_disk_and_the_leader_applies_once_durable() {
     let mut room = Room::of(3);
     room.elect();
     room.hold_disk(3);
@@ -239,7 +239,7 @@ fn scenario_64_followers_decide_before_the_leaders_disk_and_it_applies_when_it_h
 }
 
 #[test]
-fn scenario_65_a_leader_that_slept_finds_itself_deposed() {
+fn paused_leader_detects_that_it_was_deposed() {
     let mut room = Room::of(3);
     room.elect();
     room.propose(3, &["a"]);
@@ -255,7 +255,7 @@ fn scenario_65_a_leader_that_slept_finds_itself_deposed() {
 }
 
 #[test]
-fn scenario_66_a_leader_that_hears_no_answers_steps_down() {
+fn leader_that_receives_no_responses_steps_down() {
     let mut room = Room::of(3);
     room.elect();
     room.hold(1, 3, QUORUM);
@@ -270,7 +270,7 @@ fn scenario_66_a_leader_that_hears_no_answers_steps_down() {
 }
 
 #[test]
-fn a_proposal_for_another_place_is_refused_alone() {
+fn only_the_proposal_with_a_wrong_zxid_is_rejected() {
     let mut room = Room::of(1);
     room.elect();
     room.propose(1, &["a"]);

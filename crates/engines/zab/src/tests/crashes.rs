@@ -67,7 +67,7 @@ fn nothing_is_lost(mut room: Room) {
 /// The promises and acknowledgements of 2 are lost with its disk. Member 1, which never had those
 /// entries, must not form a quorum with 2 until 2 has recovered all of them.
 #[test]
-fn who_lost_its_disk_votes_when_it_stands_in_an_epoch_and_not_when_it_has_a_state() {
+fn member_with_lost_disk_votes_only_after_installing_an_epoch() {
     let mut came_back = [false, false];
     for steps in 0..8 {
         let mut room = after_a_loss(|room| room.hold_disk(2));
@@ -90,7 +90,7 @@ fn who_lost_its_disk_votes_when_it_stands_in_an_epoch_and_not_when_it_has_a_stat
 }
 
 #[test]
-fn who_lost_its_disk_does_not_vote_between_the_state_and_what_comes_behind_it() {
+fn member_with_lost_disk_does_not_vote_with_only_a_snapshot() {
     let mut came = [false, false];
     for frames in 0..8 {
         let mut room = after_a_loss(|room| room.hold(3, 2, QUORUM));
@@ -113,7 +113,7 @@ fn who_lost_its_disk_does_not_vote_between_the_state_and_what_comes_behind_it() 
 }
 
 #[test]
-fn scenario_39_a_joiner_may_crash_after_each_of_its_durable_steps() {
+fn joining_member_may_crash_after_each_durable_step() {
     for way in [Way::Diff, Way::Trunc, Way::Snap] {
         for steps in 0..12 {
             let mut room = ensemble(way);
@@ -141,7 +141,7 @@ fn scenario_39_a_joiner_may_crash_after_each_of_its_durable_steps() {
 }
 
 #[test]
-fn scenario_40_a_leader_may_crash_while_it_synchronizes() {
+fn leader_may_crash_during_synchronization() {
     // The number of learner packets that arrive before the crash: FOLLOWERINFO, ACKEPOCH, ACK, ACK.
     for packets in 0..5 {
         for reached in [1, 2] {
@@ -172,7 +172,7 @@ fn scenario_40_a_leader_may_crash_while_it_synchronizes() {
 }
 
 #[test]
-fn scenario_40_a_leader_may_crash_after_uptodate_to_one() {
+fn leader_may_crash_after_sending_uptodate_to_one_follower() {
     let mut room = Room::empty(&ensemble_text(3, 0));
     for id in [1, 2] {
         room.give(id, (1, 1), &[]);
@@ -188,7 +188,7 @@ fn scenario_40_a_leader_may_crash_after_uptodate_to_one() {
 }
 
 #[test]
-fn scenario_58_what_is_acknowledged_survives_a_crash_of_all() {
+fn acknowledged_entries_survive_a_crash_of_all_members() {
     let mut room = Room::of(3);
     room.elect();
     room.propose(3, &["a", "b"]);
@@ -199,7 +199,7 @@ fn scenario_58_what_is_acknowledged_survives_a_crash_of_all() {
 }
 
 #[test]
-fn scenario_59_one_of_the_least_quorum_is_enough_to_keep_it() {
+fn entry_survives_on_one_member_of_a_minimal_quorum() {
     for other in [1, 2] {
         let mut room = Room::of(3);
         room.elect();
@@ -218,7 +218,7 @@ fn scenario_59_one_of_the_least_quorum_is_enough_to_keep_it() {
 }
 
 #[test]
-fn scenario_60_a_follower_whose_disk_fails_leaves() {
+fn follower_whose_disk_fails_leaves() {
     let mut room = Room::of(3);
     room.elect();
     room.propose(3, &["a"]);
@@ -235,7 +235,7 @@ fn scenario_60_a_follower_whose_disk_fails_leaves() {
 }
 
 #[test]
-fn scenario_60_zk_4882_a_leader_whose_disk_fails_stops() {
+fn zk_4882_leader_whose_disk_fails_stops() {
     let mut room = Room::of(3);
     room.elect();
     room.propose(3, &["a"]);

@@ -11,7 +11,7 @@ use wire::quorum::PacketKind;
 /// The in-memory state that was kept across an election hid entries that were logged but not
 /// applied.
 #[test]
-fn scenario_43_zk_2845_what_is_logged_and_not_decided_is_not_hidden() {
+fn zk_2845_logged_but_uncommitted_entries_are_not_hidden() {
     let mut room = Room::of(3);
     room.elect();
     room.hold(3, 1, QUORUM);
@@ -32,7 +32,7 @@ fn scenario_43_zk_2845_what_is_logged_and_not_decided_is_not_hidden() {
 
 /// A zxid within the range of the leader's entries, but not among them, got a plain DIFF.
 #[test]
-fn scenario_44_zk_1154_a_zxid_in_range_is_looked_up() {
+fn zk_1154_a_zxid_in_range_is_looked_up() {
     let mut room = Room::empty(&ensemble_text(3, 0));
     for id in [1, 2] {
         room.give(id, (2, 2), &[(z(1, 1), "a"), (z(2, 1), "b"), (z(2, 2), "c")]);
@@ -49,7 +49,7 @@ fn scenario_44_zk_1154_a_zxid_in_range_is_looked_up() {
 
 /// NEWLEADER was acknowledged before the DIFF was on disk.
 #[test]
-fn scenario_45_zk_3911_newleader_is_acknowledged_when_the_history_is_durable() {
+fn zk_3911_newleader_is_acknowledged_when_the_history_is_durable() {
     let mut room = Room::empty(&ensemble_text(3, 0));
     room.give(1, (1, 1), &[]);
     room.give(3, (1, 1), &[(z(1, 1), "a")]);
@@ -73,7 +73,7 @@ fn scenario_45_zk_3911_newleader_is_acknowledged_when_the_history_is_durable() {
 
 /// The epoch was written before the history.
 #[test]
-fn scenario_46_zk_4643_the_epoch_is_written_behind_the_history() {
+fn zk_4643_the_epoch_is_written_after_the_history() {
     for durable in 0..4 {
         let mut room = Room::empty(&ensemble_text(3, 0));
         room.give(1, (1, 1), &[]);
@@ -99,7 +99,7 @@ fn scenario_46_zk_4643_the_epoch_is_written_behind_the_history() {
 
 /// The history was handed to the log's thread, and acknowledged before it was synced.
 #[test]
-fn scenario_47_zk_4646_zk_4785_an_acknowledgement_waits_for_the_sync_itself() {
+fn zk_4646_zk_4785_an_acknowledgement_waits_for_fsync() {
     let mut room = Room::empty(&ensemble_text(3, 0));
     room.give(1, (1, 1), &[]);
     for id in [2, 3] {
@@ -140,7 +140,7 @@ fn zk_4685_joining_under_load_succeeds() {
 
 /// A COMMIT between NEWLEADER and UPTODATE found an empty queue.
 #[test]
-fn zk_4394_a_commit_behind_newleader_finds_its_proposal() {
+fn zk_4394_a_commit_after_newleader_finds_its_proposal() {
     let mut room = Room::of(3);
     room.elect();
     room.crash(1);
@@ -160,7 +160,7 @@ fn zk_4394_a_commit_behind_newleader_finds_its_proposal() {
 
 /// The synchronized entries were not yet applied when the follower began to serve.
 #[test]
-fn zk_3023_a_follower_serves_all_that_it_was_synchronized_to() {
+fn zk_3023_follower_applies_synchronized_entries_before_serving() {
     let mut room = Room::of(3);
     room.elect();
     room.propose(3, &["a"]);
@@ -173,7 +173,7 @@ fn zk_3023_a_follower_serves_all_that_it_was_synchronized_to() {
 
 /// A snapshot that existed only in memory counted as history.
 #[test]
-fn scenario_42_zk_3642_a_state_counts_when_it_is_on_the_disk() {
+fn zk_3642_a_snapshot_counts_only_once_durable() {
     let mut room = Room::empty(&ensemble_text(3, 0));
     room.setup.limits.force_snapshot = true;
     room.restart(2);
@@ -200,7 +200,7 @@ fn scenario_42_zk_3642_a_state_counts_when_it_is_on_the_disk() {
 
 /// NEWLEADER was queued before the proposals that were made during a snapshot transfer.
 #[test]
-fn zk_3104_what_is_proposed_while_a_state_is_sent_is_not_missed() {
+fn zk_3104_proposals_during_a_snapshot_transfer_are_not_missed() {
     let mut room = Room::empty(&ensemble_text(3, 0));
     room.setup.limits.force_snapshot = true;
     room.restart(2);
@@ -223,7 +223,7 @@ fn zk_3104_what_is_proposed_while_a_state_is_sent_is_not_missed() {
 
 /// A follower's cache of recent entries had a gap, which it passed on when it became leader.
 #[test]
-fn scenario_48_zk_4925_who_was_given_a_state_serves_no_hole() {
+fn zk_4925_leader_restored_from_a_snapshot_serves_no_gap() {
     let mut room = Room::of(3);
     room.elect();
     room.propose(3, &["a"]);
@@ -246,7 +246,7 @@ fn scenario_48_zk_4925_who_was_given_a_state_serves_no_hole() {
 
 /// A leader's DIFF has a gap, which must not reach the follower's log.
 #[test]
-fn zk_4925_a_follower_takes_no_difference_with_a_hole() {
+fn zk_4925_follower_rejects_a_diff_with_a_gap() {
     let mut room = Room::empty(&ensemble_text(3, 0));
     room.play(2);
     room.play(3);
@@ -263,7 +263,7 @@ fn zk_4925_a_follower_takes_no_difference_with_a_hole() {
 
 /// A DIFF that was read from the log skipped over a gap.
 #[test]
-fn scenario_31_zk_2846_zk_2418_a_log_with_a_gap_is_not_served() {
+fn zk_2846_zk_2418_a_log_with_a_gap_is_not_served() {
     let gaps: [&[(i64, &str)]; 3] = [
         &[(1, "a"), (2, "b"), (3, "c")], // ends before the entries in memory
         &[(1, "a"), (3, "c"), (4, "d"), (5, "e")], // a gap in the middle
@@ -289,7 +289,7 @@ fn scenario_31_zk_2846_zk_2418_a_log_with_a_gap_is_not_served() {
 
 /// The bounds of the entries in memory were wrong after a start.
 #[test]
-fn zk_3526_zk_4352_who_is_behind_the_entries_in_memory_is_not_in_their_range() {
+fn zk_3526_zk_4352_learner_behind_the_cached_entries_catches_up() {
     let mut room = Room::empty(&ensemble_text(3, 0));
     room.setup.limits.recent_entries = 1;
     let all = [(z(1, 1), "a"), (z(1, 2), "b"), (z(1, 3), "c")];
@@ -306,7 +306,7 @@ fn zk_3526_zk_4352_who_is_behind_the_entries_in_memory_is_not_in_their_range() {
 
 /// Crashes after each step of writing the epochs. The vote must match the epochs on disk.
 #[test]
-fn zk_4269_zk_1653_zk_335_zk_582_epochs_are_what_the_disk_says() {
+fn zk_4269_zk_1653_zk_335_zk_582_epochs_match_the_disk_after_a_crash() {
     for records in 0..3 {
         let mut room = Room::of(3);
         room.elect();
@@ -338,7 +338,7 @@ fn zk_4269_zk_1653_zk_335_zk_582_epochs_are_what_the_disk_says() {
 
 /// A member without a usable state must not vote as if it had one.
 #[test]
-fn zk_2678_a_member_that_needs_a_state_has_no_vote() {
+fn zk_2678_a_member_that_needs_a_snapshot_has_no_vote() {
     let mut room = Room::empty(&ensemble_text(3, 0));
     for id in [1, 2] {
         room.give(id, (1, 1), &[(z(1, 1), "a")]);

@@ -8,7 +8,7 @@ use wire::quorum::PeerState;
 use wire::quorum::ServerState::Looking;
 
 #[test]
-fn scenario_03_the_longest_history_comes_too_late_and_is_cut() {
+fn longest_history_is_truncated_if_it_joins_too_late() {
     let mut room = Room::empty(&ensemble_text(3, 0));
     room.give(1, (1, 1), &[(z(1, 1), "a")]);
     room.give(2, (1, 1), &[(z(1, 1), "a")]);
@@ -23,7 +23,7 @@ fn scenario_03_the_longest_history_comes_too_late_and_is_cut() {
 }
 
 #[test]
-fn scenario_04_a_leader_without_a_quorum_gives_way_to_a_longer_history() {
+fn leader_without_a_quorum_yields_to_a_longer_history() {
     let mut room = Room::empty(&ensemble_text(3, 0));
     room.give(1, (1, 1), &[(z(1, 1), "a")]);
     room.give(2, (1, 1), &[(z(1, 1), "a")]);
@@ -39,7 +39,7 @@ fn scenario_04_a_leader_without_a_quorum_gives_way_to_a_longer_history() {
 }
 
 #[test]
-fn scenario_04_a_follower_that_is_ahead_is_refused() {
+fn follower_that_is_ahead_is_rejected() {
     let mut room = led_by_3();
     let link = room.learner(1, 3, PacketKind::FollowerInfo);
     room.promise(1, link, 1, z(1, 1));
@@ -63,7 +63,7 @@ fn led_by_3() -> Room {
 }
 
 #[test]
-fn scenario_14_a_leader_whose_voter_follows_another_looks_again() {
+fn leader_whose_voter_follows_another_starts_a_new_election() {
     let mut room = led_by_3();
     room.run(ms(19_000));
     assert_eq!(room.status(3).role, PeerState::Leading);
@@ -75,7 +75,7 @@ fn scenario_14_a_leader_whose_voter_follows_another_looks_again() {
 /// The elected member may still be waiting for a better vote, and so may its voters, so the timeout
 /// must include that wait. Found by seed 38433 of the engine simulation.
 #[test]
-fn who_decided_waits_for_those_who_still_wait_for_a_better_vote() {
+fn timeout_after_an_election_includes_the_finalize_wait() {
     let mut room = led_by_3();
     room.run(ms(20_100));
     assert_eq!(room.status(3).role, PeerState::Leading);
@@ -96,7 +96,7 @@ fn who_decided_waits_for_those_who_still_wait_for_a_better_vote() {
 }
 
 #[test]
-fn scenario_15_a_promised_epoch_is_not_used_again_when_its_leader_dies() {
+fn promised_epoch_is_not_reused_after_its_leader_dies() {
     let mut room = Room::empty(&ensemble_text(3, 0));
     room.hold_disk(3);
     room.start_all();
@@ -111,7 +111,7 @@ fn scenario_15_a_promised_epoch_is_not_used_again_when_its_leader_dies() {
 }
 
 #[test]
-fn scenario_16_who_installed_the_epoch_of_a_dead_leader_wins() {
+fn member_that_installed_a_dead_leaders_epoch_wins() {
     let mut room = Room::empty(&ensemble_text(3, 0));
     for id in 1..=2 {
         room.give(id, (1, 1), &[(z(1, 1), "a")]);
@@ -134,7 +134,7 @@ fn scenario_16_who_installed_the_epoch_of_a_dead_leader_wins() {
 }
 
 #[test]
-fn scenario_17_who_promised_the_epoch_before_is_synchronized_and_not_counted() {
+fn learner_that_already_promised_the_epoch_is_synchronized_but_not_counted() {
     let mut room = Room::empty(&ensemble_text(3, 0));
     room.give(1, (1, 0), &[]);
     room.restart(2);
@@ -154,7 +154,7 @@ fn scenario_17_who_promised_the_epoch_before_is_synchronized_and_not_counted() {
 }
 
 #[test]
-fn scenario_18_who_promised_a_later_epoch_refuses_the_leader_until_there_is_a_later_one() {
+fn voter_that_promised_a_later_epoch_forces_a_new_epoch() {
     let mut room = Room::empty(&ensemble_text(3, 0));
     room.give(1, (9, 0), &[]);
     room.restart(2);
@@ -171,7 +171,7 @@ fn scenario_18_who_promised_a_later_epoch_refuses_the_leader_until_there_is_a_la
 }
 
 #[test]
-fn scenario_19_a_leader_that_comes_back_takes_a_larger_epoch() {
+fn restarted_leader_proposes_a_larger_epoch() {
     let mut room = Room::empty(&ensemble_text(3, 0));
     room.hold(3, 1, QUORUM);
     room.hold(3, 2, QUORUM);
@@ -203,7 +203,7 @@ fn two_leaders() -> Room {
 }
 
 #[test]
-fn scenario_20_of_two_leaders_with_disjoint_minorities_none_is_established() {
+fn neither_of_two_leaders_with_disjoint_minorities_is_established() {
     let mut room = two_leaders();
     for (peer, leader) in [(1, 4), (2, 5)] {
         room.learner(peer, leader, PacketKind::FollowerInfo);
@@ -213,7 +213,7 @@ fn scenario_20_of_two_leaders_with_disjoint_minorities_none_is_established() {
 }
 
 #[test]
-fn scenario_21_a_member_between_two_leaders_establishes_the_second() {
+fn member_that_switches_leaders_establishes_the_second() {
     let mut room = two_leaders();
     let one = room.learner(1, 4, PacketKind::FollowerInfo);
     let three = room.learner(3, 4, PacketKind::FollowerInfo);
@@ -238,7 +238,7 @@ fn scenario_21_a_member_between_two_leaders_establishes_the_second() {
 }
 
 #[test]
-fn scenario_22_a_late_follower_does_not_change_the_epoch() {
+fn late_follower_does_not_change_the_epoch() {
     let mut room = Room::empty(&ensemble_text(3, 0));
     room.give(3, (4, 4), &[]);
     room.restart(2);
@@ -263,7 +263,7 @@ fn followed_by_nobody(wait: Option<u64>) -> (Room, [broadcast::LinkId; 2]) {
 }
 
 #[test]
-fn disloyal_voter_a_leader_gives_up_when_who_elected_it_looks_again() {
+fn leader_steps_down_when_a_disloyal_voter_looks_again() {
     let stepped_down = |room: &Room| room.count(3, "leading no more");
     let (mut room, [one, two]) = followed_by_nobody(Some(300));
     room.vote(1, one, Looking, (1, 0, 0, 2));
@@ -277,7 +277,7 @@ fn disloyal_voter_a_leader_gives_up_when_who_elected_it_looks_again() {
 }
 
 #[test]
-fn by_default_a_leader_waits_for_a_quorum_whoever_looks_again() {
+fn by_default_a_leader_keeps_waiting_despite_a_disloyal_voter() {
     let (mut room, [one, _]) = followed_by_nobody(None);
     room.run(ms(400));
     room.vote(1, one, Looking, (1, 0, 0, 2));

@@ -19,7 +19,7 @@ fn alone(id: u64, size: u64) -> Room {
 }
 
 #[test]
-fn scenario_01_three_fresh_servers_have_a_leader_and_no_transaction() {
+fn three_fresh_servers_have_a_leader_and_no_transaction() {
     let mut room = Room::of(3);
     room.elect();
     for id in 1..=3 {
@@ -30,7 +30,7 @@ fn scenario_01_three_fresh_servers_have_a_leader_and_no_transaction() {
 }
 
 #[test]
-fn scenario_02_the_epoch_beats_the_zxid_which_beats_the_id() {
+fn votes_are_ranked_by_epoch_then_zxid_then_id() {
     let mut room = Room::empty(&ensemble_text(3, 0));
     room.give(1, (2, 2), &[(z(1, 1), "a")]);
     room.give(2, (1, 1), &[(z(1, 1), "a"), (z(1, 2), "void")]);
@@ -49,7 +49,7 @@ fn scenario_02_the_epoch_beats_the_zxid_which_beats_the_id() {
 }
 
 #[test]
-fn scenario_05_a_vote_of_an_older_round_is_answered_and_not_counted() {
+fn vote_from_an_older_round_gets_a_response_but_is_not_counted() {
     let mut room = alone(3, 3);
     let link = room.link_to(1, ELECTION);
     let before = room.votes(1, link).len();
@@ -61,7 +61,7 @@ fn scenario_05_a_vote_of_an_older_round_is_answered_and_not_counted() {
 }
 
 #[test]
-fn scenario_06_a_vote_of_a_newer_round_begins_that_round() {
+fn vote_from_a_newer_round_starts_that_round() {
     let mut room = alone(3, 5);
     let [one, two] = [1, 2].map(|id| room.link_to(id, ELECTION));
     room.vote(1, one, Looking, (3, 0, 0, 1));
@@ -73,7 +73,7 @@ fn scenario_06_a_vote_of_a_newer_round_begins_that_round() {
 }
 
 #[test]
-fn trap_05_a_newer_rounds_vote_is_compared_with_the_initial_vote() {
+fn vote_from_a_newer_round_is_compared_with_the_initial_vote() {
     let mut room = alone(2, 5);
     let [three, one] = [room.open(3, 2), room.link_to(1, ELECTION)];
     room.vote(3, three, Looking, (3, 4, z(4, 9), 1));
@@ -83,7 +83,7 @@ fn trap_05_a_newer_rounds_vote_is_compared_with_the_initial_vote() {
 }
 
 #[test]
-fn scenario_07_votes_that_got_lost_are_sent_again() {
+fn lost_votes_are_retransmitted() {
     let mut room = Room::empty(&ensemble_text(3, 0));
     room.start_all();
     (1..=3).for_each(|id| room.isolate(id));
@@ -94,7 +94,7 @@ fn scenario_07_votes_that_got_lost_are_sent_again() {
 }
 
 #[test]
-fn scenario_08_a_joiner_needs_a_quorum_of_settled_votes_and_the_leaders_own() {
+fn joining_member_needs_a_quorum_of_settled_votes_and_the_leaders_own() {
     let mut room = alone(1, 3);
     let two = room.open(2, 1);
     room.vote(2, two, Following, (3, 1, 0, 5));
@@ -106,7 +106,7 @@ fn scenario_08_a_joiner_needs_a_quorum_of_settled_votes_and_the_leaders_own() {
 }
 
 #[test]
-fn scenario_09_a_leader_that_is_dead_is_not_followed_whoever_names_it() {
+fn dead_leader_is_not_followed_even_if_a_quorum_reports_it() {
     let mut room = alone(1, 5);
     for id in [2, 3, 4] {
         let link = room.open(id, 1);
@@ -117,7 +117,7 @@ fn scenario_09_a_leader_that_is_dead_is_not_followed_whoever_names_it() {
 }
 
 #[test]
-fn scenario_10_who_claims_to_lead_without_support_is_not_followed() {
+fn leader_without_support_is_not_followed() {
     let mut room = alone(1, 3);
     let three = room.open(3, 1);
     room.vote(3, three, Leading, (3, 9, z(9, 9), 5));
@@ -126,7 +126,7 @@ fn scenario_10_who_claims_to_lead_without_support_is_not_followed() {
 }
 
 #[test]
-fn scenario_11_a_vote_for_no_member_is_ignored() {
+fn vote_for_a_non_member_is_ignored() {
     let mut room = alone(1, 3);
     for id in [2, 3] {
         let link = room.open(id, 1);
@@ -138,7 +138,7 @@ fn scenario_11_a_vote_for_no_member_is_ignored() {
 }
 
 #[test]
-fn scenario_12_votes_of_observers_and_strangers_do_not_count() {
+fn votes_of_observers_and_non_members_do_not_count() {
     let mut room = Room::empty(&ensemble_text(3, 1));
     [2, 3, 4, 7].into_iter().for_each(|id| room.play(id));
     room.start_all();
@@ -152,7 +152,7 @@ fn scenario_12_votes_of_observers_and_strangers_do_not_count() {
 }
 
 #[test]
-fn scenario_13_a_better_vote_may_come_while_the_election_settles() {
+fn better_vote_may_arrive_during_the_finalize_wait() {
     let mut room = alone(2, 3);
     let one = room.link_to(1, ELECTION);
     room.vote(1, one, Looking, (2, 0, 0, 1));
@@ -176,7 +176,7 @@ fn observing() -> (Room, [broadcast::LinkId; 2]) {
 }
 
 #[test]
-fn who_has_no_vote_is_in_the_round_of_the_voters_also_if_that_is_an_earlier_one() {
+fn non_voter_adopts_the_voters_round_even_if_earlier() {
     let (mut room, [one, two]) = observing();
     room.vote(1, one, Looking, (1, 0, 0, 7));
     assert_eq!(room.votes(1, one).last(), Some(&(Looking, 1, 7)));
@@ -192,7 +192,7 @@ fn who_has_no_vote_is_in_the_round_of_the_voters_also_if_that_is_an_earlier_one(
 }
 
 #[test]
-fn who_has_no_vote_is_not_dragged_to_and_fro_by_voters_that_do_not_hear_each_other() {
+fn non_voter_does_not_oscillate_between_partitioned_voters() {
     let (mut room, [one, two]) = observing();
     room.vote(1, one, Looking, (1, 0, 0, 7));
     let before = room.votes(1, one).len();
@@ -212,7 +212,7 @@ fn who_has_no_vote_is_not_dragged_to_and_fro_by_voters_that_do_not_hear_each_oth
 
 /// Each member receives the round that the other one was in before.
 #[test]
-fn two_without_a_vote_do_not_follow_each_other_to_and_fro() {
+fn two_members_without_a_vote_do_not_chase_each_others_rounds() {
     let mut room = Room::empty(&ensemble_text(5, 0));
     [3, 4, 5].into_iter().for_each(|id| room.play(id));
     room.start_all();
@@ -237,7 +237,7 @@ fn two_without_a_vote_do_not_follow_each_other_to_and_fro() {
 
 /// Two members that consider each other non-voters each treat the other's response as a request.
 #[test]
-fn who_looks_answers_one_without_a_vote_only_now_and_then() {
+fn looking_member_rate_limits_responses_to_non_voters() {
     let (mut room, _) = observing();
     room.play(4);
     let four = room.open(4, 3);
@@ -251,7 +251,7 @@ fn who_looks_answers_one_without_a_vote_only_now_and_then() {
 }
 
 #[test]
-fn who_has_a_vote_goes_back_to_no_earlier_round() {
+fn voter_never_returns_to_an_earlier_round() {
     let mut room = alone(3, 5);
     let [one, two] = [1, 2].map(|id| room.link_to(id, ELECTION));
     room.vote(1, one, Looking, (1, 0, 0, 7));
@@ -271,7 +271,7 @@ fn an_uninitialised_member_does_not_count() {
 }
 
 #[test]
-fn an_election_is_over_at_once_when_everybody_agrees_or_is_out_of_reach() {
+fn election_ends_immediately_when_all_reachable_voters_agree() {
     let mut room = Room::of(3);
     room.run(ms(10));
     assert_eq!(room.leader(), Some(3), "all agree");
@@ -284,7 +284,7 @@ fn an_election_is_over_at_once_when_everybody_agrees_or_is_out_of_reach() {
 
 /// Members 1 and 3 still send the votes for 2 from before it lost its disk.
 #[test]
-fn who_lost_its_disk_is_not_elected_for_what_it_had() {
+fn member_with_lost_disk_is_not_elected_by_stale_votes() {
     let mut room = Room::of(3);
     room.run(ms(10));
     room.crash(1);
@@ -306,7 +306,7 @@ fn who_lost_its_disk_is_not_elected_for_what_it_had() {
 
 /// An exiting process may still accept a connection, but will never connect back.
 #[test]
-fn who_was_lost_and_only_takes_a_call_is_not_waited_for() {
+fn lost_voter_that_only_accepts_a_connection_is_not_waited_for() {
     let mut room = alone(1, 3);
     let (two, three) = (room.open(2, 1), room.open(3, 1));
     room.hang_up(3, three);
@@ -316,7 +316,7 @@ fn who_was_lost_and_only_takes_a_call_is_not_waited_for() {
 }
 
 #[test]
-fn scenario_67_a_bridge_between_two_halves_finds_a_leader() {
+fn two_halves_bridged_by_one_member_elect_a_leader() {
     let mut room = Room::empty(&ensemble_text(5, 0));
     for (a, b) in [(1, 4), (1, 5), (2, 4), (2, 5)] {
         room.part(a, b); // 3 reaches all
@@ -326,7 +326,7 @@ fn scenario_67_a_bridge_between_two_halves_finds_a_leader() {
 }
 
 #[test]
-fn scenario_23_members_without_weight_neither_lead_nor_count() {
+fn members_without_weight_neither_lead_nor_count() {
     let text = "server.1=m1:2888:3888\nserver.2=m2:2888:3888\nserver.3=m3:2888:3888\n\
                 group.1=1:2:3\nweight.1=1\nweight.2=1\nweight.3=0\n";
     let mut room = Room::empty(text);
@@ -342,7 +342,7 @@ fn scenario_23_members_without_weight_neither_lead_nor_count() {
 }
 
 #[test]
-fn scenario_23_a_quorum_of_groups_is_enough_and_needed() {
+fn quorum_of_groups_is_necessary_and_sufficient() {
     let mut text = ensemble_text(9, 0);
     text.push_str("group.1=1:2:3\ngroup.2=4:5:6\ngroup.3=7:8:9\n");
     (1..=9).for_each(|id| text.push_str(&format!("weight.{id}=1\n")));

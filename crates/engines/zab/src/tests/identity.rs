@@ -58,7 +58,7 @@ fn a_voter_that_keeps_no_identity_prevents_the_confirmation() {
 }
 
 #[test]
-fn a_stranger_wins_no_election_and_both_sides_say_why() {
+fn member_of_another_ensemble_wins_no_election_and_both_sides_log_why() {
     for stranger in 1..=3 {
         let mut room = identified();
         let others: Vec<u64> = (1..=3).filter(|id| *id != stranger).collect();

@@ -60,7 +60,7 @@ fn played(room: &mut Room, follower: u64, last: i64) -> LinkId {
 }
 
 #[test]
-fn an_observer_learns_from_a_follower_and_the_leader_hears_nothing_of_it() {
+fn observer_learns_from_a_follower_without_involving_the_leader() {
     let mut room = with_master();
     assert!(matches!(master(&room, 4), Some(1 | 2)), "{:?}", master(&room, 4));
     let follower = master(&room, 4).expect("one");
@@ -115,7 +115,7 @@ fn an_observer_far_behind_is_served_from_its_masters_log_or_sent_its_state() {
 }
 
 #[test]
-fn an_observer_moves_on_when_its_master_is_gone() {
+fn observer_fails_over_when_its_master_crashes() {
     let mut room = with_master();
     let first = master(&room, 4).expect("one");
     room.crash(first);
@@ -126,7 +126,7 @@ fn an_observer_moves_on_when_its_master_is_gone() {
 }
 
 #[test]
-fn an_observer_comes_with_its_masters_to_another_leader() {
+fn observer_finds_a_master_after_a_leader_change() {
     let mut room = with_master();
     room.propose(3, &["a"]);
     room.crash(3);
@@ -151,7 +151,7 @@ fn an_observer_without_a_master_goes_to_the_leader() {
 }
 
 #[test]
-fn an_observer_that_is_ahead_of_its_master_waits_and_is_not_cut() {
+fn observer_ahead_of_its_master_waits_and_is_not_truncated() {
     let mut room = with_master();
     room.crash(4);
     room.play(4);
@@ -168,7 +168,7 @@ fn an_observer_that_is_ahead_of_its_master_waits_and_is_not_cut() {
 }
 
 #[test]
-fn what_a_master_has_not_decided_its_observers_do_not_hear_of() {
+fn master_sends_observers_only_committed_entries() {
     let mut room = with_master();
     room.crash(4);
     room.play(4);
@@ -190,7 +190,7 @@ fn what_a_master_has_not_decided_its_observers_do_not_hear_of() {
 }
 
 #[test]
-fn followers_and_acknowledgements_are_not_taken_at_the_port_for_observers() {
+fn observer_port_rejects_followers_and_acknowledgements() {
     let mut room = with_master();
     room.propose(3, &["a"]);
     room.crash(4);
@@ -208,7 +208,7 @@ fn followers_and_acknowledgements_are_not_taken_at_the_port_for_observers() {
 }
 
 #[test]
-fn answers_go_to_who_asked() {
+fn responses_are_relayed_to_the_requester() {
     let mut room = with_master();
     room.crash(4);
     room.play(4);
@@ -235,7 +235,7 @@ fn answers_go_to_who_asked() {
 }
 
 #[test]
-fn what_an_observer_has_heard_of_sessions_goes_up_with_the_next_beat() {
+fn observer_session_activity_is_relayed_with_the_next_heartbeat() {
     let mut room = with_master();
     room.crash(4);
     room.play(4);
@@ -257,7 +257,7 @@ fn what_an_observer_has_heard_of_sessions_goes_up_with_the_next_beat() {
 }
 
 #[test]
-fn a_silent_observer_is_given_up_by_its_master() {
+fn silent_observer_is_dropped_by_its_master() {
     let mut room = with_master();
     room.crash(4);
     room.play(4);
@@ -276,7 +276,7 @@ fn item_of(bytes: &[u8]) -> broadcast::Item {
 }
 
 #[test]
-fn an_observer_waits_for_its_turn_at_a_follower_too() {
+fn observer_master_also_throttles_synchronization() {
     let mut room = Room::empty(&ensemble_text(3, 2));
     room.setup.observer_port = Some(2191);
     room.setup.limits.differences_max = 1;

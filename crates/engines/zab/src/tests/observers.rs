@@ -14,7 +14,7 @@ fn with_observer(voters: u64) -> Room {
 }
 
 #[test]
-fn scenario_68_an_observer_does_not_replace_a_participant() {
+fn observer_does_not_replace_a_participant() {
     let mut room = with_observer(2);
     room.propose(2, &["a"]);
     room.all_have(&["a"]);
@@ -28,7 +28,7 @@ fn scenario_68_an_observer_does_not_replace_a_participant() {
 }
 
 #[test]
-fn scenario_69_an_observer_that_has_more_than_the_leader_is_cut() {
+fn observer_ahead_of_the_leader_is_truncated() {
     let mut room = Room::empty(&ensemble_text(2, 1));
     for id in [1, 2] {
         room.give(id, (1, 1), &[(z(1, 1), "a")]);
@@ -41,7 +41,7 @@ fn scenario_69_an_observer_that_has_more_than_the_leader_is_cut() {
 }
 
 #[test]
-fn an_observer_gets_what_is_decided_and_acknowledges_nothing() {
+fn observer_receives_committed_entries_and_acknowledges_nothing() {
     let mut room = with_observer(3);
     room.transcript.take();
     room.propose(3, &["a"]);
@@ -78,7 +78,7 @@ fn an_observer_that_acknowledges_is_closed() {
 }
 
 #[test]
-fn an_observer_is_no_reason_to_go_on_leading() {
+fn observer_does_not_keep_a_leader_without_quorum_in_office() {
     let mut room = with_observer(3);
     room.isolate(3);
     room.until("the others have another", |room| room.leaders() == [2]);
@@ -106,7 +106,7 @@ fn two_want_a_state() -> (Room, [broadcast::LinkId; 2]) {
 }
 
 #[test]
-fn an_observer_waits_for_its_turn_to_get_a_state() {
+fn snapshots_to_observers_are_throttled() {
     let (mut room, [first, _]) = two_want_a_state();
     assert_eq!((room.method(3, 4), room.method(3, 5)), (Some(SyncMethod::Snap), None));
     room.ack(4, first, z(1, 0));
@@ -114,7 +114,7 @@ fn an_observer_waits_for_its_turn_to_get_a_state() {
 }
 
 #[test]
-fn an_observer_that_leaves_makes_room_for_the_next() {
+fn observer_that_leaves_frees_its_snapshot_slot() {
     let (mut room, _) = two_want_a_state();
     room.isolate(4);
     room.flow();
@@ -122,7 +122,7 @@ fn an_observer_that_leaves_makes_room_for_the_next() {
 }
 
 #[test]
-fn a_follower_does_not_wait_for_its_turn() {
+fn snapshots_to_followers_are_not_throttled() {
     let (mut room, _) = two_want_a_state();
     room.crash(1);
     room.restart(1);

@@ -165,7 +165,7 @@ fn members_with_different_files_elect_one_that_all_files_list() {
 
 /// ZooKeeper's servers, and those of earlier releases, vote as if all had the same file.
 #[test]
-fn no_election_ends_while_others_elect_a_leader_by_another_file() {
+fn no_election_ends_while_others_could_elect_a_leader_under_another_file() {
     use wire::quorum::{Notification, ServerState, put_notification};
     let mut room = guarded(3);
     (3..=5).for_each(|id| room.play(id));

@@ -14,7 +14,7 @@ fn pair() -> Room {
 }
 
 #[test]
-fn a_leader_goes_on_alone_and_the_other_catches_up() {
+fn leader_continues_alone_and_the_other_voter_catches_up() {
     let mut room = pair();
     room.propose(2, &["both"]);
     room.crash(1);
@@ -29,7 +29,7 @@ fn a_leader_goes_on_alone_and_the_other_catches_up() {
 }
 
 #[test]
-fn what_waits_for_a_follower_is_decided_when_that_is_gone() {
+fn pending_entries_commit_when_the_follower_is_lost() {
     let mut room = pair();
     room.hold_disk(1);
     room.propose(2, &["a"]);
@@ -55,7 +55,7 @@ fn a_follower_takes_over_when_the_oracle_lets_it() {
 }
 
 #[test]
-fn a_leader_that_may_no_longer_go_on_alone_steps_down() {
+fn lone_leader_steps_down_when_the_oracle_withdraws_permission() {
     let mut room = pair();
     room.crash(1);
     assert_eq!(room.leaders(), [2]);
@@ -85,7 +85,7 @@ fn a_member_that_starts_gives_the_other_time_to_start() {
 }
 
 #[test]
-fn an_oracle_counts_for_nothing_among_three() {
+fn oracle_is_ignored_with_three_voters() {
     let mut room = Room::of(3);
     let leader = room.elect();
     room.oracle_says(leader, true);

@@ -7,7 +7,7 @@ use broadcast::{Decision, ReadLevel, Refusal};
 use wire::quorum::PacketKind;
 
 #[test]
-fn scenario_76_a_sync_waits_for_what_was_proposed_before_it() {
+fn sync_waits_for_earlier_proposals() {
     let mut room = Room::of(3);
     room.elect();
     [1, 2].into_iter().for_each(|id| room.hold_disk(id));
@@ -19,7 +19,7 @@ fn scenario_76_a_sync_waits_for_what_was_proposed_before_it() {
 }
 
 #[test]
-fn scenario_76_a_linearizable_read_takes_a_round_to_a_quorum() {
+fn linearizable_read_takes_a_round_trip_to_a_quorum() {
     let mut room = Room::of(3);
     room.elect();
     room.propose(3, &["a"]);
@@ -31,7 +31,7 @@ fn scenario_76_a_linearizable_read_takes_a_round_to_a_quorum() {
 }
 
 #[test]
-fn scenario_76_zk_2136_a_deposed_leader_answers_no_linearizable_read() {
+fn zk_2136_deposed_leader_serves_no_linearizable_read() {
     let mut room = Room::of(3);
     room.elect();
     for follower in [1, 2] {
@@ -44,7 +44,7 @@ fn scenario_76_zk_2136_a_deposed_leader_answers_no_linearizable_read() {
 }
 
 #[test]
-fn scenario_75_a_read_names_a_place_that_its_reader_waits_for() {
+fn read_returns_a_zxid_that_the_reader_must_wait_for() {
     let mut room = Room::of(3);
     room.elect();
     room.hold_disk(3);

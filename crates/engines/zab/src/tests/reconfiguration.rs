@@ -27,7 +27,7 @@ fn the_first_epoch_gives_the_configuration_its_first_version() {
 }
 
 #[test]
-fn scenario_70_a_member_is_added() {
+fn member_is_added() {
     let mut room = changeable(3);
     room.propose(3, &["a"]);
     room.join(4, &[1, 2, 3]);
@@ -43,7 +43,7 @@ fn scenario_70_a_member_is_added() {
 }
 
 #[test]
-fn scenario_70_a_member_is_removed_and_goes_on_without_a_vote() {
+fn removed_member_keeps_following_without_a_vote() {
     let mut room = changeable(3);
     room.reconfigure(3, &members(&[2, 3]));
     room.propose(3, &["a"]);
@@ -58,7 +58,7 @@ fn scenario_70_a_member_is_removed_and_goes_on_without_a_vote() {
 /// The member with the larger id opens the connection, but its configuration no longer has the
 /// removed member's address.
 #[test]
-fn a_member_that_was_removed_says_where_it_is_called_back() {
+fn removed_member_sends_its_address_so_that_peers_can_connect_back() {
     let mut room = changeable(3);
     room.reconfigure(3, &members(&[2, 3]));
     room.run(ms(1_000));
@@ -73,7 +73,7 @@ fn a_member_that_was_removed_says_where_it_is_called_back() {
 }
 
 #[test]
-fn scenario_70_a_leader_that_is_removed_hands_over_without_an_election() {
+fn removed_leader_hands_over_without_an_election() {
     let mut room = changeable(3);
     room.propose(3, &["a"]);
     let rounds = [1, 2].map(|id| room.count(id, "looking for a leader"));
@@ -89,7 +89,7 @@ fn scenario_70_a_leader_that_is_removed_hands_over_without_an_election() {
 }
 
 #[test]
-fn scenario_70_what_is_behind_a_hand_over_is_left_to_the_next_leader() {
+fn entries_after_a_handover_are_committed_by_the_next_leader() {
     let mut room = changeable(3);
     [1, 2].into_iter().for_each(|id| room.hold(id, 3, QUORUM));
     room.reconfigure(3, &members(&[1, 2]));
@@ -102,7 +102,7 @@ fn scenario_70_what_is_behind_a_hand_over_is_left_to_the_next_leader() {
 }
 
 #[test]
-fn scenario_71_a_change_that_nobody_else_has_is_lost_with_its_leader() {
+fn unreplicated_reconfiguration_is_lost_with_its_leader() {
     let mut room = changeable(3);
     [1, 2].into_iter().for_each(|id| room.hold(3, id, QUORUM));
     room.reconfigure(3, &members(&[2, 3]));
@@ -118,7 +118,7 @@ fn scenario_71_a_change_that_nobody_else_has_is_lost_with_its_leader() {
 }
 
 #[test]
-fn scenario_71_a_change_that_a_quorum_has_is_completed() {
+fn reconfiguration_that_a_quorum_has_is_completed() {
     let mut room = changeable(3);
     [1, 2].into_iter().for_each(|id| room.hold(id, 3, QUORUM));
     room.reconfigure(3, &members(&[1, 2]));
@@ -134,7 +134,7 @@ fn scenario_71_a_change_that_a_quorum_has_is_completed() {
 }
 
 #[test]
-fn scenario_71_both_quorums_decide_a_change() {
+fn reconfiguration_needs_both_quorums() {
     let mut room = changeable(3);
     for id in [4, 5] {
         room.join(id, &[1, 2, 3]);
@@ -150,7 +150,7 @@ fn scenario_71_both_quorums_decide_a_change() {
 }
 
 #[test]
-fn scenario_73_a_second_change_waits_for_the_first() {
+fn second_reconfiguration_is_rejected_while_the_first_is_pending() {
     let mut room = changeable(3);
     [1, 2].into_iter().for_each(|id| room.hold(id, 3, QUORUM));
     room.reconfigure(3, &members(&[2, 3]));
@@ -163,7 +163,7 @@ fn scenario_73_a_second_change_waits_for_the_first() {
 }
 
 #[test]
-fn scenario_74_a_learner_with_a_later_configuration_is_refused() {
+fn learner_with_a_later_configuration_is_rejected() {
     let mut room = Room::empty(&ensemble_text(3, 0));
     room.setup.reconfig = true;
     room.play(1);
@@ -197,7 +197,7 @@ fn an_observer_becomes_a_participant() {
 /// Participants 1 and 3 have logged that observer 2 replaces 1, but no member knows that this is
 /// committed. Both restart, and 2 has seen more election rounds than they have.
 #[test]
-fn an_observer_votes_if_the_participants_need_it_and_it_does_not_know() {
+fn observer_unaware_of_its_promotion_votes_when_needed() {
     let mut room = Room::empty(&format!("{}{}", members(&[1, 3]), observer(2)));
     room.setup.reconfig = true;
     room.start_all();
@@ -244,7 +244,7 @@ fn led_by_3_with_an_observer() -> (Room, LinkId) {
 }
 
 #[test]
-fn an_observer_that_lacks_something_is_sent_the_state_before_it_counts() {
+fn lagging_observer_is_sent_a_snapshot_before_it_counts() {
     let (mut room, link) = led_by_3_with_an_observer();
     room.promise(2, link, 1, z(1, 1));
     let snap = Some(SyncMethod::Snap);
@@ -298,7 +298,7 @@ fn observer(id: u64) -> String {
 }
 
 #[test]
-fn a_change_takes_effect_with_its_decision_also_at_who_comes_before() {
+fn member_that_joins_early_activates_a_reconfiguration_only_on_commit() {
     let mut room = changeable(3);
     room.propose(3, &["a"]);
     [1, 2].into_iter().for_each(|id| room.hold_disk(id));
@@ -311,7 +311,7 @@ fn a_change_takes_effect_with_its_decision_also_at_who_comes_before() {
 }
 
 #[test]
-fn a_change_that_only_its_name_is_known_of_is_void() {
+fn configuration_without_its_log_entry_is_discarded() {
     let mut room = changeable(3);
     room.propose(3, &["a"]);
     room.crash(2);
@@ -336,7 +336,7 @@ fn a_change_that_only_its_name_is_known_of_is_void() {
 }
 
 #[test]
-fn who_starts_outside_and_becomes_a_member_takes_votes() {
+fn added_member_opens_its_election_port() {
     let mut room = changeable(3);
     room.join(4, &[1, 2, 3]);
     room.crash(4);
@@ -358,7 +358,7 @@ fn who_starts_outside_and_becomes_a_member_takes_votes() {
 /// version 0. Together they are a quorum of the old configuration, but lack the entries committed
 /// since. Found by seed 530 of the whole-member simulation.
 #[test]
-fn who_was_removed_does_not_believe_a_configuration_that_is_over() {
+fn removed_member_ignores_an_outdated_configuration() {
     let mut room = changeable(3);
     room.join(4, &[1, 2, 3]);
     room.crash(1);
@@ -385,7 +385,7 @@ fn who_was_removed_does_not_believe_a_configuration_that_is_over() {
 }
 
 #[test]
-fn who_learns_at_its_return_that_it_only_observes_comes_again_as_an_observer() {
+fn member_demoted_while_down_rejoins_as_an_observer() {
     let mut room = changeable(3);
     room.crash(1);
     room.reconfigure(3, &format!("server.1=m1:2888:3888:observer\n{}", members(&[2, 3])));

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts");
 
 #[test]
-fn scripts_lead_to_what_they_say() {
+fn scripts_match_their_golden_transcripts() {
     let update = std::env::var("UPDATE_GOLDENFILES").is_ok_and(|value| value == "1");
     let mut files = Vec::new();
     collect(Path::new(SCRIPTS), &mut files);

@@ -24,7 +24,7 @@ fn one_behind(tune: impl Fn(&mut Room)) -> Room {
 }
 
 #[test]
-fn scenario_24_an_equal_history_gets_an_empty_difference() {
+fn equal_history_gets_an_empty_diff() {
     let mut room = Room::of(3);
     room.elect();
     room.propose(3, &["a"]);
@@ -39,7 +39,7 @@ fn scenario_24_an_equal_history_gets_an_empty_difference() {
 }
 
 #[test]
-fn scenario_25_who_is_behind_gets_the_difference_in_order() {
+fn lagging_follower_gets_a_diff_in_order() {
     let mut room = one_behind(|_| {});
     room.restart(1);
     room.elect();
@@ -48,7 +48,7 @@ fn scenario_25_who_is_behind_gets_the_difference_in_order() {
 }
 
 #[test]
-fn scenario_26_a_tail_that_was_cut_stays_cut() {
+fn truncation_survives_a_restart() {
     let mut room = Room::empty(&ensemble_text(3, 0));
     for id in [1, 2] {
         room.give(id, (1, 1), &[(z(1, 1), "a")]);
@@ -68,7 +68,7 @@ fn scenario_26_a_tail_that_was_cut_stays_cut() {
 }
 
 #[test]
-fn scenario_28_a_tail_of_another_epoch_is_not_cut_but_replaced() {
+fn tail_from_another_epoch_is_replaced_by_a_snapshot() {
     let mut room = Room::empty(&ensemble_text(3, 0));
     for id in [1, 2] {
         room.give(id, (2, 2), &[(z(1, 1), "a"), (z(2, 1), "b")]);
@@ -82,7 +82,7 @@ fn scenario_28_a_tail_of_another_epoch_is_not_cut_but_replaced() {
 }
 
 #[test]
-fn scenario_30_who_is_far_behind_is_served_from_the_log() {
+fn follower_far_behind_is_served_from_the_log() {
     let mut room = one_behind(|room| room.setup.limits.recent_entries = 1);
     room.restart(1);
     room.elect();
@@ -93,7 +93,7 @@ fn scenario_30_who_is_far_behind_is_served_from_the_log() {
 /// No entries are replayed, so none are in memory, and even the last entry must be read from the
 /// log.
 #[test]
-fn who_leads_on_a_snapshot_alone_serves_the_log_to_its_end() {
+fn leader_started_from_a_snapshot_serves_the_log_to_its_end() {
     let mut room = Room::empty(&ensemble_text(3, 0));
     let log = [(z(1, 1), "a"), (z(1, 2), "b"), (z(1, 3), "c")];
     for (id, count) in [(1, 1), (2, 3), (3, 3)] {
@@ -107,7 +107,7 @@ fn who_leads_on_a_snapshot_alone_serves_the_log_to_its_end() {
 }
 
 #[test]
-fn scenario_31_a_log_that_does_not_reach_back_means_the_whole_state() {
+fn snapshot_is_sent_if_the_log_was_purged() {
     let mut room = one_behind(|room| room.setup.limits.recent_entries = 1);
     room.purge(3, z(1, 3));
     room.restart(1);
@@ -117,7 +117,7 @@ fn scenario_31_a_log_that_does_not_reach_back_means_the_whole_state() {
 }
 
 #[test]
-fn scenario_32_a_log_that_must_not_be_read_means_the_whole_state() {
+fn snapshot_is_sent_if_reading_the_log_is_disabled() {
     let mut room = one_behind(|room| {
         room.setup.limits.recent_entries = 1;
         room.setup.limits.read_log = ReadLogLimit::Never;
@@ -129,7 +129,7 @@ fn scenario_32_a_log_that_must_not_be_read_means_the_whole_state() {
 }
 
 #[test]
-fn scenario_33_a_leader_that_has_only_a_state_sends_it() {
+fn leader_that_has_only_a_snapshot_sends_it() {
     let mut room = one_behind(|room| room.setup.limits.force_snapshot = true);
     room.setup.limits.force_snapshot = false;
     room.restart(1);
@@ -147,7 +147,7 @@ fn scenario_33_a_leader_that_has_only_a_state_sends_it() {
 }
 
 #[test]
-fn scenario_35_a_state_that_is_sent_while_writes_go_on_is_good() {
+fn snapshot_sent_during_writes_converges() {
     let mut room = one_behind(|room| room.setup.limits.force_snapshot = true);
     room.hold_states(3);
     room.restart(1);
@@ -160,7 +160,7 @@ fn scenario_35_a_state_that_is_sent_while_writes_go_on_is_good() {
 }
 
 #[test]
-fn scenario_36_what_is_proposed_while_a_learner_joins_reaches_it_once() {
+fn proposals_during_a_join_reach_the_learner_exactly_once() {
     for step in 0..12 {
         let mut room = one_behind(|_| {});
         room.hold(3, 1, QUORUM);
@@ -195,7 +195,7 @@ fn following(offered: &[(PacketKind, i64, Option<&[u8]>)]) -> (Room, broadcast::
 }
 
 #[test]
-fn scenario_37_a_proposal_may_be_decided_between_newleader_and_uptodate() {
+fn proposal_may_commit_between_newleader_and_uptodate() {
     let (mut room, link) = following(&[
         (PacketKind::Diff, 0, None),
         (PacketKind::Proposal, z(1, 1), Some(b"a")),
@@ -214,7 +214,7 @@ fn scenario_37_a_proposal_may_be_decided_between_newleader_and_uptodate() {
 /// A snapshot taken during writes includes some of the entries committed meanwhile, but not all. A
 /// client that read it could see a later write without an earlier one.
 #[test]
-fn nobody_is_served_before_what_was_decided_during_synchronization_is_applied() {
+fn follower_serves_only_after_applying_commits_from_synchronization() {
     let (mut room, link) = following(&[
         (PacketKind::Diff, 0, None),
         (PacketKind::NewLeader, z(1, 0), None),
@@ -230,7 +230,7 @@ fn nobody_is_served_before_what_was_decided_during_synchronization_is_applied() 
 }
 
 #[test]
-fn scenario_38_no_proposal_is_acknowledged_before_newleader() {
+fn no_proposal_is_acknowledged_before_newleader() {
     let (mut room, link) = following(&[(PacketKind::Diff, 0, None)]);
     room.hold_disk(1);
     for (kind, zxid, data) in [
@@ -248,7 +248,7 @@ fn scenario_38_no_proposal_is_acknowledged_before_newleader() {
 }
 
 #[test]
-fn scenario_41_a_leader_that_comes_back_gets_no_state() {
+fn restarted_former_leader_needs_no_snapshot() {
     let mut room = Room::of(3);
     room.elect();
     room.propose(3, &["a", "b"]);
@@ -260,7 +260,7 @@ fn scenario_41_a_leader_that_comes_back_gets_no_state() {
 }
 
 #[test]
-fn scenario_41_a_leader_that_was_cut_off_gets_no_state() {
+fn partitioned_former_leader_needs_no_snapshot() {
     let mut room = Room::of(3);
     room.elect();
     room.propose(3, &["a"]);
@@ -278,7 +278,7 @@ fn scenario_41_a_leader_that_was_cut_off_gets_no_state() {
 
 /// A leader whose disk lags keeps in memory the entries that only its followers have on disk.
 #[test]
-fn scenario_64_a_state_from_a_slow_disk_misses_nothing() {
+fn snapshot_from_a_leader_with_a_slow_disk_misses_nothing() {
     let mut room = Room::empty(&ensemble_text(5, 0));
     room.setup.limits.recent_entries = 2;
     room.setup.limits.force_snapshot = true;
@@ -303,7 +303,7 @@ fn scenario_64_a_state_from_a_slow_disk_misses_nothing() {
 }
 
 #[test]
-fn a_state_that_cannot_go_back_is_fetched_whole() {
+fn failed_rollback_falls_back_to_a_snapshot() {
     let mut room = Room::empty(&ensemble_text(3, 0));
     for id in [1, 2] {
         room.give(id, (1, 1), &[(z(1, 1), "a")]);
@@ -321,7 +321,7 @@ fn a_state_that_cannot_go_back_is_fetched_whole() {
 }
 
 #[test]
-fn a_member_between_two_states_ends_its_role_when_it_is_there() {
+fn role_ends_only_after_the_snapshot_is_installed() {
     let mut room = one_behind(|room| room.setup.limits.force_snapshot = true);
     room.restart(1);
     room.hold_disk(1);

@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_colon_behind_the_host_splits() {
+    fn splits_at_the_first_colon_after_the_host() {
         assert_eq!(split_host("[::1]:2:3"), Some(("::1", "2:3")));
         assert_eq!(split_host("a:2:3"), Some(("a", "2:3")));
         assert_eq!(split_host("[::1"), None);

@@ -209,7 +209,7 @@ fn every_kind_has_its_number() {
 }
 
 #[test]
-fn learners_of_old_versions_say_less() {
+fn old_learners_send_shorter_learner_info() {
     let bytes = bytes_of(&LearnerInfo::new(3, 0x1_0000_0000));
     let read = |end: usize| LearnerInfo::decode(Some(&bytes[..end]));
     let old = LearnerInfo { server_id: 3, protocol_version: PROTOCOL_VERSION, config_version: 0 };
@@ -265,7 +265,7 @@ fn a_message_is_refused_at_its_length() {
 }
 
 #[test]
-fn a_notification_that_no_member_sends_is_dropped() {
+fn malformed_notification_is_rejected() {
     let sent = Notification {
         state: ServerState::Leading,
         leader: 1,

@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn folders_are_nothing_and_broken_instances_say_why() {
+    fn parent_znodes_are_ignored_and_invalid_instances_report_a_reason() {
         assert!(matches!(read("shop", SPRING.as_bytes()), Seen::Nothing));
         assert!(matches!(read("a/shop", b"10.0.0.7"), Seen::Nothing));
         assert!(matches!(read("shop/quorate~a~b", SPRING.as_bytes()), Seen::Bridged));
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn any_text_can_be_a_part_of_a_name() {
+    fn any_string_is_escaped_for_a_znode_name() {
         assert_eq!(part("web-1"), "web-1");
         assert_eq!(part("a/b~ü\0"), "a%2Fb%7Eü%00");
     }

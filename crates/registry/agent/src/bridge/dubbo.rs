@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn other_nodes_are_nothing_and_broken_ones_say_why() {
+    fn other_znodes_are_ignored_and_invalid_providers_report_a_reason() {
         for path in ["a", "a/providers", "a/consumers/b", "metadata/a/providers/b/c"] {
             assert!(matches!(read(path), Seen::Nothing), "{path}");
         }

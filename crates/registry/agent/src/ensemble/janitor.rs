@@ -5,7 +5,7 @@
 //! the state that was read.
 
 use super::operations::unsigned;
-use super::{Ensemble, PAUSE, Trouble};
+use super::{Ensemble, EnsembleError, PAUSE};
 use consul::kv::Layout;
 use quorate_client::{Client, Error, if_there};
 use std::collections::BTreeSet;
@@ -25,9 +25,9 @@ impl Ensemble {
                             "keys and locks are available again"
                         );
                     }
-                    self.hold_office(&client).await
+                    self.run_janitor(&client).await
                 }
-                Err(Trouble::Client(Error::Closed)) => return,
+                Err(EnsembleError::Client(Error::Closed)) => return,
                 Err(error) => {
                     if !std::mem::replace(&mut is_lost, true) {
                         tracing::warn!(
@@ -44,7 +44,7 @@ impl Ensemble {
         }
     }
 
-    async fn hold_office(&self, client: &Client) -> Result<(), Trouble> {
+    async fn run_janitor(&self, client: &Client) -> Result<(), EnsembleError> {
         self.make_folders(client, &[]).await?;
         let guard = client.leadership(&self.0.layout.janitor()).take().await?;
         loop {
@@ -69,7 +69,7 @@ impl Ensemble {
     }
 
     /// Deletes expired lock delays, and returns the time until the next pass.
-    async fn end_delays(&self, client: &Client) -> Result<Duration, Trouble> {
+    async fn end_delays(&self, client: &Client) -> Result<Duration, EnsembleError> {
         let folder = self.0.layout.delays();
         let names = client.children(&folder).await?;
         if names.is_empty() {

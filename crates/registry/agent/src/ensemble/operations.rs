@@ -1,6 +1,6 @@
 //! Executes plans optimistically: reads, writes, and retries after a conflict.
 
-use super::{Ensemble, Trouble};
+use super::{Ensemble, EnsembleError};
 use consul::Wait;
 use consul::kv::{Node, Operation, Outcome, Plan, Read, View, Write};
 use quorate_client::{Bytes, Call, Client, Error, Mode, OpResult, Stat, Transaction, if_there};
@@ -19,7 +19,7 @@ impl Ensemble {
         &self,
         operations: &[Operation],
         is_stale: bool,
-    ) -> Result<Outcome, Trouble> {
+    ) -> Result<Outcome, EnsembleError> {
         let client = self.connected().await?;
         loop {
             let outcome = self.run_once(&client, operations, is_stale).await?;
@@ -36,7 +36,7 @@ impl Ensemble {
         client: &Client,
         operations: &[Operation],
         is_stale: bool,
-    ) -> Result<Outcome, Trouble> {
+    ) -> Result<Outcome, EnsembleError> {
         for attempt in 1..=ATTEMPTS_MAX {
             let plan = self.plan(client, operations, is_stale).await?;
             // A list need not be a consistent snapshot: its index is that of its first read.
@@ -45,7 +45,7 @@ impl Ensemble {
                 return Ok(outcome);
             }
         }
-        Err(Trouble::Busy)
+        Err(EnsembleError::Busy)
     }
 
     async fn plan(
@@ -53,7 +53,7 @@ impl Ensemble {
         client: &Client,
         operations: &[Operation],
         is_stale: bool,
-    ) -> Result<Plan, Trouble> {
+    ) -> Result<Plan, EnsembleError> {
         // The sync is pipelined: the server queues the reads after it, so it costs no extra round
         // trip.
         let synced = (!is_stale).then(|| client.sync("/"));
@@ -78,7 +78,7 @@ impl Ensemble {
         reads: Vec<Read>,
         view: &mut View,
         size: &mut usize,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), EnsembleError> {
         let ask = |read: &Read| match read {
             Read::Node(path) => Asked::Node(client.get(path)),
             Read::Children(path) => Asked::Children(client.children(path)),
@@ -105,7 +105,7 @@ impl Ensemble {
                 }
             }
             if *size > LIST_MAX_BYTES {
-                return Err(Trouble::TooMuch(LIST_MAX_BYTES >> 20));
+                return Err(EnsembleError::TooMuch(LIST_MAX_BYTES >> 20));
             }
         }
         Ok(())
@@ -117,14 +117,14 @@ impl Ensemble {
         client: &Client,
         plan: Plan,
         is_enough: bool,
-    ) -> Result<Option<Outcome>, Trouble> {
+    ) -> Result<Option<Outcome>, EnsembleError> {
         if plan.writes.is_empty() {
             let holds = is_enough || holds(client, &plan.proof).await?;
             return Ok(holds.then(|| plan.done(0)));
         }
         let (transaction, size) = transaction(&plan.writes);
         if size > REQUEST_MAX_BYTES {
-            return Err(Trouble::TooLarge(size));
+            return Err(EnsembleError::TooLarge(size));
         }
         match client.multi(transaction).await {
             Ok(results) => Ok(Some(plan.done(results.iter().find_map(number).unwrap_or(0)))),
@@ -147,7 +147,7 @@ impl Ensemble {
         &self,
         client: &Client,
         folders: &[String],
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), EnsembleError> {
         let base = match client.exists(&self.0.layout.clock()).await? {
             Some(_) => Vec::new(),
             None => self.0.layout.base(),
@@ -172,7 +172,11 @@ impl Ensemble {
 
     /// Blocks until the result of an operation has a higher index than the client's, or until the
     /// wait time expires.
-    pub(super) async fn wait(&self, operation: &Operation, wait: Wait) -> Result<(), Trouble> {
+    pub(super) async fn wait(
+        &self,
+        operation: &Operation,
+        wait: Wait,
+    ) -> Result<(), EnsembleError> {
         let path = if let Operation::Get(key) = operation {
             self.0.layout.key(key)
         } else if let Operation::List(prefix) | Operation::Names(prefix) = operation {
@@ -197,7 +201,7 @@ impl Ensemble {
 }
 
 /// Whether all of these znodes still exist unchanged.
-async fn holds(client: &Client, proof: &[(String, Option<u64>)]) -> Result<bool, Trouble> {
+async fn holds(client: &Client, proof: &[(String, Option<u64>)]) -> Result<bool, EnsembleError> {
     let calls: Vec<_> = proof.iter().map(|(path, _)| client.exists(path)).collect();
     let mut holds = true;
     for (call, (_, modified)) in calls.into_iter().zip(proof) {

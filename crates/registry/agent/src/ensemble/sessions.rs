@@ -2,7 +2,7 @@
 //! when their TTL expires.
 
 use super::operations::{PIPELINE_MAX, unsigned};
-use super::{Ensemble, PAUSE, Trouble};
+use super::{Ensemble, EnsembleError, PAUSE};
 use crate::start::new_id;
 use consul::kv::{Layout, Operation, Session};
 use consul::{Wait, Which};
@@ -21,10 +21,10 @@ impl Ensemble {
         &self,
         client: &Client,
         session: &Session,
-    ) -> Result<String, Trouble> {
+    ) -> Result<String, EnsembleError> {
         let complaint = self.0.host.with_registry(|registry, _, _| complaint(registry, session));
         if let Some(complaint) = complaint {
-            return Err(Trouble::Check(complaint));
+            return Err(EnsembleError::Check(complaint));
         }
         let id = new_id();
         let data = Bytes::from(serde_json::to_vec(session).expect("all keys are texts"));
@@ -101,13 +101,13 @@ impl Ensemble {
     }
 
     /// Ends a session. Its locks have been released when this returns.
-    pub(super) async fn end_session(&self, client: &Client, id: &str) -> Result<(), Trouble> {
+    pub(super) async fn end_session(&self, client: &Client, id: &str) -> Result<(), EnsembleError> {
         if_there(client.delete(&self.0.layout.session(id), None).await)?;
         self.free(client, id).await
     }
 
     /// Releases the locks of a session that has ended. Several agents may do this concurrently.
-    pub(super) async fn free(&self, client: &Client, id: &str) -> Result<(), Trouble> {
+    pub(super) async fn free(&self, client: &Client, id: &str) -> Result<(), EnsembleError> {
         let folder = self.0.layout.held(id);
         let (held, session) = (client.children(&folder), client.get(&folder));
         let Some(held) = if_there(held.await)? else { return Ok(()) };
@@ -131,7 +131,7 @@ impl Ensemble {
         &self,
         client: &Client,
         id: &str,
-    ) -> Result<Option<Listed>, Trouble> {
+    ) -> Result<Option<Listed>, EnsembleError> {
         let path = self.0.layout.session(id);
         let Some((data, stat)) = if_there(client.get(&path).await)? else { return Ok(None) };
         let session = serde_json::from_slice(&data).unwrap_or_default();
@@ -145,7 +145,7 @@ impl Ensemble {
         which: &Which,
         wait: Option<Wait>,
         is_stale: bool,
-    ) -> Result<(u64, Vec<Listed>), Trouble> {
+    ) -> Result<(u64, Vec<Listed>), EnsembleError> {
         let until = Instant::now() + wait.map_or(Duration::ZERO, |wait| wait.time);
         loop {
             let client = self.connected().await?;
@@ -172,7 +172,7 @@ impl Ensemble {
         client: &Client,
         names: Vec<String>,
         which: &Which,
-    ) -> Result<Vec<Listed>, Trouble> {
+    ) -> Result<Vec<Listed>, EnsembleError> {
         let mut ids: Vec<String> = names.iter().filter_map(|name| Layout::named(name)).collect();
         if let Which::Id(wanted) = which {
             ids.retain(|id| id == wanted);

@@ -4,7 +4,7 @@ use consul::{Answer, Stored};
 use quorate_client::Error;
 
 #[derive(Clone, Debug, thiserror::Error)]
-pub(super) enum Trouble {
+pub(super) enum EnsembleError {
     #[error("{0}")]
     Client(#[from] Error),
     /// Others were quicker each time.
@@ -19,22 +19,24 @@ pub(super) enum Trouble {
     Check(String),
 }
 
-impl Trouble {
+impl EnsembleError {
     /// The HTTP response for this error. Clients retry after status 500, and treat any other status
     /// as their own error.
     pub(super) fn answer(&self, servers: &str) -> Answer {
         match self {
-            Trouble::Client(error @ (Error::NoAuth | Error::AuthFailed)) => {
+            EnsembleError::Client(error @ (Error::NoAuth | Error::AuthFailed)) => {
                 Stored::failed(403, &format!("Permission denied: the ensemble {servers}: {error}"))
             }
-            Trouble::Client(error) if error.outcome_unknown() => {
+            EnsembleError::Client(error) if error.outcome_unknown() => {
                 Stored::failed(500, &format!("the ensemble {servers}: {error}"))
             }
-            Trouble::Client(error) => {
+            EnsembleError::Client(error) => {
                 Stored::failed(500, &format!("No cluster leader: the ensemble {servers}: {error}"))
             }
-            Trouble::TooMuch(_) | Trouble::TooLarge(_) => Stored::failed(413, &self.to_string()),
-            Trouble::Busy | Trouble::Check(_) => Stored::failed(500, &self.to_string()),
+            EnsembleError::TooMuch(_) | EnsembleError::TooLarge(_) => {
+                Stored::failed(413, &self.to_string())
+            }
+            EnsembleError::Busy | EnsembleError::Check(_) => Stored::failed(500, &self.to_string()),
         }
     }
 }

@@ -65,7 +65,7 @@ fn expressions_hold_or_do_not() {
 }
 
 #[test]
-fn a_wrong_expression_names_the_place() {
+fn an_invalid_expression_reports_the_position() {
     let deep = "(".repeat(33);
     let long = "a".repeat(4097);
     let regexes = ["Node.ID matches a"; 9].join(" or ");
@@ -132,7 +132,7 @@ proptest! {
     }
 
     #[test]
-    fn no_text_ends_the_program(
+    fn no_input_causes_a_panic(
         words in prop::collection::vec(
             prop_oneof![
                 Just("Service.Tags"), Just("Node.Meta"), Just("=="), Just("in"), Just("not"),
@@ -151,7 +151,7 @@ proptest! {
 
 /// The field names in filters are the ones that clients see in responses.
 #[test]
-fn fields_are_those_of_answers() {
+fn filter_fields_match_response_fields() {
     fn compare(fields: &[Field], object: &Value) {
         for (name, kind) in fields {
             let value = &object[*name];

@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_of_somebody_else_stands_for_nothing() {
+    fn a_foreign_znode_name_is_not_decoded() {
         for name in ["%41", "%2f", "%zz", "%4", "a+", ".", "%FF"] {
             assert_eq!(unescape(name), None, "{name}");
         }
@@ -89,7 +89,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_text_comes_back_from_a_name_without_slashes(text in any::<String>()) {
+        fn every_string_round_trips_through_a_name_without_slashes(text in any::<String>()) {
             let name = escape(&text);
             prop_assert!(!name.is_empty() && !name.contains(['/', '\0', '+']));
             prop_assert_eq!(unescape(&name), Some(text));

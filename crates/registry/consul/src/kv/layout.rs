@@ -200,7 +200,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn a_key_has_a_node_in_folders() {
+    fn a_key_maps_to_a_znode_in_nested_directories() {
         let layout = Layout::new("/a/b");
         for (key, path) in [
             ("url", "/a/b/keys/url"),
@@ -220,7 +220,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_node_leads_back_to_its_key(key in "[a/+%.é\u{1}]{1,12}") {
+        fn a_znode_path_decodes_to_its_key(key in "[a/+%.é\u{1}]{1,12}") {
             let layout = Layout::new("/c");
             let path = layout.key(&key);
             let mut folder = String::new();

@@ -69,14 +69,14 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn a_value_alone_is_the_whole_node() {
+    fn a_value_without_metadata_is_stored_unchanged() {
         let record = Record { value: Bytes::from_static(b"on"), ..Record::default() };
         assert_eq!(record.encode(), "on");
     }
 
     proptest! {
         #[test]
-        fn a_record_comes_back_as_it_was(
+        fn a_record_round_trips(
             value in prop::collection::vec(0..3_u8, 0..40),
             flags in 0..2_u64,
             locks in any::<u64>(),
@@ -87,7 +87,7 @@ mod tests {
         }
 
         #[test]
-        fn what_others_have_written_is_a_value(bytes in prop::collection::vec(0..3_u8, 0..40)) {
+        fn arbitrary_data_decodes_as_a_value(bytes in prop::collection::vec(0..3_u8, 0..40)) {
             let bytes = Bytes::from(bytes);
             let record = Record::decode(&bytes);
             prop_assert!(bytes.ends_with(&record.value));

@@ -435,7 +435,7 @@ fn wrong_requests() {
 }
 
 #[test]
-fn clients_find_their_headers() {
+fn responses_have_the_headers_that_clients_expect() {
     let mut agent = Agent::with_services();
     let answer = agent.get("/v1/health/service/web?cached");
     let header = |name| header(&answer, name);
@@ -576,7 +576,7 @@ fn agents() {
 }
 
 #[test]
-fn what_is_not_there_says_what_to_use() {
+fn unsupported_endpoints_suggest_an_alternative() {
     let mut agent = Agent::new();
     for (paths, status, why) in ABSENT {
         for path in *paths {
@@ -682,7 +682,7 @@ fn passing_leaves_out_what_warns_or_fails() {
 }
 
 #[test]
-fn equal_questions_share_one_body() {
+fn equal_queries_share_one_body() {
     let mut agent = Agent::with_services();
     let first = agent.get("/v1/health/service/web?passing&stale").body;
     assert_eq!(agent.get("/v1/health/service/web?passing&index=1").body.as_ptr(), first.as_ptr());
@@ -693,7 +693,7 @@ fn equal_questions_share_one_body() {
 
 /// Consul clients may be configured to send a datacenter with every request.
 #[test]
-fn what_is_about_this_agent_is_in_no_other_data_centre() {
+fn agent_endpoints_ignore_the_datacenter_parameter() {
     let mut agent = Agent::with_services();
     let answer = agent.get("/v1/agent/services?dc=west");
     assert!(answer.status == 200 && text(&answer).contains("web-1"));
@@ -719,7 +719,7 @@ fn each_path_has_its_own_methods() {
 }
 
 #[test]
-fn a_header_says_how_an_instance_is() {
+fn a_header_reports_the_health_of_an_instance() {
     let mut agent = Agent::with_services();
     for (target, reason) in [
         ("id/web-1", "passing"),
@@ -750,11 +750,11 @@ fn an_agent_shows_the_last_output_of_its_own_checks() {
 }
 
 #[test]
-fn there_is_something_at_the_root() {
+fn the_root_path_returns_200() {
     assert_eq!(Agent::new().get("/").status, 200);
 }
 
 #[test]
-fn the_way_to_an_unknown_node() {
+fn the_coordinate_of_an_unknown_node_is_404() {
     assert_eq!(Agent::new().get("/v1/coordinate/node/nobody").status, 404);
 }

@@ -61,7 +61,7 @@ const SIT: &str = r#"{"Results":null,"Errors":[{"OpIndex":0,"What":"unknown KV v
 const SET: &str = r#"{"Results":null,"Errors":[{"OpIndex":1,"What":"Must provide key"}]}"#;
 
 #[test]
-fn what_makes_no_sense_is_refused() {
+fn invalid_requests_are_rejected() {
     let long = "x".repeat((512 << 10) + 1);
     for (method, target, body, status, start) in [
         ("GET", "/v1/kv/", "", 400, "Missing key name"),
@@ -102,7 +102,7 @@ fn what_makes_no_sense_is_refused() {
 }
 
 #[test]
-fn a_client_can_wait() {
+fn blocking_query_parameters_are_parsed() {
     let stored = read("GET", "/v1/kv/a?index=7&wait=10s&stale", "").unwrap();
     assert_eq!(stored.wait, Some(Wait { index: 7, time: Duration::from_secs(10) }));
     assert!(stored.is_stale);
@@ -153,7 +153,7 @@ fn keys_are_shown_as_consul_shows_them() {
 }
 
 #[test]
-fn what_was_not_done_is_said() {
+fn failed_operations_are_reported() {
     let mut failed = outcome(&[]);
     failed.failures = vec![(1, Failure::Refused("stale".into()))];
     assert_eq!(answer("PUT", "/v1/kv/a?cas=1", &failed), (200, "false".into()));

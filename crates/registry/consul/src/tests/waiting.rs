@@ -12,7 +12,7 @@ fn index(agent: &mut Agent, target: &str) -> u64 {
 }
 
 #[test]
-fn a_client_that_has_the_last_answer_waits_for_a_change() {
+fn a_query_with_the_current_index_blocks_until_a_change() {
     let mut agent = Agent::with_services();
     let index = index(&mut agent, "/v1/health/service/web");
     let target = format!("/v1/health/service/web?index={index}&wait=10s");
@@ -37,7 +37,7 @@ fn a_client_that_has_the_last_answer_waits_for_a_change() {
 }
 
 #[test]
-fn waiting_ends_when_its_time_has_come() {
+fn a_blocking_query_returns_at_its_deadline() {
     let mut agent = Agent::with_services();
     for target in ["/v1/catalog/services", "/v1/catalog/nodes", "/v1/health/state/any"] {
         let target = format!("{target}?index={}", index(&mut agent, target));
@@ -62,7 +62,7 @@ fn an_index_that_is_old_or_of_another_agent_is_answered_at_once() {
 }
 
 #[test]
-fn an_instance_is_waited_for_by_its_hash() {
+fn a_query_for_one_instance_blocks_on_its_hash() {
     let mut agent = Agent::with_services();
     let answer = agent.get("/v1/agent/service/web-1");
     let target = format!(

@@ -184,7 +184,7 @@ fn refused_services() {
 }
 
 #[test]
-fn what_consul_takes_is_taken() {
+fn bodies_that_consul_accepts_are_accepted() {
     let mut agent = Agent::new();
     for body in [
         r#"{"name":"a","id":"1","check":{},"checks":null,"tags":null,"connect":{"Native":false}}"#,
@@ -354,7 +354,7 @@ fn the_first_reason_for_maintenance_stays() {
 }
 
 #[test]
-fn maintenance_is_not_doubted() {
+fn instances_in_maintenance_are_never_offered() {
     let mut agent = Agent::new();
     for id in ["1", "2", "3", "4"] {
         let body = format!(r#"{{"Name":"web","ID":"{id}"}}"#);
@@ -526,7 +526,7 @@ fn membership() {
 }
 
 #[test]
-fn what_the_operator_does_not_allow_is_denied() {
+fn writes_without_permission_are_denied() {
     let mut agent = Agent::with_services();
     let allowed = &mut agent.site.allowed;
     (allowed.providers, allowed.catalog, allowed.membership) = (false, false, false);

@@ -159,7 +159,7 @@ fn an_srv_target_is_a_name_that_leads_to_the_instance() {
 }
 
 #[test]
-fn an_address_is_a_name_as_well() {
+fn an_addr_name_resolves_to_the_address_it_encodes() {
     let mut hosts = hosts();
     hosts.check(
         "0a000102.addr.consul A",
@@ -204,7 +204,7 @@ fn an_address_is_a_name_as_well() {
 }
 
 #[test]
-fn addresses_lead_back_to_hosts() {
+fn reverse_lookups_find_hosts() {
     let mut hosts = hosts();
     hosts.check(
         "1.0.0.10.in-addr.arpa PTR",
@@ -317,7 +317,7 @@ fn answers_are_in_the_domain_that_was_asked() {
 }
 
 #[test]
-fn what_cannot_be_in_a_name_is_no_setting() {
+fn invalid_domains_and_datacenters_are_rejected() {
     let new = |domain: &str, datacenter: &str| {
         let settings = Settings { domain: domain.into(), ..Settings::new(datacenter) };
         NameServer::new(settings, Rng::new(1)).err().map(|error| error.to_string())

@@ -24,7 +24,7 @@ fn changed(change: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
 }
 
 #[test]
-fn nobody_answers_an_answer() {
+fn responses_and_short_messages_get_no_reply() {
     let answer = web().send(Transport::Udp, &query("web.service.consul A")).unwrap();
     assert_eq!(status(&answer), "nothing");
     assert_eq!(status(&changed(|message| message.truncate(11))), "nothing");
@@ -58,7 +58,7 @@ fn only_queries_about_our_names_are_answered() {
 }
 
 #[test]
-fn an_agent_that_has_just_started_does_not_say_that_something_is_missing() {
+fn a_partial_view_returns_servfail_instead_of_nxdomain() {
     let mut world = web();
     let mut status = |question| world.ask(question).lines().next().unwrap().to_owned();
     assert_eq!(status("shop.service.consul A"), "NXDOMAIN qr aa rd");

@@ -122,7 +122,7 @@ fn names_may_have_tags_protocols_and_the_data_centre() {
 }
 
 #[test]
-fn names_above_others_exist() {
+fn empty_non_terminals_exist() {
     let names = ["service", "node", "addr", "dc1", "service.dc1", "dc", "dc1.dc", "_tcp.service"];
     let mut web = web();
     for name in names.into_iter().chain(["2.web.service", "_tcp"]) {
@@ -270,7 +270,7 @@ fn both_families_are_served() {
 }
 
 #[test]
-fn any_text_is_asked_for_as_it_is_and_nothing_else_answers() {
+fn unusual_names_match_only_their_own_service() {
     let world = World::new().node("a", "10.0.0.1");
     let names = ["a b", "Ünï", "web.v2", "web", "Web", "UPPER", "_x"];
     let mut world =
@@ -314,7 +314,7 @@ fn the_case_of_the_question_is_kept() {
 }
 
 #[test]
-fn instances_come_in_another_order_each_time() {
+fn instances_are_shuffled_in_each_response() {
     let world = World::new().node("a", "10.0.0.1");
     let mut world = (1..=4).fold(world, |world, port| world.instance("a", "web", port));
     let mut firsts = [0; 5];

@@ -38,7 +38,7 @@ fn a_caller_without_edns_gets_a_few_addresses() {
 }
 
 #[test]
-fn what_was_asked_for_comes_before_what_may_help() {
+fn answer_records_take_priority_over_additional_records() {
     let (udp, srv) = (Transport::Udp, query("web.service.consul SRV"));
     let mut world = web(Settings::new("dc1"), 30);
     let (is_truncated, size, records) = measure(&mut world, udp, &with_edns(srv.clone(), 1232));
@@ -50,7 +50,7 @@ fn what_was_asked_for_comes_before_what_may_help() {
 }
 
 #[test]
-fn no_answer_is_larger_than_its_transport_takes() {
+fn no_response_exceeds_the_limit_of_its_transport() {
     let mut world = web(Settings::new("dc1"), 3000);
     let srv = with_edns(query("web.service.consul SRV"), 65535);
     let (is_truncated, size, _) = measure(&mut world, Transport::Udp, &srv);

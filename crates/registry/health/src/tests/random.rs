@@ -1,7 +1,7 @@
 //! Randomized test: checks are defined, changed and removed, and runs end late or never. All
 //! invariants must hold.
 
-use super::{Lab, finding, tcp, ttl};
+use super::{TestHost, finding, tcp, ttl};
 use crate::{Definition, Input, Output, RunId};
 use base::{Machine, Rng, Time};
 use registry::model::Status;
@@ -21,7 +21,7 @@ struct Known {
 }
 
 struct Model {
-    lab: Lab,
+    lab: TestHost,
     rng: Rng,
     runs_max: usize,
     known: BTreeMap<String, Known>,
@@ -35,7 +35,7 @@ impl Model {
         let mut rng = Rng::new(seed);
         let runs_max = rng.between(1, 6) as usize;
         let (known, old) = (BTreeMap::new(), Vec::new());
-        Model { lab: Lab::new(runs_max), rng, runs_max, known, old, ended: 0 }
+        Model { lab: TestHost::new(runs_max), rng, runs_max, known, old, ended: 0 }
     }
 
     fn step(&mut self) {
@@ -92,7 +92,7 @@ impl Model {
         let (id, run) = self.rng.pick(&running).clone();
         let status = *self.rng.pick(&[Status::Passing, Status::Warning, Status::Critical]);
         self.close(&id, run);
-        self.judge(&id, status);
+        self.expect_status(&id, status);
         let out = self.lab.give(Input::Ended { run, finding: finding(status, "a run") });
         let Some(Output::Found { check, finding }) = out.first() else { panic!("{out:?}") };
         let expected = (&id, self.known[&id].status);
@@ -127,7 +127,7 @@ impl Model {
     }
 
     /// Computes the expected status from the whole history rather than from counters.
-    fn judge(&mut self, id: &str, found: Status) {
+    fn expect_status(&mut self, id: &str, found: Status) {
         let known = self.known.get_mut(id).expect("it is there");
         let check = known.definition.as_ref().expect("it is defined");
         known.history.push(found);
@@ -163,7 +163,7 @@ impl Model {
                 }
                 Output::Found { check, finding } => {
                     if finding.output == "the check timed out" {
-                        self.judge(&check, Status::Critical);
+                        self.expect_status(&check, Status::Critical);
                     }
                     self.known.get_mut(&check).expect("it is defined").status = finding.status;
                 }

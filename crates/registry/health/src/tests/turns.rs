@@ -1,6 +1,6 @@
 //! Tests of the scheduling of runs.
 
-use super::{Lab, accept, finding, found, run_of, tcp, ttl};
+use super::{TestHost, accept, finding, found, run_of, tcp, ttl};
 use crate::{Definition, Input, Kind, Output, RunId};
 use base::Time;
 use registry::model::Status;
@@ -10,7 +10,7 @@ const PASSING: Status = Status::Passing;
 
 #[test]
 fn runs_are_spread_over_the_interval() {
-    let mut lab = Lab::new(1000);
+    let mut lab = TestHost::new(1000);
     let slow = |n| Definition { timeout: Duration::from_secs(30), ..tcp(&format!("web-{n}")) };
     (0..1000).for_each(|n| drop(lab.define(slow(n))));
     let mut tenths = [0; 11];
@@ -25,7 +25,7 @@ fn runs_are_spread_over_the_interval() {
 
 #[test]
 fn a_check_runs_once_in_each_interval() {
-    let mut lab = Lab::new(9);
+    let mut lab = TestHost::new(9);
     lab.define(tcp("web"));
     let mut last = Time::ZERO;
     for at in 0..100 {
@@ -37,9 +37,9 @@ fn a_check_runs_once_in_each_interval() {
 }
 
 #[test]
-fn those_that_wait_the_longest_run_first() {
+fn longest_waiting_check_runs_first() {
     let prepare = |runs_max| {
-        let mut lab = Lab::new(runs_max);
+        let mut lab = TestHost::new(runs_max);
         lab.define(Definition { timeout: Duration::from_secs(600), ..tcp("slow") });
         let run = lab.next().iter().find_map(run_of).expect("it runs");
         (0..9).for_each(|n| drop(lab.define(tcp(&format!("web-{n}")))));
@@ -47,10 +47,10 @@ fn those_that_wait_the_longest_run_first() {
         (lab, run, names)
     };
     // With enough slots, checks run when they are due.
-    let (_, _, due): (Lab, RunId, Vec<String>) = prepare(10);
+    let (_, _, due): (TestHost, RunId, Vec<String>) = prepare(10);
     assert!(due.len() >= 9 && !due[..9].is_sorted(), "{due:?}");
 
-    let (mut lab, mut run, names): (Lab, RunId, Vec<String>) = prepare(1);
+    let (mut lab, mut run, names): (TestHost, RunId, Vec<String>) = prepare(1);
     assert!(names.is_empty(), "there is no place");
     for name in &due[..9] {
         let out = lab.give(Input::Ended { run, finding: finding(PASSING, "") });
@@ -64,8 +64,8 @@ fn name_of(output: &Output) -> Option<String> {
 }
 
 #[test]
-fn a_run_that_is_too_late_counts_for_nothing() {
-    let mut lab = Lab::new(9);
+fn late_result_is_ignored() {
+    let mut lab = TestHost::new(9);
     lab.define(tcp("web"));
     let run = lab.next().iter().find_map(run_of).expect("it runs");
     let out = lab.next();
@@ -77,8 +77,8 @@ fn a_run_that_is_too_late_counts_for_nothing() {
 }
 
 #[test]
-fn an_unchanged_definition_goes_on_where_it_was() {
-    let mut lab = Lab::new(9);
+fn unchanged_definition_keeps_its_run_and_streak() {
+    let mut lab = TestHost::new(9);
     let twice = Definition { failures_before_warning: 2, failures: 2, ..tcp("web") };
     lab.define(twice.clone());
     assert_eq!(lab.run(PASSING), PASSING);
@@ -93,7 +93,7 @@ fn an_unchanged_definition_goes_on_where_it_was() {
 
 #[test]
 fn a_changed_definition_ends_the_run_and_keeps_the_status() {
-    let mut lab = Lab::new(9);
+    let mut lab = TestHost::new(9);
     lab.define(tcp("web"));
     assert_eq!(lab.run(PASSING), PASSING);
     let run = lab.next().iter().find_map(run_of).expect("it runs");
@@ -106,8 +106,8 @@ fn a_changed_definition_ends_the_run_and_keeps_the_status() {
 }
 
 #[test]
-fn a_removed_check_leaves_its_place_to_others() {
-    let mut lab = Lab::new(1);
+fn removed_check_frees_its_run_slot() {
+    let mut lab = TestHost::new(1);
     lab.define(Definition { timeout: Duration::from_secs(600), ..tcp("slow") });
     let run = lab.next().iter().find_map(run_of).expect("it runs");
     lab.define(tcp("web"));
@@ -123,8 +123,8 @@ fn a_removed_check_leaves_its_place_to_others() {
 }
 
 #[test]
-fn an_agent_that_has_stalled_blames_nobody() {
-    let mut lab = Lab::new(9);
+fn stalled_agent_extends_deadlines_once() {
+    let mut lab = TestHost::new(9);
     lab.define(Definition { initial: PASSING, ..ttl("batch") });
     lab.define(Definition { initial: PASSING, ..tcp("web") });
     let run = lab.next().iter().find_map(run_of).expect("it runs");
@@ -140,8 +140,8 @@ fn an_agent_that_has_stalled_blames_nobody() {
 }
 
 #[test]
-fn a_stalled_agent_deregisters_nothing_before_its_next_look() {
-    let mut lab = Lab::new(9);
+fn stalled_agent_defers_deregistration_to_the_next_sweep() {
+    let mut lab = TestHost::new(9);
     let deregister_after = Some(Duration::from_secs(60));
     lab.define(Definition { service: Some("shop-1".into()), deregister_after, ..ttl("shop") });
     assert_eq!(lab.wait(Duration::from_secs(20)).len(), 1, "it is critical");

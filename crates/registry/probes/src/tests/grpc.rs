@@ -57,7 +57,7 @@ fn grpc(address: impl ToString, service: &str, tls: Option<Tls>) -> Kind {
 }
 
 #[tokio::test]
-async fn a_service_says_how_it_is() {
+async fn grpc_response_determines_the_status() {
     let address: SocketAddr = serve(talk).await;
     for (service, status, end) in [
         ("", Status::Passing, ": success"),
@@ -97,7 +97,7 @@ async fn it_works_by_tls() {
 }
 
 #[tokio::test]
-async fn a_server_of_something_else_is_critical() {
+async fn non_grpc_server_is_critical() {
     let address = serve(|mut stream| async move {
         drop(stream.write_all(b"HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\n\r\n").await);
     });

@@ -157,7 +157,7 @@ async fn an_endless_answer_is_cut() {
 }
 
 #[tokio::test]
-async fn an_answer_that_stops_counts_by_its_status() {
+async fn stalled_body_does_not_change_the_status() {
     let address = serve(|mut stream| async move {
         request(&mut stream).await;
         let half = b"HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\nhalf";
@@ -208,7 +208,7 @@ async fn damaged_answers_are_critical() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_asked_says_why() {
+async fn failed_request_reports_the_cause() {
     let address = closed().await;
     let finding = check(get(format!("http://{address}/"))).await;
     let start = format!("HTTP GET http://{address}/: cannot connect: Connection refused");

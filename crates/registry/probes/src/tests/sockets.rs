@@ -26,7 +26,7 @@ async fn a_port_is_open_or_not() {
 }
 
 #[tokio::test]
-async fn certificates_are_checked_unless_told_otherwise() {
+async fn certificates_are_verified_unless_disabled() {
     let (config, trust) = secure(&[]);
     let address = serve(move |stream| {
         let config = config.clone();
@@ -50,7 +50,7 @@ async fn certificates_are_checked_unless_told_otherwise() {
 }
 
 #[tokio::test]
-async fn a_server_that_is_silent_in_the_handshake_takes_no_longer_than_allowed() {
+async fn stalled_tls_handshake_times_out() {
     let address = serve(|stream| async move {
         std::future::pending::<()>().await;
         drop(stream);

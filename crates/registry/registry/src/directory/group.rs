@@ -16,7 +16,7 @@ use std::time::Duration;
 
 /// Identifies an instance or a check, by its host and its ID on that host.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Place {
+pub(super) struct EntryId {
     pub(super) node: Arc<str>,
     pub(super) id: Arc<str>,
 }
@@ -51,11 +51,11 @@ impl Verdict {
 /// A service.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Group {
-    members: BTreeMap<Place, Member>,
+    members: BTreeMap<EntryId, InstanceState>,
     /// How many instances have each tag.
     pub(super) tags: BTreeMap<Arc<str>, u32>,
     /// Instances that have failed recently.
-    troubles: BTreeMap<Place, Trouble>,
+    troubles: BTreeMap<EntryId, FailureHistory>,
     /// Number of instances that appear healthy.
     good: usize,
     /// Number of recently failed instances that count toward the guard.
@@ -71,13 +71,13 @@ pub(super) struct Group {
 }
 
 #[derive(Clone, Debug)]
-struct Member {
+struct InstanceState {
     verdict: Verdict,
     built: Option<Arc<Instance>>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Trouble {
+pub(super) struct FailureHistory {
     /// When the instance was lost, as long as that counts toward the guard.
     pub(super) lost: Option<Time>,
     flaps: Flaps,
@@ -89,17 +89,17 @@ impl Group {
         self.members.is_empty()
     }
 
-    pub(super) fn places(&self) -> impl Iterator<Item = &Place> {
+    pub(super) fn places(&self) -> impl Iterator<Item = &EntryId> {
         self.members.keys()
     }
 
-    pub(super) fn trouble(&self, place: &Place) -> Option<&Trouble> {
+    pub(super) fn trouble(&self, place: &EntryId) -> Option<&FailureHistory> {
         self.troubles.get(place)
     }
 
     /// Whether callers may still need an instance: the guard is active, or it is the last one that
     /// might work.
-    pub(super) fn is_needed(&self, place: &Place) -> bool {
+    pub(super) fn is_needed(&self, place: &EntryId) -> bool {
         let is_of_use = |verdict: Verdict| verdict.is_good() || verdict.by == Source::Silence;
         let mut of_use = self.members.iter().filter(|(_, member)| is_of_use(member.verdict));
         self.guarded.is_some()
@@ -107,11 +107,17 @@ impl Group {
     }
 
     /// Applies a verdict. An instance's first verdict never counts as a failure.
-    pub(super) fn judge(&mut self, now: Time, place: &Place, verdict: Verdict, health: &Health) {
+    pub(super) fn apply_verdict(
+        &mut self,
+        now: Time,
+        place: &EntryId,
+        verdict: Verdict,
+        health: &Health,
+    ) {
         self.view = None;
         let Some(member) = self.members.get_mut(place) else {
             self.good += usize::from(verdict.is_good());
-            self.members.insert(place.clone(), Member { verdict, built: None });
+            self.members.insert(place.clone(), InstanceState { verdict, built: None });
             return;
         };
         member.built = None;
@@ -120,7 +126,7 @@ impl Group {
             (true, false) => {
                 self.good -= 1;
                 if verdict.by == Source::Purpose {
-                    return self.forgive(now, place, health);
+                    return self.clear_failures(now, place, health);
                 }
                 let trouble = self.troubles.entry(place.clone()).or_default();
                 self.lost += usize::from(trouble.lost.replace(now).is_none());
@@ -139,16 +145,16 @@ impl Group {
     }
 
     /// Removes a deregistered instance.
-    pub(super) fn remove(&mut self, now: Time, place: &Place, health: &Health) {
+    pub(super) fn remove(&mut self, now: Time, place: &EntryId, health: &Health) {
         self.view = None;
         if let Some(member) = self.members.remove(place) {
             self.good -= usize::from(member.verdict.is_good());
         }
-        self.forgive(now, place, health);
+        self.clear_failures(now, place, health);
     }
 
     /// Clears an instance's failure history.
-    fn forgive(&mut self, now: Time, place: &Place, health: &Health) {
+    fn clear_failures(&mut self, now: Time, place: &EntryId, health: &Health) {
         let trouble = self.troubles.remove(place);
         self.lost -= usize::from(trouble.is_some_and(|trouble| trouble.lost.is_some()));
         self.guard(now, health);
@@ -211,7 +217,7 @@ impl Group {
     pub(super) fn build(
         &mut self,
         name: &str,
-        mut instance: impl FnMut(&Place) -> Arc<Instance>,
+        mut instance: impl FnMut(&EntryId) -> Arc<Instance>,
     ) -> Arc<ServiceView> {
         let is_guarded = self.guarded.is_some();
         let troubles = &self.troubles;
@@ -234,7 +240,7 @@ impl Group {
     }
 
     /// The cached form of an instance, if it was built since its last change.
-    pub(super) fn built(&self, place: &Place) -> Option<&Arc<Instance>> {
+    pub(super) fn built(&self, place: &EntryId) -> Option<&Arc<Instance>> {
         self.members.get(place).and_then(|member| member.built.as_ref())
     }
 
@@ -253,14 +259,14 @@ impl Group {
     }
 }
 
-impl Trouble {
+impl FailureHistory {
     fn update(&mut self, now: Time, health: &Health) {
         let Health { half_life, flaps_max, .. } = *health;
         self.is_damped = self.flaps.must_damp(now, half_life, flaps_max, self.is_damped);
     }
 }
 
-fn standing(verdict: Verdict, trouble: Option<&Trouble>, is_guarded: bool) -> Standing {
+fn standing(verdict: Verdict, trouble: Option<&FailureHistory>, is_guarded: bool) -> Standing {
     match trouble {
         Some(trouble) if verdict.is_good() && trouble.is_damped => Standing::Damped,
         _ if verdict.is_good() => Standing::Healthy,

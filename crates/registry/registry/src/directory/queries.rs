@@ -1,7 +1,7 @@
 //! The directory's queries. A result that has not changed is served from the cache.
 
 use super::Directory;
-use super::group::Place;
+use super::group::EntryId;
 use super::host::Host;
 use crate::message::VERSION_MAX;
 use crate::model::{Key, Status, Value};
@@ -55,17 +55,17 @@ impl Directory {
         let Some(host) = self.hosts.get_mut(name) else { return (self.nodes_index, None) };
         let (index, node) = (host.around, host.view(name));
         let ids: Vec<Arc<str>> = host.instances.keys().cloned().collect();
-        let places = ids.into_iter().map(|id| Place { node: name.into(), id });
+        let places = ids.into_iter().map(|id| EntryId { node: name.into(), id });
         let instances = places.map(|place| self.instance(&place)).collect();
         (index, Some(HostView { node, instances }))
     }
 
     pub(crate) fn checks(&mut self, status: Status) -> (u64, Vec<Judgement>) {
-        let places: Vec<Place> = if status == Status::Passing {
+        let places: Vec<EntryId> = if status == Status::Passing {
             let hosts = self.hosts.iter();
             let checks = hosts.flat_map(|(node, host)| host.checks.iter().map(move |c| (node, c)));
             let passing = checks.filter(|(_, (_, check))| check.status == status);
-            passing.map(|(node, (id, _))| Place { node: node.clone(), id: id.clone() }).collect()
+            passing.map(|(node, (id, _))| EntryId { node: node.clone(), id: id.clone() }).collect()
         } else {
             let failing = self.failing.iter().filter(|(other, _)| *other == status);
             failing.map(|(_, place)| place.clone()).collect()
@@ -88,7 +88,7 @@ impl Directory {
     }
 
     /// A key, and the keys of all records that depend on it.
-    pub(crate) fn belongings(&self, key: &Key) -> Vec<Key> {
+    pub(crate) fn with_dependents(&self, key: &Key) -> Vec<Key> {
         let mut keys = vec![key.clone()];
         let Some(host) = self.hosts.get(key.node()) else { return keys };
         let check = |id: &Arc<str>| Key::Check(key.node().to_owned(), id.to_string());
@@ -114,18 +114,18 @@ impl Directory {
         checks.collect()
     }
 
-    fn judgement(&mut self, place: &Place) -> Option<Judgement> {
+    fn judgement(&mut self, place: &EntryId) -> Option<Judgement> {
         let host = self.hosts.get_mut(&place.node)?;
         let node = host.view(&place.node);
         let (id, entry) = host.checks.get_key_value(&place.id)?;
         let (check, of) = (entry.view(id)?, Arc::clone(&entry.of));
         let is_there = host.instances.contains_key(&of);
-        let place = Place { node: Arc::clone(&place.node), id: of };
+        let place = EntryId { node: Arc::clone(&place.node), id: of };
         let instance = is_there.then(|| self.instance(&place));
         Some(Judgement { node, instance, check })
     }
 
-    fn instance(&mut self, place: &Place) -> Arc<Instance> {
+    fn instance(&mut self, place: &EntryId) -> Arc<Instance> {
         let entry = self.hosts.get(&place.node).and_then(|host| host.instances.get(&place.id));
         let group = entry.and_then(|entry| self.services.get(&entry.service));
         match group.and_then(|group| group.built(place)) {
@@ -136,7 +136,7 @@ impl Directory {
 }
 
 /// Builds an instance from its records.
-fn instance(hosts: &mut BTreeMap<Arc<str>, Host>, place: &Place) -> Arc<Instance> {
+fn instance(hosts: &mut BTreeMap<Arc<str>, Host>, place: &EntryId) -> Arc<Instance> {
     let host = hosts.get_mut(&place.node).expect("an instance has a host");
     let node = host.view(&place.node);
     let entry = host.instances.get(&place.id).expect("the service has it among its own");

@@ -1,7 +1,7 @@
 //! Turns replicated records into hosts, instances and checks, and removes them again.
 
 use super::claims::Claim;
-use super::group::{Group, Place};
+use super::group::{EntryId, Group};
 use super::host::{Entry, Host};
 use super::{Directory, Vanished};
 use crate::contract::{Presence, Topic};
@@ -87,7 +87,7 @@ impl Directory {
         let host = self.hosts.get_mut(&node).expect("its caller has looked");
         let old = host.instances.remove_entry(id);
         let id = old.as_ref().map_or_else(|| id.into(), |(id, _)| Arc::clone(id));
-        let place = Place { node, id: Arc::clone(&id) };
+        let place = EntryId { node, id: Arc::clone(&id) };
         let mut created = self.index;
         if let Some((_, old)) = old {
             self.untag(&old);
@@ -128,12 +128,12 @@ impl Directory {
         } else {
             self.marks.insert(subject.clone(), mark);
         }
-        let places: Vec<Place> = match subject {
+        let places: Vec<EntryId> = match subject {
             Subject::Service(name) => {
                 self.services.get(&**name).into_iter().flat_map(Group::places).cloned().collect()
             }
             Subject::Instance(node, id) => {
-                vec![Place { node: node.as_str().into(), id: id.as_str().into() }]
+                vec![EntryId { node: node.as_str().into(), id: id.as_str().into() }]
             }
         };
         self.index += 1;
@@ -151,7 +151,7 @@ impl Directory {
     }
 
     /// The combined effect of the notes on an instance and on its service.
-    fn mark_of(&self, place: &Place, service: &str) -> Mark {
+    fn mark_of(&self, place: &EntryId, service: &str) -> Mark {
         if self.marks.is_empty() {
             return Mark::default(); // the common case: avoids copying names
         }
@@ -209,13 +209,13 @@ impl Directory {
             let Some(host) = self.hosts.get_mut(&node) else { return };
             let Some(entry) = host.instances.get_mut(&**id) else { return };
             entry.is_vanished = true;
-            self.touched.instances.insert(Place { node, id: id.as_str().into() });
+            self.touched.instances.insert(EntryId { node, id: id.as_str().into() });
         }
     }
 
     fn is_needed(&self, key: &Key) -> bool {
         let Key::Service(node, id) = key else { return false };
-        let place = Place { node: node.as_str().into(), id: id.as_str().into() };
+        let place = EntryId { node: node.as_str().into(), id: id.as_str().into() };
         let entry = self.hosts.get(&place.node).and_then(|host| host.instances.get(&place.id));
         let group = entry.and_then(|entry| self.services.get(&entry.service));
         group.is_some_and(|group| group.is_needed(&place))
@@ -235,7 +235,7 @@ impl Directory {
             }
             Key::Service(_, id) => {
                 let Some((id, _)) = host.instances.get_key_value(&**id) else { return };
-                let place = Place { node: name, id: Arc::clone(id) };
+                let place = EntryId { node: name, id: Arc::clone(id) };
                 let host = self.hosts.get_mut(&place.node).expect("it is there");
                 if let Some(entry) = host.instances.remove(&place.id) {
                     self.untag(&entry);
@@ -253,7 +253,7 @@ impl Directory {
     }
 
     /// Removes an instance from its service.
-    fn leave(&mut self, now: Time, service: &Arc<str>, place: &Place) {
+    fn leave(&mut self, now: Time, service: &Arc<str>, place: &EntryId) {
         self.touched.instances.remove(place);
         self.touched.services.insert(Arc::clone(service));
         let Some(group) = self.services.get_mut(service) else { return };
@@ -280,7 +280,7 @@ impl Directory {
         let Some(host) = self.hosts.get(node) else { return };
         let Some((id, check)) = host.checks.get_key_value(id) else { return };
         let of = Arc::clone(&check.of);
-        let entry = (check.status, Place { node: Arc::clone(node), id: Arc::clone(id) });
+        let entry = (check.status, EntryId { node: Arc::clone(node), id: Arc::clone(id) });
         self.touched.checks = true;
         if has_come && check.status != Status::Passing {
             self.failing.insert(entry);
@@ -291,7 +291,7 @@ impl Directory {
             self.touch_host(node);
         } else {
             self.touched.around.insert(Arc::clone(node));
-            self.touched.instances.insert(Place { node: Arc::clone(node), id: of });
+            self.touched.instances.insert(EntryId { node: Arc::clone(node), id: of });
         }
     }
 
@@ -299,7 +299,7 @@ impl Directory {
     pub(super) fn touch_host(&mut self, name: &str) {
         let Some((name, host)) = self.hosts.get_key_value(name) else { return };
         let places = host.instances.keys();
-        let places = places.map(|id| Place { node: Arc::clone(name), id: Arc::clone(id) });
+        let places = places.map(|id| EntryId { node: Arc::clone(name), id: Arc::clone(id) });
         self.touched.instances.extend(places);
         self.touched.hosts.insert(Arc::clone(name));
     }

@@ -1,7 +1,7 @@
 //! Explains why an instance is or is not offered: which agent reports what, and since when.
 
 use super::Directory;
-use super::group::Place;
+use super::group::EntryId;
 use crate::contract::Presence;
 use crate::model::{Key, Status};
 use crate::view::{CheckView, Guard, Standing};
@@ -45,7 +45,7 @@ pub enum Says {
 impl Directory {
     /// The reasons; empty if the instance is simply healthy. `None` if there is no such instance.
     pub(crate) fn why(&mut self, me: &str, node: &str, id: &str) -> Option<Vec<Reason>> {
-        let place = Place { node: node.into(), id: id.into() };
+        let place = EntryId { node: node.into(), id: id.into() };
         let service = self.hosts.get(node)?.instances.get(id)?.service.clone();
         let view = self.service(&service);
         let host = self.hosts.get(node)?;

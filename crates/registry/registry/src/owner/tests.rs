@@ -76,7 +76,7 @@ fn run(steps: &[Step]) -> Vec<Owner> {
                 let items = vec![super::item(key, record)];
                 let (owner, statement) = ("o", statement.clone());
                 let rumour = Rumour { owner, generation: 1, statement, items };
-                all[who].hear(&rumour, &mut Vec::new());
+                all[who].apply_update(&rumour, &mut Vec::new());
             }
             Step::Merge(from, to, room) => {
                 let from = all[from].clone();
@@ -95,7 +95,7 @@ fn run(steps: &[Step]) -> Vec<Owner> {
 
 proptest! {
     #[test]
-    fn who_has_the_last_version_has_all_records(steps in steps()) {
+    fn replica_at_the_latest_version_has_all_records(steps in steps()) {
         let all = run(&steps);
         for other in &all[1..] {
             prop_assert_eq!(live(&whole(&all[0], other)), live(&all[0]));
@@ -132,7 +132,7 @@ proptest! {
     }
 
     #[test]
-    fn small_answers_lead_to_the_same(steps in steps(), room in 1..60_usize) {
+    fn small_deltas_converge(steps in steps(), room in 1..60_usize) {
         let all = run(&steps);
         let mut other = all[1].clone();
         for _ in 0..200 {
@@ -143,7 +143,7 @@ proptest! {
 }
 
 #[test]
-fn what_was_deleted_does_not_come_back_from_one_who_knows_less() {
+fn stale_replica_does_not_resurrect_a_deleted_record() {
     // Replica 2 starts over without the tombstone, and then pulls from replica 3, which has the
     // record and never saw its deletion.
     let all = run(&[
@@ -160,7 +160,7 @@ fn what_was_deleted_does_not_come_back_from_one_who_knows_less() {
 }
 
 #[test]
-fn a_late_delta_brings_nothing_back() {
+fn late_delta_does_not_resurrect_a_record() {
     let mut owner = Owner::new(1);
     owner.write([2].into(), Some([0].into()), 0);
     owner.write([1].into(), Some([0].into()), 0);
@@ -175,7 +175,7 @@ fn a_late_delta_brings_nothing_back() {
 }
 
 #[test]
-fn a_late_rumour_brings_nothing_back() {
+fn late_rumour_does_not_resurrect_a_record() {
     let mut owner = Owner::new(1);
     let mut statement = Statement::new(0);
     let mut write = |key: u8, value: Option<Packed>, owner: &mut Owner| {
@@ -193,12 +193,12 @@ fn a_late_rumour_brings_nothing_back() {
     let (key, record) = record.records().next().unwrap();
     let items = vec![super::item(key, record)];
     let late = Rumour { owner: "o", generation: 1, statement: said, items };
-    other.hear(&late, &mut Vec::new());
+    other.apply_update(&late, &mut Vec::new());
     assert_eq!(live(&whole(&owner, &other)), live(&owner));
 }
 
 #[test]
-fn a_delta_that_was_meant_for_somebody_who_knew_more_changes_nothing() {
+fn delta_for_a_more_advanced_replica_is_ignored() {
     let mut owner = Owner::new(1);
     for key in 0..5_u8 {
         owner.write([key].into(), Some([key].into()), 0);

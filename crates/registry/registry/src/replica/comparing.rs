@@ -18,7 +18,7 @@ use swim::CallId;
 
 /// The anti-entropy rounds that this agent has started.
 #[derive(Clone, Debug)]
-pub(super) struct Comparing {
+pub(super) struct AntiEntropy {
     /// Peers whose last hash differed from ours.
     peers: BTreeMap<Arc<str>, Peer>,
     running: BTreeMap<CallId, Comparison>,
@@ -62,9 +62,9 @@ struct Known {
     version: u64,
 }
 
-impl Comparing {
-    pub(super) fn new(rng: Rng) -> Comparing {
-        Comparing { peers: BTreeMap::new(), running: BTreeMap::new(), calls: 0, rng }
+impl AntiEntropy {
+    pub(super) fn new(rng: Rng) -> AntiEntropy {
+        AntiEntropy { peers: BTreeMap::new(), running: BTreeMap::new(), calls: 0, rng }
     }
 
     /// Drops a peer that has failed or left.
@@ -179,7 +179,7 @@ impl Replica {
                 return self.end(now, &comparison);
             }
         }
-        self.go_on(now, comparison, out);
+        self.continue_round(now, comparison, out);
     }
 
     /// Lists the owners in the buckets that differ, as many as fit in a response.
@@ -254,7 +254,7 @@ impl Replica {
             }
         }
         for buried in buried {
-            self.hear_buried(now, buried.owner, buried.generation, changes);
+            self.apply_purge(now, buried.owner, buried.generation, changes);
         }
     }
 
@@ -271,7 +271,7 @@ impl Replica {
     }
 
     /// Sends the next request, or ends the round.
-    fn go_on(&mut self, now: Time, mut comparison: Comparison, out: &mut Vec<Output>) {
+    fn continue_round(&mut self, now: Time, mut comparison: Comparison, out: &mut Vec<Output>) {
         if comparison.is_done() {
             if !comparison.is_whole && comparison.has_changed {
                 return self.ask_differences(comparison.peer, true, out);
@@ -299,7 +299,8 @@ impl Replica {
     /// nothing.
     fn end(&mut self, now: Time, comparison: &Comparison) {
         if let Some(peer) = self.comparing.peers.get_mut(&comparison.peer) {
-            peer.vain = if comparison.has_changed { 0 } else { (peer.vain + 1).min(VAIN_MAX) };
+            peer.vain =
+                if comparison.has_changed { 0 } else { (peer.vain + 1).min(BACKOFF_DOUBLINGS_MAX) };
             peer.next = now + self.config.settle * (1 << peer.vain);
         }
     }
@@ -371,7 +372,7 @@ const COMPARISONS_MAX: usize = 2;
 /// Maximum number of owners per request. With 20-byte names they take 40 KiB.
 const WANTS_MAX: usize = 1000;
 /// How many times the backoff doubles after unproductive rounds: to about a minute by default.
-const VAIN_MAX: u32 = 6;
+const BACKOFF_DOUBLINGS_MAX: u32 = 6;
 /// After this many `settle` periods of mismatch, all buckets are compared, even those that are
 /// changing.
 const THOROUGH: u32 = 16;

@@ -32,7 +32,7 @@ struct Absence {
 
 impl Dead {
     /// Applies a membership change. Returns whether an absent agent has returned.
-    pub(super) fn hear(&mut self, now: Time, name: &str, presence: &Presence) -> bool {
+    pub(super) fn apply_update(&mut self, now: Time, name: &str, presence: &Presence) -> bool {
         let has_left = match presence {
             Presence::Alive | Presence::Suspect { .. } => {
                 let is_back = self.absent.remove(name).is_some();
@@ -99,7 +99,7 @@ impl Replica {
 
     /// Purges the owners whose retention time has ended. If most agents appear dead, this agent is
     /// probably the one that is partitioned, so it purges only agents that have left.
-    pub(super) fn bury_old(&mut self, now: Time, changes: &mut Vec<Change>) {
+    pub(super) fn purge_expired(&mut self, now: Time, changes: &mut Vec<Change>) {
         self.dead.buried.retain(|_, (_, until)| *until > now);
         let failed = self.dead.absent.values().filter(|absence| !absence.has_left).count();
         let is_cut_off = failed > self.dead.alive.len() + 1;
@@ -118,7 +118,7 @@ impl Replica {
 
     /// Handles a peer's purge of an owner. This agent purges it too, unless it sees the owner alive
     /// or has a later generation.
-    pub(super) fn hear_buried(
+    pub(super) fn apply_purge(
         &mut self,
         now: Time,
         owner: &str,

@@ -15,7 +15,7 @@ fn plain(_: &mut Config) {}
 const REPAIR: Duration = Duration::from_secs(15);
 
 #[test]
-fn s33_a_lost_rumour_is_repaired_by_a_comparison() {
+fn lost_rumour_is_repaired_by_anti_entropy() {
     let mut network = Network::new(3, 1, plain);
     network.settle(REPAIR);
     network.cut_link(0, 2, true);
@@ -45,7 +45,7 @@ fn a_peer_that_is_back_is_asked_at_the_first_difference() {
 }
 
 #[test]
-fn a_quiet_network_costs_no_questions() {
+fn idle_cluster_sends_no_requests() {
     let mut network = Network::new(5, 2, plain);
     network.register(3, &[instance("agent-3", "web", "web")]);
     network.settle(REPAIR);
@@ -74,7 +74,7 @@ fn rumours_alone_are_enough_if_none_is_lost() {
 }
 
 #[test]
-fn s34_s40_small_answers_resume_in_order_and_starve_nobody() {
+fn small_responses_resume_in_order_and_starve_no_owner() {
     let mut network = Network::new(12, 4, |config| config.answer_max_bytes = 700);
     network.loss = 100;
     for agent in 0..12 {
@@ -88,7 +88,7 @@ fn s34_s40_small_answers_resume_in_order_and_starve_nobody() {
 }
 
 #[test]
-fn s35_reordered_and_repeated_rumours_change_nothing() {
+fn reordered_and_duplicated_rumours_are_harmless() {
     for seed in 0..50 {
         let mut network = Network::new(4, seed, plain);
         (network.loss, network.repeats) = (10, 50);
@@ -132,7 +132,7 @@ pub(super) fn same_answers(network: &mut Network) {
 }
 
 #[test]
-fn s36_no_ghost_after_sleeping_through_a_deletion_and_its_collection() {
+fn agent_that_missed_a_collected_tombstone_drops_the_record() {
     let mut network = Network::new(3, 5, plain);
     let records = ["a", "b", "c"].map(|id| instance("agent-0", id, "web"));
     network.register(0, &records);
@@ -150,7 +150,7 @@ fn s36_no_ghost_after_sleeping_through_a_deletion_and_its_collection() {
 }
 
 #[test]
-fn s37_the_dead_are_forgotten_everywhere_and_do_not_come_back() {
+fn dead_agents_are_purged_everywhere_and_stay_purged() {
     let mut network = Network::new(6, 6, |config| config.dead_max = 10 * MINUTE);
     network.register(0, &[instance("agent-0", "old", "web")]);
     network.register(1, &[instance("agent-1", "new", "web")]);
@@ -173,7 +173,7 @@ fn s37_the_dead_are_forgotten_everywhere_and_do_not_come_back() {
 }
 
 #[test]
-fn s38_a_restart_replaces_what_was_said_before() {
+fn restart_replaces_the_previous_generation() {
     let mut network = Network::new(3, 7, plain);
     network.register(0, &[instance("agent-0", "old", "web"), instance("agent-0", "both", "web")]);
     network.settle(REPAIR);
@@ -188,7 +188,7 @@ fn s38_a_restart_replaces_what_was_said_before() {
 }
 
 #[test]
-fn an_agent_whose_clock_went_back_is_heard_all_the_same() {
+fn agent_whose_clock_went_back_still_replicates() {
     let mut network = Network::new(3, 8, |config| config.generation = 1_000_000);
     network.register(0, &[instance("agent-0", "old", "web")]);
     network.settle(REPAIR);
@@ -202,7 +202,7 @@ fn an_agent_whose_clock_went_back_is_heard_all_the_same() {
 }
 
 #[test]
-fn s39_a_record_that_was_written_often_travels_once() {
+fn often_overwritten_record_is_sent_once() {
     let mut network = Network::new(2, 9, plain);
     network.settle(REPAIR);
     network.cut(&[&[0], &[1]], true);
@@ -218,7 +218,7 @@ fn s39_a_record_that_was_written_often_travels_once() {
 }
 
 #[test]
-fn s41_a_record_larger_than_any_message_still_arrives() {
+fn record_larger_than_any_message_still_arrives() {
     let mut network = Network::new(2, 10, |config| {
         config.answer_max_bytes = 100;
         config.rumour_max_bytes = 100;
@@ -230,7 +230,7 @@ fn s41_a_record_larger_than_any_message_still_arrives() {
 }
 
 #[test]
-fn s42_s79_time_to_agree_at_several_sizes_and_losses() {
+fn convergence_time_at_several_sizes_and_loss_rates() {
     for agents in [3, 5, 9, 30] {
         for loss in [0, 10, 50] {
             let mut network = Network::new(agents, 11, plain);
@@ -253,7 +253,7 @@ fn s42_s79_time_to_agree_at_several_sizes_and_losses() {
 }
 
 #[test]
-fn agents_that_know_the_same_share_its_memory_and_still_go_their_own_ways() {
+fn replicas_share_identical_state_and_stay_independent() {
     use crate::{Input, Output, Pool, Replica};
     use base::{Machine, Rng, Time};
     let now = Time::from_millis(1);

@@ -42,7 +42,7 @@ fn standings(network: &mut Network, agent: usize) -> Vec<Standing> {
 }
 
 #[test]
-fn s71_an_instance_that_says_it_fails_is_not_offered_though_its_host_answers() {
+fn critical_instance_on_a_live_host_is_not_offered() {
     let mut network = web(5, plain);
     report_with(&mut network, 2, Status::Critical, "500 Internal Server Error");
     network.run(SECOND / 2);
@@ -59,7 +59,7 @@ fn s71_an_instance_that_says_it_fails_is_not_offered_though_its_host_answers() {
 }
 
 #[test]
-fn an_instance_of_a_single_provider_that_says_it_fails_is_offered_to_nobody() {
+fn sole_instance_is_not_offered_when_critical() {
     let mut network = web(1, plain);
     report(&mut network, 0, Status::Critical);
     assert!(network.offered(0, "web").is_empty());
@@ -67,7 +67,7 @@ fn an_instance_of_a_single_provider_that_says_it_fails_is_offered_to_nobody() {
 }
 
 #[test]
-fn s69_s70_many_losses_at_once_are_doubted_for_a_limited_time() {
+fn mass_failure_triggers_the_guard_for_a_limited_time() {
     let mut network = web(10, plain);
     for lost in 4..10 {
         network.tell(0, lost, Presence::Failed);
@@ -90,7 +90,7 @@ fn s69_s70_many_losses_at_once_are_doubted_for_a_limited_time() {
 }
 
 #[test]
-fn a_guard_ends_when_the_lost_come_back() {
+fn guard_ends_when_lost_instances_return() {
     let mut network = web(10, plain);
     (4..10).for_each(|lost| network.tell(0, lost, Presence::Failed));
     assert!(network.agent(0).service("web").guard.is_some());
@@ -101,7 +101,7 @@ fn a_guard_ends_when_the_lost_come_back() {
 }
 
 #[test]
-fn losses_that_come_slowly_are_believed() {
+fn gradual_losses_do_not_trigger_the_guard() {
     let mut network = web(10, plain);
     for lost in 1..9 {
         network.tell(0, lost, Presence::Failed);
@@ -111,7 +111,7 @@ fn losses_that_come_slowly_are_believed() {
 }
 
 #[test]
-fn an_answer_is_never_empty_because_hosts_are_silent() {
+fn unreachable_hosts_never_empty_a_result() {
     let mut network = web(3, plain);
     network.deregister(0, &Key::Service("agent-0".into(), "web-0".into()));
     network.run(SECOND);
@@ -152,7 +152,7 @@ fn a_flapping_instance_is_avoided_until_it_has_been_good_for_a_while() {
 }
 
 #[test]
-fn s77_a_rolling_restart_without_disks_never_hides_an_instance() {
+fn rolling_restart_without_disks_never_hides_an_instance() {
     let mut network = web(10, plain);
     for agent in 0..10 {
         network.start(agent);
@@ -170,7 +170,7 @@ fn s77_a_rolling_restart_without_disks_never_hides_an_instance() {
 }
 
 #[test]
-fn s72_an_instance_that_registers_elsewhere_is_listed_once() {
+fn instance_that_registers_elsewhere_is_listed_once() {
     let mut network = Network::new(3, 3, plain);
     let moving = |port| {
         let (key, value) = instance("a-host-without-agent", "web", "web");
@@ -197,7 +197,7 @@ fn s72_an_instance_that_registers_elsewhere_is_listed_once() {
 }
 
 #[test]
-fn an_index_grows_with_each_change_of_its_answer_and_else_never() {
+fn index_increases_exactly_when_the_result_changes() {
     let mut network = web(3, plain);
     network.register(0, &[instance("agent-0", "db", "db")]);
     network.settle(MINUTE);
@@ -223,7 +223,7 @@ fn an_index_grows_with_each_change_of_its_answer_and_else_never() {
 }
 
 #[test]
-fn an_unchanged_answer_is_the_same_one_again() {
+fn unchanged_result_is_cached() {
     let mut network = web(3, plain);
     let first = network.agent(1).service("web");
     assert!(std::sync::Arc::ptr_eq(&first, &network.agent(1).service("web")));
@@ -267,7 +267,7 @@ fn all_queries_agree() {
 }
 
 #[test]
-fn s68_an_agent_that_has_just_started_says_that_it_may_know_a_part_only() {
+fn newly_started_agent_reports_partial_state() {
     let mut network = web(3, plain);
     network.start(1);
     assert!(network.agent(1).is_partial());
@@ -283,7 +283,7 @@ fn s68_an_agent_that_has_just_started_says_that_it_may_know_a_part_only() {
 }
 
 #[test]
-fn a_check_that_prints_something_else_each_time_is_heard_of_now_and_then() {
+fn output_only_changes_are_rate_limited() {
     let mut network = web(2, plain);
     let before = network.rumours;
     for round in 0..600 {
@@ -297,7 +297,7 @@ fn a_check_that_prints_something_else_each_time_is_heard_of_now_and_then() {
 }
 
 #[test]
-fn each_instance_tells_why_it_is_offered_or_not() {
+fn why_explains_the_standing_of_an_instance() {
     let mut network = web(5, plain);
     assert_eq!(network.agent(0).why("agent-1", "web-1"), Some(Vec::new()));
     assert_eq!(network.agent(0).why("agent-1", "web-2"), None);

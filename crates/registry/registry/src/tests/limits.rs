@@ -13,7 +13,7 @@ fn register(network: &mut Network, records: &[(Key, Value)]) -> Result<(), Refus
 }
 
 #[test]
-fn a_provider_that_registers_without_end_harms_nobody_else() {
+fn instance_limit_affects_only_the_offending_service() {
     let mut network = Network::new(1, 1, |_| {});
     let mut taken = 0;
     let error = loop {
@@ -36,7 +36,7 @@ fn a_provider_that_registers_without_end_harms_nobody_else() {
 }
 
 #[test]
-fn a_refused_record_takes_all_others_of_its_request_with_it() {
+fn registration_is_all_or_nothing() {
     let mut network = Network::new(1, 1, |_| {});
     let nameless = instance("agent-0", "second", "");
     let error = register(&mut network, &[instance("agent-0", "first", "web"), nameless]);
@@ -77,7 +77,7 @@ fn any_text_is_found_again_at_all_agents() {
 }
 
 #[test]
-fn what_nobody_has_registered_cannot_be_deregistered() {
+fn agent_cannot_deregister_a_record_it_does_not_own() {
     let mut network = Network::new(2, 3, |_: &mut Config| {});
     network.register(1, &[instance("agent-1", "web", "web")]);
     network.settle(MINUTE);
@@ -88,7 +88,7 @@ fn what_nobody_has_registered_cannot_be_deregistered() {
 }
 
 #[test]
-fn with_a_host_goes_what_is_registered_on_it() {
+fn deregistering_a_host_removes_its_instances_and_checks() {
     let mut network = Network::new(2, 4, |_: &mut Config| {});
     let node = crate::model::Node::default();
     network.register(
@@ -112,7 +112,7 @@ fn with_a_host_goes_what_is_registered_on_it() {
 }
 
 #[test]
-fn time_passes_with_settings_of_zero_too() {
+fn zero_settings_do_not_cause_a_timer_loop() {
     let mut network = Network::new(3, 5, |config: &mut Config| {
         let zero = Duration::ZERO;
         (config.settle, config.start_max, config.tombstone_min) = (zero, zero, zero);

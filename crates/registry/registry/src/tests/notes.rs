@@ -44,7 +44,7 @@ fn texts(network: &mut Network, agent: usize, subject: &Subject) -> Vec<String> 
 }
 
 #[test]
-fn both_sides_of_a_partition_write_and_somebody_settles_it() {
+fn concurrent_notes_are_kept_until_a_write_resolves_them() {
     let mut network = Network::new(4, 1, plain);
     let web = about("web");
     write(&mut network, 0, &web, text("first"), &Context::default());
@@ -73,7 +73,7 @@ fn both_sides_of_a_partition_write_and_somebody_settles_it() {
 }
 
 #[test]
-fn s78_notes_outlive_restarts_of_all_agents_and_the_end_of_their_writer() {
+fn notes_survive_a_full_restart_and_the_loss_of_their_writer() {
     let mut network = Network::new(4, 2, |config| config.dead_max = 10 * MINUTE);
     let web = about("web");
     let weights = Some(Weights { passing: 7, warning: 1 });
@@ -101,7 +101,7 @@ fn s78_notes_outlive_restarts_of_all_agents_and_the_end_of_their_writer() {
 }
 
 #[test]
-fn a_disabled_instance_is_offered_to_nobody_until_it_is_enabled() {
+fn disabled_instance_is_not_offered_until_enabled() {
     let mut network = Network::new(2, 3, plain);
     network.register(0, &[instance("agent-0", "a", "web"), instance("agent-0", "b", "web")]);
     network.settle(MINUTE);
@@ -122,7 +122,7 @@ fn a_disabled_instance_is_offered_to_nobody_until_it_is_enabled() {
 }
 
 #[test]
-fn weights_in_notes_count_in_the_place_of_the_providers() {
+fn weights_in_notes_override_the_providers() {
     let mut network = Network::new(2, 3, plain);
     network.register(0, &[instance("agent-0", "a", "web"), instance("agent-0", "b", "web")]);
     network.settle(MINUTE);
@@ -145,7 +145,7 @@ fn weights_in_notes_count_in_the_place_of_the_providers() {
 }
 
 #[test]
-fn s49_s50_s52_a_client_finds_no_agent_that_knows_less_than_it_does() {
+fn lagging_agent_rejects_a_session() {
     let mut network = Network::new(3, 4, plain);
     network.settle(MINUTE);
     let (web, db) = (about("web"), about("db"));
@@ -179,7 +179,7 @@ fn s49_s50_s52_a_client_finds_no_agent_that_knows_less_than_it_does() {
 }
 
 #[test]
-fn s53_a_lost_token_begins_a_new_session_and_a_broken_one_says_so() {
+fn empty_session_is_accepted_and_invalid_token_is_rejected() {
     let network = &mut Network::new(1, 5, plain);
     assert_eq!(network.agent(0).check(&Session::default()), Ok(()));
     let error = "no hex".parse::<Session>().unwrap_err().to_string();
@@ -190,7 +190,7 @@ fn s53_a_lost_token_begins_a_new_session_and_a_broken_one_says_so() {
 }
 
 #[test]
-fn s51_s54_an_answer_is_not_shown_before_its_question() {
+fn note_is_not_shown_before_its_dependency() {
     let mut network = Network::new(3, 6, plain);
     network.settle(MINUTE);
     let (question, answer) = (about("question"), about("answer"));
@@ -213,7 +213,7 @@ fn s51_s54_an_answer_is_not_shown_before_its_question() {
 }
 
 #[test]
-fn s54_a_question_that_is_lost_for_good_is_reported_with_the_answer() {
+fn lost_dependency_is_reported_with_the_note() {
     let mut network = Network::new(3, 7, plain);
     network.settle(MINUTE);
     let (question, answer) = (about("question"), about("answer"));

@@ -31,7 +31,7 @@ fn resume(network: &mut Network, agent: usize, file: &[u8]) {
 }
 
 #[test]
-fn s66_each_side_of_a_partition_goes_on_and_both_join() {
+fn partition_sides_stay_available_and_merge() {
     let mut network = Network::new(5, 1, plain);
     for agent in 0..5 {
         network.register(agent, &[instance(&name(agent), &format!("old-{agent}"), "web")]);
@@ -64,7 +64,7 @@ fn s66_each_side_of_a_partition_goes_on_and_both_join() {
 }
 
 #[test]
-fn s67_s76_all_agents_restart_from_their_disks() {
+fn all_agents_restart_from_their_disks() {
     let mut network = Network::new(9, 2, plain);
     for agent in 0..9 {
         network.register(agent, &[instance(&name(agent), "web", "web")]);
@@ -108,7 +108,7 @@ fn a_restart_from_disk_changes_no_answer() {
 }
 
 #[test]
-fn agents_that_are_gone_since_are_found_to_be_missing() {
+fn saved_agents_that_do_not_return_are_marked_failed() {
     let mut network = Network::new(4, 4, plain);
     for agent in 0..4 {
         network.register(agent, &[instance(&name(agent), "web", "web")]);
@@ -127,7 +127,7 @@ fn agents_that_are_gone_since_are_found_to_be_missing() {
 }
 
 #[test]
-fn an_old_file_brings_back_nobody_else() {
+fn expired_state_restores_only_own_records() {
     let mut network = Network::new(2, 5, plain);
     network.register(0, &[instance("agent-0", "web", "web")]);
     network.register(1, &[instance("agent-1", "web", "web")]);
@@ -140,7 +140,7 @@ fn an_old_file_brings_back_nobody_else() {
 }
 
 #[test]
-fn s74_it_is_enough_if_one_of_two_can_connect() {
+fn anti_entropy_works_when_only_one_side_can_connect() {
     let mut network = Network::new(2, 6, plain);
     network.settle(MINUTE);
     network.closed.insert((1, 0));
@@ -153,7 +153,7 @@ fn s74_it_is_enough_if_one_of_two_can_connect() {
 }
 
 #[test]
-fn s73_agents_that_join_and_leave_disturb_no_instance_of_others() {
+fn membership_churn_does_not_affect_other_instances() {
     let mut network = Network::new(6, 7, plain);
     for agent in 0..3 {
         network.register(agent, &[instance(&name(agent), "web", "web")]);

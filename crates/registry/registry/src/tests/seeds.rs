@@ -51,14 +51,14 @@ fn world(seed: u64) -> Network {
         step(&mut network);
         let pause = network.rng.below(3000);
         network.run(Duration::from_millis(pause));
-        never_back(&mut network, &mut seen);
+        assert_monotonic(&mut network, &mut seen);
     }
     let all: Vec<[usize; 1]> = (0..agents).map(|agent| [agent]).collect();
     let sides: Vec<&[usize]> = all.iter().map(|side| &side[..]).collect();
     network.cut(&sides, false);
     network.run(3 * SECOND);
     network.settle(3 * MINUTE);
-    as_their_owners_say(&mut network);
+    assert_replicas_match_owners(&mut network);
     // Instances that vanished in a restart stay for a while.
     network.run(10 * MINUTE);
     network.settle(MINUTE);
@@ -133,7 +133,7 @@ fn catalogue(network: &mut Network, agent: usize) -> Catalogue {
 type Seen = BTreeMap<(usize, usize), (u64, u64, u64)>;
 
 /// Asserts that an agent's copy of an owner never moves backwards, except when the agent restarts.
-fn never_back(network: &mut Network, seen: &mut Seen) {
+fn assert_monotonic(network: &mut Network, seen: &mut Seen) {
     for agent in 0..network.agents.len() {
         let catalogue = catalogue(network, agent);
         let started = catalogue.get(&name(agent)).unwrap().generation();
@@ -155,7 +155,7 @@ fn never_back(network: &mut Network, seen: &mut Seen) {
 }
 
 /// Asserts that every agent has exactly the records that each owner has.
-fn as_their_owners_say(network: &mut Network) {
+fn assert_replicas_match_owners(network: &mut Network) {
     let all: Vec<Catalogue> = (0..network.agents.len()).map(|a| catalogue(network, a)).collect();
     for (agent, catalogue) in all.iter().enumerate() {
         for (owner, own) in all.iter().enumerate() {

@@ -5,8 +5,8 @@ use crate::wire::{Answer, Asked, Question, Rumour};
 use proptest::prelude::{ProptestConfig, any, prop_assert_eq, proptest};
 
 #[test]
-fn s30_unknown_fields_news_and_kinds_are_skipped() {
-    let mut lab = Lab::new(&["a"]);
+fn unknown_fields_updates_and_kinds_are_skipped() {
+    let mut lab = TestMember::new(&["a"]);
     // A later version has a ninth header field, and an unknown kind of update before a known one.
     let mut bytes = wire::encode(&Header {
         relay: Some(Relay { subject: 1, within_ms: 1 }),
@@ -16,7 +16,7 @@ fn s30_unknown_fields_news_and_kinds_are_skipped() {
     bytes[0] += 1;
     bytes.push(0x07);
     bytes.extend([0x82, 0x18, 0x63, 0x81, 0x01]);
-    bytes.extend(wire::encode(&News::Claim(claim("b", 0, State::Alive))));
+    bytes.extend(wire::encode(&Update::Claim(claim("b", 0, State::Alive))));
     lab.give(Input::Datagram { from: address(b'a'), bytes: bytes.into() });
     assert_eq!(lab.state("b"), Some(State::Alive));
     lab.datagram(Header { kind: 99, ..header("a", Kind::Gossip, 0) }, &[]);
@@ -24,39 +24,39 @@ fn s30_unknown_fields_news_and_kinds_are_skipped() {
 }
 
 #[test]
-fn s31_a_datagram_that_is_heard_again_changes_nothing() {
-    let mut lab = Lab::new(&["a", "b"]);
+fn replayed_datagram_changes_nothing() {
+    let mut lab = TestMember::new(&["a", "b"]);
     let before = claim("b", 0, State::Alive);
-    lab.hear(claim("b", 1, State::Alive));
-    lab.hear(claim("b", 1, State::Dead));
+    lab.receive_claim(claim("b", 1, State::Alive));
+    lab.receive_claim(claim("b", 1, State::Dead));
     let digest = lab.swim.digest();
     lab.out.clear();
     for claim in [before, claim("b", 1, State::Alive), claim("b", 1, State::Dead)] {
-        lab.hear(claim);
+        lab.receive_claim(claim);
     }
     assert_eq!((lab.swim.digest(), lab.out.len()), (digest, 0));
 }
 
 #[test]
-fn a_rumour_is_heard_once_and_passed_on() {
-    let mut lab = Lab::new(&["a", "b"]);
+fn rumour_is_delivered_once_and_forwarded() {
+    let mut lab = TestMember::new(&["a", "b"]);
     let rumour =
         Rumour { origin: Id::of("b"), generation: 1, number: 1, subject: 4, bytes: "x".into() };
     for _ in 0..3 {
-        lab.datagram(header("a", Kind::Gossip, 0), &[News::Rumour(rumour.clone())]);
+        lab.datagram(header("a", Kind::Gossip, 0), &[Update::Rumour(rumour.clone())]);
     }
     assert_eq!(lab.out, [Output::Heard("x".into())]);
     lab.pass(10);
-    assert!(lab.sent(Kind::Gossip).iter().all(|(_, _, n)| n[0] == News::Rumour(rumour.clone())));
+    assert!(lab.sent(Kind::Gossip).iter().all(|(_, _, n)| n[0] == Update::Rumour(rumour.clone())));
 }
 
 #[test]
-fn a_host_asks_another_one() {
-    let mut lab = Lab::new(&["a"]);
+fn host_request_round_trips() {
+    let mut lab = TestMember::new(&["a"]);
     let (id, within) = (crate::CallId(77), Duration::from_secs(1));
     lab.give(Input::Ask(Call { id, to: address(b'a'), bytes: "how?".into(), within }));
     let Some(Output::Ask(call)) = lab.out.pop() else { panic!("it asks") };
-    let mut a = Lab::new(&[]);
+    let mut a = TestMember::new(&[]);
     a.give(Input::Asked { call: crate::CallId(5), from: address(b'e'), bytes: call.bytes });
     assert_eq!(a.out.pop(), Some(Output::Asked { call: crate::CallId(5), bytes: "how?".into() }));
     a.give(Input::Answer(crate::CallId(5), "so".into()));
@@ -70,13 +70,13 @@ proptest! {
 
     /// Malformed input neither crashes a member nor makes it consider itself dead.
     #[test]
-    fn s31_damaged_messages_do_no_harm(
+    fn malformed_messages_do_no_harm(
         cut in 0..400_usize,
         flips in proptest::collection::vec((0..400_usize, 0..8_u32), 0..4),
         noise in proptest::collection::vec(any::<u8>(), 0..60),
     ) {
-        let mut lab = Lab::new(&["a", "b"]);
-        let news = [claim("b", 1, State::Suspect), claim("me", 0, State::Dead)].map(News::Claim);
+        let mut lab = TestMember::new(&["a", "b"]);
+        let news = [claim("b", 1, State::Suspect), claim("me", 0, State::Dead)].map(Update::Claim);
         let mut datagram = wire::encode(&header("a", Kind::Ping, 0));
         news.iter().for_each(|news| datagram.extend(wire::encode(news)));
         let what = Asked::Compare(claim("c", 0, State::Alive), vec![1, 2, 3, 4]);

@@ -3,7 +3,7 @@
 use super::*;
 
 /// Advances time until `b` is pinged. Returns the ping's sequence number.
-fn ping_of_b(lab: &mut Lab) -> u16 {
+fn ping_of_b(lab: &mut TestMember) -> u16 {
     for _ in 0..20 {
         let due = lab.swim.deadline().unwrap();
         lab.now = due;
@@ -19,7 +19,7 @@ fn ping_of_b(lab: &mut Lab) -> u16 {
 }
 
 /// Delivers an ack from the member at this address.
-fn answer(lab: &mut Lab, from: SocketAddr, number: u16) {
+fn answer(lab: &mut TestMember, from: SocketAddr, number: u16) {
     let SocketAddr::V4(v4) = from else { panic!("all have short addresses") };
     let name = char::from(v4.ip().octets()[3]).to_string();
     let digest = lab.swim.digest();
@@ -28,7 +28,7 @@ fn answer(lab: &mut Lab, from: SocketAddr, number: u16) {
 }
 
 /// Advances time while all peers except `b` acknowledge pings.
-fn pass_without_b(lab: &mut Lab, ms: u64) -> Vec<Output> {
+fn pass_without_b(lab: &mut TestMember, ms: u64) -> Vec<Output> {
     let until = lab.now + Duration::from_millis(ms);
     let mut all = Vec::new();
     while let Some(due) = lab.swim.deadline().filter(|due| *due <= until) {
@@ -50,8 +50,8 @@ fn pass_without_b(lab: &mut Lab, ms: u64) -> Vec<Output> {
 }
 
 #[test]
-fn a_ping_without_news_is_short() {
-    let mut lab = Lab::new(&["a", "b", "c"]);
+fn ping_without_updates_is_short() {
+    let mut lab = TestMember::new(&["a", "b", "c"]);
     lab.pass(3_000);
     lab.out.clear();
     lab.give(Input::Knows(u64::MAX));
@@ -61,8 +61,8 @@ fn a_ping_without_news_is_short() {
 }
 
 #[test]
-fn a_silent_member_is_asked_in_all_ways_and_then_suspected() {
-    let mut lab = Lab::new(&["a", "b", "c", "d"]);
+fn unresponsive_member_is_probed_on_all_paths_and_then_suspected() {
+    let mut lab = TestMember::new(&["a", "b", "c", "d"]);
     ping_of_b(&mut lab);
     let out = pass_without_b(&mut lab, 60);
     assert_eq!(questions(&out).len(), 0, "one datagram may be lost");
@@ -87,8 +87,8 @@ fn pings(out: &[Output], address: SocketAddr) -> usize {
 }
 
 #[test]
-fn a_neighbour_is_asked_if_its_own_pings_do_not_come() {
-    let mut lab = Lab::new(&["a", "c", "d", "e", "f"]);
+fn predecessor_is_probed_when_its_pings_stop() {
+    let mut lab = TestMember::new(&["a", "c", "d", "e", "f"]);
     let before = lab.swim.members.before(1).next().unwrap();
     let neighbour = lab.swim.members.get(before).unwrap().record.clone();
     let asked = pings(&pass_without_b(&mut lab, 9_000), neighbour.address);
@@ -102,16 +102,16 @@ fn a_neighbour_is_asked_if_its_own_pings_do_not_come() {
 }
 
 #[test]
-fn few_members_try_the_dead_as_often_as_many_do() {
-    let mut lab = Lab::new(&["a", "b"]);
-    lab.hear(claim("b", 0, State::Dead));
+fn small_cluster_pings_dead_members_at_the_minimum_rate() {
+    let mut lab = TestMember::new(&["a", "b"]);
+    lab.receive_claim(claim("b", 0, State::Dead));
     let tries = pings(&pass_without_b(&mut lab, 10_000), address(b'b'));
     assert!((4..=6).contains(&tries), "{tries} tries, and as many of the other one");
 }
 
 #[test]
-fn s16_an_answer_to_a_helper_counts() {
-    let mut lab = Lab::new(&["a", "b", "c"]);
+fn indirect_ack_prevents_suspicion() {
+    let mut lab = TestMember::new(&["a", "b", "c"]);
     let number = ping_of_b(&mut lab);
     pass_without_b(&mut lab, 110);
     let relay = Some(Relay { subject: Id::of("b").short(), within_ms: 0 });
@@ -121,8 +121,8 @@ fn s16_an_answer_to_a_helper_counts() {
 }
 
 #[test]
-fn s17_an_answer_over_a_connection_counts() {
-    let mut lab = Lab::new(&["a", "b", "c"]);
+fn response_over_a_connection_prevents_suspicion() {
+    let mut lab = TestMember::new(&["a", "b", "c"]);
     ping_of_b(&mut lab);
     let out = pass_without_b(&mut lab, 110);
     let mut b = Swim::new(Config::lan("test"), record("b", 1, 0), Rng::new(2), lab.now);
@@ -135,9 +135,9 @@ fn s17_an_answer_over_a_connection_counts() {
 }
 
 #[test]
-fn the_kind_of_silence_says_how_long_to_wait() {
+fn connection_failure_selects_the_suspicion_timeout() {
     let lasts = |silence: Silence| {
-        let mut lab = Lab::new(&["a", "b"]);
+        let mut lab = TestMember::new(&["a", "b"]);
         ping_of_b(&mut lab);
         let out = pass_without_b(&mut lab, 110);
         let id = questions(&out)[0].id;
@@ -157,8 +157,8 @@ fn the_kind_of_silence_says_how_long_to_wait() {
 }
 
 #[test]
-fn s20_a_member_that_was_late_accuses_nobody() {
-    let mut lab = Lab::new(&["a", "b", "c"]);
+fn stalled_member_suspects_no_peer() {
+    let mut lab = TestMember::new(&["a", "b", "c"]);
     ping_of_b(&mut lab);
     lab.now += Duration::from_secs(30);
     lab.give(Input::TimerExpired);
@@ -168,17 +168,17 @@ fn s20_a_member_that_was_late_accuses_nobody() {
 }
 
 #[test]
-fn s20_a_suspicion_begins_anew_for_who_was_late() {
-    let mut lab = Lab::new(&["a", "b", "c"]);
-    lab.hear(claim("b", 0, State::Suspect));
+fn local_stall_restarts_suspicion_timers() {
+    let mut lab = TestMember::new(&["a", "b", "c"]);
+    lab.receive_claim(claim("b", 0, State::Suspect));
     lab.now += Duration::from_secs(30);
     lab.give(Input::TimerExpired);
     assert_eq!(lab.state("b"), Some(State::Suspect));
 }
 
 #[test]
-fn s29_a_clock_that_jumps_is_no_silence() {
-    let mut lab = Lab::new(&["a", "b", "c"]);
+fn clock_jump_causes_no_suspicion() {
+    let mut lab = TestMember::new(&["a", "b", "c"]);
     for _ in 0..50 {
         ping_of_b(&mut lab);
         lab.now += Duration::from_secs(3_600);
@@ -188,36 +188,36 @@ fn s29_a_clock_that_jumps_is_no_silence() {
 }
 
 #[test]
-fn a_deaf_member_keeps_its_suspicions_to_itself() {
-    let mut lab = Lab::new(&["a", "b", "c", "d", "e", "f"]);
+fn isolated_member_does_not_gossip_its_suspicions() {
+    let mut lab = TestMember::new(&["a", "b", "c", "d", "e", "f"]);
     lab.pass(20_000);
     assert_eq!(lab.swim.living(), 1, "it takes all others for dead");
     let told = lab.sent(Kind::Gossip);
     assert!(told.iter().all(|(_, _, news)| news.iter().all(|news| match news {
-        News::Claim(claim) => claim.state == State::Alive,
-        News::Rumour(_) => true,
+        Update::Claim(claim) => claim.state == State::Alive,
+        Update::Rumour(_) => true,
     })));
-    lab.hear(claim("b", 0, State::Alive));
+    lab.receive_claim(claim("b", 0, State::Alive));
     assert_eq!(lab.state("a"), Some(State::Alive), "it was heard");
     assert_eq!(lab.state("b"), Some(State::Alive), "somebody else has heard it");
     assert_eq!(lab.state("c"), Some(State::Dead));
 }
 
 #[test]
-fn a_member_hears_first_what_is_said_of_itself() {
-    let mut lab = Lab::new(&["a", "b"]);
-    lab.hear(claim("a", 0, State::Suspect));
+fn claim_against_the_recipient_is_sent_first() {
+    let mut lab = TestMember::new(&["a", "b"]);
+    lab.receive_claim(claim("a", 0, State::Suspect));
     lab.out.clear();
     // The claim is included even after it has reached the retransmit limit.
     lab.swim.queue = crate::queue::Queue::default();
     lab.datagram(header("a", Kind::Ping, 5), &[]);
     let (_, _, news) = lab.sent(Kind::Ack).remove(0);
-    assert_eq!(news[0], News::Claim(claim("a", 0, State::Suspect)));
+    assert_eq!(news[0], Update::Claim(claim("a", 0, State::Suspect)));
 }
 
 #[test]
-fn a_ping_for_whoever_had_this_address_before_is_not_answered() {
-    let mut lab = Lab::new(&["a", "b"]);
+fn ping_for_a_previous_user_of_the_address_is_ignored() {
+    let mut lab = TestMember::new(&["a", "b"]);
     lab.datagram(Header { to: Id::of("former").short(), ..header("a", Kind::Ping, 5) }, &[]);
     assert_eq!(lab.out, []);
     lab.datagram(header("a", Kind::Ping, 5), &[]);
@@ -225,8 +225,8 @@ fn a_ping_for_whoever_had_this_address_before_is_not_answered() {
 }
 
 #[test]
-fn a_member_leaves_when_others_know_or_after_a_while() {
-    let mut lab = Lab::new(&["a", "b"]);
+fn leave_completes_on_acks_or_timeout() {
+    let mut lab = TestMember::new(&["a", "b"]);
     lab.give(Input::Leave);
     let pings = lab.sent(Kind::Ping);
     assert_eq!(pings.len(), 2);
@@ -235,7 +235,7 @@ fn a_member_leaves_when_others_know_or_after_a_while() {
     answer(&mut lab, pings[1].0, pings[1].1.number);
     assert!(lab.out.contains(&Output::Gone));
     assert_eq!(lab.swim.deadline(), None);
-    let mut alone = Lab::new(&["a", "b"]);
+    let mut alone = TestMember::new(&["a", "b"]);
     alone.give(Input::Leave);
     alone.pass(1_100);
     assert!(alone.out.contains(&Output::Gone));

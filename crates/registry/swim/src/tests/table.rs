@@ -16,7 +16,7 @@ fn put(members: &mut Members, number: u64, state: State, rng: &mut Rng) {
 }
 
 #[test]
-fn s32_each_has_its_turn_in_time_while_others_join() {
+fn every_member_is_probed_in_time_during_churn() {
     let (mut rng, me) = (Rng::new(3), Id::of("me"));
     let mut members = Members::new(me);
     (0..20).for_each(|number| put(&mut members, number, State::Alive, &mut rng));
@@ -35,20 +35,20 @@ fn s32_each_has_its_turn_in_time_while_others_join() {
 }
 
 #[test]
-fn neighbours_are_the_next_on_the_ring_in_both_directions_that_nobody_suspects() {
-    let mut lab = Lab::new(&["a", "b", "c", "d"]);
+fn neighbours_are_the_nearest_unsuspected_members_on_the_ring() {
+    let mut lab = TestMember::new(&["a", "b", "c", "d"]);
     let after: Vec<Id> = lab.swim.members.after(9).collect();
     let mut before: Vec<Id> = lab.swim.members.before(9).collect();
     before.reverse();
     assert_eq!((after.len(), &after), (4, &before));
     let next = lab.swim.members.get(after[0]).unwrap().record.name.to_string();
-    lab.hear(claim(&next, 0, State::Suspect));
+    lab.receive_claim(claim(&next, 0, State::Suspect));
     assert_eq!(lab.swim.members.after(1).next(), Some(after[1]));
     assert_eq!(lab.swim.members.before(9).last(), Some(after[1]));
 }
 
 #[test]
-fn some_are_different_and_none_is_the_exception() {
+fn random_sample_is_distinct_and_skips_the_exception() {
     let (mut rng, me) = (Rng::new(3), Id::of("me"));
     for count in 0..20 {
         let mut members = Members::new(me);

@@ -44,7 +44,7 @@ fn a_datagram_is_opened_once_and_by_all() {
 }
 
 #[test]
-fn strangers_are_told_from_garbage() {
+fn other_groups_are_distinguished_from_garbage() {
     let message = sealed(&mut member(1, 1, SEALED), b"hello");
     let plain = sealed(&mut member(1, 1, PLAIN), b"hello");
     let other_key = sealed(&mut member(1, 1, &[[8; KEY]]), b"hello");
@@ -81,7 +81,7 @@ fn no_changed_byte_passes() {
 }
 
 #[test]
-fn nothing_of_an_earlier_start_counts() {
+fn datagrams_of_an_earlier_incarnation_are_rejected() {
     for keys in [SEALED, PLAIN] {
         let (mut before, mut after) = (member(1, 1, keys), member(1, 2, keys));
         let mut receiver = member(2, 1, keys);
@@ -132,7 +132,7 @@ fn a_key_is_replaced_and_no_datagram_is_lost() {
 }
 
 #[test]
-fn a_key_ends_before_it_is_worn() {
+fn derived_key_rotates_at_its_usage_limit() {
     let (mut sender, mut receiver) = (member(1, 1, SEALED), member(2, 1, SEALED));
     sender.counter = (1 << 23) - 3;
     let datagrams = [(); 5].map(|()| sealed(&mut sender, b"hello"));
@@ -191,7 +191,7 @@ fn each_datagram_counts_once_whatever_the_network_does() {
 }
 
 #[test]
-fn the_window_is_a_set_with_an_end() {
+fn replay_window_behaves_like_a_bounded_set() {
     for seed in 0..100 {
         let mut rng = Rng::new(seed);
         let (mut window, mut seen) = (super::Window::new(), BTreeSet::new());

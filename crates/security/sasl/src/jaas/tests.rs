@@ -86,7 +86,7 @@ fn errors_name_the_line_and_no_value() {
 }
 
 #[test]
-fn sections_say_who_logs_in() {
+fn sections_provide_users_credentials_and_mechanism() {
     let text = "\
         Server { org.apache.zookeeper.server.auth.DigestLoginModule required\n\
             user_super=\"a\" user_bob=\"b\" other=c; };\n\
@@ -116,7 +116,7 @@ proptest! {
     }
 
     #[test]
-    fn quoted_passwords_come_back(password in "[ -~]{0,20}") {
+    fn quoted_passwords_round_trip(password in "[ -~]{0,20}") {
         prop_assume!(!password.contains("${"));
         let quoted = password.replace('\\', "\\\\").replace('"', "\\\"");
         let text = format!("A {{ x.DigestLoginModule required user_a=\"{quoted}\"; }};");

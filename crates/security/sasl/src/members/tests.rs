@@ -74,7 +74,7 @@ fn a_wrong_password_is_refused_with_a_packet_that_says_so() {
 }
 
 #[test]
-fn a_member_that_does_not_log_in_is_let_in_only_if_it_may() {
+fn unauthenticated_member_is_accepted_only_if_sasl_is_optional() {
     let mut inbound = b"\0\0\0\x10hello".to_vec();
     assert_eq!(accepting(false).step(&mut inbound), Ok(Next::GoOn(Vec::new())));
     assert_eq!(inbound, b"\0\0\0\x10hello");
@@ -83,14 +83,14 @@ fn a_member_that_does_not_log_in_is_let_in_only_if_it_may() {
 }
 
 #[test]
-fn a_side_that_knows_no_logins_is_told_by_its_first_bytes() {
+fn peer_without_sasl_is_detected_by_its_first_bytes() {
     let (mut dialling, _) = dialling("secret");
     let error = dialling.step(&mut vec![0, 0, 0]).unwrap_err();
     assert_eq!(error.reason, "the peer does not respond to authentication");
 }
 
 #[test]
-fn a_packet_that_claims_too_much_is_refused_at_once() {
+fn oversized_packet_is_rejected_immediately() {
     let mut inbound = b"\x5f\x24\x35\x01\x35\x01\xed\xcc\0\0\0\0\x7f\0\0\0".to_vec();
     assert_eq!(
         accepting(true).step(&mut inbound).unwrap_err().reason,

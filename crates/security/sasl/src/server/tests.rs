@@ -47,7 +47,7 @@ fn only_the_right_password_logs_in() {
 }
 
 #[test]
-fn an_answer_that_was_overheard_is_worth_nothing() {
+fn replayed_response_is_rejected() {
     let accounts = accounts(CLIENTS, "bob", "secret");
     let (mut login, mut client) = (accounts.begin(1), client("bob", "secret"));
     let Ok(Answer::Challenge(challenge)) = login.step(b"") else { panic!() };

@@ -16,20 +16,20 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 const HERE: std::net::IpAddr = std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
 
 /// A test CA, and a directory for the certificates that it signs.
-pub(crate) struct Authority {
+pub(crate) struct TestCa {
     folder: TempDir,
     pub(crate) issuer: CertifiedIssuer<'static, KeyPair>,
 }
 
-impl Authority {
-    pub(crate) fn new(name: &str) -> Authority {
+impl TestCa {
+    pub(crate) fn new(name: &str) -> TestCa {
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, name);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let issuer = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
         let folder = tempfile::tempdir().unwrap();
         fs::write(folder.path().join("trust.pem"), issuer.pem()).unwrap();
-        Authority { folder, issuer }
+        TestCa { folder, issuer }
     }
 
     /// A key store with a certificate for these names.
@@ -90,8 +90,8 @@ async fn check(server: Options, client: Options, host: &str, expected: (&str, &s
 const OK: (&str, &str) = ("ok", "ok");
 
 #[tokio::test]
-async fn both_sides_prove_who_they_are_in_every_version() {
-    let authority = Authority::new("authority");
+async fn mutual_tls_works_in_every_version() {
+    let authority = TestCa::new("authority");
     let server = authority.options(Some(authority.sign(&["zk1.example"], |_| {})));
     let client = authority.options(Some(authority.sign(&["client"], |_| {})));
     for version in [Version::Tls12, Version::Tls13] {
@@ -101,8 +101,8 @@ async fn both_sides_prove_who_they_are_in_every_version() {
 }
 
 #[tokio::test]
-async fn a_client_without_a_good_certificate_is_told_why() {
-    let authority = Authority::new("authority");
+async fn client_without_a_valid_certificate_gets_an_alert() {
+    let authority = TestCa::new("authority");
     let key_store = Some(authority.sign(&["zk1.example"], |_| {}));
     let server = authority.options(key_store.clone());
     let none = authority.options(None);
@@ -124,7 +124,7 @@ async fn a_client_without_a_good_certificate_is_told_why() {
     };
     assert!(ours.starts_with("invalid peer certificate: certificate expired"), "{ours}");
     assert_eq!(theirs, "received fatal alert: CertificateExpired");
-    let stranger = Authority::new("stranger");
+    let stranger = TestCa::new("stranger");
     let client = authority.options(Some(stranger.sign(&["client"], |_| {})));
     let refused = ("invalid peer certificate: UnknownIssuer", "received fatal alert: UnknownCA");
     check(server, client, "zk1.example", refused).await;
@@ -132,7 +132,7 @@ async fn a_client_without_a_good_certificate_is_told_why() {
 
 #[tokio::test]
 async fn names_are_checked_on_both_sides() {
-    let authority = Authority::new("authority");
+    let authority = TestCa::new("authority");
     let server = authority.options(Some(authority.sign(&["zk1.example"], |_| {})));
     let client = authority.options(Some(authority.sign(&["127.0.0.1"], |_| {})));
     let elsewhere = authority.options(Some(authority.sign(&["127.0.0.2"], |_| {})));
@@ -150,7 +150,7 @@ async fn names_are_checked_on_both_sides() {
 
 #[tokio::test]
 async fn members_may_have_only_names_or_only_addresses() {
-    let authority = Authority::new("authority");
+    let authority = TestCa::new("authority");
     let name = crate::names::of_address(HERE).await.expect("loopback has a name");
     for (certified, dialled, reverse_lookup, is_accepted) in [
         (&*name, &*name, true, true),
@@ -172,7 +172,7 @@ async fn members_may_have_only_names_or_only_addresses() {
 }
 
 #[tokio::test]
-async fn the_stores_of_keytool_work_without_an_authority() {
+async fn keytool_stores_work_without_a_ca() {
     for (server, name) in [("ec.jks", "ec.example"), ("rsa.p12", "rsa.example")] {
         let options = |store| Options {
             key_store: testdata(store),
@@ -186,8 +186,8 @@ async fn the_stores_of_keytool_work_without_an_authority() {
 }
 
 #[tokio::test]
-async fn a_certificate_in_the_trust_store_counts_past_its_date() {
-    let authority = Authority::new("authority");
+async fn expired_certificate_in_the_trust_store_is_accepted() {
+    let authority = TestCa::new("authority");
     let expired = authority.sign(&["expired"], |params| {
         (params.not_before, params.not_after) =
             (date_time_ymd(2001, 1, 1), date_time_ymd(2002, 1, 1));
@@ -226,8 +226,8 @@ async fn certificates_of_version_1_are_checked_as_others() {
 }
 
 #[tokio::test]
-async fn a_self_signed_authority_may_be_trusted_as_itself() {
-    let authority = Authority::new("authority");
+async fn self_signed_ca_is_accepted_as_a_peer() {
+    let authority = TestCa::new("authority");
     let path = authority.folder.path().join("own.pem");
     let key = authority.issuer.key().serialize_pem();
     fs::write(&path, format!("{key}{}", authority.issuer.pem())).unwrap();
@@ -236,8 +236,8 @@ async fn a_self_signed_authority_may_be_trusted_as_itself() {
 }
 
 #[tokio::test]
-async fn changed_files_count_for_new_connections_and_bad_ones_do_not() {
-    let authority = Authority::new("authority");
+async fn reload_applies_valid_files_and_ignores_invalid_ones() {
+    let authority = TestCa::new("authority");
     let store = authority.sign(&["old.example"], |_| {});
     let path: PathBuf = store.path.clone();
     let server = Options { reload: true, ..authority.options(Some(store)) };
@@ -257,7 +257,7 @@ async fn changed_files_count_for_new_connections_and_bad_ones_do_not() {
 
 #[test]
 fn settings_that_cannot_work_are_refused() {
-    let authority = Authority::new("authority");
+    let authority = TestCa::new("authority");
     let store = authority.sign(&["zk1.example"], |_| {});
     let good = authority.options(Some(store.clone()));
     let suites = |names: &[&str]| {

@@ -99,7 +99,7 @@ async fn only_a_ca_that_may_sign_certificates_issues() {
 }
 
 #[tokio::test]
-async fn a_stored_certificate_does_not_issue_beside_a_ca() {
+async fn trusted_non_ca_cannot_issue_even_if_the_store_has_a_ca() {
     let (ca, chain) = (make("ca", None, CA), chain(&[PLAIN, NO_CA]));
     let key_store = chain[0].key().serialize_pem() + &chain[0].pem();
     for verdict in verdicts(&key_store, &(ca.pem() + &chain[1].pem())).await {

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 /// Cached and pending results, by query.
 #[derive(Debug)]
-pub(crate) struct Answers<T> {
+pub(crate) struct ResponseCache<T> {
     known: Mutex<BTreeMap<Vec<u8>, Waiting<T>>>,
     max: usize,
 }
@@ -25,10 +25,10 @@ pub(crate) struct Answer<T> {
 
 type Waiting<T> = watch::Receiver<Option<Answer<T>>>;
 
-impl<T: Clone + Send + Sync + 'static> Answers<T> {
+impl<T: Clone + Send + Sync + 'static> ResponseCache<T> {
     /// Creates a cache with at most `max` entries.
-    pub(crate) fn new(max: usize) -> Answers<T> {
-        Answers { known: Mutex::default(), max }
+    pub(crate) fn new(max: usize) -> ResponseCache<T> {
+        ResponseCache { known: Mutex::default(), max }
     }
 
     /// The result of this query; `None` if the runtime shuts down first. If all callers stop
@@ -85,18 +85,23 @@ fn end<T>(waiting: &Waiting<T>) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use super::{Answer, Answers};
+    use super::{Answer, ResponseCache};
     use std::sync::atomic::{AtomicU32, Ordering};
     use tokio::runtime::Handle;
 
-    async fn ask(answers: &Answers<u32>, question: u8, until: u64, value: u32) -> Option<u32> {
+    async fn ask(
+        answers: &ResponseCache<u32>,
+        question: u8,
+        until: u64,
+        value: u32,
+    ) -> Option<u32> {
         let answer = async move { Answer { value, until } };
         Some(answers.get(vec![question], &Handle::current(), answer).await?.value)
     }
 
     #[tokio::test]
-    async fn an_answer_counts_until_it_ends_and_the_first_to_end_makes_room() {
-        let answers = Answers::new(2);
+    async fn entries_expire_and_the_earliest_expiry_is_evicted() {
+        let answers = ResponseCache::new(2);
         assert_eq!(ask(&answers, 1, u64::MAX, 10).await, Some(10));
         assert_eq!(ask(&answers, 1, u64::MAX, 11).await, Some(10));
         assert_eq!(ask(&answers, 2, 0, 20).await, Some(20));
@@ -108,9 +113,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn many_who_want_the_same_ask_once_even_if_the_first_leaves() {
+    async fn concurrent_callers_share_one_query_even_if_the_first_cancels() {
         static ASKED: AtomicU32 = AtomicU32::new(0);
-        let answers = Answers::new(2);
+        let answers = ResponseCache::new(2);
         let slow = || async {
             ASKED.fetch_add(1, Ordering::Relaxed);
             tokio::task::yield_now().await;

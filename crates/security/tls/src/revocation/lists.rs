@@ -4,7 +4,7 @@
 //! the current time is within its validity period.
 
 use super::answers::Answer;
-use super::{BRIEFLY, LIST_KEPT, SKEW, Verdict, uri};
+use super::{LIST_KEPT, SHORT_TTL, SKEW, Verdict, uri};
 use crate::link::{Link, Signed};
 use der::asn1::{AnyRef, GeneralizedTime, UtcTime};
 use der::{Choice, DateTime, Decode, Encode, Reader, Sequence, SliceReader, Tag};
@@ -17,14 +17,14 @@ use x509_parser::prelude::{FromDer, ParsedExtension, X509Certificate};
 ///
 /// # Errors
 /// If none of the CRLs applies to the certificate.
-pub(crate) fn judge_by_all(
+pub(crate) fn status_from_lists(
     lists: &[CertificateRevocationListDer<'_>],
     link: &Link,
     now: u64,
 ) -> Result<Answer<Verdict>, String> {
     let mut cause = "the file has no revocation list from its CA".to_owned();
     for list in lists {
-        match judge(list, link, now) {
+        match evaluate(list, link, now) {
             Ok(answer) => return Ok(answer),
             Err(why) if why == OTHER_ISSUER => {}
             Err(why) => cause = format!("its revocation list is unusable: {why}"),
@@ -37,7 +37,7 @@ pub(crate) fn judge_by_all(
 ///
 /// # Errors
 /// Why the CRL cannot be used for the certificate.
-pub(crate) fn judge(list: &[u8], link: &Link, now: u64) -> Result<Answer<Verdict>, String> {
+pub(crate) fn evaluate(list: &[u8], link: &Link, now: u64) -> Result<Answer<Verdict>, String> {
     let parsed = BorrowedCertRevocationList::from_der(list)
         .map_err(|error| format!("it cannot be read as a revocation list: {error:?}"))?;
     let parsed = webpki::CertRevocationList::from(parsed);
@@ -65,7 +65,7 @@ pub(crate) fn judge(list: &[u8], link: &Link, now: u64) -> Result<Answer<Verdict
         }
     };
     // Limit the cache time, because CAs publish new CRLs long before the old ones expire.
-    Ok(Answer { value, until: end.clamp(now + BRIEFLY, now + LIST_KEPT) })
+    Ok(Answer { value, until: end.clamp(now + SHORT_TTL, now + LIST_KEPT) })
 }
 
 /// Verifies that the issuer signed the CRL and that it is currently valid, and returns its expiry

@@ -9,7 +9,7 @@ use super::message::{
     Algorithm, BASIC, CertificateId, Data, NONCE, Response, ResponseStatus, Revoked, SHA1, State,
     Status, request,
 };
-use super::{BRIEFLY, SKEW, Verdict, uri};
+use super::{SHORT_TTL, SKEW, Verdict, uri};
 use crate::link::{Link, Signed};
 use der::asn1::{AnyRef, GeneralizedTime, OctetStringRef};
 use der::{Decode, Encode, Tag};
@@ -19,7 +19,7 @@ use x509_parser::prelude::{FromDer, ParsedExtension, X509Certificate};
 
 /// An OCSP request about one certificate.
 #[derive(Clone, Debug)]
-pub(crate) struct Question {
+pub(crate) struct OcspQuery {
     link: Link,
     issuer_name: [u8; 20],
     issuer_key: [u8; 20],
@@ -27,12 +27,12 @@ pub(crate) struct Question {
     nonce: [u8; 16],
 }
 
-impl Question {
+impl OcspQuery {
     /// Creates a request about this certificate. `nonce` must be random.
-    pub(crate) fn about(link: Link, nonce: [u8; 16]) -> der::Result<Question> {
+    pub(crate) fn about(link: Link, nonce: [u8; 16]) -> der::Result<OcspQuery> {
         let parsed = X509Certificate::from_der(&link.certificate);
         let (_, certificate) = parsed.map_err(|_| Tag::Sequence.value_error())?;
-        Ok(Question {
+        Ok(OcspQuery {
             issuer_name: Sha1::digest(link.issuer_name()?).into(),
             issuer_key: Sha1::digest(link.issuer_key()?).into(),
             serial: certificate.raw_serial().to_vec(),
@@ -55,7 +55,7 @@ impl Question {
     ///
     /// # Errors
     /// Why the response cannot be used.
-    pub(crate) fn judge(&self, answer: &[u8], now: UnixTime) -> Result<Answer<Verdict>, String> {
+    pub(crate) fn evaluate(&self, answer: &[u8], now: UnixTime) -> Result<Answer<Verdict>, String> {
         let unreadable = |error: der::Error| format!("its response cannot be read: {error}");
         let response = Response::from_der(answer).map_err(unreadable)?;
         let content = match (response.status, response.content) {
@@ -137,7 +137,7 @@ fn verdict(status: &Status<'_>, now: u64) -> Result<Answer<Verdict>, String> {
         }
         State::Unknown(_) => return Err("it does not know the certificate".to_owned()),
     };
-    Ok(Answer { value, until: seconds(end).max(now + BRIEFLY) })
+    Ok(Answer { value, until: seconds(end).max(now + SHORT_TTL) })
 }
 
 /// The URL of the first OCSP responder in a certificate.

@@ -6,9 +6,9 @@ use super::message::{
     BASIC, Content, Data, Extension, NONCE, Reason, Request, Response, ResponseStatus, Revoked,
     State, Status,
 };
-use super::ocsp::Question;
+use super::ocsp::OcspQuery;
 use super::{SKEW, Verdict};
-use crate::endpoint::tests::{Authority, meet};
+use crate::endpoint::tests::{TestCa, meet};
 use crate::link::{Link, Signed};
 use crate::path;
 use crate::purpose::Purpose;
@@ -89,12 +89,12 @@ fn revoked() -> State {
 }
 
 /// An OCSP request about a certificate of this CA.
-fn question(authority: &Authority) -> Question {
-    Question::about(link(authority, |_| {}), [7; 16]).unwrap()
+fn question(authority: &TestCa) -> OcspQuery {
+    OcspQuery::about(link(authority, |_| {}), [7; 16]).unwrap()
 }
 
 /// A certificate of this CA.
-fn link(authority: &Authority, change: impl FnOnce(&mut CertificateParams)) -> Link {
+fn link(authority: &TestCa, change: impl FnOnce(&mut CertificateParams)) -> Link {
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::new(["client".to_owned()]).unwrap();
     change(&mut params);
@@ -105,19 +105,19 @@ fn link(authority: &Authority, change: impl FnOnce(&mut CertificateParams)) -> L
     path.unwrap().remove(0)
 }
 
-fn judge(question: &Question, answer: &[u8]) -> Result<Verdict, String> {
-    let judged = question.judge(answer, UnixTime::now());
+fn evaluate(question: &OcspQuery, answer: &[u8]) -> Result<Verdict, String> {
+    let judged = question.evaluate(answer, UnixTime::now());
     judged.map(|Answer { value, .. }| value)
 }
 
 #[test]
-fn an_answer_counts_if_it_is_right_in_everything() {
-    let authority = Authority::new("authority");
+fn ocsp_response_is_used_only_if_all_checks_pass() {
+    let authority = TestCa::new("authority");
     let question = question(&authority);
     let request = question.encode().unwrap();
     let now = UnixTime::now().as_secs();
     let check = |change: Change<'_>, expected: Result<Verdict, &str>| {
-        let got = judge(&question, &answer(&request, authority.issuer.key(), &[], change));
+        let got = evaluate(&question, &answer(&request, authority.issuer.key(), &[], change));
         match (&got, expected) {
             (Ok(got), Ok(expected)) => assert_eq!(*got, expected),
             (Err(got), Err(part)) => assert!(got.contains(part), "{got}"),
@@ -150,16 +150,16 @@ fn an_answer_counts_if_it_is_right_in_everything() {
     };
     check(&nonce, Err("another request"));
     let later = Response { status: ResponseStatus::TryLater, content: None }.to_der().unwrap();
-    assert!(judge(&question, &later).unwrap_err().contains("TryLater"));
+    assert!(evaluate(&question, &later).unwrap_err().contains("TryLater"));
 }
 
 #[test]
 fn only_the_issuer_or_its_delegate_may_sign() {
-    let (authority, stranger) = (Authority::new("authority"), Authority::new("authority"));
+    let (authority, stranger) = (TestCa::new("authority"), TestCa::new("authority"));
     let question = question(&authority);
     let request = question.encode().unwrap();
     let key = KeyPair::generate().unwrap();
-    let certificate = |authority: &Authority, purposes: &[ExtendedKeyUsagePurpose]| {
+    let certificate = |authority: &TestCa, purposes: &[ExtendedKeyUsagePurpose]| {
         let mut params = CertificateParams::new(["responder".to_owned()]).unwrap();
         params.extended_key_usages = purposes.to_vec();
         params.signed_by(&key, &authority.issuer).unwrap().der().to_vec()
@@ -172,19 +172,19 @@ fn only_the_issuer_or_its_delegate_may_sign() {
         (certificate(&stranger, &may_sign), false),
         (b"\x30\x00".to_vec(), false),
     ] {
-        let got = judge(&question, &answer(&request, &key, &[certificate], &|_| {}));
+        let got = evaluate(&question, &answer(&request, &key, &[certificate], &|_| {}));
         assert_eq!(got.is_ok(), is_right, "{got:?}");
     }
-    let got = judge(&question, &answer(&request, stranger.issuer.key(), &[], &|_| {}));
+    let got = evaluate(&question, &answer(&request, stranger.issuer.key(), &[], &|_| {}));
     assert!(got.unwrap_err().contains("signed neither"));
 }
 
 proptest! {
     #[test]
-    fn a_damaged_answer_never_says_something_else(at in any::<prop::sample::Index>(), bit in 0..8) {
+    fn corrupt_ocsp_response_never_reports_good(at in any::<prop::sample::Index>(), bit in 0..8) {
         thread_local! {
-            static ANSWER: (Question, Vec<u8>) = {
-                let authority = Authority::new("authority");
+            static ANSWER: (OcspQuery, Vec<u8>) = {
+                let authority = TestCa::new("authority");
                 let question = question(&authority);
                 let request = question.encode().unwrap();
                 let change = |data: &mut Data<'_>| data.statuses[0].state = revoked();
@@ -197,17 +197,17 @@ proptest! {
             let mut damaged = answer.clone();
             damaged[at.index(answer.len())] ^= 1_u8 << bit;
             let _ = ocsp_statuses(&damaged);
-            assert_ne!(judge(question, &damaged), Ok(Verdict::Good));
+            assert_ne!(evaluate(question, &damaged), Ok(Verdict::Good));
         });
     }
 }
 
 proptest! {
     #[test]
-    fn a_damaged_list_clears_nobody(at in any::<prop::sample::Index>(), bit in 0..8) {
+    fn corrupt_crl_never_reports_good(at in any::<prop::sample::Index>(), bit in 0..8) {
         thread_local! {
             static LIST: (Link, Vec<u8>) = {
-                let authority = Authority::new("authority");
+                let authority = TestCa::new("authority");
                 let number = |params: &mut CertificateParams| {
                     params.serial_number = Some(SerialNumber::from(77));
                 };
@@ -221,7 +221,7 @@ proptest! {
             damaged[at.index(list.len())] ^= 1_u8 << bit;
             let _ = revocation_list(&damaged);
             let now = UnixTime::now().as_secs();
-            let judged = super::lists::judge(&damaged, link, now);
+            let judged = super::lists::evaluate(&damaged, link, now);
             assert_ne!(judged.map(|answer| answer.value), Ok(Verdict::Good));
         });
     }
@@ -229,14 +229,14 @@ proptest! {
 
 /// An HTTP server on loopback that handles every request with the same function, and counts the
 /// requests.
-struct Place {
+struct MockServer {
     address: String,
     asked: Arc<AtomicUsize>,
 }
 
-impl Place {
+impl MockServer {
     /// `answer` gets the body of the request.
-    fn open(answer: impl Fn(&[u8]) -> Vec<u8> + Send + 'static) -> Place {
+    fn open(answer: impl Fn(&[u8]) -> Vec<u8> + Send + 'static) -> MockServer {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let address = format!("http://{}/", listener.local_addr().unwrap());
         let asked = Arc::new(AtomicUsize::new(0));
@@ -264,7 +264,7 @@ impl Place {
                 let _ = stream.write_all(&[b"HTTP/1.0 200 OK\r\n\r\n", &answer[..]].concat());
             }
         });
-        Place { address, asked }
+        MockServer { address, asked }
     }
 
     fn asked(&self) -> usize {
@@ -281,7 +281,7 @@ fn names_responder(address: &str) -> CustomExtension {
 
 /// A server with this revocation mode, and a client whose certificate names these URLs.
 fn sides(
-    authority: &Authority,
+    authority: &TestCa,
     online: Online,
     responder: Option<&str>,
     list: Option<&str>,
@@ -302,14 +302,16 @@ async fn says((server, client): &(Server, Client)) -> String {
 }
 
 /// An OCSP responder that signs as this CA.
-fn responder(authority: &Authority, state: fn() -> State) -> Place {
+fn responder(authority: &TestCa, state: fn() -> State) -> MockServer {
     let key = KeyPair::from_pem(&authority.issuer.key().serialize_pem()).unwrap();
-    Place::open(move |request| answer(request, &key, &[], &|data| data.statuses[0].state = state()))
+    MockServer::open(move |request| {
+        answer(request, &key, &[], &|data| data.statuses[0].state = state())
+    })
 }
 
 #[tokio::test]
 async fn a_responder_is_asked_once_for_many_handshakes() {
-    let authority = Authority::new("authority");
+    let authority = TestCa::new("authority");
     let good = responder(&authority, || State::Good(Null));
     let sides = sides(&authority, Online::Responders, Some(&good.address), None);
     let all = tokio::join!(says(&sides), says(&sides), says(&sides));
@@ -320,9 +322,9 @@ async fn a_responder_is_asked_once_for_many_handshakes() {
 
 #[tokio::test]
 async fn a_certificate_is_refused_with_the_cause() {
-    let authority = Authority::new("authority");
+    let authority = TestCa::new("authority");
     let revoked = responder(&authority, revoked);
-    let foreign = responder(&Authority::new("authority"), || State::Good(Null));
+    let foreign = responder(&TestCa::new("authority"), || State::Good(Null));
     let nobody = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap();
     let nobody = format!("http://{nobody}/");
     for (responder, expected) in [
@@ -339,8 +341,8 @@ async fn a_certificate_is_refused_with_the_cause() {
 }
 
 #[tokio::test]
-async fn a_stranger_makes_nobody_ask() {
-    let (authority, stranger) = (Authority::new("authority"), Authority::new("authority"));
+async fn untrusted_certificate_triggers_no_query() {
+    let (authority, stranger) = (TestCa::new("authority"), TestCa::new("authority"));
     let place = responder(&stranger, || State::Good(Null));
     let (server, _) = sides(&authority, Online::Responders, None, None);
     let (_, client) = sides(&stranger, Online::Off, Some(&place.address), Some(&place.address));
@@ -349,8 +351,8 @@ async fn a_stranger_makes_nobody_ask() {
 }
 
 #[tokio::test]
-async fn a_server_is_asked_about_too_but_not_if_the_store_has_it() {
-    let authority = Authority::new("authority");
+async fn server_certificate_is_checked_unless_it_is_in_the_trust_store() {
+    let authority = TestCa::new("authority");
     let revoked = responder(&authority, revoked);
     let store = authority.sign(&["zk1.example"], |params| {
         params.custom_extensions.push(names_responder(&revoked.address));
@@ -366,14 +368,14 @@ async fn a_server_is_asked_about_too_but_not_if_the_store_has_it() {
 }
 
 /// A server for a CRL of this CA that revokes these serial numbers.
-fn list(authority: &Authority, revoked: &[u64], expired: bool) -> Place {
+fn list(authority: &TestCa, revoked: &[u64], expired: bool) -> MockServer {
     let list = signed_list(authority, revoked, expired, None);
-    Place::open(move |_| list.clone())
+    MockServer::open(move |_| list.clone())
 }
 
 /// Builds a signed CRL. For a partitioned CRL, `part` is its distribution point and scope.
 fn signed_list(
-    authority: &Authority,
+    authority: &TestCa,
     revoked: &[u64],
     expired: bool,
     part: Option<(&str, Option<CrlScope>)>,
@@ -399,8 +401,8 @@ fn signed_list(
 }
 
 #[test]
-fn a_part_of_a_list_counts_only_for_its_certificates() {
-    let authority = Authority::new("authority");
+fn partitioned_crl_applies_only_within_its_scope() {
+    let authority = TestCa::new("authority");
     let params = |params: &mut CertificateParams| {
         let uris = vec!["http://a/1".to_owned(), "http://a/2".to_owned()];
         params.crl_distribution_points.push(CrlDistributionPoint { uris });
@@ -414,20 +416,20 @@ fn a_part_of_a_list_counts_only_for_its_certificates() {
     ] {
         let list = signed_list(&authority, &[1], false, Some(part));
         let now = UnixTime::now().as_secs();
-        let judged = super::lists::judge(&list, &link, now);
+        let judged = super::lists::evaluate(&list, &link, now);
         assert_eq!(judged.is_ok(), is_right, "{judged:?}");
     }
 }
 
 #[tokio::test]
-async fn a_list_is_fetched_if_no_responder_can_tell() {
-    let authority = Authority::new("authority");
+async fn crl_is_the_fallback_for_ocsp() {
+    let authority = TestCa::new("authority");
     let unknown = responder(&authority, || State::Unknown(Null));
     let good = responder(&authority, || State::Good(Null));
     let nobody = list(&authority, &[76, 78], false);
     let revoked = list(&authority, &[76, 77], false);
     let expired = list(&authority, &[], true);
-    let foreign = list(&Authority::new("authority"), &[], false);
+    let foreign = list(&TestCa::new("authority"), &[], false);
     for (online, responder, list, expected) in [
         (Online::Lists, None, &nobody, "ok"),
         (Online::Lists, Some(&good), &revoked, "CN=signed was revoked at 2024-02-03T00:00:00Z"),

@@ -24,7 +24,7 @@ fn shown(contents: &Contents) -> String {
 }
 
 #[test]
-fn every_format_gives_the_same() {
+fn every_format_yields_the_same_contents() {
     for name in ["rsa.p12", "old.p12"] {
         assert_eq!(shown(&read(&store(name)).unwrap()), "key of O=Quorate, CN=rsa.example");
     }
@@ -41,7 +41,7 @@ fn every_format_gives_the_same() {
 }
 
 #[test]
-fn the_first_bytes_tell_jks_from_pkcs12() {
+fn jks_and_pkcs12_are_detected_by_content() {
     for (name, format) in [("ec.jks", Format::Pkcs12), ("rsa.p12", Format::Jks)] {
         let store = Store { format: Some(format), ..store(name) };
         assert_eq!(read(&store).unwrap().keys.len(), 1);

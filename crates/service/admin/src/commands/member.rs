@@ -1,13 +1,13 @@
 //! Commands about the server's role in its ensemble.
 
-use super::Asked;
+use super::CommandInput;
 use crate::json::Object;
 use four_letter_words::{Mode, Source};
 use server::Facts;
 use wire::quorum::{PeerState, PeerType, Server, Status};
 
 pub(super) fn leader(facts: &mut Facts) -> Object {
-    let Some(status) = among_others(facts) else {
+    let Some(status) = ensemble_status(facts) else {
         return Object::default().with("error", "server is not initialized");
     };
     let leader = status.leader.map(|leader| leader.0.cast_signed());
@@ -23,7 +23,7 @@ pub(super) fn leader(facts: &mut Facts) -> Object {
 
 pub(super) fn voting_view(facts: &mut Facts) -> Object {
     let mut view = Object::default();
-    if let (Some(status), Some(ensemble)) = (among_others(facts), &facts.config().ensemble) {
+    if let (Some(status), Some(ensemble)) = (ensemble_status(facts), &facts.config().ensemble) {
         let me = ensemble.me.0.cast_signed();
         let voters = status.configuration.servers().filter(|s| s.role() == PeerType::Participant);
         for server in voters {
@@ -49,7 +49,8 @@ fn line(server: &Server, own: Option<String>) -> Object {
 /// The observers that are synchronized with this server. ZooKeeper also reports packet counts for
 /// each observer; Quorate reports only their ids.
 pub(super) fn observers(facts: &mut Facts) -> Object {
-    let observers = among_others(facts).map(|status| status.observers.clone()).unwrap_or_default();
+    let observers =
+        ensemble_status(facts).map(|status| status.observers.clone()).unwrap_or_default();
     let one = |id: &base::NodeId| Object::default().with("sid", id.0);
     Object::default()
         .with("synced_observers", observers.len())
@@ -61,12 +62,12 @@ pub(super) fn reset_observers(_: &mut Facts) -> Object {
     Object::default()
 }
 
-pub(super) fn zab_state(asked: &mut Asked<'_>) -> Object {
+pub(super) fn zab_state(asked: &mut CommandInput<'_>) -> Object {
     let nothing = || Object::default().with("voting", false).with("zabstate", "");
     let Some(facts) = asked.facts.as_ref().filter(|facts| facts.mode().is_some()) else {
         return nothing();
     };
-    let (Some(status), Some(ensemble)) = (among_others(facts), &facts.config().ensemble) else {
+    let (Some(status), Some(ensemble)) = (ensemble_status(facts), &facts.config().ensemble) else {
         return nothing();
     };
     let me = ensemble.me.0.cast_signed();
@@ -120,7 +121,7 @@ fn phase(status: &Status) -> &'static str {
 
 /// The status of a member that has a quorum: as in ZooKeeper, a read-only server does not show its
 /// ensemble.
-fn among_others(facts: &Facts) -> Option<&Status> {
+fn ensemble_status(facts: &Facts) -> Option<&Status> {
     facts.status().filter(|_| facts.mode() != Some(Mode::ReadOnly))
 }
 

@@ -3,7 +3,7 @@
 use std::fs;
 
 /// Renders the metrics. Values that the operating system does not report are omitted.
-pub(super) fn figures() -> String {
+pub(super) fn process_metrics() -> String {
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
     let stat = read("/proc/self/stat");
     let boot =
@@ -11,20 +11,35 @@ pub(super) fn figures() -> String {
     let limits = read("/proc/self/limits");
     let (open, _) = server::file_descriptors();
     let open = (open >= 0).then_some(open as f64);
-    let figures = Figures::parse(&stat, boot, &limits);
+    let process_metrics = ProcessStats::parse(&stat, boot, &limits);
     [
-        ("process_cpu_seconds_total", "counter", "CPU time.", figures.cpu_seconds),
+        ("process_cpu_seconds_total", "counter", "CPU time.", process_metrics.cpu_seconds),
         (
             "process_start_time_seconds",
             "gauge",
             "Start time of the process, as Unix time.",
-            figures.started,
+            process_metrics.started,
         ),
         ("process_open_fds", "gauge", "Open file descriptors.", open),
-        ("process_max_fds", "gauge", "Maximum number of open file descriptors.", figures.files_max),
-        ("process_virtual_memory_bytes", "gauge", "Virtual memory size.", figures.virtual_bytes),
-        ("process_resident_memory_bytes", "gauge", "Resident memory size.", figures.resident_bytes),
-        ("process_threads", "gauge", "Threads.", figures.threads),
+        (
+            "process_max_fds",
+            "gauge",
+            "Maximum number of open file descriptors.",
+            process_metrics.files_max,
+        ),
+        (
+            "process_virtual_memory_bytes",
+            "gauge",
+            "Virtual memory size.",
+            process_metrics.virtual_bytes,
+        ),
+        (
+            "process_resident_memory_bytes",
+            "gauge",
+            "Resident memory size.",
+            process_metrics.resident_bytes,
+        ),
+        ("process_threads", "gauge", "Threads.", process_metrics.threads),
     ]
     .into_iter()
     .filter_map(|(name, kind, help, value)| {
@@ -35,7 +50,7 @@ pub(super) fn figures() -> String {
 }
 
 #[derive(Debug, Default, PartialEq)]
-struct Figures {
+struct ProcessStats {
     cpu_seconds: Option<f64>,
     started: Option<f64>,
     threads: Option<f64>,
@@ -44,17 +59,17 @@ struct Figures {
     files_max: Option<f64>,
 }
 
-impl Figures {
+impl ProcessStats {
     /// Parses `/proc/self/stat` (see proc(5)) and `/proc/self/limits`. `boot` is the system's boot
     /// time, in seconds since 1970.
-    fn parse(stat: &str, boot: Option<f64>, limits: &str) -> Figures {
+    fn parse(stat: &str, boot: Option<f64>, limits: &str) -> ProcessStats {
         // The second field is the program name, which may contain spaces and parentheses.
         let fields = stat.rsplit_once(')').map(|(_, rest)| rest).unwrap_or_default();
         let fields: Vec<&str> = fields.split_whitespace().collect();
         let field = |number: usize| fields.get(number - 3)?.parse::<f64>().ok();
         let cpu = field(14).zip(field(15)).map(|(user, system)| (user + system) / TICKS);
         let files = limits.lines().find_map(|line| line.strip_prefix("Max open files"));
-        Figures {
+        ProcessStats {
             cpu_seconds: cpu,
             started: boot.zip(field(22)).map(|(boot, since)| boot + since / TICKS),
             threads: field(20),
@@ -72,14 +87,14 @@ const PAGE_BYTES: f64 = 4096.0;
 
 #[cfg(test)]
 mod tests {
-    use super::{Figures, figures};
+    use super::{ProcessStats, process_metrics};
 
     #[test]
-    fn the_systems_files_are_understood() {
+    fn proc_files_are_parsed() {
         let stat =
             "7 (a (b) c) S 1 7 7 0 -1 4194304 9 0 0 0 250 50 0 0 20 0 3 0 1000 8192 2 18446 0";
         let limits = "Limit  Soft Limit  Hard Limit Units\nMax open files   1024   4096  files\n";
-        let expected = Figures {
+        let expected = ProcessStats {
             cpu_seconds: Some(3.0),
             started: Some(110.0),
             threads: Some(3.0),
@@ -87,8 +102,8 @@ mod tests {
             resident_bytes: Some(8192.0),
             files_max: Some(1024.0),
         };
-        assert_eq!(Figures::parse(stat, Some(100.0), limits), expected);
-        assert_eq!(Figures::parse("", None, ""), Figures::default());
-        assert!(figures().contains("\nprocess_resident_memory_bytes "));
+        assert_eq!(ProcessStats::parse(stat, Some(100.0), limits), expected);
+        assert_eq!(ProcessStats::parse("", None, ""), ProcessStats::default());
+        assert!(process_metrics().contains("\nprocess_resident_memory_bytes "));
     }
 }

@@ -55,7 +55,7 @@ fn no_list_and_no_checks_permit_all() {
 }
 
 #[test]
-fn a_disabled_digest_matches_nothing_and_is_no_scheme() {
+fn disabled_digest_scheme_neither_matches_nor_authenticates() {
     let config = Config { digest_enabled: false, ..Config::default() };
     let user = [Id::new("digest", "u:h")];
     assert!(!config.permits(Some(&[acl(31, "digest", "u:h")]), &user, perms::READ));
@@ -142,7 +142,7 @@ fn a_certificate_is_an_identity() {
 }
 
 #[test]
-fn a_login_is_an_identity() {
+fn sasl_user_is_an_identity() {
     let sasl = Some(Sasl { any_user: Some("X".to_owned()) });
     let super_users = ["root".to_owned()].into();
     let config = Config { sasl, super_users, ..Config::default() };

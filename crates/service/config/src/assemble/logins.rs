@@ -7,7 +7,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use crate::ensemble::Outside;
+use crate::ensemble::Environment;
 use crate::error::{At, Error};
 use crate::model::{Kerberos, Logins, MemberGuests, MemberLogins, OwnLogin, Users};
 use crate::settings::{Setting, Settings};
@@ -19,7 +19,11 @@ struct File {
     jaas: Jaas,
 }
 
-pub(super) fn logins(settings: &mut Settings, outside: &Outside<'_>, has_members: bool) -> Logins {
+pub(super) fn logins(
+    settings: &mut Settings,
+    outside: &Environment<'_>,
+    has_members: bool,
+) -> Logins {
     let named = settings.setting(JAAS_KEY).cloned();
     let file = named.as_ref().and_then(|setting| read(settings, outside, setting));
     // Do not report missing sections if the file could not be read.
@@ -33,7 +37,7 @@ pub(super) fn logins(settings: &mut Settings, outside: &Outside<'_>, has_members
     }
 }
 
-fn read(settings: &mut Settings, outside: &Outside<'_>, setting: &Setting) -> Option<File> {
+fn read(settings: &mut Settings, outside: &Environment<'_>, setting: &Setting) -> Option<File> {
     // Java also accepts a URL, and a second `=` to make this the only JAAS file.
     let path = setting.entry.value.trim_start_matches('=');
     let path =

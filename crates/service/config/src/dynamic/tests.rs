@@ -52,7 +52,7 @@ fn files_hold_what_the_reference_writes() {
 }
 
 #[test]
-fn what_stays_of_a_static_file_stays_as_it_was() {
+fn remaining_lines_of_a_static_file_are_unchanged() {
     let text =
         b"# mine\r\ndataDir = /d\r\n\r\nserver.1 a:1:2\nserver.2=b:\\\n  1:2\nclientPort=1\n\
         clientPortListenBacklog=5\n! end \xff\ngroup.1=1:2\npeerType: observer\nweight.1=5";

@@ -6,21 +6,21 @@ use std::sync::Arc;
 use base::NodeId;
 use wire::quorum::Membership;
 
-use super::Outside;
+use super::Environment;
 use crate::error::{At, Error};
 use crate::settings::Settings;
-use java_config::Letters;
+use java_config::DecodedText;
 
 /// This server's id. If both the file `myid` and the command line have one, they must agree.
 pub(super) fn my_id(
     settings: &mut Settings,
-    outside: &Outside<'_>,
+    outside: &Environment<'_>,
     data_dir: &Path,
 ) -> Option<NodeId> {
     let path = data_dir.join(MY_ID_FILE);
     let text = match (outside.read)(&path) {
         Ok(bytes) => {
-            let text = bytes.map(|bytes| java_config::decode(&bytes).map(Letters::into_plain));
+            let text = bytes.map(|bytes| java_config::decode(&bytes).map(DecodedText::into_plain));
             text.transpose().map_err(|wrong| wrong.to_string())
         }
         Err(wrong) => Err(wrong),
@@ -54,7 +54,7 @@ pub(super) fn my_id(
 /// Reports that the configuration has no server with this id.
 pub(super) fn not_in_the_list(
     settings: &mut Settings,
-    outside: &Outside<'_>,
+    outside: &Environment<'_>,
     data_dir: &Path,
     me: NodeId,
     committed: &Membership,

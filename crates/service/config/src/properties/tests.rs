@@ -82,7 +82,7 @@ fn each_bad_escape_is_an_error_of_its_line() {
 }
 
 #[test]
-fn utf_8_is_preferred_and_latin_1_is_the_rest() {
+fn utf_8_is_preferred_with_latin_1_as_fallback() {
     check(
         "\u{feff}a=é".as_bytes(),
         expect![[r#"
@@ -148,7 +148,7 @@ proptest! {
 }
 
 #[test]
-fn a_text_for_others_has_no_secrets() {
+fn displayed_text_omits_secrets() {
     let text =
         "clientPort=1\nssl.keyStore.password=\\\n  hidden\n# seen\nmy.passwd=hidden\ntickTime=2\n";
     let shown = super::without_secrets(text.as_bytes());

@@ -17,7 +17,7 @@ use super::{Script, Variable};
 use crate::error::{At, Warning};
 use crate::flags::{self, Piece};
 use crate::properties::FILE_SIZE_MAX_BYTES;
-use java_config::Letters;
+use java_config::DecodedText;
 
 /// The variables of the start script.
 pub(super) struct Shell<'a> {
@@ -76,7 +76,7 @@ impl<'a> Shell<'a> {
             let wrong = format!("it is larger than {FILE_SIZE_MAX_BYTES} bytes");
             return self.warn_of_script(path, &wrong);
         }
-        let text = match java_config::decode(bytes).map(Letters::into_plain) {
+        let text = match java_config::decode(bytes).map(DecodedText::into_plain) {
             Ok(text) => text,
             Err(wrong) => return self.warn_of_script(path, &wrong.to_string()),
         };

@@ -79,7 +79,7 @@ fn the_variables_of_the_jvm_and_of_kafka_count_in_their_order() {
 }
 
 #[test]
-fn what_has_no_effect_is_named() {
+fn ineffective_flags_cause_warnings() {
     let environment = [
         ("KAFKA_OPTS", "-Djava.security.auth.login.config=/jaas.conf"),
         ("KAFKA_HEAP_OPTS", "-Xmx1g"),
@@ -111,7 +111,7 @@ fn a_client_gets_its_flags_from_the_scripts() {
 }
 
 #[test]
-fn a_missing_folder_may_be_forbidden() {
+fn directory_autocreation_can_be_disabled() {
     let creates = |environment: &[(&str, &str)], script: &str| {
         let loaded = load(environment, &[(JAVA_ENV, script)]).expect("valid");
         assert_eq!(loaded.warnings, []);
@@ -143,7 +143,7 @@ fn plain_assignments_are_followed() {
 }
 
 #[test]
-fn what_only_a_shell_can_know_is_named_where_flags_could_be_lost() {
+fn unevaluated_shell_code_warns_if_flags_could_be_lost() {
     check(
         "MEMORY=$(free -g | awk '{print $2}')\nexport JVMFLAGS=\"-Xmx${MEMORY}g $JVMFLAGS\"\n\
          if [ -f /x ]; then\n  JVMFLAGS=\"-Xms1g $JVMFLAGS\"\nfi\necho \"$JVMFLAGS\"; ulimit -n 100",
@@ -203,7 +203,7 @@ fn what_only_a_shell_can_know_is_named_where_flags_could_be_lost() {
 }
 
 #[test]
-fn a_flag_has_the_line_in_which_it_stands() {
+fn warnings_name_the_line_of_the_flag() {
     check(
         "export JVMFLAGS=\"\n -Dzookeeper.snapCount=x\n -Dzookeeper.foo=1\n -Dsnapcount=7\"",
         expect![[r#"
@@ -223,7 +223,7 @@ fn a_flag_has_the_line_in_which_it_stands() {
 }
 
 #[test]
-fn values_do_not_grow_without_end() {
+fn value_growth_is_bounded() {
     let script = format!(
         "A=0123456789\n{}JVMFLAGS=\"-Dzookeeper.snapCount=8 -Da=$A\"",
         "A=$A$A\n".repeat(5000)
@@ -243,7 +243,7 @@ proptest! {
     }
 
     #[test]
-    fn quoted_text_is_what_it_was(text in "[ -~]{0,30}") {
+    fn quoted_text_is_preserved(text in "[ -~]{0,30}") {
         let text = text.replace('\'', "");
         let script = format!("A='{text}'\nexport B=\"<$A>\" # text\n");
         let scripts = [(JAVA_ENV.to_owned(), Ok(script.into_bytes()))];
@@ -255,7 +255,7 @@ proptest! {
 }
 
 #[test]
-fn a_variable_is_what_the_last_script_makes_of_it() {
+fn variables_have_their_value_after_the_last_script() {
     let environment = |name: &str| (name == "HOME").then(|| "/home/zk".to_owned());
     let script = |name: &str, text: &str| (name.to_owned(), Ok(text.as_bytes().to_vec()));
     let scripts = [

@@ -164,7 +164,7 @@ fn honoured_keys_change_the_configuration_without_a_warning() {
 }
 
 #[test]
-fn inert_keys_change_nothing_and_say_nothing() {
+fn inert_keys_have_no_effect_and_no_warning() {
     for key in keys::all().filter(|key| matches!(key.disposition, Disposition::Inert(_))) {
         let (config, warnings) = try_sample(key, key.name).expect(key.name);
         assert_eq!((config, warnings), (without_sample(key), Vec::new()), "{}", key.name);
@@ -205,7 +205,7 @@ fn refused_keys_are_errors_that_say_why() {
 }
 
 #[test]
-fn values_that_ask_for_what_happens_anyway_are_silent() {
+fn values_matching_actual_behaviour_cause_no_warning() {
     let mut seen = 0;
     for key in keys::all() {
         let (Disposition::Ignored { unless: Some(value), .. }

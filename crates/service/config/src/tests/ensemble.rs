@@ -57,7 +57,7 @@ fn three_servers_make_an_ensemble() {
 }
 
 #[test]
-fn the_time_for_an_opening_is_in_ticks_or_its_own() {
+fn election_handshake_timeout_defaults_to_the_sync_limit() {
     let times = |lines: &str| ensemble(&format!("{THREE}tickTime=100\n{lines}")).times;
     assert_eq!(times("quorumCnxnTimeoutMs=-1").election_opening.as_millis(), 500);
     assert_eq!(times("quorumCnxnTimeoutMs=30").election_opening.as_millis(), 30);
@@ -114,7 +114,7 @@ fn standalone_enabled_decides_about_a_single_participant() {
 }
 
 #[test]
-fn every_broken_line_is_told() {
+fn every_invalid_line_is_reported() {
     let lines = "server.1=a:2888:3888\nserver.01=b:2888:3888\nserver.x=a:1:2\nserver.-3=c:1:2\n\
         server.4=d:0:2\nserver.5=a:1:3888\nserver.6=f:7:7\nserver.7=g:1:70000\nserver.8=h:1:2|i:1:2\n\
         group.1=1:x\ngroup.2=2:2\nweight.1=-1\nserver.1=z:1:2\nserver.9=i:1:2:leader";
@@ -169,7 +169,7 @@ fn groups_hold_every_participant_once() {
 }
 
 #[test]
-fn an_ensemble_needs_limits_and_its_own_number() {
+fn an_ensemble_needs_tick_limits_and_a_server_id() {
     let servers = "server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\n";
     check_with(
         servers,
@@ -262,7 +262,7 @@ fn the_command_line_can_give_the_number_and_the_servers() {
 }
 
 #[test]
-fn clients_are_served_where_the_own_line_says() {
+fn client_address_is_taken_from_the_server_line() {
     let lines = |own: &str| THREE.replace("a:2888:3888", &format!("a:2888:3888;{own}"));
     let listen = |own: &str| load(&lines(own)).expect("valid").config.listen;
     assert_eq!(listen("2181").address, None);
@@ -318,7 +318,7 @@ fn the_line_says_whether_a_server_votes() {
 }
 
 #[test]
-fn numbers_of_servers_are_in_session_ids() {
+fn server_ids_must_fit_into_session_ids() {
     let lines = format!("{THREE}server.257=d:1:2\nserver.300=e:1:2\nextendedTypesEnabled=true\n");
     let without_types = lines.replace("true", "false");
     check(
@@ -455,7 +455,7 @@ fn dynamic_files_hold_the_servers() {
 }
 
 #[test]
-fn what_is_not_built_between_servers_is_refused() {
+fn invalid_peer_settings_are_refused() {
     let lines = "sslQuorum=true\nquorum.auth.enableSasl=true\nobserverMasterPort=-1\n\
         localSessionsEnabled=true\nelectionPortBindRetry=3\nfastleader.maxNotificationInterval=100\n";
     check(
@@ -472,7 +472,7 @@ fn what_is_not_built_between_servers_is_refused() {
 }
 
 #[test]
-fn what_an_engine_cannot_do_is_refused_or_warned_of() {
+fn settings_unsupported_by_the_engine_are_reported() {
     let lines = "initLimit=10\nsyncLimit=5\nserver.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\n";
     let load = |more: &str| {
         let text = complete(&format!("{lines}{more}"));
@@ -533,7 +533,7 @@ fn what_an_engine_cannot_do_is_refused_or_warned_of() {
 }
 
 #[test]
-fn datagrams_need_a_good_group_and_keys_where_connections_are_guarded() {
+fn udp_needs_a_valid_group_and_keys_if_peers_use_tls() {
     let lines = "initLimit=10\nsyncLimit=5\nserver.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\n";
     let load = |more: &str| {
         let text = complete(&format!("{lines}engine=totem\nquorate.totem.transport={more}"));

@@ -46,7 +46,7 @@ fn passwords(users: &Users) -> Vec<(&str, &str)> {
 }
 
 #[test]
-fn clients_are_those_of_the_section() {
+fn client_users_come_from_the_jaas_section() {
     let logins = load("").unwrap().config.logins;
     let clients = logins.clients.expect("the file has a section for them");
     assert_eq!(passwords(&clients), [("bob", "bobsecret"), ("super", "adminsecret")]);
@@ -61,7 +61,7 @@ fn clients_are_those_of_the_section() {
 }
 
 #[test]
-fn a_file_is_named_in_javas_ways() {
+fn jaas_path_accepts_java_url_forms() {
     for path in ["=/jaas.conf", "file:/jaas.conf", "file:///jaas.conf"] {
         let loaded = load(&format!("java.security.auth.login.config={path}")).unwrap();
         assert!(loaded.config.logins.clients.is_some(), "{path}");
@@ -69,7 +69,7 @@ fn a_file_is_named_in_javas_ways() {
 }
 
 #[test]
-fn members_log_in_to_each_other() {
+fn members_authenticate_with_passwords() {
     let members = |lines: &str| {
         load(&format!("{THREE}quorum.auth.enableSasl=true\n{lines}")).unwrap().config.logins.members
     };
@@ -98,7 +98,7 @@ fn a_build_without_kerberos_refuses_its_sections() {
 
 #[test]
 #[cfg(feature = "kerberos")]
-fn members_log_in_to_each_other_by_tickets() {
+fn members_authenticate_with_kerberos() {
     let load = |jaas: &str, lines: &str| load_on(&format!("{THREE}{BY_TICKETS}\n{lines}"), jaas);
     let refused = load(JAAS, "quorum.auth.learnerRequireSasl=true");
     assert_eq!(
@@ -124,7 +124,7 @@ const BY_TICKETS: &str = "quorum.auth.enableSasl=true\n\
                           quorum.auth.learner.saslLoginContext=Tickets";
 
 #[test]
-fn what_is_missing_is_named() {
+fn missing_jaas_settings_are_reported() {
     check(
         "sasl.serverconfig=Nobody\nSASLAuthenticationProvider.superPassword=x",
         expect![[r#"

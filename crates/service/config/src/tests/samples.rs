@@ -52,7 +52,7 @@ fn weights_need_no_other_line_when_each_is_checked() {
 }
 
 #[test]
-fn a_line_that_is_there_again_says_nothing_new() {
+fn duplicate_server_lines_are_accepted() {
     let file = sample!("server-lines-twice.cfg");
     let result = load_as_server_1(file);
     expect![[r#"
@@ -77,7 +77,7 @@ fn a_line_that_is_there_again_says_nothing_new() {
 }
 
 #[test]
-fn access_is_checked_unless_zookeeper_would_not() {
+fn prefixed_keys_in_the_file_are_ignored_as_in_zookeeper() {
     let result = load(sample!("prefixed-skipacl.cfg"), &[]);
     expect![[r#"
         accepted
@@ -99,7 +99,7 @@ fn access_is_checked_unless_zookeeper_would_not() {
 }
 
 #[test]
-fn digests_have_every_hash_that_is_built() {
+fn digest_algorithm_names_are_recognized() {
     let algorithm = |name: &str| {
         let text = String::from_utf8_lossy(sample!("digest-sha3.cfg")).replace("SHA3-256", name);
         let loaded = load(text.as_bytes(), &[]).expect(name);
@@ -116,7 +116,7 @@ fn digests_have_every_hash_that_is_built() {
 }
 
 #[test]
-fn keys_about_other_servers_do_not_stop_one_that_is_alone() {
+fn invalid_ensemble_keys_do_not_stop_a_standalone_server() {
     expect![[r#"
         accepted
         zoo.cfg line 6: server.1: this is the only server listed, so it runs standalone; its peer ports stay closed
@@ -149,7 +149,7 @@ fn keys_about_other_servers_do_not_stop_one_that_is_alone() {
 }
 
 #[test]
-fn what_java_reads_as_no_number_is_as_if_it_were_not_there() {
+fn unparsable_numeric_properties_use_the_default() {
     let result = load(sample!("properties-without-numbers.cfg"), &[]);
     expect![[r#"
         accepted

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn debians_file_is_accepted_without_a_word() {
+fn debians_file_is_accepted_without_warnings() {
     let text = "\
 # http://hadoop.apache.org/zookeeper/docs/current/zookeeperAdmin.html
 
@@ -104,7 +104,7 @@ fn every_error_of_a_file_is_reported_in_the_order_of_its_lines() {
 }
 
 #[test]
-fn a_file_must_name_its_folder_and_port() {
+fn a_file_must_set_data_dir_and_client_port() {
     expect![[r#"
         refused
         zoo.cfg: dataDir is not set (allowed: a path, such as dataDir=/var/lib/zookeeper)
@@ -128,7 +128,7 @@ fn a_file_must_name_its_folder_and_port() {
 }
 
 #[test]
-fn the_last_of_two_entries_holds_with_a_warning() {
+fn the_last_duplicate_entry_wins_with_a_warning() {
     check(
         "tickTime=x\nsnapCount=7\ntickTime=5\nsnapCount=8",
         expect![[r#"
@@ -289,7 +289,7 @@ fn server_lines_are_read_strictly() {
 }
 
 #[test]
-fn client_addresses_stand_on_their_own_port() {
+fn client_address_must_be_valid_and_needs_a_port() {
     let text = b"dataDir=/d\nclientPortAddress=127.0.0.1";
     expect![[r#"
         refused

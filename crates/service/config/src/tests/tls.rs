@@ -28,7 +28,7 @@ fn a_server_may_have_one_port_or_two() {
 }
 
 #[test]
-fn what_cannot_be_done_is_refused() {
+fn invalid_tls_settings_are_refused() {
     let errors = |lines: &str| load(lines).unwrap_err().to_string();
     let all = [
         "clientPort=1\nsecureClientPortAddress=a",

@@ -11,7 +11,7 @@ use wire::{
 };
 
 /// The decoded operations of a multiRead.
-enum Asked<'a> {
+enum MultiReadOps<'a> {
     /// Only reads. They run up to the first null path, which ZooKeeper detects only when it reaches
     /// that read.
     Reads(Vec<(OpCode, Option<Cow<'a, str>>)>),
@@ -31,11 +31,13 @@ impl Connection {
         let malformed = ErrorCode::MarshallingError;
         match decode(request) {
             Err(_) => self.reply(Reply::new(xid, zxid, 0), |_| Err(malformed)),
-            Ok(Asked::Writes) => self.reply(Reply::new(xid, zxid, malformed.number()), |out| {
-                MULTI_END.encode(out);
-                Ok(())
-            }),
-            Ok(Asked::Reads(reads)) => {
+            Ok(MultiReadOps::Writes) => {
+                self.reply(Reply::new(xid, zxid, malformed.number()), |out| {
+                    MULTI_END.encode(out);
+                    Ok(())
+                })
+            }
+            Ok(MultiReadOps::Reads(reads)) => {
                 let whole = reads.iter().all(|(_, path)| path.is_some());
                 let err = if whole { ErrorCode::Ok } else { malformed };
                 self.reply(Reply::new(xid, zxid, err.number()), |out| {
@@ -69,7 +71,7 @@ fn put_result(op: OpCode, path: &str, asker: &Asker<'_>, desk: &mut Desk<'_>, ou
 
 /// Decodes the whole request first: a malformed request gets no results, and reads must not be
 /// mixed with writes.
-fn decode(request: Reader<'_>) -> Result<Asked<'_>, Error> {
+fn decode(request: Reader<'_>) -> Result<MultiReadOps<'_>, Error> {
     let mut ops = MultiIter::new(request);
     let (mut reads, mut writes) = (Vec::new(), false);
     while let Some(number) = ops.next_op()? {
@@ -100,8 +102,8 @@ fn decode(request: Reader<'_>) -> Result<Asked<'_>, Error> {
         }
     }
     match (writes, reads.is_empty()) {
-        (true, true) => Ok(Asked::Writes),
+        (true, true) => Ok(MultiReadOps::Writes),
         (true, false) => Err(Error::BadValue(OpCode::MultiRead.number())),
-        (false, _) => Ok(Asked::Reads(reads)),
+        (false, _) => Ok(MultiReadOps::Reads(reads)),
     }
 }

@@ -11,13 +11,13 @@
 //! proposes the request again, and its clients notice only a delay.
 
 use super::batch::{Batch, BatchSize};
-use super::heard::Heard;
 use super::inflight::Inflight;
 use super::locals::Local;
 use super::outgoing::Outgoing;
 use super::reports::Reports;
+use super::session_activity::SessionActivity;
 use super::vetting::vetted;
-use super::{Asked, Moment, Ready, Service, timeout_ms};
+use super::{Moment, Ready, ReplyTarget, Service, timeout_ms};
 use crate::reaper::Reaper;
 use crate::session::holder;
 use crate::submission::{Ask, Submission, Submissions};
@@ -49,7 +49,7 @@ pub(super) struct Active {
     keeps_time: bool,
     reaper: Reaper,
     /// Client activity to report to the member that expires sessions.
-    pub(super) heard: Heard,
+    pub(super) heard: SessionActivity,
     pub(super) reports: Reports,
 }
 
@@ -91,7 +91,7 @@ enum Cause {
 struct Head<'a> {
     asker: Asker,
     cause: Cause,
-    origin: Asked,
+    origin: ReplyTarget,
     session: SessionId,
     ids: &'a [Id],
 }
@@ -106,7 +106,7 @@ impl Active {
             awaits_view: false,
             keeps_time: false,
             reaper: Reaper::new(config.reaper, now),
-            heard: Heard::default(),
+            heard: SessionActivity::default(),
             reports: Reports::default(),
         }
     }
@@ -121,7 +121,7 @@ impl Active {
     /// activity of its own clients, so every session's timeout restarts.
     pub(super) fn keep_time(&mut self, service: &mut Service, keeps_time: bool, now: Time) {
         if keeps_time && !self.keeps_time {
-            service.sessions.begin_anew(now);
+            service.sessions.restart_timeouts(now);
             self.reaper = Reaper::new(service.config.reaper, now);
         }
         self.keeps_time = keeps_time;
@@ -165,7 +165,7 @@ impl Active {
     }
 
     /// Finds the client that waits for the proposal with this context.
-    pub(super) fn take(&mut self, context: Context, ready: &mut Vec<Ready>) -> Option<Asked> {
+    pub(super) fn take(&mut self, context: Context, ready: &mut Vec<Ready>) -> Option<ReplyTarget> {
         self.proposed.pop_front_if(|request| request.proposal.context == context);
         self.inflight.take(context, ready)
     }
@@ -237,7 +237,7 @@ impl Active {
         if service.has_left(submission) {
             return;
         }
-        let origin = Asked { connection, xid, op };
+        let origin = ReplyTarget { connection, xid, op };
         if service.is_throttled(op, submission, moment.now) {
             return self.inflight.answer(origin, ErrorCode::ThrottledOp);
         }
@@ -285,7 +285,8 @@ impl Active {
         body: &[u8],
         out: &mut Outgoing,
     ) {
-        let origin = Asked { connection: ConnectionId::NONE, xid: 0, op: OpCode::CloseSession };
+        let origin =
+            ReplyTarget { connection: ConnectionId::NONE, xid: 0, op: OpCode::CloseSession };
         // With this cause it is proposed again in every view, until it is delivered.
         let (asker, cause) = (Asker::Member, Cause::Session);
         let head = Head { asker, cause, origin, session: SessionId::NONE, ids: &[] };
@@ -305,7 +306,7 @@ impl Active {
         moment: Moment<'_>,
         batch: &mut Batch,
     ) {
-        let origin = Asked { connection, xid: 0, op: OpCode::CreateSession };
+        let origin = ReplyTarget { connection, xid: 0, op: OpCode::CreateSession };
         let (asker, cause) = (Asker::Member, Cause::Session);
         let head = Head { asker, cause, origin, session, ids: &[] };
         self.propose(service, &head, moment, batch, |out| {
@@ -328,7 +329,7 @@ impl Active {
         }
         let mut batch = Batch::default();
         let unasked = |session, op| {
-            let origin = Asked { connection: ConnectionId::NONE, xid: 0, op };
+            let origin = ReplyTarget { connection: ConnectionId::NONE, xid: 0, op };
             Head { asker: Asker::Member, cause: Cause::Time, origin, session, ids: &[] }
         };
         let expired = service.sessions.expired(moment.now, |c| clients.last_heard(c));
@@ -367,7 +368,7 @@ impl Active {
         if self.proposed.iter().any(|request| request.cause == cause) {
             return;
         }
-        let origin = Asked { connection: ConnectionId::NONE, xid: 0, op: OpCode::Error };
+        let origin = ReplyTarget { connection: ConnectionId::NONE, xid: 0, op: OpCode::Error };
         let head = Head { asker: Asker::Member, cause, origin, session: SessionId::NONE, ids: &[] };
         let mut batch = Batch::default();
         self.propose(service, &head, moment, &mut batch, |out| recorded.encode(out));

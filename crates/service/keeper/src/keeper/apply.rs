@@ -2,7 +2,7 @@
 //! the client.
 
 use super::results::{put_multi_results, put_result, put_synced, read_sync};
-use super::{Asked, Keeper, LocalSessions, Outgoing, Ready, Service, Serving, millis};
+use super::{Keeper, LocalSessions, Outgoing, Ready, ReplyTarget, Service, Serving, millis};
 use crate::connection::{Access, Connection, Desk, Reply, Then};
 use crate::session::Place;
 use crate::{Clients, Submissions, Watches, audit, namespaces};
@@ -103,7 +103,7 @@ impl Keeper {
     pub(super) fn answer_and_end(
         &mut self,
         section: &mut Section<'_>,
-        origin: Option<Asked>,
+        origin: Option<ReplyTarget>,
         record: &TxnRecord<'_>,
         results: &Results,
     ) {
@@ -124,7 +124,7 @@ impl Keeper {
 
     /// Finds the client that waits for this transaction, if it is connected to this member. Replies
     /// that must precede it become ready.
-    fn take(&mut self, record: &TxnRecord<'_>) -> Option<Asked> {
+    fn take(&mut self, record: &TxnRecord<'_>) -> Option<ReplyTarget> {
         let ready = &mut self.service.ready;
         match &mut self.role {
             Serving::Primary(primary) => {
@@ -187,7 +187,7 @@ impl Keeper {
         }
     }
 
-    fn answer_sync(&self, section: &mut Section<'_>, origin: Asked, body: &[u8]) {
+    fn answer_sync(&self, section: &mut Section<'_>, origin: ReplyTarget, body: &[u8]) {
         let zxid = section.tree.last_zxid();
         match read_sync(body, self.service.config.field_size_max) {
             Ok(path) => self.answer(section, origin, zxid, 0, &|out| put_synced(&path, out)),
@@ -199,7 +199,7 @@ impl Keeper {
         &mut self,
         session: SessionId,
         timeout_ms: i32,
-        origin: Option<Asked>,
+        origin: Option<ReplyTarget>,
         now: Time,
     ) {
         let sessions = &mut self.service.sessions;
@@ -223,7 +223,7 @@ impl Keeper {
     fn answer_applied(
         &mut self,
         section: &mut Section<'_>,
-        origin: Asked,
+        origin: ReplyTarget,
         record: &TxnRecord<'_>,
         results: &Results,
     ) {
@@ -264,7 +264,7 @@ impl Keeper {
     fn answer(
         &self,
         section: &mut Section<'_>,
-        origin: Asked,
+        origin: ReplyTarget,
         zxid: Zxid,
         err: i32,
         body: &dyn Fn(&mut Vec<u8>),

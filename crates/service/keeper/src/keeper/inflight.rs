@@ -8,7 +8,7 @@
 use super::outgoing::Outgoing;
 use super::reads::Reads;
 use super::syncs::Syncs;
-use super::{Asked, Ready};
+use super::{Ready, ReplyTarget};
 use base::Zxid;
 use broadcast::{Context, ReadLevel};
 use std::collections::{BTreeSet, VecDeque};
@@ -32,12 +32,12 @@ pub(super) struct Inflight {
 #[derive(Debug)]
 enum Entry {
     /// Waits until the proposal with this context is applied.
-    Proposed { context: Context, origin: Asked },
+    Proposed { context: Context, origin: ReplyTarget },
     /// Has no log entry, and waits until all earlier requests are answered.
-    Answer { origin: Asked, err: i32 },
+    Answer { origin: ReplyTarget, err: i32 },
     /// The oldest sync of a client of this member. It also waits for the condition that [`Syncs`]
     /// tracks.
-    Sync { origin: Asked },
+    Sync { origin: ReplyTarget },
 }
 
 impl Inflight {
@@ -73,12 +73,12 @@ impl Inflight {
     }
 
     /// Records a request that was proposed with this context.
-    pub(super) fn proposed(&mut self, context: Context, origin: Asked) {
+    pub(super) fn proposed(&mut self, context: Context, origin: ReplyTarget) {
         self.entries.push_back(Entry::Proposed { context, origin });
     }
 
     /// Queues the reply to a request that needs no log entry. It is sent in request order.
-    pub(super) fn answer(&mut self, origin: Asked, err: ErrorCode) {
+    pub(super) fn answer(&mut self, origin: ReplyTarget, err: ErrorCode) {
         self.entries.push_back(Entry::Answer { origin, err: err.number() });
     }
 
@@ -86,7 +86,7 @@ impl Inflight {
     /// answered and this member has applied the engine's read index.
     pub(super) fn sync(
         &mut self,
-        origin: Asked,
+        origin: ReplyTarget,
         level: ReadLevel,
         body: &[u8],
         out: &mut Outgoing,
@@ -123,14 +123,14 @@ impl Inflight {
     /// Repeats all unanswered read index requests, because the engine has dropped them.
     pub(super) fn ask_again(&mut self, level: ReadLevel, out: &mut Outgoing) {
         self.syncs.ask_again(level, out);
-        if self.reads.is_under_way() {
+        if self.reads.is_in_flight() {
             self.ask_for_reads(out);
         }
     }
 
     /// Handles the engine's read index for linearizable reads or a sync.
     pub(super) fn must_see(&mut self, context: Context, at_least: Zxid, out: &mut Outgoing) {
-        if context == self.round && self.reads.is_under_way() {
+        if context == self.round && self.reads.is_in_flight() {
             self.reads.answer(at_least);
             self.begin_round(out);
         } else {
@@ -140,7 +140,7 @@ impl Inflight {
 
     /// Finds the client that waits for the proposal with this context. Earlier requests that have
     /// no log entry become ready.
-    pub(super) fn take(&mut self, context: Context, ready: &mut Vec<Ready>) -> Option<Asked> {
+    pub(super) fn take(&mut self, context: Context, ready: &mut Vec<Ready>) -> Option<ReplyTarget> {
         match self.entries.front() {
             Some(Entry::Proposed { context: proposed, origin }) if *proposed == context => {
                 let origin = *origin;
@@ -153,7 +153,7 @@ impl Inflight {
     }
 
     #[cold]
-    fn take_behind(&mut self, context: Context, ready: &mut Vec<Ready>) -> Option<Asked> {
+    fn take_behind(&mut self, context: Context, ready: &mut Vec<Ready>) -> Option<ReplyTarget> {
         let is_next = |entry: &&Entry| matches!(entry, Entry::Proposed { .. });
         let next = self.entries.iter().find(is_next)?;
         if !matches!(next, Entry::Proposed { context: proposed, .. } if *proposed == context) {

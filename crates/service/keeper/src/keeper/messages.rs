@@ -7,9 +7,9 @@
 //! Source: ZooKeeper's `LearnerHandler`, `Leader` and `Follower`.
 
 use super::batch::Batch;
-use super::outgoing::{BadLetter, Outgoing};
+use super::outgoing::{InvalidMessage, Outgoing};
 use super::primary::{Head, Primary};
-use super::reads::Question;
+use super::reads::ReadIndexRequest;
 use super::{Keeper, Moment, Section, Service, Serving, millis};
 use crate::session::{Owner, Place};
 use crate::{AskMembers, Ids};
@@ -107,7 +107,7 @@ impl Keeper {
     /// the message may depend on them.
     pub fn answered(&mut self, section: &mut Section<'_>, message: &[u8]) {
         let Serving::Replica(replica) = &mut self.role else { return };
-        if let Err(BadLetter(reason)) = replica.answered(&mut self.service, message, section) {
+        if let Err(InvalidMessage(reason)) = replica.answered(&mut self.service, message, section) {
             self.service.events.push(Event::MessageRefused { reason });
         }
         self.answer_ready(section);
@@ -130,7 +130,7 @@ impl Primary {
         moment: Moment<'_>,
         batch: &mut Batch,
         out: &mut Outgoing,
-    ) -> Result<(), BadLetter> {
+    ) -> Result<(), InvalidMessage> {
         let from = message.from;
         let packet = Packet::decode(&message.bytes)?;
         let mut data = Reader::new(packet.data.unwrap_or_default());
@@ -139,7 +139,7 @@ impl Primary {
                 let request = ForwardedRequest::decode(&mut data)?;
                 // A request relayed by an observer master cannot be answered directly. It is
                 // answered through the log like any failed write, which all members see.
-                if let Some(question) = Question::of(&request, packet.auth_ids.as_ref())
+                if let Some(question) = ReadIndexRequest::of(&request, packet.auth_ids.as_ref())
                     && question.is_of(message.node)
                 {
                     out.reads.push(self.inflight.syncs.question(from, question));
@@ -153,7 +153,7 @@ impl Primary {
                 out.answers.push((from, revalidate(service, from, question, moment.now)));
                 Ok(())
             }
-            Some(_) | None => Err(BadLetter("a message type that replicas do not send")),
+            Some(_) | None => Err(InvalidMessage("a message type that replicas do not send")),
         }
     }
 
@@ -167,13 +167,13 @@ impl Primary {
         moment: Moment<'_>,
         batch: &mut Batch,
         out: &mut Outgoing,
-    ) -> Result<(), BadLetter> {
+    ) -> Result<(), InvalidMessage> {
         let ForwardedRequest { session_id, cxid, op, body } = *request;
         let session = SessionId(session_id);
         if session == SessionId::NONE {
-            return Err(BadLetter("a request without a session"));
+            return Err(InvalidMessage("a request without a session"));
         }
-        let op = OpCode::from_number(op).ok_or(BadLetter("an unknown operation"))?;
+        let op = OpCode::from_number(op).ok_or(InvalidMessage("an unknown operation"))?;
         // Recipes treat the reply to a sync as proof that the session timeout has restarted, and
         // the replica may crash before its next heartbeat reports the client.
         if op == OpCode::Sync {
@@ -223,7 +223,7 @@ impl Primary {
             | OpCode::GetAllChildrenNumber
             | OpCode::SetWatches2
             | OpCode::AddWatch
-            | OpCode::WhoAmI => return Err(BadLetter("an operation that replicas handle locally")),
+            | OpCode::WhoAmI => return Err(InvalidMessage("an operation that replicas handle locally")),
         }
         Ok(())
     }

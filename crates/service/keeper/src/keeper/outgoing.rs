@@ -36,7 +36,7 @@ impl Outgoing {
     }
 
     /// Rejects a message, and requests that its link be closed.
-    pub(super) fn refuse(&mut self, link: LinkId, BadLetter(reason): BadLetter) {
+    pub(super) fn refuse(&mut self, link: LinkId, InvalidMessage(reason): InvalidMessage) {
         self.refused.push(Refused { link, reason });
     }
 
@@ -58,10 +58,10 @@ pub struct Refused {
 /// Why a message from another member is invalid. A primary closes the link to that replica; a
 /// replica ignores the primary's message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct BadLetter(pub(super) &'static str);
+pub(super) struct InvalidMessage(pub(super) &'static str);
 
-impl From<jute::Error> for BadLetter {
-    fn from(_: jute::Error) -> BadLetter {
-        BadLetter("a message is malformed")
+impl From<jute::Error> for InvalidMessage {
+    fn from(_: jute::Error) -> InvalidMessage {
+        InvalidMessage("a message is malformed")
     }
 }

@@ -10,7 +10,7 @@ use super::locals::{Admission, Local};
 use super::messages::Message;
 use super::outgoing::Outgoing;
 use super::reports::Reports;
-use super::{Asked, Moment, Service, millis};
+use super::{Moment, ReplyTarget, Service, millis};
 use crate::prepare::{Changes, Preparation};
 use crate::reaper::Reaper;
 use crate::session::{Owner, Place};
@@ -159,7 +159,9 @@ impl Primary {
     ) {
         let Submission { connection, session, xid, .. } = *submission;
         if service.is_throttled(op, submission, moment.now) {
-            return self.inflight.answer(Asked { connection, xid, op }, ErrorCode::ThrottledOp);
+            return self
+                .inflight
+                .answer(ReplyTarget { connection, xid, op }, ErrorCode::ThrottledOp);
         }
         if let Some(trail) = &mut service.trail {
             trail.asked(submission, op, body, service.config.field_size_max);
@@ -171,7 +173,7 @@ impl Primary {
                 self.upgrade(service, session, timeout_ms, moment, batch);
             }
             Some(Local::Closed) => {
-                return self.inflight.answer(Asked { connection, xid, op }, ErrorCode::Ok);
+                return self.inflight.answer(ReplyTarget { connection, xid, op }, ErrorCode::Ok);
             }
         }
         let head = Head { connection, session, xid, op, owner: Owner::Here };
@@ -224,7 +226,7 @@ impl Primary {
         }
         batch.end(zxid);
         let context = Context(zxid.0.cast_unsigned());
-        self.inflight.proposed(context, Asked { connection, xid, op });
+        self.inflight.proposed(context, ReplyTarget { connection, xid, op });
     }
 
     /// Opens a session. Its id is chosen now, and the client receives it when the transaction is
@@ -280,7 +282,7 @@ impl Primary {
         out: &mut Outgoing,
     ) {
         let Submission { connection, session, xid, .. } = *submission;
-        let origin = Asked { connection, xid, op: OpCode::Sync };
+        let origin = ReplyTarget { connection, xid, op: OpCode::Sync };
         let state = if service.is_throttled(OpCode::Sync, submission, now) {
             Err(ErrorCode::ThrottledOp)
         } else {

@@ -8,7 +8,7 @@
 //! sessions are granted even if `localSessionsEnabled` is off, in which case ZooKeeper grants no
 //! sessions.
 
-use super::{Asked, Keeper, Ready, Service, Serving};
+use super::{Keeper, Ready, ReplyTarget, Service, Serving};
 use crate::Access;
 use crate::submission::{Ask, Submission};
 use base::Time;
@@ -71,7 +71,7 @@ impl Service {
                 } else {
                     ErrorCode::NotReadOnly
                 };
-                let origin = Asked { connection, xid, op };
+                let origin = ReplyTarget { connection, xid, op };
                 self.ready.push(Ready::Answer { origin, err: err.number() });
             }
             // This member does not know which writes were acknowledged, so a linearizable read must

@@ -43,7 +43,7 @@ impl Reads {
         begins
     }
 
-    pub(super) fn is_under_way(&self) -> bool {
+    pub(super) fn is_in_flight(&self) -> bool {
         self.under_way.is_some()
     }
 
@@ -67,7 +67,7 @@ impl Reads {
 
 /// A replica's read index request. Its two numbers identify the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Question {
+pub(super) struct ReadIndexRequest {
     /// The session id in the request. It is not used by any session, any other member, or a later
     /// role of this member.
     pub(super) session_id: i64,
@@ -75,13 +75,13 @@ pub(super) struct Question {
     pub(super) number: i32,
 }
 
-impl Question {
+impl ReadIndexRequest {
     /// Appends the message to the primary.
     pub(super) fn put(self, messages: &mut Vec<u8>) {
         let mut body = Vec::new();
         // No znode has this path, and it is invalid in any request.
         CheckVersionRequest { path: "".into(), version: 0 }.encode(&mut body);
-        let Question { session_id, number } = self;
+        let ReadIndexRequest { session_id, number } = self;
         let op = OpCode::Check.number();
         let request = ForwardedRequest { session_id, cxid: number, op, body: &body };
         put_request(messages, &request, Some(&[Id::new(SCHEME, ID)]));
@@ -92,11 +92,12 @@ impl Question {
     pub(super) fn of(
         request: &ForwardedRequest<'_>,
         ids: Option<&AuthIds<'_>>,
-    ) -> Option<Question> {
+    ) -> Option<ReadIndexRequest> {
         let mut ids = ids?.iter();
         let is_id = ids.next().is_some_and(|(scheme, id)| scheme == SCHEME && id == ID);
         let is_question = is_id && ids.next().is_none() && request.op == OpCode::Check.number();
-        is_question.then_some(Question { session_id: request.session_id, number: request.cxid })
+        is_question
+            .then_some(ReadIndexRequest { session_id: request.session_id, number: request.cxid })
     }
 
     /// Whether the request is from `node` itself, not from an observer that it serves. The session
@@ -109,7 +110,7 @@ impl Question {
     pub(super) fn answer(self, at_least: Zxid) -> Bytes {
         let mut message = Vec::new();
         put_packet_with_data(&mut message, PacketKind::Request, at_least.0, |out| {
-            let Question { session_id, number } = self;
+            let ReadIndexRequest { session_id, number } = self;
             let op = OpCode::Check.number();
             ForwardedRequest { session_id, cxid: number, op, body: &[] }.encode(out);
         });
@@ -118,7 +119,7 @@ impl Question {
 
     /// Whether these numbers identify this request.
     pub(super) fn is_answered_by(self, session_id: i64, number: i32) -> bool {
-        self == Question { session_id, number }
+        self == ReadIndexRequest { session_id, number }
     }
 }
 

@@ -4,12 +4,12 @@
 //! the link is lost the role ends, and the outcome of forwarded requests is unknown.
 //! Source: ZooKeeper's `FollowerRequestProcessor`, `CommitProcessor` and `Learner`.
 
-use super::heard::Heard;
 use super::locals::Local;
-use super::outgoing::{BadLetter, Outgoing};
-use super::reads::{Question, Reads};
+use super::outgoing::{InvalidMessage, Outgoing};
+use super::reads::{ReadIndexRequest, Reads};
+use super::session_activity::SessionActivity;
 use super::waiting::{Queues, Waiting};
-use super::{Asked, Ready, Section, Service};
+use super::{Ready, ReplyTarget, Section, Service};
 use crate::submission::{Ask, Submission, Submissions};
 use base::{ConnectionId, SessionId, Time, Zxid};
 use jute::{Decode, Encode, Reader};
@@ -36,9 +36,9 @@ pub(super) struct Replica {
     /// The linearizable reads of its clients.
     reads: Reads,
     /// The last read index request to the primary for those reads.
-    question: Option<Question>,
+    question: Option<ReadIndexRequest>,
     /// Client activity to report to the primary.
-    pub(super) heard: Heard,
+    pub(super) heard: SessionActivity,
 }
 
 /// A client that wants to resume its session.
@@ -86,7 +86,7 @@ impl Replica {
                 }
                 Ask::ReadIndex => {
                     self.reads.wait(connection);
-                    self.question.get_or_insert_with(|| Question {
+                    self.question.get_or_insert_with(|| ReadIndexRequest {
                         session_id: service.fresh_session(tree).0,
                         number: 0,
                     });
@@ -120,8 +120,8 @@ impl Replica {
 
     /// Whether these numbers identify the read index request in flight.
     fn is_answer(&self, session_id: i64, number: i32) -> bool {
-        let is_it = |question: Question| question.is_answered_by(session_id, number);
-        self.reads.is_under_way() && self.question.is_some_and(is_it)
+        let is_it = |question: ReadIndexRequest| question.is_answered_by(session_id, number);
+        self.reads.is_in_flight() && self.question.is_some_and(is_it)
     }
 
     /// Records that all transactions up to this zxid are in the tree.
@@ -151,7 +151,7 @@ impl Replica {
         if service.has_left(submission) {
             return;
         }
-        let origin = Asked { connection, xid, op };
+        let origin = ReplyTarget { connection, xid, op };
         if service.is_throttled(op, submission, now) {
             return self.answer_in_turn(service, session, origin, ErrorCode::ThrottledOp);
         }
@@ -188,7 +188,7 @@ impl Replica {
         &mut self,
         service: &mut Service,
         session: SessionId,
-        origin: Asked,
+        origin: ReplyTarget,
         err: ErrorCode,
     ) {
         let err = err.number();
@@ -209,7 +209,7 @@ impl Replica {
         out: &mut Outgoing,
     ) {
         put_session(session, timeout_ms, out);
-        let origin = Asked { connection, xid: 0, op: OpCode::CreateSession };
+        let origin = ReplyTarget { connection, xid: 0, op: OpCode::CreateSession };
         self.queues.push(session, Waiting::Write { origin });
     }
 
@@ -235,7 +235,7 @@ impl Replica {
         service: &mut Service,
         message: &[u8],
         section: &mut Section<'_>,
-    ) -> Result<(), BadLetter> {
+    ) -> Result<(), InvalidMessage> {
         let packet = Packet::decode(message)?;
         match packet.kind() {
             Some(PacketKind::Revalidate) => {
@@ -247,7 +247,7 @@ impl Replica {
                 let ForwardedRequest { session_id, cxid, .. } =
                     ForwardedRequest::decode(&mut data)?;
                 if !self.is_answer(session_id, cxid) {
-                    return Err(BadLetter("a response to a read that was not requested"));
+                    return Err(InvalidMessage("a response to a read that was not requested"));
                 }
                 self.end_round(Zxid(packet.zxid), section.outgoing);
                 self.reads.release(section.tree.last_zxid(), &mut service.ready);
@@ -257,12 +257,12 @@ impl Replica {
                 let session = self
                     .syncs
                     .pop_front()
-                    .ok_or(BadLetter("a response to a sync that was not requested"))?;
+                    .ok_or(InvalidMessage("a response to a sync that was not requested"))?;
                 self.synced += 1;
                 self.release(session, &mut service.ready);
                 Ok(())
             }
-            Some(_) | None => Err(BadLetter("a message type that primaries do not send")),
+            Some(_) | None => Err(InvalidMessage("a message type that primaries do not send")),
         }
     }
 
@@ -271,12 +271,12 @@ impl Replica {
         service: &mut Service,
         reply: RevalidateReply,
         now: Time,
-    ) -> Result<(), BadLetter> {
+    ) -> Result<(), InvalidMessage> {
         let session = SessionId(reply.session_id);
         let asked = self.renewals.iter().position(|renewal| renewal.session == session);
         let renewal = asked.and_then(|place| self.renewals.remove(place));
         let Renewal { connection, timeout_ms, .. } =
-            renewal.ok_or(BadLetter("a response about a session that was not requested"))?;
+            renewal.ok_or(InvalidMessage("a response about a session that was not requested"))?;
         if reply.is_valid {
             service.renewed(session, connection, timeout_ms, now);
         } else {
@@ -293,7 +293,7 @@ impl Replica {
         cxid: i32,
         txn: &Txn<'_>,
         ready: &mut Vec<Ready>,
-    ) -> Option<Asked> {
+    ) -> Option<ReplyTarget> {
         self.queues.take(session, cxid, txn, ready)
     }
 

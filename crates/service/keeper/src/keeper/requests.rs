@@ -7,7 +7,7 @@
 //! request and the settings in the log; never on this member's configuration file, clock,
 //! connections or requests in flight.
 
-use super::{Access, Asked, Keeper, Ready, Section, Serving, millis};
+use super::{Access, Keeper, Ready, ReplyTarget, Section, Serving, millis};
 use crate::prepare::{Changes, Preparation};
 use crate::session::{Place, held, holder};
 use crate::{Config, Ids, Members};
@@ -21,7 +21,7 @@ use wire::{ErrorCode, OpCode, Txn, TxnHeader, TxnRecord};
 
 /// The result of the last executed request. Its buffers are reused.
 #[derive(Debug, Default)]
-pub(super) struct WorkedOut {
+pub(super) struct Executed {
     /// The transaction's changes, until it is applied. Empty with an engine that orders
     /// transactions.
     pub(super) changes: Changes,
@@ -88,7 +88,7 @@ impl Keeper {
         };
         self.compare_digest(section, &request);
         self.worked_out.changes.swap_near(section.tree);
-        self.worked_out.work_out(&self.service.in_force.config, section.tree, at, &request);
+        self.worked_out.execute(&self.service.in_force.config, section.tree, at, &request);
         self.worked_out.changes.swap_near(section.tree);
         self.pass_reports(origin.is_some(), section);
         let txn = std::mem::take(&mut self.worked_out.txn);
@@ -101,7 +101,7 @@ impl Keeper {
         if let Txn::SetData { data: Some(text), reconfig: true, .. } = record.txn {
             let members = Membership::of_text(text, true);
             self.worked_out.reconfigured = members.map(|members| (at, members));
-            if let Some(Asked { connection, .. }) = origin {
+            if let Some(ReplyTarget { connection, .. }) = origin {
                 // Hold the reply until the engine has switched, because the client may stop the
                 // removed members as soon as it receives it.
                 section.clients.with(connection, &mut |c| c.hold());
@@ -168,7 +168,7 @@ impl Keeper {
         section: &mut Section<'_>,
         hold: Hold,
         record: &TxnRecord<'_>,
-        origin: Option<Asked>,
+        origin: Option<ReplyTarget>,
     ) {
         let Hold { timeout_ms, renews } = hold;
         let session = SessionId(record.header.client_id);
@@ -205,7 +205,7 @@ impl Keeper {
     }
 }
 
-impl WorkedOut {
+impl Executed {
     /// Sets the client's identities. They are usually the same as for the previous request.
     fn asked_by(&mut self, ids: AuthIds<'_>) {
         if ids.as_bytes() != self.written_ids {
@@ -215,7 +215,7 @@ impl WorkedOut {
     }
 
     /// Executes the request and encodes the resulting transaction.
-    fn work_out(&mut self, config: &Config, tree: &Tree, at: Zxid, request: &OrderedRequest<'_>) {
+    fn execute(&mut self, config: &Config, tree: &Tree, at: Zxid, request: &OrderedRequest<'_>) {
         let OrderedRequest { asker, session_id, cxid, op, time, body, .. } = *request;
         let session = SessionId(session_id);
         let known = tree.session_timeout(session);

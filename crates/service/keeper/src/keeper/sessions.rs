@@ -1,6 +1,6 @@
 //! Handling of sessions and their connections that is common to all roles.
 
-use super::{Asked, Ready, Service, millis};
+use super::{Ready, ReplyTarget, Service, millis};
 use crate::session::{Expiry, Liveness, Place, password};
 use crate::submission::{Ask, Submission};
 use base::{ConnectionId, SessionId, Time};
@@ -107,7 +107,7 @@ impl Service {
         let Submission { connection, session, xid, .. } = *submission;
         match submission.ask {
             Ask::Write(op) => {
-                let origin = Asked { connection, xid, op };
+                let origin = ReplyTarget { connection, xid, op };
                 let err = ErrorCode::SystemError.number();
                 self.ready.push(Ready::Answer { origin, err });
             }

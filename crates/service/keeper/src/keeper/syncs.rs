@@ -11,7 +11,7 @@
 //! followed a sync on the same link until it has sent the response to the sync.
 
 use super::outgoing::Outgoing;
-use super::reads::Question;
+use super::reads::ReadIndexRequest;
 use base::Zxid;
 use broadcast::{Context, LinkId, ReadLevel};
 use bytes::Bytes;
@@ -24,7 +24,7 @@ pub(super) struct Syncs {
     asked: u64,
     own: VecDeque<Sync<Box<[u8]>>>,
     links: VecDeque<Sync<LinkId>>,
-    questions: VecDeque<Sync<(LinkId, Question)>>,
+    questions: VecDeque<Sync<(LinkId, ReadIndexRequest)>>,
 }
 
 #[derive(Debug)]
@@ -60,7 +60,11 @@ impl Syncs {
     }
 
     /// Queues a replica's read index request. Returns the corresponding request for the engine.
-    pub(super) fn question(&mut self, link: LinkId, question: Question) -> (Context, ReadLevel) {
+    pub(super) fn question(
+        &mut self,
+        link: LinkId,
+        question: ReadIndexRequest,
+    ) -> (Context, ReadLevel) {
         let context = self.next_context();
         self.questions.push_back(Sync { context, at_least: None, asker: (link, question) });
         (context, ReadLevel::Linearizable)

@@ -5,7 +5,7 @@
 //! cxid. Otherwise it belongs to a request that is not queued here.
 //! Invariant: a session's replies are sent in request order.
 
-use super::{Asked, Ready};
+use super::{Ready, ReplyTarget};
 use base::SessionId;
 use rustc_hash::FxHashMap;
 use std::collections::VecDeque;
@@ -15,11 +15,11 @@ use wire::{OpCode, Txn};
 #[derive(Debug)]
 pub(super) enum Waiting {
     /// Forwarded, and waiting for its transaction.
-    Write { origin: Asked },
+    Write { origin: ReplyTarget },
     /// Forwarded, and waiting for the primary's response to the sync with this number.
-    Sync { number: u64, origin: Asked, body: Box<[u8]> },
+    Sync { number: u64, origin: ReplyTarget, body: Box<[u8]> },
     /// The reply is known, and waits for the earlier requests.
-    Answer { origin: Asked, err: i32 },
+    Answer { origin: ReplyTarget, err: i32 },
 }
 
 impl Waiting {
@@ -67,7 +67,7 @@ impl Queues {
         cxid: i32,
         txn: &Txn<'_>,
         ready: &mut Vec<Ready>,
-    ) -> Option<Asked> {
+    ) -> Option<ReplyTarget> {
         let queue = self.queues.get_mut(&session)?;
         let mut writes = queue.iter().enumerate().filter_map(|(place, waiting)| match waiting {
             Waiting::Write { origin } => Some((place, *origin)),

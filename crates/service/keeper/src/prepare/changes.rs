@@ -62,7 +62,7 @@ pub(crate) enum Prefix {
 
 impl Pending {
     /// Computes the digest of a znode that is new or has new data.
-    pub(crate) fn seal(&mut self, path: &str, data: Option<&[u8]>) {
+    pub(crate) fn compute_digest(&mut self, path: &str, data: Option<&[u8]>) {
         if !matches!(self.prefix, Prefix::Off) {
             self.prefix = Prefix::Behind;
             self.digest = digest_of(path, data, &self.stat);
@@ -91,7 +91,7 @@ impl Pending {
 /// A path's position in the index, so that a change need not look it up again. Valid until the next
 /// change of that path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct IndexSlot {
     hash: u64,
     /// The number of the latest change of the path.
     latest: Option<u64>,
@@ -105,7 +105,7 @@ struct Entry {
     /// The position of its path, counted over all bytes ever appended to [`Changes::paths`].
     path: Range<usize>,
     /// The position of the path in the index before this change.
-    before: Place,
+    before: IndexSlot,
     /// The znode after the change; `None` if it is deleted.
     node: Option<Pending>,
 }
@@ -150,7 +150,7 @@ impl Changes {
         tree: &Tree,
         path: &str,
         config: &Config,
-    ) -> Result<(Pending, Place), ErrorCode> {
+    ) -> Result<(Pending, IndexSlot), ErrorCode> {
         let path = canonical(path);
         let place = self.place(path);
         if let Some(entry) = self.at(place) {
@@ -171,7 +171,7 @@ impl Changes {
     }
 
     /// The path's position in the index if the znode will not exist; `None` if it will.
-    pub(crate) fn vacant(&mut self, tree: &Tree, path: &str) -> Option<Place> {
+    pub(crate) fn vacant(&mut self, tree: &Tree, path: &str) -> Option<IndexSlot> {
         let place = self.place(canonical(path));
         let exists = match self.at(place) {
             Some(entry) => entry.node.is_some(),
@@ -196,7 +196,7 @@ impl Changes {
         &mut self,
         tree: &Tree,
         zxid: Zxid,
-        (path, place): (&str, Place),
+        (path, place): (&str, IndexSlot),
         old_digest: u32,
         node: Option<Pending>,
     ) {
@@ -297,7 +297,7 @@ impl Changes {
         while self.entries.len() > undo.entries {
             let Some(entry) = self.entries.pop_back() else { break };
             let number = self.first + self.entries.len() as u64;
-            let Place { hash, latest } = entry.before;
+            let IndexSlot { hash, latest } = entry.before;
             if let Ok(mut found) = self.latest.find_entry(hash, |other| *other == number) {
                 match latest {
                     Some(before) => *found.get_mut() = before,
@@ -310,13 +310,13 @@ impl Changes {
     }
 
     /// Looks up a path, which must be in canonical form.
-    fn place(&self, path: &str) -> Place {
+    fn place(&self, path: &str) -> IndexSlot {
         let hash = hash(path);
-        Place { hash, latest: self.number_of(hash, path) }
+        IndexSlot { hash, latest: self.number_of(hash, path) }
     }
 
     /// The latest change of the path at this position.
-    fn at(&self, place: Place) -> Option<&Entry> {
+    fn at(&self, place: IndexSlot) -> Option<&Entry> {
         place.latest.map(|number| &self.entries[at(self.first, number)])
     }
 

@@ -153,7 +153,7 @@ impl Preparation<'_> {
             prefix: if self.config.digest { Prefix::Behind } else { Prefix::Off },
             hint: None,
         };
-        child.seal(path, data);
+        child.compute_digest(path, data);
         child
     }
 }

@@ -21,7 +21,7 @@ pub(crate) use reconfig::next_members;
 use crate::{AskMembers, Config, Ids};
 use auth::{Fixed, InvalidAcl};
 use base::{SessionId, WallTime, Zxid};
-use changes::{AclState, Pending, Place, Prefix};
+use changes::{AclState, IndexSlot, Pending, Prefix};
 use jute::{Encode, put_int};
 use trace::Event;
 use tree::Tree;
@@ -99,7 +99,7 @@ impl Preparation<'_> {
 
     /// The znode after all pending changes, and its path's position in their index.
     #[inline]
-    fn node(&mut self, path: &str) -> Outcome<(Pending, Place)> {
+    fn node(&mut self, path: &str) -> Outcome<(Pending, IndexSlot)> {
         self.changes.get(self.tree, path, self.config)
     }
 
@@ -107,7 +107,7 @@ impl Preparation<'_> {
     /// creates validate theirs. Only the empty path must be rejected, because it would resolve to
     /// the root.
     #[inline]
-    fn named(&mut self, path: &str) -> Outcome<(Pending, Place)> {
+    fn named(&mut self, path: &str) -> Outcome<(Pending, IndexSlot)> {
         let found = self.node(path);
         if found.is_err() || path.is_empty() {
             self.check_path(path)?;

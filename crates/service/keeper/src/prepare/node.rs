@@ -2,7 +2,8 @@
 
 use super::create::raw_list;
 use super::{
-    AclState, Outcome, Pending, Place, Preparation, READ, WRITE, next_version, parent_of, put, size,
+    AclState, IndexSlot, Outcome, Pending, Preparation, READ, WRITE, next_version, parent_of, put,
+    size,
 };
 use auth::Fixed;
 use wire::{
@@ -51,8 +52,8 @@ impl Preparation<'_> {
     /// Records the deletion of the znode, and its effect on the parent.
     pub(super) fn remove(
         &mut self,
-        (path, (node, place)): (&str, &(Pending, Place)),
-        (parent_path, (mut parent, parent_place)): (&str, (Pending, Place)),
+        (path, (node, place)): (&str, &(Pending, IndexSlot)),
+        (parent_path, (mut parent, parent_place)): (&str, (Pending, IndexSlot)),
     ) {
         let old_digest = parent.digest;
         parent.children -= 1;
@@ -79,7 +80,7 @@ impl Preparation<'_> {
         node.stat.mzxid = self.zxid.0;
         node.stat.mtime = self.time.0;
         node.data_size = size(request.data);
-        node.seal(path, request.data);
+        node.compute_digest(path, request.data);
         self.changes.put(self.tree, self.zxid, (path, place), old_digest, Some(node));
         let data = request.data;
         Ok(put(out, &Txn::SetData { path: path.into(), data, version, reconfig: false }, in_multi))

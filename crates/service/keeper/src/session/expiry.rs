@@ -168,7 +168,7 @@ impl Expiry {
 
     /// Restarts every session's timeout at `now`, without changing its connection or owner.
     /// Sessions that were closing are open again.
-    pub(crate) fn begin_anew(&mut self, now: Time) {
+    pub(crate) fn restart_timeouts(&mut self, now: Time) {
         self.buckets.clear();
         for (session, liveness) in &mut self.sessions {
             (liveness.last_heard, liveness.closing, liveness.awaits_word) = (now, false, false);
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_was_heard_meanwhile_gets_its_full_time_again() {
+    fn client_activity_restarts_the_timeout() {
         let mut expiry = Expiry::new(TICK);
         expiry.track(SessionId(7), TIMEOUT, Place::on(ON), Time::from_millis(600));
         let heard = Time::from_millis(3900);
@@ -317,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_that_is_gone_is_waited_for_until_it_is_known_when_it_was_heard() {
+    fn expiry_waits_for_the_last_activity_of_a_closed_connection() {
         let mut expiry = Expiry::new(TICK);
         expiry.track(SessionId(7), TIMEOUT, Place::on(ON), Time::from_millis(600));
         assert_eq!(expiry.expired(Time::from_millis(4000), |_| None), [], "the word is on its way");
@@ -360,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn a_touch_gives_the_time_out_that_it_names() {
+    fn touch_applies_its_timeout() {
         let mut expiry = Expiry::new(TICK);
         expiry.track(SessionId(7), TIMEOUT, Place::behind(LinkId(3)), Time::ZERO);
         expiry.touch(SessionId(7), TIMEOUT, Time::from_millis(2000));

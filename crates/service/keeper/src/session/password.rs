@@ -29,7 +29,7 @@ mod tests {
     use base::SessionId;
 
     #[test]
-    fn passwords_are_the_references_byte_for_byte() {
+    fn passwords_match_zookeeper_byte_for_byte() {
         let check = |id: i64, expected: &str| {
             let hex: String = password(SessionId(id)).iter().map(|b| format!("{b:02x}")).collect();
             assert_eq!(hex, expected, "{id:#x}");

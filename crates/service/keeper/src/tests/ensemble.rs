@@ -1,6 +1,6 @@
 //! A three-member ensemble in which the test moves messages and deliveries between the members.
 
-use super::harness::House;
+use super::harness::Fixture;
 use crate::{Config, Message};
 use base::{NodeId, SessionId, Time, Zxid};
 use broadcast::{Context, LinkId, ReadLevel};
@@ -10,18 +10,18 @@ use std::ops::{Index, IndexMut};
 use wire::quorum::packet_len;
 
 pub(super) struct Ensemble {
-    houses: Vec<House>,
+    houses: Vec<Fixture>,
     pub(super) primary: usize,
     epoch: i64,
     /// The messages and deliveries in flight from the primary to each replica, in order.
-    pub(super) mail: Vec<VecDeque<Mail>>,
+    pub(super) mail: Vec<VecDeque<Downstream>>,
     /// The read index requests to the primary's engine, each with the zxid that was proposed or
     /// committed at that time.
     pub(super) reads: VecDeque<(Context, Zxid)>,
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum Mail {
+pub(super) enum Downstream {
     Delivery(Zxid, Bytes),
     Message(Bytes),
 }
@@ -33,14 +33,14 @@ impl Ensemble {
     }
 
     pub(super) fn with(change: impl Fn(&mut Config)) -> Ensemble {
-        let house = |id: u8| {
-            House::without_quorum(|config| {
+        let fixture = |id: u8| {
+            Fixture::without_quorum(|config| {
                 config.alone = false;
                 config.server_id = id;
                 change(config);
             })
         };
-        let houses = vec![house(1), house(2), house(3)];
+        let houses = vec![fixture(1), fixture(2), fixture(3)];
         let mail = vec![VecDeque::new(); houses.len()];
         let mut ensemble = Ensemble { houses, primary: 0, epoch: -1, mail, reads: VecDeque::new() };
         ensemble.elect(0);
@@ -55,7 +55,7 @@ impl Ensemble {
             self.houses[of].outgoing = crate::Outgoing::default();
             let mail = std::mem::take(&mut self.mail[of]);
             for mail in mail {
-                if let Mail::Delivery(at, item) = mail {
+                if let Downstream::Delivery(at, item) = mail {
                     self.houses[of].apply(at, &item);
                 }
             }
@@ -69,13 +69,13 @@ impl Ensemble {
         self.part();
         self.epoch += 1;
         self.primary = primary;
-        for (of, house) in self.houses.iter_mut().enumerate() {
+        for (of, fixture) in self.houses.iter_mut().enumerate() {
             if of == primary {
-                house.keeper.become_primary(&house.tree, Zxid(self.epoch << 32), house.now);
+                fixture.keeper.become_primary(&fixture.tree, Zxid(self.epoch << 32), fixture.now);
             } else {
-                house.keeper.become_replica(&house.tree, house.now);
+                fixture.keeper.become_replica(&fixture.tree, fixture.now);
             }
-            house.answer_ready();
+            fixture.answer_ready();
         }
     }
 
@@ -124,18 +124,18 @@ impl Ensemble {
     /// Queues the primary's messages until the test delivers them, and records its read index
     /// requests.
     pub(super) fn collect(&mut self) {
-        let house = &mut self.houses[self.primary];
-        let decided = house.tree.last_zxid();
-        let proposed = house.order.back().map_or(decided, |last| last.at);
+        let fixture = &mut self.houses[self.primary];
+        let decided = fixture.tree.last_zxid();
+        let proposed = fixture.order.back().map_or(decided, |last| last.at);
         let must_see = |level| match level {
             ReadLevel::Proposed => proposed,
             ReadLevel::Linearizable => decided,
         };
-        let asked = house.outgoing.reads.drain(..);
+        let asked = fixture.outgoing.reads.drain(..);
         self.reads.extend(asked.map(|(context, level)| (context, must_see(level))));
-        for (to, message) in std::mem::take(&mut house.outgoing.answers) {
+        for (to, message) in std::mem::take(&mut fixture.outgoing.answers) {
             let of = self.replicas().find(|of| self.link(*of) == to).unwrap();
-            self.mail[of].push_back(Mail::Message(message));
+            self.mail[of].push_back(Downstream::Message(message));
         }
     }
 
@@ -143,18 +143,18 @@ impl Ensemble {
     pub(super) fn answer_read(&mut self) {
         self.collect();
         let Some((context, at_least)) = self.reads.pop_front() else { return };
-        let house = &mut self.houses[self.primary];
-        house.told(|keeper, section| keeper.read_ready(section, context, at_least));
+        let fixture = &mut self.houses[self.primary];
+        fixture.told(|keeper, section| keeper.read_ready(section, context, at_least));
         self.collect();
     }
 
     /// Commits the next proposal: the primary applies it, and it is queued for the replicas.
     pub(super) fn decide(&mut self) {
-        let house = &mut self.houses[self.primary];
-        let Some(proposal) = house.order.pop_front() else { return };
+        let fixture = &mut self.houses[self.primary];
+        let Some(proposal) = fixture.order.pop_front() else { return };
         let (at, item) = (proposal.at, proposal.item);
         for of in self.replicas() {
-            self.mail[of].push_back(Mail::Delivery(at, item.clone()));
+            self.mail[of].push_back(Downstream::Delivery(at, item.clone()));
         }
         self.houses[self.primary].apply(at, &item);
         self.collect();
@@ -163,8 +163,8 @@ impl Ensemble {
     /// Delivers the next queued item to a replica.
     pub(super) fn receive(&mut self, of: usize) {
         match self.mail[of].pop_front() {
-            Some(Mail::Delivery(at, item)) => self.houses[of].apply(at, &item),
-            Some(Mail::Message(message)) => {
+            Some(Downstream::Delivery(at, item)) => self.houses[of].apply(at, &item),
+            Some(Downstream::Message(message)) => {
                 self.houses[of].told(|keeper, section| keeper.answered(section, &message));
             }
             None => {}
@@ -176,7 +176,7 @@ impl Ensemble {
         for of in self.replicas() {
             let touches = self.houses[of].heartbeat();
             let (from, now) = (self.link(of), self.houses[of].now);
-            let House { keeper, outgoing, .. } = &mut self.houses[self.primary];
+            let Fixture { keeper, outgoing, .. } = &mut self.houses[self.primary];
             keeper.heard(from, &touches, now, outgoing);
             assert!(outgoing.refused.is_empty());
         }
@@ -185,7 +185,10 @@ impl Ensemble {
     pub(super) fn is_quiet(&self) -> bool {
         self.reads.is_empty()
             && self.mail.iter().all(VecDeque::is_empty)
-            && self.houses.iter().all(|house| house.order.is_empty() && house.outgoing.is_empty())
+            && self
+                .houses
+                .iter()
+                .all(|fixture| fixture.order.is_empty() && fixture.outgoing.is_empty())
     }
 
     /// Runs until nothing is in flight.
@@ -204,7 +207,7 @@ impl Ensemble {
     }
 
     pub(super) fn pass_to(&mut self, now: Time) {
-        self.houses.iter_mut().for_each(|house| house.now = now);
+        self.houses.iter_mut().for_each(|fixture| fixture.now = now);
     }
 
     /// A connection with an open session.
@@ -239,11 +242,11 @@ impl Ensemble {
 
     /// Asserts that all members have the same tree.
     pub(super) fn check_agreement(&self) {
-        for house in &self.houses {
-            assert_eq!(house.tree.digest(), self.houses[0].tree.digest());
-            assert_eq!(house.tree.last_zxid(), self.houses[0].tree.last_zxid());
-            assert_eq!(house.tree.digest_mismatches(), 0);
-            assert_eq!(house.keeper.outstanding(), 0);
+        for fixture in &self.houses {
+            assert_eq!(fixture.tree.digest(), self.houses[0].tree.digest());
+            assert_eq!(fixture.tree.last_zxid(), self.houses[0].tree.last_zxid());
+            assert_eq!(fixture.tree.digest_mismatches(), 0);
+            assert_eq!(fixture.keeper.outstanding(), 0);
         }
     }
 }
@@ -258,15 +261,15 @@ pub(super) struct Client {
 }
 
 impl Index<usize> for Ensemble {
-    type Output = House;
+    type Output = Fixture;
 
-    fn index(&self, of: usize) -> &House {
+    fn index(&self, of: usize) -> &Fixture {
         &self.houses[of]
     }
 }
 
 impl IndexMut<usize> for Ensemble {
-    fn index_mut(&mut self, of: usize) -> &mut House {
+    fn index_mut(&mut self, of: usize) -> &mut Fixture {
         &mut self.houses[of]
     }
 }

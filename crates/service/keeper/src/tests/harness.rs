@@ -11,7 +11,7 @@ use std::sync::Arc;
 use tree::Tree;
 use wire::{Acl, ConnectRequest, ConnectResponse, Id, OpCode, ReplyHeader};
 
-pub(super) struct House {
+pub(super) struct Fixture {
     pub(super) config: Arc<Config>,
     pub(super) tree: Tree,
     pub(super) watches: Watches,
@@ -87,25 +87,25 @@ impl Got {
     }
 }
 
-impl House {
-    pub(super) fn new() -> House {
-        House::with(|_| {})
+impl Fixture {
+    pub(super) fn new() -> Fixture {
+        Fixture::with(|_| {})
     }
 
-    pub(super) fn with(change: impl FnOnce(&mut Config)) -> House {
-        let mut house = House::without_quorum(change);
-        house.keeper.become_primary(&house.tree, house.tree.last_zxid(), Time::ZERO);
-        house
+    pub(super) fn with(change: impl FnOnce(&mut Config)) -> Fixture {
+        let mut fixture = Fixture::without_quorum(change);
+        fixture.keeper.become_primary(&fixture.tree, fixture.tree.last_zxid(), Time::ZERO);
+        fixture
     }
 
     /// A fixture whose keeper has no role yet.
-    pub(super) fn without_quorum(change: impl FnOnce(&mut Config)) -> House {
+    pub(super) fn without_quorum(change: impl FnOnce(&mut Config)) -> Fixture {
         let mut config = Config::standalone();
         change(&mut config);
         let config = Arc::new(config);
         let tree = Tree::new(tree::Config { digest: true, owners: config.owners });
         let keeper = Keeper::new(Arc::clone(&config), WallTime(0));
-        House {
+        Fixture {
             config,
             tree,
             watches: Watches::default(),
@@ -203,7 +203,7 @@ impl House {
         if self.hold {
             return;
         }
-        let House { keeper, tree, inbox, outgoing, .. } = self;
+        let Fixture { keeper, tree, inbox, outgoing, .. } = self;
         let members = self.members.clone();
         keeper.prepare(tree, self.now, self.wall, inbox, &|| members.clone(), outgoing);
         inbox.clear();
@@ -222,7 +222,7 @@ impl House {
 
     /// Passes replica messages to the primary.
     pub(super) fn forwarded(&mut self, messages: &[Message]) {
-        let House { keeper, tree, outgoing, .. } = self;
+        let Fixture { keeper, tree, outgoing, .. } = self;
         let members = self.members.clone();
         keeper.forwarded(tree, self.now, self.wall, messages, &|| members.clone(), outgoing);
         self.order.append(&mut self.outgoing.proposals.drain(..).collect());
@@ -246,7 +246,7 @@ impl House {
     }
 
     pub(super) fn expire(&mut self) {
-        let House { keeper, tree, connections, outgoing, .. } = self;
+        let Fixture { keeper, tree, connections, outgoing, .. } = self;
         keeper.expire(tree, self.now, self.wall, &mut Table(connections), outgoing);
         self.order.append(&mut self.outgoing.proposals.drain(..).collect());
     }
@@ -270,8 +270,8 @@ impl House {
 
     /// Passes an input to the service, then prepares the requests that connections submit as a
     /// result.
-    pub(super) fn told(&mut self, hear: impl FnOnce(&mut Keeper, &mut Section<'_>)) {
-        self.in_section(hear);
+    pub(super) fn told(&mut self, input: impl FnOnce(&mut Keeper, &mut Section<'_>)) {
+        self.in_section(input);
         self.prepare();
     }
 

@@ -1,8 +1,8 @@
 //! Tests of linearizable reads: what they wait for on the primary and on replicas, and what they
 //! return.
 
-use super::ensemble::{Client, Ensemble, Mail};
-use super::harness::{Got, House, create, frame, request};
+use super::ensemble::{Client, Downstream, Ensemble};
+use super::harness::{Fixture, Got, create, frame, request};
 use super::{get, path, set};
 use base::Zxid;
 use broadcast::ReadLevel;
@@ -83,7 +83,7 @@ fn a_replica_that_lags_shows_old_data_unless_the_read_is_linearizable() {
 }
 
 #[test]
-fn the_answer_of_a_primary_is_not_enough_before_that_place_is_applied() {
+fn replica_read_waits_until_the_read_index_is_applied() {
     let mut ensemble = lagging();
     let client = session(&mut ensemble, 1, "linearizable");
     let writer = ensemble.session(0);
@@ -94,7 +94,7 @@ fn the_answer_of_a_primary_is_not_enough_before_that_place_is_applied() {
     ensemble.answer_read();
     // Simulate an engine whose messages overtake deliveries.
     ensemble.mail[1].make_contiguous().reverse();
-    assert!(matches!(ensemble.mail[1].front(), Some(Mail::Message(_))));
+    assert!(matches!(ensemble.mail[1].front(), Some(Downstream::Message(_))));
     ensemble.receive(1);
     assert_eq!(ensemble[1].got(client.slot), []);
     ensemble.receive(1);
@@ -115,7 +115,7 @@ fn a_read_at_the_primary_waits_for_its_engine_and_is_not_prepared() {
 }
 
 #[test]
-fn a_read_at_the_primary_waits_for_what_the_engine_says_to_be_applied() {
+fn primary_read_waits_until_the_read_index_is_applied() {
     let mut ensemble = lagging();
     let client = session(&mut ensemble, 0, "linearizable");
     let writer = ensemble.session(0);
@@ -131,7 +131,7 @@ fn a_read_at_the_primary_waits_for_what_the_engine_says_to_be_applied() {
 }
 
 #[test]
-fn reads_that_come_while_a_round_is_under_way_share_the_next_one() {
+fn reads_arriving_during_a_round_share_the_next_round() {
     for of in [0, 1] {
         let mut ensemble = lagging();
         let clients: Vec<_> = (0..4).map(|_| session(&mut ensemble, of, "linearizable")).collect();
@@ -169,7 +169,7 @@ fn reads_that_come_while_a_round_is_under_way_share_the_next_one() {
 }
 
 #[test]
-fn reads_of_one_connection_that_come_together_ask_once() {
+fn pipelined_reads_share_one_read_index_request() {
     let mut ensemble = lagging();
     let client = session(&mut ensemble, 1, "linearizable");
     ensemble[1].hold = true;
@@ -278,7 +278,7 @@ fn a_linearizable_read_sets_its_watch_where_it_reads() {
 
 /// A leader that is not Quorate turns the read index request into an error transaction.
 #[test]
-fn an_error_in_the_order_answers_the_question_too() {
+fn error_transaction_completes_a_read_index_request() {
     let mut ensemble = lagging();
     let client = session(&mut ensemble, 1, "linearizable");
     let writer = ensemble.session(0);
@@ -302,9 +302,9 @@ fn an_error_in_the_order_answers_the_question_too() {
     let others = error(question.session_id + 1, question.cxid, at);
     let older = error(question.session_id, question.cxid - 1, at.next());
     let answer = error(question.session_id, question.cxid, at.next().next());
-    ensemble.mail[1].push_back(Mail::Delivery(at, others));
-    ensemble.mail[1].push_back(Mail::Delivery(at.next(), older));
-    ensemble.mail[1].push_back(Mail::Delivery(at.next().next(), answer));
+    ensemble.mail[1].push_back(Downstream::Delivery(at, others));
+    ensemble.mail[1].push_back(Downstream::Delivery(at.next(), older));
+    ensemble.mail[1].push_back(Downstream::Delivery(at.next().next(), answer));
     for _ in 0..3 {
         ensemble.receive(1);
         assert_eq!(ensemble[1].got(client.slot), [], "neither a write nor another's error");
@@ -314,7 +314,7 @@ fn an_error_in_the_order_answers_the_question_too() {
 }
 
 #[test]
-fn a_question_is_a_failing_request_to_whoever_does_not_know_it() {
+fn unrecognized_read_index_request_is_ordered_as_a_failure() {
     let mut ensemble = lagging();
     let client = session(&mut ensemble, 1, "linearizable");
     ensemble.send(client, request(1, OpCode::GetData, get("/x", false)));
@@ -332,7 +332,7 @@ fn a_question_is_a_failing_request_to_whoever_does_not_know_it() {
 }
 
 #[test]
-fn a_question_that_an_observer_master_passed_on_is_answered_through_the_order() {
+fn read_index_request_relayed_by_an_observer_master_goes_through_the_log() {
     let mut ensemble = lagging();
     let client = session(&mut ensemble, 1, "linearizable");
     ensemble.send(client, request(1, OpCode::GetData, get("/x", false)));
@@ -345,18 +345,18 @@ fn a_question_that_an_observer_master_passed_on_is_answered_through_the_order() 
 }
 
 #[test]
-fn a_message_that_answers_nothing_is_noted() {
+fn unsolicited_read_index_response_is_reported() {
     let mut ensemble = lagging();
     let client = session(&mut ensemble, 1, "linearizable");
     ensemble.send(client, request(1, OpCode::GetData, get("/x", false)));
     ensemble.carry_from(1);
     ensemble.answer_read();
-    let Some(Mail::Message(message)) = ensemble.mail[1].back().cloned() else {
+    let Some(Downstream::Message(message)) = ensemble.mail[1].back().cloned() else {
         panic!("a message")
     };
     ensemble.run();
     assert_eq!(ensemble[1].got(client.slot).len(), 1);
-    ensemble.mail[1].push_back(Mail::Message(message));
+    ensemble.mail[1].push_back(Downstream::Message(message));
     ensemble.run();
     let mut events = Vec::new();
     ensemble[1].keeper.take_events(&mut events);
@@ -389,7 +389,7 @@ fn reads_that_wait_when_the_role_ends_are_never_answered() {
 }
 
 #[test]
-fn a_connection_that_goes_away_leaves_the_other_reads_of_its_round() {
+fn closed_connection_does_not_affect_other_reads_of_its_round() {
     let mut ensemble = lagging();
     let gone = session(&mut ensemble, 1, "linearizable");
     let stays = session(&mut ensemble, 1, "linearizable");
@@ -403,7 +403,7 @@ fn a_connection_that_goes_away_leaves_the_other_reads_of_its_round() {
 }
 
 #[test]
-fn the_most_that_a_session_ever_asked_for_counts() {
+fn strongest_requested_read_level_wins() {
     for (server, said, waits) in [
         (false, &[][..], false),
         (true, &[], true),
@@ -429,7 +429,7 @@ fn the_most_that_a_session_ever_asked_for_counts() {
 }
 
 #[test]
-fn a_way_to_read_that_does_not_exist_is_an_error() {
+fn unknown_read_level_is_an_error() {
     for data in [&b"sometimes"[..], b"", b"Linearizable"] {
         let mut ensemble = Ensemble::new();
         let client = ensemble.session(1);
@@ -440,12 +440,12 @@ fn a_way_to_read_that_does_not_exist_is_an_error() {
 }
 
 #[test]
-fn a_server_alone_answers_at_once() {
-    let mut house = House::with(|config| config.linearizable_reads = true);
-    let a = house.session();
-    house.send(a, auth("reads", b"linearizable"));
-    house.send(a, request(1, OpCode::Exists, get("/", false)));
-    let got = house.got(a);
+fn standalone_server_answers_linearizable_reads_immediately() {
+    let mut fixture = Fixture::with(|config| config.linearizable_reads = true);
+    let a = fixture.session();
+    fixture.send(a, auth("reads", b"linearizable"));
+    fixture.send(a, request(1, OpCode::Exists, get("/", false)));
+    let got = fixture.got(a);
     assert_eq!(got.iter().map(Got::xid).collect::<Vec<_>>(), [xid::AUTH, 1]);
-    assert!(house.outgoing.is_empty());
+    assert!(fixture.outgoing.is_empty());
 }

@@ -1,6 +1,6 @@
 //! Tests of messages between members: invalid messages, messages held for a sync, and lost links.
 
-use super::ensemble::{Ensemble, Mail};
+use super::ensemble::{Downstream, Ensemble};
 use super::harness::{create, request};
 use crate::Message;
 use base::{NodeId, SessionId};
@@ -22,7 +22,7 @@ fn packet(kind: PacketKind, data: Option<&[u8]>) -> Vec<u8> {
 }
 
 #[test]
-fn a_bad_message_costs_its_link_and_nothing_else() {
+fn invalid_message_closes_only_its_link() {
     let served_by_replicas = OpCode::ALL.iter().filter(|op| {
         !matches!(
             op,
@@ -80,13 +80,13 @@ fn a_bad_message_costs_its_link_and_nothing_else() {
     good.truncate(good.len() - 1);
     let mut ensemble = Ensemble::new();
     let link = ensemble.link(1);
-    let house = &mut ensemble[0];
-    house.keeper.heard(link, &good, house.now, &mut house.outgoing);
-    assert_eq!(house.outgoing.refused.len(), 1);
+    let fixture = &mut ensemble[0];
+    fixture.keeper.heard(link, &good, fixture.now, &mut fixture.outgoing);
+    assert_eq!(fixture.outgoing.refused.len(), 1);
 }
 
 #[test]
-fn what_clients_may_not_do_fails_and_does_not_cost_the_link() {
+fn invalid_client_request_fails_without_closing_the_link() {
     for op in [OpCode::Check, OpCode::DeleteContainer, OpCode::SetData, OpCode::Multi] {
         let mut ensemble = Ensemble::new();
         let client = ensemble.session(1);
@@ -101,7 +101,7 @@ fn what_clients_may_not_do_fails_and_does_not_cost_the_link() {
 }
 
 #[test]
-fn a_replica_takes_no_message_that_it_did_not_ask_for() {
+fn replica_rejects_unsolicited_messages() {
     let mut ensemble = Ensemble::new();
     let client = ensemble.session(1);
     let mut reply = Vec::new();
@@ -128,7 +128,7 @@ fn a_replica_takes_no_message_that_it_did_not_ask_for() {
 }
 
 #[test]
-fn messages_to_one_who_is_not_primary_are_not_taken() {
+fn non_primary_ignores_forwarded_messages() {
     let mut ensemble = Ensemble::new();
     let from = ensemble.link(1);
     let bytes = Bytes::from(forwarded(77, OpCode::CreateSession.number(), &[0; 4]));
@@ -138,7 +138,7 @@ fn messages_to_one_who_is_not_primary_are_not_taken() {
 }
 
 #[test]
-fn sessions_outlive_the_link_that_they_came_by() {
+fn sessions_survive_the_loss_of_their_link() {
     let mut ensemble = Ensemble::new();
     let client = ensemble.session(1);
     ensemble.send(client, request(1, OpCode::Create, create("/x", b"", 1)));
@@ -146,13 +146,13 @@ fn sessions_outlive_the_link_that_they_came_by() {
     ensemble.carry_from(1);
     let lost = ensemble.link(1);
     ensemble[0].keeper.link_lost(lost);
-    let house = &mut ensemble[1];
-    house.keeper.lose_quorum();
-    house.answer_ready();
+    let fixture = &mut ensemble[1];
+    fixture.keeper.lose_quorum();
+    fixture.answer_ready();
     assert!(ensemble.is_closed(client));
     ensemble.answer_read();
     ensemble.decide();
-    assert!(ensemble.mail[1].iter().all(|mail| matches!(mail, Mail::Delivery(..))));
+    assert!(ensemble.mail[1].iter().all(|mail| matches!(mail, Downstream::Delivery(..))));
     let again = ensemble.reconnect(client, 2);
     ensemble.run();
     assert_eq!(ensemble[2].established(again.slot).0, client.id);
@@ -162,7 +162,7 @@ fn sessions_outlive_the_link_that_they_came_by() {
 /// A ZooKeeper replica waits for the response to the request that it forwarded first, whether that
 /// is a sync or a write.
 #[test]
-fn what_is_behind_a_sync_on_a_link_waits_for_the_message() {
+fn requests_after_a_sync_wait_for_the_sync_response() {
     let mut ensemble = Ensemble::new();
     let (client, other) = (ensemble.session(1), ensemble.session(2));
     ensemble.send(client, request(1, OpCode::Create, create("/before", b"", 0)));
@@ -174,7 +174,8 @@ fn what_is_behind_a_sync_on_a_link_waits_for_the_message() {
     assert_eq!(ensemble[0].pending(), 2, "what is behind the sync is not proposed");
     ensemble.decide();
     ensemble.answer_read();
-    let came: Vec<bool> = ensemble.mail[1].iter().map(|m| matches!(m, Mail::Message(_))).collect();
+    let came: Vec<bool> =
+        ensemble.mail[1].iter().map(|m| matches!(m, Downstream::Message(_))).collect();
     assert_eq!(came, [false, true], "the message follows what was before it");
     ensemble.run();
     assert_eq!(ensemble.got(client), [(1, 0), (2, 0), (3, 0)]);
@@ -182,7 +183,7 @@ fn what_is_behind_a_sync_on_a_link_waits_for_the_message() {
 }
 
 #[test]
-fn what_is_behind_a_sync_is_lost_with_the_link() {
+fn requests_held_for_a_sync_are_dropped_with_the_link() {
     let mut ensemble = Ensemble::new();
     let client = ensemble.session(1);
     ensemble.send(client, request(1, OpCode::Create, create("/before", b"", 0)));

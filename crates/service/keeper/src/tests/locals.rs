@@ -35,7 +35,7 @@ fn is_known(ensemble: &Ensemble, at: usize, session: SessionId) -> bool {
 }
 
 #[test]
-fn a_local_session_takes_no_place_in_the_order() {
+fn local_session_needs_no_transactions() {
     let mut ensemble = ensemble(LocalSessions::Upgradable);
     for of in 0..3 {
         let before = ordered(&ensemble);
@@ -85,7 +85,7 @@ fn a_local_session_reads_watches_writes_and_syncs() {
 }
 
 #[test]
-fn an_ephemeral_node_makes_its_session_everybodys() {
+fn ephemeral_znode_upgrades_its_session() {
     let multi =
         |path: &'static str| request(2, OpCode::Multi, harness::multi(&[("/p", 0), (path, 1)]));
     let single = |op, flags| move |path: &'static str| request(2, op, create(path, b"", flags));
@@ -128,7 +128,7 @@ fn an_ephemeral_node_makes_its_session_everybodys() {
 }
 
 #[test]
-fn writes_before_and_behind_an_upgrade_keep_their_places() {
+fn writes_around_an_upgrade_keep_their_order() {
     for of in 0..3 {
         let mut ensemble = ensemble(LocalSessions::Upgradable);
         let client = ensemble.session(of);
@@ -175,7 +175,7 @@ fn without_upgrades_a_local_session_has_no_ephemeral_nodes() {
 }
 
 #[test]
-fn a_local_session_goes_on_at_its_own_member_alone() {
+fn local_session_resumes_only_on_its_own_member() {
     for (of, to) in [(0, 0), (1, 1), (0, 1), (1, 0), (1, 2)] {
         let mut ensemble = ensemble(LocalSessions::Upgradable);
         let client = ensemble.session(of);
@@ -266,7 +266,7 @@ fn a_primary_that_knows_of_no_local_sessions_refuses_their_writes() {
 }
 
 #[test]
-fn a_replica_speaks_for_local_sessions_but_not_for_the_primarys() {
+fn replica_may_forward_for_local_sessions_except_those_of_the_primary() {
     let mut ensemble = ensemble(LocalSessions::Upgradable);
     for (session, taken) in [(0x0200_0000_0000_0007, true), (0x0100_0000_0000_0007, false)] {
         assert_eq!(is_taken(&mut ensemble, session), taken);
@@ -274,7 +274,7 @@ fn a_replica_speaks_for_local_sessions_but_not_for_the_primarys() {
 }
 
 #[test]
-fn nobody_speaks_for_a_session_that_all_knew_and_that_has_ended() {
+fn ended_global_session_is_not_mistaken_for_a_local_one() {
     let mut ensemble = ensemble(LocalSessions::Upgradable);
     let client = ensemble.session(1);
     ensemble.send(client, request(1, OpCode::Create, create("/e", b"", 1)));

@@ -40,7 +40,7 @@ fn open(ensemble: &mut Ensemble) -> (usize, SessionId, [u8; 16]) {
 }
 
 #[test]
-fn it_begins_when_no_others_are_found_for_long() {
+fn read_only_mode_begins_after_the_delay_without_a_leader() {
     let mut ensemble = parted();
     ensemble.pass_to(Time::from_millis(2999));
     ensemble[1].expire();
@@ -66,7 +66,7 @@ fn it_begins_when_no_others_are_found_for_long() {
 }
 
 #[test]
-fn who_does_not_ask_for_it_is_sent_away_without_a_word() {
+fn client_that_needs_writes_is_disconnected_without_a_response() {
     let mut ensemble = read_only();
     for wants in [Some(false), None] {
         for session in [SessionId::NONE, SessionId(77)] {
@@ -82,8 +82,8 @@ fn who_does_not_ask_for_it_is_sent_away_without_a_word() {
 fn reads_are_served_and_nothing_else() {
     let mut ensemble = read_only();
     let (slot, ..) = open(&mut ensemble);
-    let house = &mut ensemble[1];
-    house.send(slot, request(1, OpCode::GetData, get("/x", true)));
+    let fixture = &mut ensemble[1];
+    fixture.send(slot, request(1, OpCode::GetData, get("/x", true)));
     let writes = [
         OpCode::Create,
         OpCode::Create2,
@@ -97,41 +97,41 @@ fn reads_are_served_and_nothing_else() {
         OpCode::Sync,
     ];
     for op in writes {
-        house.send(slot, request(2, op, set("/x", b"new")));
+        fixture.send(slot, request(2, op, set("/x", b"new")));
     }
-    house.send(slot, request(-2, OpCode::Ping, |_| {}));
-    house.send(slot, request(3, OpCode::GetData, get("/x", false)));
-    let got = house.got(slot);
+    fixture.send(slot, request(-2, OpCode::Ping, |_| {}));
+    fixture.send(slot, request(3, OpCode::GetData, get("/x", false)));
+    let got = fixture.got(slot);
     assert_eq!((got[0].xid(), got[0].data()), (1, &b"old"[..]));
     for (reply, op) in got[1..].iter().zip(writes) {
         assert_eq!((reply.xid(), reply.err(), reply.body()), (2, NOT_READ_ONLY, &[][..]), "{op:?}");
     }
     let rest: Vec<i32> = got[1 + writes.len()..].iter().map(Got::xid).collect();
     assert_eq!(rest, [-2, 3]);
-    assert!(house.outgoing.is_empty() && house.pending() == 0 && house.watches.count() == 1);
+    assert!(fixture.outgoing.is_empty() && fixture.pending() == 0 && fixture.watches.count() == 1);
 }
 
 #[test]
-fn its_sessions_are_its_own() {
+fn read_only_sessions_are_local() {
     let mut ensemble = read_only();
     let (first, id, password) = open(&mut ensemble);
     assert_eq!((id.0 >> 56, password), (2, crate::password(id)));
-    let house = &mut ensemble[1];
-    let again = house.accept();
-    house.connect_with(again, id, &password, Some(true));
-    assert_eq!(house.established_with(again, Access::ReadOnly).0, id);
-    assert!(house.closed(first));
+    let fixture = &mut ensemble[1];
+    let again = fixture.accept();
+    fixture.connect_with(again, id, &password, Some(true));
+    assert_eq!(fixture.established_with(again, Access::ReadOnly).0, id);
+    assert!(fixture.closed(first));
     for (session, given) in [(id, [7; 16]), (SessionId(77), crate::password(SessionId(77)))] {
-        let slot = house.accept();
-        house.connect_with(slot, session, &given, Some(true));
-        assert!(house.is_refused_with(slot, Access::ReadOnly) && house.closed(slot));
+        let slot = fixture.accept();
+        fixture.connect_with(slot, session, &given, Some(true));
+        assert!(fixture.is_refused_with(slot, Access::ReadOnly) && fixture.closed(slot));
     }
-    house.send(again, request(1, OpCode::CloseSession, |_| {}));
+    fixture.send(again, request(1, OpCode::CloseSession, |_| {}));
     assert_eq!(
-        house.got(again).iter().map(|got| (got.xid(), got.err())).collect::<Vec<_>>(),
+        fixture.got(again).iter().map(|got| (got.xid(), got.err())).collect::<Vec<_>>(),
         [(1, 0)]
     );
-    assert!(house.closed(again) && house.keeper.local_sessions().is_empty());
+    assert!(fixture.closed(again) && fixture.keeper.local_sessions().is_empty());
     let (silent, ..) = open(&mut ensemble);
     let end = ensemble[1].now + Duration::from_secs(9);
     ensemble.pass_to(end);
@@ -141,7 +141,7 @@ fn its_sessions_are_its_own() {
 }
 
 #[test]
-fn a_session_of_the_ensemble_is_not_taken_up() {
+fn global_session_is_not_resumed_in_read_only_mode() {
     let mut ensemble = Ensemble::with(|config| config.read_only_after = Some(AFTER));
     let client = ensemble.session(1);
     ensemble.part();
@@ -155,7 +155,7 @@ fn a_session_of_the_ensemble_is_not_taken_up() {
 }
 
 #[test]
-fn it_ends_with_all_connections_as_soon_as_others_are_found() {
+fn finding_a_leader_ends_read_only_mode_and_its_connections() {
     for locals in [LocalSessions::Off, LocalSessions::Upgradable] {
         let mut ensemble = Ensemble::with(|config| {
             config.read_only_after = Some(AFTER);
@@ -185,13 +185,13 @@ fn it_ends_with_all_connections_as_soon_as_others_are_found() {
 }
 
 #[test]
-fn nobody_gets_a_weaker_read_than_asked_for() {
+fn linearizable_read_closes_a_read_only_connection() {
     let mut ensemble = read_only();
     let (slot, ..) = open(&mut ensemble);
-    let house = &mut ensemble[1];
-    house.send(slot, super::linearizable::auth("reads", b"linearizable"));
-    assert_eq!(house.got(slot).len(), 1);
-    house.send(slot, request(1, OpCode::GetData, get("/x", false)));
-    assert!(house.closed(slot));
-    assert_eq!(house.got(slot), []);
+    let fixture = &mut ensemble[1];
+    fixture.send(slot, super::linearizable::auth("reads", b"linearizable"));
+    assert_eq!(fixture.got(slot).len(), 1);
+    fixture.send(slot, request(1, OpCode::GetData, get("/x", false)));
+    assert!(fixture.closed(slot));
+    assert_eq!(fixture.got(slot), []);
 }

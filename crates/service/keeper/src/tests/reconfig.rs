@@ -2,7 +2,7 @@
 
 use super::ensemble::Ensemble;
 use super::get;
-use super::harness::{Got, House, request};
+use super::harness::{Fixture, Got, request};
 use crate::{Config, Members};
 use jute::Reader;
 use wire::quorum::{Membership, Rules};
@@ -22,10 +22,10 @@ fn changeable(config: &mut Config) {
     config.auth.skip_acl = true;
 }
 
-fn house() -> House {
-    let mut house = House::with(changeable);
-    house.members = Some(members(&[1, 2, 3]));
-    house
+fn fixture() -> Fixture {
+    let mut fixture = Fixture::with(changeable);
+    fixture.members = Some(members(&[1, 2, 3]));
+    fixture
 }
 
 #[derive(Clone, Copy, Default)]
@@ -45,10 +45,10 @@ fn change(xid: i32, change: Change<'_>) -> Vec<u8> {
     })
 }
 
-fn outcome(house: &mut House, client: usize, asked: Change<'_>) -> i32 {
-    house.send(client, change(1, asked));
-    house.deliver_all();
-    house.got(client)[0].err()
+fn outcome(fixture: &mut Fixture, client: usize, asked: Change<'_>) -> i32 {
+    fixture.send(client, change(1, asked));
+    fixture.deliver_all();
+    fixture.got(client)[0].err()
 }
 
 fn text_and_stat(got: &Got) -> (String, Stat) {
@@ -58,18 +58,18 @@ fn text_and_stat(got: &Got) -> (String, Stat) {
 }
 
 #[test]
-fn the_next_configuration_is_a_transaction_of_its_own_kind_and_the_answer() {
-    let mut house = house();
-    let client = house.session();
-    house.send(client, request(1, OpCode::GetData, get("/zookeeper/config", true)));
-    assert_eq!(house.got(client)[0].data(), b"");
-    house.wall.0 = 77;
-    house.send(client, change(2, Change { joining: Some(JOINER), ..Change::default() }));
-    let record = TxnRecord::decode(&house.order[0].item).unwrap().txn;
-    let zxid = house.order[0].at;
+fn reconfig_logs_and_returns_the_next_configuration() {
+    let mut fixture = fixture();
+    let client = fixture.session();
+    fixture.send(client, request(1, OpCode::GetData, get("/zookeeper/config", true)));
+    assert_eq!(fixture.got(client)[0].data(), b"");
+    fixture.wall.0 = 77;
+    fixture.send(client, change(2, Change { joining: Some(JOINER), ..Change::default() }));
+    let record = TxnRecord::decode(&fixture.order[0].item).unwrap().txn;
+    let zxid = fixture.order[0].at;
     assert!(matches!(record, Txn::SetData { version: -1, reconfig: true, .. }), "{record:?}");
-    house.deliver_all();
-    let got = house.got(client);
+    fixture.deliver_all();
+    let got = fixture.got(client);
     assert_eq!(
         got[0].event(),
         Some((EventType::NodeDataChanged as i32, "/zookeeper/config".to_owned()))
@@ -79,67 +79,67 @@ fn the_next_configuration_is_a_transaction_of_its_own_kind_and_the_answer() {
     let expected = members(&[]).last_seen.to_string().replace("version=100000000", "");
     assert_eq!(text, format!("{expected}{JOINER}\nversion={:x}", zxid.0));
     assert_eq!((stat.mzxid, stat.mtime, stat.version, stat.aversion), (zxid.0, 77, -1, -1));
-    house.send(client, request(3, OpCode::GetData, get("/zookeeper/config", false)));
-    assert_eq!(text_and_stat(&house.got(client)[0]), (text, stat));
-    assert_eq!(house.tree.digest_mismatches(), 0);
+    fixture.send(client, request(3, OpCode::GetData, get("/zookeeper/config", false)));
+    assert_eq!(text_and_stat(&fixture.got(client)[0]), (text, stat));
+    assert_eq!(fixture.tree.digest_mismatches(), 0);
 }
 
 #[test]
-fn checks_are_made_in_the_references_order() {
+fn checks_run_in_zookeepers_order() {
     // Each of these requests would also fail all later checks.
     let bad = Change { members: Some("server.1=a"), version: Some(5), ..Change::default() };
-    let mut disabled = House::new();
+    let mut disabled = Fixture::new();
     let client = disabled.session();
     assert_eq!(outcome(&mut disabled, client, bad), ErrorCode::ReconfigDisabled.number());
-    let mut alone = House::with(|config| config.reconfig_enabled = true);
+    let mut alone = Fixture::with(|config| config.reconfig_enabled = true);
     let client = alone.session();
     assert_eq!(outcome(&mut alone, client, bad), ErrorCode::Unimplemented.number());
-    let mut house = House::with(|config| config.reconfig_enabled = true);
-    let client = house.session();
+    let mut fixture = Fixture::with(|config| config.reconfig_enabled = true);
+    let client = fixture.session();
     let mut in_progress = members(&[]);
     in_progress.committed = 7;
-    house.members = Some(in_progress);
-    assert_eq!(outcome(&mut house, client, bad), ErrorCode::ReconfigInProgress.number());
-    house.members = Some(members(&[]));
-    assert_eq!(outcome(&mut house, client, bad), ErrorCode::BadVersion.number());
+    fixture.members = Some(in_progress);
+    assert_eq!(outcome(&mut fixture, client, bad), ErrorCode::ReconfigInProgress.number());
+    fixture.members = Some(members(&[]));
+    assert_eq!(outcome(&mut fixture, client, bad), ErrorCode::BadVersion.number());
     let bad = Change { version: Some(0x1_0000_0000), ..bad };
-    assert_eq!(outcome(&mut house, client, bad), ErrorCode::BadArguments.number());
+    assert_eq!(outcome(&mut fixture, client, bad), ErrorCode::BadArguments.number());
     let unknown = Change { leaving: Some("x"), ..Change::default() };
-    assert_eq!(outcome(&mut house, client, unknown), ErrorCode::MarshallingError.number());
+    assert_eq!(outcome(&mut fixture, client, unknown), ErrorCode::MarshallingError.number());
     let few = Change { leaving: Some("2,3"), ..Change::default() };
-    assert_eq!(outcome(&mut house, client, few), ErrorCode::BadArguments.number());
+    assert_eq!(outcome(&mut fixture, client, few), ErrorCode::BadArguments.number());
     let unsynced = Change { leaving: Some("3"), ..Change::default() };
-    assert_eq!(outcome(&mut house, client, unsynced), ErrorCode::NewConfigNoQuorum.number());
-    house.members = Some(members(&[1, 2]));
-    assert_eq!(outcome(&mut house, client, unsynced), ErrorCode::NoAuth.number());
-    house.members = Some(members(&[1]));
-    assert_eq!(outcome(&mut house, client, unsynced), ErrorCode::NewConfigNoQuorum.number());
+    assert_eq!(outcome(&mut fixture, client, unsynced), ErrorCode::NewConfigNoQuorum.number());
+    fixture.members = Some(members(&[1, 2]));
+    assert_eq!(outcome(&mut fixture, client, unsynced), ErrorCode::NoAuth.number());
+    fixture.members = Some(members(&[1]));
+    assert_eq!(outcome(&mut fixture, client, unsynced), ErrorCode::NewConfigNoQuorum.number());
     let observers = Change {
         joining: Some("server.2=b:1:2:observer;3,server.3=c:1:2:observer;3"),
         ..Change::default()
     };
-    assert_eq!(outcome(&mut house, client, observers), ErrorCode::BadArguments.number());
+    assert_eq!(outcome(&mut fixture, client, observers), ErrorCode::BadArguments.number());
 }
 
 #[test]
 fn one_change_at_a_time() {
-    let mut house = house();
-    let client = house.session();
-    house.send(client, change(1, Change { leaving: Some("3"), ..Change::default() }));
-    house.send(client, change(2, Change { leaving: Some("3"), ..Change::default() }));
-    house.deliver_all();
-    let got = house.got(client);
+    let mut fixture = fixture();
+    let client = fixture.session();
+    fixture.send(client, change(1, Change { leaving: Some("3"), ..Change::default() }));
+    fixture.send(client, change(2, Change { leaving: Some("3"), ..Change::default() }));
+    fixture.deliver_all();
+    let got = fixture.got(client);
     let errors: Vec<i32> = got.iter().map(Got::err).collect();
     assert_eq!(errors, [0, ErrorCode::ReconfigInProgress.number()]);
     // A failed reconfiguration does not block the next one.
     let unknown = Change { joining: Some("server.4=d"), ..Change::default() };
-    assert_eq!(outcome(&mut house, client, unknown), ErrorCode::BadArguments.number());
+    assert_eq!(outcome(&mut fixture, client, unknown), ErrorCode::BadArguments.number());
     let next = Change { leaving: Some("3,9"), ..Change::default() };
-    assert_eq!(outcome(&mut house, client, next), 0);
+    assert_eq!(outcome(&mut fixture, client, next), 0);
 }
 
 #[test]
-fn a_replicas_client_changes_the_members_through_the_primary() {
+fn replica_forwards_a_reconfiguration_to_the_primary() {
     let mut ensemble = Ensemble::with(changeable);
     ensemble[0].members = Some(members(&[1, 2, 3]));
     let client = ensemble.session(2);

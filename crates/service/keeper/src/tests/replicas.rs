@@ -1,7 +1,7 @@
 //! Tests of clients on replicas: writes, reads, watches and syncs.
 
 use super::ensemble::Ensemble;
-use super::harness::{self, Got, House, create, request};
+use super::harness::{self, Fixture, Got, create, request};
 use super::{get, path, set};
 use base::SessionId;
 use std::time::Duration;
@@ -56,12 +56,12 @@ fn program() -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn a_replica_answers_byte_for_byte_like_a_server_alone() {
-    let mut house = House::with(|config| config.owners.extended_types = true);
-    let alone = house.session();
-    program().into_iter().for_each(|frame| house.send(alone, frame));
-    house.deliver_all();
-    let expected = house.frames(alone);
+fn replica_replies_match_a_standalone_server_byte_for_byte() {
+    let mut fixture = Fixture::with(|config| config.owners.extended_types = true);
+    let alone = fixture.session();
+    program().into_iter().for_each(|frame| fixture.send(alone, frame));
+    fixture.deliver_all();
+    let expected = fixture.frames(alone);
     assert_eq!(expected.len(), program().len());
     for of in 0..3 {
         for pipelined in [true, false] {
@@ -92,15 +92,15 @@ fn a_session_of_a_replica_is_known_everywhere_and_has_its_id_from_there() {
         let client = ensemble.session(of);
         assert_eq!(client.id.0 >> 56, of as i64 + 1);
         assert_eq!(client.password, crate::password(client.id));
-        for house in 0..3 {
-            assert_eq!(ensemble[house].tree.session_timeout(client.id), Some(6000));
-            assert!(ensemble[house].keeper.expiry().is_open(client.id));
+        for fixture in 0..3 {
+            assert_eq!(ensemble[fixture].tree.session_timeout(client.id), Some(6000));
+            assert!(ensemble[fixture].keeper.expiry().is_open(client.id));
         }
     }
 }
 
 #[test]
-fn reads_stand_between_the_writes_that_a_replica_forwarded() {
+fn reads_run_between_the_writes_that_a_replica_forwarded() {
     let mut ensemble = Ensemble::new();
     let client = ensemble.session(1);
     ensemble.send(client, request(1, OpCode::Create, create("/x", b"one", 0)));
@@ -122,7 +122,7 @@ fn reads_stand_between_the_writes_that_a_replica_forwarded() {
 }
 
 #[test]
-fn a_sync_is_answered_when_all_that_was_proposed_before_is_here() {
+fn sync_completes_when_all_earlier_proposals_are_applied() {
     let mut ensemble = Ensemble::new();
     let (writer, reader) = (ensemble.session(0), ensemble.session(1));
     ensemble.send(writer, request(1, OpCode::Create, create("/x", b"", 0)));
@@ -139,7 +139,7 @@ fn a_sync_is_answered_when_all_that_was_proposed_before_is_here() {
 }
 
 #[test]
-fn a_sync_behind_a_write_waits_for_its_message() {
+fn sync_after_a_write_waits_for_its_response() {
     let mut ensemble = Ensemble::new();
     let client = ensemble.session(1);
     ensemble.send(client, request(1, OpCode::Create, create("/x", b"", 0)));
@@ -154,7 +154,7 @@ fn a_sync_behind_a_write_waits_for_its_message() {
 }
 
 #[test]
-fn what_comes_behind_a_sync_answers_it_and_its_message_counts_for_no_other() {
+fn later_write_completes_a_sync_and_the_late_response_completes_no_other() {
     let mut ensemble = Ensemble::new();
     let (a, b) = (ensemble.session(1), ensemble.session(1));
     ensemble.send(a, request(1, OpCode::Sync, path("/")));
@@ -276,7 +276,7 @@ fn identities_travel_with_the_request() {
 }
 
 #[test]
-fn what_the_server_does_itself_answers_no_request_of_the_same_number() {
+fn internal_transaction_does_not_answer_a_request_with_the_same_cxid() {
     let mut ensemble = Ensemble::new();
     let client = ensemble.session(1);
     ensemble.pass_to(base::Time::from_millis(60_000));
@@ -294,7 +294,7 @@ fn what_the_server_does_itself_answers_no_request_of_the_same_number() {
 }
 
 #[test]
-fn a_connection_that_its_session_left_holds_back_no_write_for_when_that_returns() {
+fn write_held_on_an_old_connection_is_dropped_when_the_session_returns() {
     let mut ensemble = Ensemble::new();
     let old = ensemble.session(1);
     ensemble.send(old, request(1, OpCode::Sync, path("/")));

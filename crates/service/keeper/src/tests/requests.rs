@@ -5,7 +5,7 @@ mod settings;
 
 use super::audit::recorded;
 use super::ensemble::Client;
-use super::harness::{House, create, frame, multi, request};
+use super::harness::{Fixture, create, frame, multi, request};
 use super::{get, path, set};
 use crate::{Config, LocalSessions, Members, ReaperConfig};
 use base::{Rng, SessionId, Time, WallTime, Zxid};
@@ -22,7 +22,7 @@ const OK: i32 = 0;
 
 /// The members, and the total order of their requests.
 struct Ring {
-    houses: Vec<House>,
+    houses: Vec<Fixture>,
     /// The ordered requests with their proposers, the first at zxid 1.
     order: Vec<(usize, Context, Bytes)>,
 }
@@ -34,33 +34,33 @@ impl Ring {
 
     /// Three members, the first of which is responsible for expiry.
     fn with(change: impl Fn(&mut Config)) -> Ring {
-        let house = |id: u8| {
-            House::without_quorum(|config| {
+        let fixture = |id: u8| {
+            Fixture::without_quorum(|config| {
                 (config.alone, config.server_id) = (false, id);
                 change(config);
             })
         };
-        let mut ring = Ring { houses: vec![house(1), house(2), house(3)], order: Vec::new() };
+        let mut ring = Ring { houses: vec![fixture(1), fixture(2), fixture(3)], order: Vec::new() };
         ring.begin_view();
         ring.keep_time(0);
         ring
     }
 
     fn keep_time(&mut self, by: usize) {
-        for (of, house) in self.houses.iter_mut().enumerate() {
-            house.keeper.keep_time(of == by, house.now);
+        for (of, fixture) in self.houses.iter_mut().enumerate() {
+            fixture.keeper.keep_time(of == by, fixture.now);
         }
     }
 
     /// Begins a new view, which voids the proposals that are not ordered yet.
     fn begin_view(&mut self) {
-        for house in &mut self.houses {
-            house.order.clear();
-            house.keeper.await_view(&mut house.outgoing);
+        for fixture in &mut self.houses {
+            fixture.order.clear();
+            fixture.keeper.await_view(&mut fixture.outgoing);
         }
         for of in 0..self.houses.len() {
             while self.deliver(of) {}
-            let House { keeper, tree, now, outgoing, order, .. } = &mut self.houses[of];
+            let Fixture { keeper, tree, now, outgoing, order, .. } = &mut self.houses[of];
             outgoing.reads.clear();
             keeper.become_active(tree, *now, outgoing);
             order.extend(outgoing.proposals.drain(..));
@@ -113,12 +113,12 @@ impl Ring {
 
     fn check_agreement(&self) {
         let tree = &self.houses[0].tree;
-        for house in &self.houses {
-            assert_eq!(house.tree.last_zxid(), tree.last_zxid());
-            assert_eq!(house.tree.digest(), tree.digest());
-            assert!(house.tree.sessions().eq(tree.sessions()));
-            assert_eq!(house.tree.digest_mismatches(), 0);
-            assert_eq!(house.keeper.outstanding(), 0);
+        for fixture in &self.houses {
+            assert_eq!(fixture.tree.last_zxid(), tree.last_zxid());
+            assert_eq!(fixture.tree.digest(), tree.digest());
+            assert!(fixture.tree.sessions().eq(tree.sessions()));
+            assert_eq!(fixture.tree.digest_mismatches(), 0);
+            assert_eq!(fixture.keeper.outstanding(), 0);
         }
     }
 
@@ -152,16 +152,16 @@ impl Ring {
     }
 
     fn pass_to(&mut self, ms: u64) {
-        for house in &mut self.houses {
-            house.now = Time::from_millis(ms);
-            house.wall = WallTime(i64::try_from(ms).unwrap());
+        for fixture in &mut self.houses {
+            fixture.now = Time::from_millis(ms);
+            fixture.wall = WallTime(i64::try_from(ms).unwrap());
         }
     }
 
     /// Advances the time, and runs expiry on all members.
     fn expire_at(&mut self, ms: u64) {
         self.pass_to(ms);
-        self.houses.iter_mut().for_each(House::expire);
+        self.houses.iter_mut().for_each(Fixture::expire);
         self.run();
     }
 
@@ -171,7 +171,7 @@ impl Ring {
 }
 
 #[test]
-fn every_member_orders_what_its_clients_want_and_all_come_to_the_same() {
+fn every_member_proposes_requests_and_all_reach_the_same_state() {
     let mut ring = Ring::new();
     let [a, b] = [ring.session(0), ring.session(1)];
     for client in [a, b] {
@@ -190,22 +190,22 @@ fn every_member_orders_what_its_clients_want_and_all_come_to_the_same() {
 }
 
 #[test]
-fn time_is_that_of_the_member_whose_client_asks() {
+fn timestamps_are_from_the_proposing_member() {
     let mut ring = Ring::new();
     let client = ring.session(1);
-    for (house, ms) in ring.houses.iter_mut().zip([1000, 5000, 9000]) {
-        house.wall = WallTime(ms);
+    for (fixture, ms) in ring.houses.iter_mut().zip([1000, 5000, 9000]) {
+        fixture.wall = WallTime(ms);
     }
     ring.send(client, request(1, OpCode::Create, create("/x", b"one", 0)));
     ring.run();
-    for house in &ring.houses {
-        let stat = house.tree.stat(house.tree.find("/x").unwrap());
+    for fixture in &ring.houses {
+        let stat = fixture.tree.stat(fixture.tree.find("/x").unwrap());
         assert_eq!((stat.ctime, stat.mtime), (5000, 5000));
     }
 }
 
 #[test]
-fn what_a_new_view_voids_is_proposed_again_once_and_in_order() {
+fn voided_proposals_are_retried_once_and_in_order() {
     let mut ring = Ring::new();
     let client = ring.session(0);
     for xid in 1..6 {
@@ -235,7 +235,7 @@ fn nothing_is_proposed_between_two_views() {
     let client = ring.session(0);
     ring.send(client, request(1, OpCode::Create, create("/x", b"", 0)));
     ring.houses[0].order.clear();
-    let House { keeper, outgoing, .. } = &mut ring.houses[0];
+    let Fixture { keeper, outgoing, .. } = &mut ring.houses[0];
     keeper.await_view(outgoing);
     ring.send(client, request(2, OpCode::Create, create("/x/y", b"", 0)));
     ring.send(client, request(3, OpCode::Sync, path("/")));
@@ -272,7 +272,7 @@ fn a_session_moves_and_what_its_old_member_still_proposes_fails_everywhere() {
 }
 
 #[test]
-fn requests_of_a_client_that_has_gone_on_are_not_proposed_again() {
+fn requests_of_a_moved_client_are_not_proposed_again() {
     let mut ring = Ring::new();
     let old = ring.session(0);
     ring.send(old, request(1, OpCode::Create, create("/old", b"", 0)));
@@ -302,7 +302,7 @@ fn a_session_that_is_over_or_unknown_is_refused() {
 }
 
 #[test]
-fn one_member_ends_the_sessions_that_no_member_has_heard() {
+fn one_member_expires_sessions_inactive_on_all_members() {
     let mut ring = Ring::new();
     let [silent, heard] = [ring.session(1), ring.session(2)];
     for client in [silent, heard] {
@@ -314,7 +314,7 @@ fn one_member_ends_the_sessions_that_no_member_has_heard() {
         ring.pass_to(ms);
         for of in [1, 2] {
             let (touches, now) = (ring.houses[of].heartbeat(), ring.houses[of].now);
-            let House { keeper, outgoing, .. } = &mut ring.houses[0];
+            let Fixture { keeper, outgoing, .. } = &mut ring.houses[0];
             keeper.heard(broadcast::LinkId(of as u64), &touches, now, outgoing);
         }
         ring.pass_to(ms + 1);
@@ -326,7 +326,7 @@ fn one_member_ends_the_sessions_that_no_member_has_heard() {
 }
 
 #[test]
-fn who_takes_over_the_time_gives_every_session_its_full_time_out() {
+fn taking_over_expiry_restarts_all_session_timeouts() {
     let mut ring = Ring::new();
     let client = ring.session(1);
     ring.pass_to(8000);
@@ -339,7 +339,7 @@ fn who_takes_over_the_time_gives_every_session_its_full_time_out() {
 
 /// The client reconnects while the closing of its session is in flight.
 #[test]
-fn a_client_that_comes_back_in_time_keeps_its_session() {
+fn client_that_reconnects_in_time_keeps_its_session() {
     for of in [1, 2] {
         let mut ring = Ring::new();
         let client = ring.session(1);
@@ -382,7 +382,7 @@ fn empty_containers_are_deleted_by_one_member_for_all() {
 }
 
 #[test]
-fn a_sync_waits_for_what_others_have_had_ordered() {
+fn sync_waits_for_the_ordered_writes_of_other_members() {
     let mut ring = Ring::new();
     let [writer, reader] = [ring.session(0), ring.session(2)];
     ring.send(writer, request(1, OpCode::Create, create("/x", b"", 0)));
@@ -443,10 +443,10 @@ fn changing() -> Ring {
         config.auth.skip_acl = true;
     });
     let known = membership(&[1, 2, 3, 4], 0);
-    for house in &mut ring.houses {
+    for fixture in &mut ring.houses {
         let synced = [1, 2, 3, 4].into();
         let last_seen = known.clone();
-        house.members = Some(Members { committed: 0, last_seen, synced, knows_groups: false });
+        fixture.members = Some(Members { committed: 0, last_seen, synced, knows_groups: false });
     }
     ring
 }
@@ -460,17 +460,17 @@ fn remove(id: &[u8]) -> Vec<u8> {
 
 /// The second reconfiguration is requested on a member that has not seen the first yet.
 #[test]
-fn two_changes_of_the_members_at_the_same_time_both_count() {
+fn concurrent_reconfigurations_both_take_effect() {
     let mut ring = changing();
     let clients = [ring.session(0), ring.session(1)];
     for (client, leaving) in clients.into_iter().zip([b"3", b"4"]) {
         ring.send(client, remove(leaving));
     }
     ring.run();
-    for house in &mut ring.houses {
-        let (at, members) = house.keeper.take_reconfigured().unwrap();
+    for fixture in &mut ring.houses {
+        let (at, members) = fixture.keeper.take_reconfigured().unwrap();
         assert_eq!(members, membership(&[1, 2], at.0));
-        let text = house.tree.data(house.tree.find(CONFIG_PATH).unwrap()).unwrap();
+        let text = fixture.tree.data(fixture.tree.find(CONFIG_PATH).unwrap()).unwrap();
         assert_eq!(Membership::of_text(text, true), Some(members));
     }
 }
@@ -478,7 +478,7 @@ fn two_changes_of_the_members_at_the_same_time_both_count() {
 /// A client that has the reply may stop the removed member, so the reply must not be sent before
 /// the engine has switched. No later reply may overtake it.
 #[test]
-fn a_change_of_the_members_is_answered_when_it_has_ended() {
+fn reconfiguration_is_answered_when_it_completes() {
     let mut ring = changing();
     let [asks, other, lost] = [0, 0, 1].map(|of| ring.session(of));
     ring.send(lost, remove(b"4"));
@@ -531,7 +531,7 @@ fn a_write_that_has_waited_too_long_is_refused_in_its_turn() {
 
 /// A member without a quorum still applies committed requests, and its clients reconnect later.
 #[test]
-fn deliveries_go_on_while_a_member_has_no_role() {
+fn deliveries_continue_while_a_member_has_no_role() {
     let mut ring = Ring::new();
     let [client, other] = [ring.session(1), ring.session(0)];
     ring.send(client, request(1, OpCode::Create, create("/x", b"", 1)));
@@ -550,7 +550,7 @@ fn deliveries_go_on_while_a_member_has_no_role() {
 
 /// Only one member has a client, so the other members send their digests only in reports.
 #[test]
-fn only_the_member_whose_tree_differs_stops_whoever_writes() {
+fn only_the_diverged_member_stops_whichever_member_writes() {
     (0..3).for_each(only_member_1_stops);
 }
 
@@ -580,13 +580,13 @@ fn only_member_1_stops(writer: usize) {
             }
         }
     }
-    for (of, house) in ring.houses.iter_mut().enumerate() {
+    for (of, fixture) in ring.houses.iter_mut().enumerate() {
         let mut events = Vec::new();
-        house.keeper.take_events(&mut events);
+        fixture.keeper.take_events(&mut events);
         assert!(events.contains(&Event::DigestMismatch { zxid: Zxid(128) }), "member {of}");
-        assert_eq!(house.keeper.diverged_at(), (of == 1).then_some(Zxid(128)), "member {of}");
-        assert_eq!(house.keeper.is_serving(), of != 1);
-        assert_eq!(house.tree.digest_mismatches(), u64::from(of == 1));
+        assert_eq!(fixture.keeper.diverged_at(), (of == 1).then_some(Zxid(128)), "member {of}");
+        assert_eq!(fixture.keeper.is_serving(), of != 1);
+        assert_eq!(fixture.tree.digest_mismatches(), u64::from(of == 1));
     }
 }
 

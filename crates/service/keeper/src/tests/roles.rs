@@ -7,7 +7,7 @@ use base::{SessionId, Time};
 use wire::{ErrorCode, OpCode};
 
 #[test]
-fn a_session_goes_on_at_another_member_and_not_where_it_was() {
+fn moved_session_works_only_on_its_new_member() {
     for (from, to) in [(1, 2), (0, 1), (1, 0), (1, 1), (0, 0)] {
         let mut ensemble = Ensemble::new();
         let old = ensemble.session(from);
@@ -35,7 +35,7 @@ fn a_session_goes_on_at_another_member_and_not_where_it_was() {
 }
 
 #[test]
-fn what_a_session_wrote_elsewhere_answers_nothing_here() {
+fn write_from_the_old_member_answers_no_request_on_the_new_one() {
     let mut ensemble = Ensemble::new();
     let old = ensemble.session(1);
     ensemble.send(old, request(7, OpCode::Create, create("/old", b"", 0)));
@@ -54,7 +54,7 @@ fn what_a_session_wrote_elsewhere_answers_nothing_here() {
 }
 
 #[test]
-fn a_session_whose_end_is_under_way_goes_on_nowhere() {
+fn closing_session_cannot_be_resumed() {
     let mut ensemble = Ensemble::new();
     let old = ensemble.session(1);
     ensemble.send(old, request(1, OpCode::CloseSession, |_| {}));
@@ -130,7 +130,7 @@ fn the_end_of_a_session_closes_its_connections_everywhere() {
 }
 
 #[test]
-fn sessions_live_by_what_replicas_have_heard() {
+fn replica_heartbeats_keep_active_sessions_alive() {
     let mut ensemble = Ensemble::new();
     let (silent, heard, left) = (ensemble.session(1), ensemble.session(1), ensemble.session(2));
     for client in [silent, heard, left] {
@@ -175,7 +175,7 @@ fn an_answered_sync_renews_the_session_without_a_heartbeat() {
 }
 
 #[test]
-fn a_heartbeat_tells_only_of_those_who_were_heard_since_the_last() {
+fn heartbeat_lists_only_sessions_active_since_the_last_one() {
     let mut ensemble = Ensemble::new();
     let (a, b) = (ensemble.session(1), ensemble.session(1));
     assert_eq!(ensemble[1].heartbeat().len(), 24);
@@ -192,7 +192,7 @@ fn a_heartbeat_tells_only_of_those_who_were_heard_since_the_last() {
 }
 
 #[test]
-fn whoever_becomes_primary_gives_every_session_its_full_time() {
+fn new_primary_restarts_all_session_timeouts() {
     let mut ensemble = Ensemble::new();
     let client = ensemble.session(1);
     ensemble.pass_to(Time::from_millis(8000));
@@ -210,7 +210,7 @@ fn whoever_becomes_primary_gives_every_session_its_full_time() {
 }
 
 #[test]
-fn what_is_under_way_when_a_role_ends_is_unknown_and_never_answered() {
+fn requests_in_flight_at_a_role_change_are_never_answered() {
     let mut ensemble = Ensemble::new();
     let clients = [ensemble.session(0), ensemble.session(1), ensemble.session(2)];
     let idle = ensemble.session(1);
@@ -243,7 +243,7 @@ fn what_is_under_way_when_a_role_ends_is_unknown_and_never_answered() {
 }
 
 #[test]
-fn without_a_quorum_nobody_is_served() {
+fn member_without_a_quorum_serves_no_clients() {
     let mut ensemble = Ensemble::new();
     let client = ensemble.session(1);
     ensemble.part();
@@ -259,7 +259,7 @@ fn without_a_quorum_nobody_is_served() {
 }
 
 #[test]
-fn a_member_of_an_ensemble_whose_disk_fails_serves_nobody() {
+fn ensemble_member_with_a_failed_disk_closes_all_connections() {
     let mut ensemble = Ensemble::new();
     let (a, b) = (ensemble.session(0), ensemble.session(0));
     ensemble.send(a, request(1, OpCode::Create, create("/x", b"", 0)));
@@ -268,7 +268,7 @@ fn a_member_of_an_ensemble_whose_disk_fails_serves_nobody() {
 }
 
 #[test]
-fn what_is_delivered_apart_is_applied_and_answers_nobody() {
+fn delivery_after_quorum_loss_is_applied_without_a_reply() {
     let mut ensemble = Ensemble::new();
     let client = ensemble.session(1);
     ensemble.send(client, request(1, OpCode::Create, create("/x", b"", 0)));
@@ -281,7 +281,7 @@ fn what_is_delivered_apart_is_applied_and_answers_nobody() {
 }
 
 #[test]
-fn a_late_request_of_a_session_that_ends_is_told_so() {
+fn late_request_of_an_expiring_session_fails() {
     let mut ensemble = Ensemble::new();
     let client = ensemble.session(1);
     ensemble.pass_to(Time::from_millis(60_000));

@@ -53,7 +53,7 @@ fn a_persistent_watch_sees_data_and_children_of_its_node_alone() {
 }
 
 #[test]
-fn modes_coexist_and_go_one_by_one() {
+fn modes_coexist_and_are_removed_independently() {
     let mut watches = Watches::default();
     watches.watch_data(A, "/a");
     watches.add(A, "/a", AddWatchMode::Persistent);
@@ -70,7 +70,7 @@ fn modes_coexist_and_go_one_by_one() {
 }
 
 #[test]
-fn a_connection_takes_its_watches_with_it() {
+fn removing_a_connection_removes_its_watches() {
     let mut watches = Watches::default();
     watches.watch_data(A, "/a");
     watches.watch_data(B, "/a");

@@ -131,7 +131,7 @@ fn after_a_truncation_the_state_is_reloaded_with_its_last_entries() {
 type State = (Zxid, u64);
 
 /// A test fixture for one member. The model is the list of states in its history.
-struct Life {
+struct TxnsFixture {
     disk: SimulatedDisk,
     rng: Rng,
     journal: Recorder<SimulatedDisk>,
@@ -149,14 +149,14 @@ struct Life {
     is_installing: bool,
 }
 
-impl Life {
-    fn new(seed: u64) -> Life {
+impl TxnsFixture {
+    fn new(seed: u64) -> TxnsFixture {
         let mut rng = Rng::new(seed);
         let mode = *rng.pick(&[MetadataMode::Ordered, MetadataMode::Strict]);
         let disk = disk(mode);
         let (journal, tree) = (journal(&disk), Tree::new(CONFIG));
         let history = vec![(state(&tree), Bytes::new())];
-        Life {
+        TxnsFixture {
             disk,
             rng,
             journal,
@@ -314,7 +314,7 @@ fn state(tree: &Tree) -> State {
 #[test]
 fn no_crash_mixes_histories_or_loses_what_was_promised() {
     for seed in 0..300 {
-        let mut life = Life::new(seed);
+        let mut life = TxnsFixture::new(seed);
         for _ in 0..4 {
             let operation = *life.rng.pick(&[
                 Operation::Write,

@@ -128,7 +128,7 @@ impl<S: Shared> Member<S> {
         if let Some(installing) = self.transfer.installing.as_mut().filter(|i| i.link == link) {
             return installing.rest.push(bytes);
         }
-        self.told(now, wall, broadcast::Input::Received { link, bytes }, out);
+        self.drive_engine(now, wall, broadcast::Input::Received { link, bytes }, out);
     }
 
     fn feed(&mut self, now: Time, bytes: Bytes, out: &mut Vec<Output>) {

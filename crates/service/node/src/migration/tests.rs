@@ -153,7 +153,7 @@ fn to_raft(disk: &SimulatedDisk) -> Moved {
 }
 
 /// Continues a member over Raft: appends an entry from a leader of term 5 that may be committed.
-fn go_on(disk: &SimulatedDisk) -> Bytes {
+fn append_over_raft(disk: &SimulatedDisk) -> Bytes {
     let item = entry(LAST.0 + 1, "raft");
     let slots =
         [(SlotKind::Empty, LAST, Bytes::new()), (SlotKind::Item, LAST.next(), item.clone())];
@@ -163,7 +163,7 @@ fn go_on(disk: &SimulatedDisk) -> Bytes {
 
 /// Continues a member over Paxos: votes for an entry from a proposer of round 5 that may be chosen,
 /// and for one that is void because it does not follow the first.
-fn vote_on(disk: &SimulatedDisk) -> Bytes {
+fn vote_over_paxos(disk: &SimulatedDisk) -> Bytes {
     let item = entry(LAST.0 + 1, "paxos");
     let run = |first: u64, values: &[(u8, Zxid, &Bytes)]| {
         let mut run = [5, 2, first].map(u64::to_le_bytes).concat();
@@ -203,7 +203,7 @@ fn write_on(
 }
 
 #[test]
-fn there_and_back_nothing_of_the_tree_is_lost() {
+fn a_round_trip_preserves_the_tree() {
     let disk = zab_disk(MetadataMode::Strict);
     let before = recover_zab(&disk).tree;
     assert_eq!((before.last_zxid(), before.sessions().count()), (LAST, 1));
@@ -227,7 +227,7 @@ fn there_and_back_nothing_of_the_tree_is_lost() {
     assert!(found.log.registers[raft::HISTORY] != 0 && found.log.slots.is_empty());
     drop(found);
     // Uncommitted entries count as history, as in ZAB.
-    let item = go_on(&disk);
+    let item = append_over_raft(&disk);
     let mut after = before;
     apply(&mut after, &item);
     let checked = migration(1).check(&disk).unwrap();
@@ -243,7 +243,7 @@ fn there_and_back_nothing_of_the_tree_is_lost() {
 }
 
 #[test]
-fn what_is_on_another_disk_is_set_aside_there() {
+fn files_on_another_file_system_are_set_aside_there() {
     let disk = zab_disk(MetadataMode::Strict);
     let before = contents(&recover_zab(&disk).tree);
     for dir in ["/data/version-2", "/data/raft/version-2"] {
@@ -258,7 +258,7 @@ fn what_is_on_another_disk_is_set_aside_there() {
 }
 
 #[test]
-fn members_with_the_same_state_begin_alike_and_others_do_not() {
+fn only_members_with_the_same_state_get_the_same_history_number() {
     let history = |disk: &SimulatedDisk, me| {
         migration(me).run(disk, EngineKind::Raft, None).unwrap();
         recover_raft(disk, me).log.registers[raft::HISTORY]
@@ -279,7 +279,7 @@ fn another_members_data_can_be_taken_instead_of_ones_own() {
     let disk = zab_disk(MetadataMode::Strict);
     let before = recover_zab(&disk).tree;
     to_raft(&disk);
-    go_on(&disk);
+    append_over_raft(&disk);
     // A copy of member 1's data, on the disk of member 2, which was lagging.
     let second = SimulatedDisk::default();
     for (name, bytes) in files(&disk).iter().filter(|(name, _)| name.contains("raft/version-2/")) {
@@ -381,19 +381,19 @@ fn a_crash_on_the_way_back_leaves_the_old_or_the_new_data() {
 fn over_raft(mode: MetadataMode) -> SimulatedDisk {
     let disk = zab_disk(mode);
     to_raft(&disk);
-    go_on(&disk);
+    append_over_raft(&disk);
     disk
 }
 
 fn over_paxos(mode: MetadataMode) -> SimulatedDisk {
     let disk = zab_disk(mode);
     migration(1).run(&disk, EngineKind::Paxos, None).unwrap();
-    vote_on(&disk);
+    vote_over_paxos(&disk);
     disk
 }
 
 #[test]
-fn from_paxos_go_the_votes_that_count() {
+fn migration_from_paxos_keeps_only_valid_votes() {
     let disk = over_paxos(MetadataMode::Strict);
     let mut expected = recover_journal(&disk, EngineKind::Paxos, 1).tree;
     assert_eq!(expected.last_zxid(), LAST);

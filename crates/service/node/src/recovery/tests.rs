@@ -150,7 +150,7 @@ fn the_log_is_read_up_to_a_part_of_the_newest_snapshot() {
 }
 
 #[test]
-fn a_log_whose_epoch_a_snapshot_ends_later_is_not_read_on() {
+fn the_log_is_not_read_across_a_gap_that_a_snapshot_reveals() {
     let disk = SimulatedDisk::default();
     assert_eq!(durable(&disk).0, Outcome::Empty);
     let (mut journal, mut tree) = (journal(&disk), Tree::new(CONFIG));

@@ -15,7 +15,7 @@ use wire::{Acls, Txn};
 const SENT: &[u8] = include_bytes!("../../testdata/sent.300000000");
 const SNAPSHOT: &[u8] = include_bytes!("../../testdata/snapshot.200000001");
 /// The size of the NEWLEADER packet that follows the stream in `SENT`.
-const BEHIND: usize = 88;
+const NEWLEADER_SIZE: usize = 88;
 
 fn apply(tree: &mut Tree, zxid: i64, session: i64, txn: Txn<'_>) {
     crate::testing::apply(tree, &record(zxid, session, txn));
@@ -117,13 +117,13 @@ fn split(bytes: &[u8]) -> ([Vec<&[u8]>; 3], &[u8]) {
 }
 
 #[test]
-fn section_9_2_what_a_java_leader_sends_is_the_tree_of_its_snapshot() {
+fn a_stream_from_a_java_leader_matches_its_snapshot() {
     let mut rng = Rng::new(3);
     let from_file = recovered("snapshot.200000001", SNAPSHOT);
     for piece_max in [1, 2, 7, 100, 5000, 100_000] {
         let (tree, rest) =
             receive(SENT, Zxid(0x3_0000_0000), piece_max, &mut rng).unwrap().expect("all of it");
-        assert_eq!(rest, SENT[SENT.len() - BEHIND..]);
+        assert_eq!(rest, SENT[SENT.len() - NEWLEADER_SIZE..]);
         assert_eq!(tree.last_zxid(), Zxid(0x3_0000_0000));
         assert_eq!(elements(&tree), elements(&from_file));
         assert_eq!(tree.digest(), from_file.digest());
@@ -134,15 +134,15 @@ fn section_9_2_what_a_java_leader_sends_is_the_tree_of_its_snapshot() {
 }
 
 #[test]
-fn section_9_2_our_stream_of_a_tree_is_the_reference_s_but_for_the_order_of_elements() {
-    let javas = &SENT[..SENT.len() - BEHIND];
+fn our_stream_matches_the_reference_except_for_element_order() {
+    let javas = &SENT[..SENT.len() - NEWLEADER_SIZE];
     let ours = stream(&recovered("snapshot.200000001", SNAPSHOT), 64);
     assert_eq!(split(&ours), split(javas));
     assert_eq!(split(&ours).1, b"\0\0\0\x01/\0\0\0\x0aBenWasHere");
 }
 
 #[test]
-fn a_tree_comes_through_whole_however_it_is_cut() {
+fn a_tree_arrives_intact_for_any_chunk_size() {
     let mut tree = Tree::new(CONFIG);
     apply(&mut tree, 1, 7, Txn::CreateSession { timeout_ms: 4000 });
     for zxid in 2..300 {
@@ -162,7 +162,7 @@ fn a_tree_comes_through_whole_however_it_is_cut() {
 }
 
 #[test]
-fn section_13_what_is_applied_while_the_tree_is_sent_is_applied_again_by_the_receiver() {
+fn the_receiver_reapplies_writes_made_during_the_transfer() {
     for seed in 0..300 {
         let mut rng = Rng::new(seed);
         let mut tree = Tree::new(CONFIG);
@@ -256,7 +256,7 @@ fn malformed(entries: i32, rest: &[u8]) -> SnapshotError {
 }
 
 #[test]
-fn what_is_no_snapshot_is_refused_at_its_place() {
+fn a_malformed_stream_is_refused_with_its_offset() {
     let fault = |position, fault| SnapshotError { position, fault };
     assert_eq!(malformed(-1, &[]), fault(8, SnapshotFault::NullAcl));
     assert_eq!(malformed(-2, &[]), fault(8, SnapshotFault::Length(-2)));
@@ -276,7 +276,9 @@ fn what_is_no_snapshot_is_refused_at_its_place() {
     let missing = SnapshotFault::Tree(tree::RestoreError::MissingParent("/a/b".into()));
     assert_eq!(malformed(0, &orphan), fault(20, missing));
     assert!(
-        receive(&SENT[..SENT.len() - BEHIND - 1], Zxid(1), 99, &mut Rng::new(1)).unwrap().is_none()
+        receive(&SENT[..SENT.len() - NEWLEADER_SIZE - 1], Zxid(1), 99, &mut Rng::new(1))
+            .unwrap()
+            .is_none()
     );
 }
 
@@ -295,7 +297,7 @@ fn no_byte_makes_the_receiver_panic() {
 
 /// Members that replay requests need the state at exactly one position, without later changes.
 #[test]
-fn an_exact_tree_comes_as_it_was_and_says_of_which_position_it_is() {
+fn an_exact_transfer_omits_later_changes_and_states_its_position() {
     let mut tree = Tree::new(CONFIG);
     tree.walk_exactly();
     for zxid in 1..50 {

@@ -27,7 +27,7 @@ pub(super) enum Fed {
 }
 
 /// Why a batch of frames ended.
-enum Cut {
+enum BatchEnd {
     /// The next frame is incomplete: the input must reach this many bytes.
     Incomplete(usize),
     /// The connection accepts no more frames for now, or the batch is full.
@@ -55,15 +55,15 @@ impl ConnectionTask {
         }
         (self.needed, self.has_backlog) = (0, false);
         match cut {
-            Cut::Incomplete(needed) => self.needed = needed,
-            Cut::Paused => self.has_backlog = !self.input.is_empty(),
-            Cut::Word(word, argument) => self.answer(word, &argument),
-            Cut::Refused => return Fed::Close,
+            BatchEnd::Incomplete(needed) => self.needed = needed,
+            BatchEnd::Paused => self.has_backlog = !self.input.is_empty(),
+            BatchEnd::Word(word, argument) => self.answer(word, &argument),
+            BatchEnd::Refused => return Fed::Close,
         }
         Fed::GoOn
     }
 
-    fn cut(&mut self, bytes: &[u8], submissions: &mut Submissions) -> (usize, Cut) {
+    fn cut(&mut self, bytes: &[u8], submissions: &mut Submissions) -> (usize, BatchEnd) {
         // Borrowed, not cloned: a clone would modify a reference count that all workers share, and
         // its cache line would bounce between their cores.
         let ConnectionTask { service, worker, entry, frames, remote, large, penalty, .. } = self;
@@ -79,7 +79,7 @@ impl ConnectionTask {
             submissions,
         };
         state.connection.resume(&mut desk);
-        let mut cutter = Cutter { service, frames, remote: *remote, large };
+        let mut cutter = FrameSplitter { service, frames, remote: *remote, large };
         let (consumed, cut) = cutter.cut_frames(bytes, &mut state.connection, &mut desk);
         let LazyWatches { guard, mut counters, .. } = watches;
         drop(guard);
@@ -120,34 +120,34 @@ impl ConnectionTask {
 }
 
 /// The fields of a connection task that frame splitting needs while the other fields are borrowed.
-struct Cutter<'a> {
+struct FrameSplitter<'a> {
     service: &'a Service,
     frames: &'a mut Frames,
     remote: SocketAddr,
     large: &'a mut u64,
 }
 
-impl Cutter<'_> {
+impl FrameSplitter<'_> {
     fn cut_frames(
         &mut self,
         bytes: &[u8],
         connection: &mut Connection,
         desk: &mut Desk<'_>,
-    ) -> (usize, Cut) {
+    ) -> (usize, BatchEnd) {
         let mut at = 0;
         for _ in 0..FRAMES_MAX {
             if !connection.wants_more() {
-                return (at, Cut::Paused);
+                return (at, BatchEnd::Paused);
             }
             match self.frames.next(&bytes[at..], is_word) {
-                Ok(Frame::Incomplete { needed }) => return (at, Cut::Incomplete(needed)),
+                Ok(Frame::Incomplete { needed }) => return (at, BatchEnd::Incomplete(needed)),
                 Ok(Frame::Word(head)) => {
                     return word(head, bytes, &self.service.settings.whitelist);
                 }
                 Ok(Frame::Payload(range)) => {
                     let frame = &bytes[at + range.start..at + range.end];
                     if !self.admit(frame, connection, desk) {
-                        return (at, Cut::Refused);
+                        return (at, BatchEnd::Refused);
                     }
                     connection.receive(frame, desk);
                     at += range.end;
@@ -157,11 +157,11 @@ impl Cutter<'_> {
                         remote = %self.remote, length = error.length,
                         "closing a connection: invalid frame length"
                     );
-                    return (at, Cut::Refused);
+                    return (at, BatchEnd::Refused);
                 }
             }
         }
-        (at, Cut::Paused)
+        (at, BatchEnd::Paused)
     }
 
     /// Whether the limits admit a frame.
@@ -241,13 +241,17 @@ fn is_word(head: [u8; 4]) -> bool {
     head == TELNET_INTERRUPT || Word::parse(&head).is_some()
 }
 
-fn word(head: [u8; 4], bytes: &[u8], whitelist: &four_letter_words::Whitelist) -> (usize, Cut) {
-    let Some(word) = Word::parse(&head) else { return (0, Cut::Refused) };
+fn word(
+    head: [u8; 4],
+    bytes: &[u8],
+    whitelist: &four_letter_words::Whitelist,
+) -> (usize, BatchEnd) {
+    let Some(word) = Word::parse(&head) else { return (0, BatchEnd::Refused) };
     // A word that is not whitelisted is rejected without waiting for its argument.
     let end = head.len() + if whitelist.allows(word) { word.argument_size() } else { 0 };
     match bytes.get(head.len()..end) {
-        Some(argument) => (end, Cut::Word(word, argument.to_vec())),
-        None => (0, Cut::Incomplete(end)),
+        Some(argument) => (end, BatchEnd::Word(word, argument.to_vec())),
+        None => (0, BatchEnd::Incomplete(end)),
     }
 }
 

@@ -5,11 +5,11 @@
 //! only once it is encrypted.
 //!
 //! Guarantee: a client that stalls, sends garbage or presents no valid certificate costs one of the
-//! connections allowed for its address and a few kilobytes, for at most [`PATIENCE`].
+//! connections allowed for its address and a few kilobytes, for at most [`HANDSHAKE_TIMEOUT`].
 
 use super::ConnectionTask;
 use super::stream::Stream;
-use crate::listener::Quiet;
+use crate::listener::LogLimiter;
 use crate::service::{Seat, Service};
 use crate::sync::lock;
 use config::Config;
@@ -32,7 +32,7 @@ pub(crate) struct Handshakes {
     under_way: AtomicUsize,
     max: usize,
     detection_timeout: Duration,
-    log: Mutex<Quiet>,
+    log: Mutex<LogLimiter>,
 }
 
 /// Why handshake handling could not be started.
@@ -93,7 +93,7 @@ impl Handshakes {
 }
 
 /// A connection that counts toward the limits, but has no task yet.
-struct Waiting {
+struct PendingConnection {
     service: Arc<Service>,
     remote: SocketAddr,
     /// `None` once the connection has a task.
@@ -101,7 +101,7 @@ struct Waiting {
     is_in_handshake: bool,
 }
 
-impl Waiting {
+impl PendingConnection {
     fn handshakes(&self) -> Option<&Handshakes> {
         self.service.handshakes.as_ref()
     }
@@ -130,7 +130,7 @@ impl Waiting {
     }
 }
 
-impl Drop for Waiting {
+impl Drop for PendingConnection {
     fn drop(&mut self) {
         if let Some(handshakes) = self.handshakes().filter(|_| self.is_in_handshake) {
             handshakes.under_way.fetch_sub(1, Ordering::Relaxed);
@@ -154,7 +154,8 @@ pub(crate) async fn detect(
         Ok(Ok(true)) => begin(&service, seat, stream, remote),
         // A silent client is left to the timeout for connections without a session.
         Ok(Ok(false) | Err(_)) | Err(_) => {
-            let waiting = Waiting { service, remote, seat: Some(seat), is_in_handshake: false };
+            let waiting =
+                PendingConnection { service, remote, seat: Some(seat), is_in_handshake: false };
             if let Some(task) = waiting.task(Stream::Plain(stream)) {
                 task.await;
             }
@@ -166,8 +167,12 @@ pub(crate) async fn detect(
 /// connection afterwards.
 pub(crate) fn begin(service: &Arc<Service>, seat: Seat, stream: TcpStream, remote: SocketAddr) {
     let (service, worker) = (Arc::clone(service), Handle::current());
-    let mut waiting =
-        Waiting { service: Arc::clone(&service), remote, seat: Some(seat), is_in_handshake: false };
+    let mut waiting = PendingConnection {
+        service: Arc::clone(&service),
+        remote,
+        seat: Some(seat),
+        is_in_handshake: false,
+    };
     if waiting.begin()
         && let Some(handshakes) = &service.handshakes
     {
@@ -175,9 +180,9 @@ pub(crate) fn begin(service: &Arc<Service>, seat: Seat, stream: TcpStream, remot
     }
 }
 
-async fn shake_hands(waiting: Waiting, stream: TcpStream, worker: Handle) {
+async fn shake_hands(waiting: PendingConnection, stream: TcpStream, worker: Handle) {
     let Some(handshakes) = waiting.handshakes() else { return };
-    let shaken = timeout(PATIENCE, accept(&handshakes.tls, stream, waiting.remote)).await;
+    let shaken = timeout(HANDSHAKE_TIMEOUT, accept(&handshakes.tls, stream, waiting.remote)).await;
     match shaken.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
         Ok(stream) => {
             // The worker creates the task, so that the task uses that worker's memory.
@@ -231,7 +236,7 @@ fn cause(error: &io::Error) -> String {
 }
 
 /// The handshake timeout, as in ZooKeeper.
-const PATIENCE: Duration = Duration::from_secs(10);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The default limit for concurrent handshakes. Together they use less than 256 MiB.
 const HANDSHAKES_MAX: usize = 4096;
 const ONLY_TLS: &[u8] = b"This port accepts only TLS.\n";

@@ -77,16 +77,16 @@ enum Turn {
 
 /// The connection state from which the task chooses its next step.
 #[derive(Clone, Copy, Debug)]
-struct Look {
+struct ConnectionStatus {
     is_closed: bool,
     /// The number of requests waiting for a reply.
     outstanding: usize,
     wants_more: bool,
 }
 
-impl Look {
-    fn at(connection: &Connection) -> Look {
-        Look {
+impl ConnectionStatus {
+    fn at(connection: &Connection) -> ConnectionStatus {
+        ConnectionStatus {
             is_closed: connection.is_closed(),
             outstanding: connection.outstanding(),
             wants_more: connection.wants_more(),
@@ -143,8 +143,8 @@ impl ConnectionTask {
         }
         let Ok(sent) = self.send(cx) else { return Turn::End };
         let sent_all = sent.is_some();
-        let look = sent.unwrap_or_else(|| Look::at(&self.entry.lock().connection));
-        let Look { is_closed, outstanding, wants_more } = look;
+        let look = sent.unwrap_or_else(|| ConnectionStatus::at(&self.entry.lock().connection));
+        let ConnectionStatus { is_closed, outstanding, wants_more } = look;
         self.wants_more = wants_more;
         if outstanding == 0 {
             self.service.limits.large_done(std::mem::take(&mut self.large));
@@ -182,8 +182,8 @@ impl ConnectionTask {
         let deadline = {
             let mut state = self.entry.lock();
             let connection = &state.connection;
-            let has_news = sent_all && (connection.has_output() || connection.is_closed());
-            if has_news || connection.wants_more() != self.wants_more {
+            let has_update = sent_all && (connection.has_output() || connection.is_closed());
+            if has_update || connection.wants_more() != self.wants_more {
                 return Turn::Again;
             }
             let sessionless = service.settings.config.limits.sessionless_timeout;

@@ -216,7 +216,7 @@ fn readers_beside_each_other_are_all_answered() {
         _ => {
             let service = service(READERS);
             for window in [1, 16] {
-                assert!(by_the_clock(&service, READERS, window, BRIEFLY).per_second > 0.0);
+                assert!(measure_rate(&service, READERS, window, BRIEFLY).per_second > 0.0);
             }
         }
     }
@@ -270,13 +270,13 @@ fn scale() {
         // The two measurements alternate, so that other load on the machine affects both.
         let (mut one, mut two) = (Rate::default(), Rate::default());
         for _ in 0..REPETITIONS {
-            one = one.better(by_the_clock(&service, 1, window, A_WHILE));
-            two = two.better(by_the_clock(&service, 2, window, A_WHILE));
+            one = one.better(measure_rate(&service, 1, window, A_WHILE));
+            two = two.better(measure_rate(&service, 2, window, A_WHILE));
         }
-        tell(window, 1, one);
-        tell(window, 2, two);
+        print_rate(window, 1, one);
+        print_rate(window, 2, two);
         if cores > 2 {
-            tell(window, cores, by_the_clock(&service, cores, window, A_WHILE));
+            print_rate(window, cores, measure_rate(&service, cores, window, A_WHILE));
         }
         let ratio = two.per_second / one.per_second;
         eprintln!("readers: two do {ratio:.2} times what one does");
@@ -288,7 +288,7 @@ fn scale() {
     }
 }
 
-fn tell(window: usize, readers: usize, rate: Rate) {
+fn print_rate(window: usize, readers: usize, rate: Rate) {
     let Rate { per_second, nanos } = rate;
     let cores = rate.cores();
     eprintln!(
@@ -319,7 +319,7 @@ impl Rate {
 }
 
 /// Runs `readers` readers for `time`, each on its own thread.
-fn by_the_clock(service: &Arc<Service>, readers: usize, window: usize, time: Duration) -> Rate {
+fn measure_rate(service: &Arc<Service>, readers: usize, window: usize, time: Duration) -> Rate {
     let (start, is_over) = (Barrier::new(readers + 1), AtomicBool::new(false));
     std::thread::scope(|scope| {
         let threads: Vec<_> = (0..readers)

@@ -1,7 +1,7 @@
 //! Sending. Tries to write all output immediately, and waits for the socket only if the write would
 //! block.
 
-use super::{ConnectionTask, Look, Stream};
+use super::{ConnectionStatus, ConnectionTask, Stream};
 use crate::sync::lock;
 use keeper::OUTBOX_PAUSE_BYTES;
 use rustix::net::{SendFlags, send};
@@ -46,7 +46,7 @@ impl ConnectionTask {
     /// Sends all output, and returns the connection's state at the moment when no output was left;
     /// `None` if the socket would block. Output and state are read under one lock, so a later reply
     /// is not missed: the caller compares the state before it waits.
-    pub(super) fn send(&mut self, cx: &mut Context<'_>) -> io::Result<Option<Look>> {
+    pub(super) fn send(&mut self, cx: &mut Context<'_>) -> io::Result<Option<ConnectionStatus>> {
         loop {
             let Outgoing { bytes, sent, resume_due } = &mut self.outgoing;
             while *sent < bytes.len() {
@@ -68,7 +68,7 @@ impl ConnectionTask {
             let mut state = self.entry.lock();
             if !state.connection.has_output() {
                 state.is_sending = false;
-                return Ok(Some(Look::at(&state.connection)));
+                return Ok(Some(ConnectionStatus::at(&state.connection)));
             }
             state.connection.take_output(bytes);
             let is_last = state.connection.is_closed();

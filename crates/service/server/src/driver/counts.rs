@@ -57,7 +57,7 @@ impl Driver {
     }
 }
 
-fn gauges(figures: RingFigures, udp: datagrams::Figures) -> RingGauges {
+fn gauges(figures: RingFigures, udp: datagrams::PortCounters) -> RingGauges {
     let number = |count| i64::try_from(count).unwrap_or(i64::MAX);
     // With multicast a member receives its own datagrams, which is not an error.
     let Refused { foreign, strangers, damaged, replayed, twins, own: _ } = udp.refused;

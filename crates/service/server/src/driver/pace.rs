@@ -54,7 +54,7 @@ impl Driver {
             }
             // A finished sync or new work unparks this thread. The timeout covers a sync thread
             // that has panicked.
-            std::thread::park_timeout(SYNC_LOOK);
+            std::thread::park_timeout(SYNC_POLL_INTERVAL);
         };
         // If the next commit has already finished, it covers this one too.
         let next = if self.has_large_batch() { self.begin_commit() } else { None };
@@ -96,4 +96,4 @@ const OVERLAPPED_MIN: u64 = 64;
 /// for its disk.
 const OVERLAPPED_MIN_WITH_TOKEN: u64 = 8;
 /// How often to check for a sync that ended without a wakeup.
-const SYNC_LOOK: Duration = Duration::from_millis(100);
+const SYNC_POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -55,7 +55,7 @@ mod tests {
     use config::Sources;
     use std::time::Duration;
 
-    fn told(settings: &Settings) -> zab::Config {
+    fn zab_config(settings: &Settings) -> zab::Config {
         super::config(settings, settings.config.ensemble.as_ref().expect("an ensemble"))
     }
 
@@ -70,11 +70,11 @@ mod tests {
     }
 
     #[test]
-    fn the_engine_is_told_what_the_file_says() {
+    fn engine_config_reflects_the_file() {
         let settings =
             settings("commitLogCount=700\nreconfigEnabled=true\nquorumListenOnAllIPs=true", 258);
         assert_eq!(settings.keeper.server_id, 2);
-        let zab = told(&settings);
+        let zab = zab_config(&settings);
         assert_eq!((zab.me.0, zab.committed.servers().len(), zab.last_seen), (258, 3, None));
         assert!(
             zab.reconfig && zab.multi_address && zab.listen_on_all && !zab.limits.force_snapshot
@@ -83,7 +83,7 @@ mod tests {
         assert_eq!(zab.limits.sync_time(), Duration::from_secs(6));
         assert_eq!(zab.limits.recent_entries, 700);
         assert_eq!(zab.limits.read_log, ReadLogLimit::Host);
-        let never = told(&self::settings("snapshotSizeFactor=-1", 1));
+        let never = zab_config(&self::settings("snapshotSizeFactor=-1", 1));
         assert_eq!(never.limits.read_log, ReadLogLimit::Never);
     }
 }

@@ -5,10 +5,10 @@
 //! wins. If a name resolves to several addresses, the next one is tried when the previous one has
 //! failed or takes longer than 250 ms.
 
-use super::home::{Fact, Home, Place};
+use super::home::{LinkContext, LinkEvent, WorkerRuntime};
 use super::opening;
 use super::socket::Opened;
-use super::task::{self, Made};
+use super::task::{self, NewConnection};
 use super::udp;
 use crate::listener::{canonical, look_up};
 use broadcast::{Addresses, Channel, LinkId};
@@ -23,16 +23,16 @@ use tokio::time::timeout;
 
 /// Dials, and starts the link's task or reports why there is no link.
 pub(super) async fn run(
-    home: Arc<Home>,
-    place: Place,
+    home: Arc<LinkContext>,
+    place: WorkerRuntime,
     id: LinkId,
     channel: Channel,
     to: Addresses,
 ) {
     if channel.carries_datagrams() {
         let fact = match udp::address(&to).await {
-            Ok(to) => Fact::UdpDialled { link: id, to },
-            Err(reason) => Fact::Down { link: id, reason },
+            Ok(to) => LinkEvent::UdpDialled { link: id, to },
+            Err(reason) => LinkEvent::Down { link: id, reason },
         };
         return home.tell(&place.worker, fact);
     }
@@ -45,15 +45,15 @@ pub(super) async fn run(
     };
     match made {
         Ok((opened, logs_in)) => {
-            task::start(&home, &place, Made { id, channel, opened, logs_in, seat: None });
+            task::start(&home, &place, NewConnection { id, channel, opened, logs_in, seat: None });
         }
-        Err(reason) => home.tell(&place.worker, Fact::Down { link: id, reason }),
+        Err(reason) => home.tell(&place.worker, LinkEvent::Down { link: id, reason }),
     }
 }
 
 /// Connects. Also returns the peer's host names if the link still has to authenticate to it.
 async fn open(
-    home: &Home,
+    home: &LinkContext,
     channel: Channel,
     to: &Addresses,
 ) -> Result<(Opened, Option<Vec<String>>), String> {

@@ -6,7 +6,7 @@ use super::login::PeerLogins;
 use super::opening::PeerTls;
 use super::udp::Udp;
 use crate::inbox::Inbox;
-use crate::listener::Quiet;
+use crate::listener::LogLimiter;
 use crate::service::Worker;
 use crate::sync::lock;
 use broadcast::{Channel, LinkId};
@@ -37,7 +37,7 @@ pub(crate) struct PeerSettings {
 
 /// A link event, or the result of a disk read. The inbox keeps them in order.
 #[derive(Debug)]
-pub(crate) enum Fact {
+pub(crate) enum LinkEvent {
     /// A connection was established.
     Up {
         link: Arc<Link>,
@@ -63,31 +63,35 @@ pub(crate) enum Fact {
 
 /// A worker and its runtime, on which link tasks are spawned.
 #[derive(Clone, Debug)]
-pub(crate) struct Place {
+pub(crate) struct WorkerRuntime {
     pub(crate) runtime: Handle,
     pub(crate) worker: Arc<Worker>,
 }
 
 /// State shared by the tasks of all links.
 #[derive(Debug)]
-pub(crate) struct Home {
+pub(crate) struct LinkContext {
     inbox: Arc<Inbox>,
-    places: Vec<Place>,
+    places: Vec<WorkerRuntime>,
     pub(super) settings: PeerSettings,
     turn: AtomicUsize,
     /// The number of connections accepted so far, from which their ids are derived.
     accepted: AtomicU64,
     /// Rate-limits log messages about rejected connections.
-    pub(super) refusals: Mutex<Quiet>,
+    pub(super) refusals: Mutex<LogLimiter>,
     /// Rate-limits log messages about this member's failures to authenticate to others.
-    pub(super) failures: Mutex<Quiet>,
+    pub(super) failures: Mutex<LogLimiter>,
     /// The number of accepted connections that are open.
     pub(super) seats: AtomicUsize,
 }
 
-impl Home {
-    pub(crate) fn new(inbox: Arc<Inbox>, places: Vec<Place>, settings: PeerSettings) -> Home {
-        Home {
+impl LinkContext {
+    pub(crate) fn new(
+        inbox: Arc<Inbox>,
+        places: Vec<WorkerRuntime>,
+        settings: PeerSettings,
+    ) -> LinkContext {
+        LinkContext {
             inbox,
             places,
             settings,
@@ -103,7 +107,7 @@ impl Home {
     ///
     /// # Panics
     /// If there are no workers. A server without workers has no links either.
-    pub(super) fn place(&self) -> &Place {
+    pub(super) fn place(&self) -> &WorkerRuntime {
         let turn = self.turn.fetch_add(1, Ordering::Relaxed);
         &self.places[turn % self.places.len()]
     }
@@ -123,7 +127,7 @@ impl Home {
 
     /// Puts an event into the inbox, and has the worker drive the member once its ready tasks have
     /// run.
-    pub(super) fn tell(&self, worker: &Worker, fact: Fact) {
+    pub(super) fn tell(&self, worker: &Worker, fact: LinkEvent) {
         self.inbox.tell(fact);
         worker.kick.notify_one();
     }

@@ -48,7 +48,7 @@ struct State {
 
 /// The state of a link at one moment.
 #[derive(Debug)]
-pub(super) struct Look {
+pub(super) struct LinkStatus {
     pub(super) is_closing: bool,
     pub(super) failure: Option<String>,
 }
@@ -183,12 +183,12 @@ impl Link {
     }
 
     /// The link's state. The task is woken when that changes.
-    pub(super) fn look(&self, waker: &Waker) -> Look {
+    pub(super) fn look(&self, waker: &Waker) -> LinkStatus {
         let mut state = lock(&self.state);
         if !state.waker.as_ref().is_some_and(|known| known.will_wake(waker)) {
             state.waker = Some(waker.clone());
         }
-        Look { is_closing: state.is_closing, failure: state.failure.clone() }
+        LinkStatus { is_closing: state.is_closing, failure: state.failure.clone() }
     }
 
     /// What the task has to write next.

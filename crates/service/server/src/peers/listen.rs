@@ -4,12 +4,12 @@
 //! listens on the same port can wait for that.
 
 use super::dial::{prepare, resolve};
-use super::home::{Fact, Home, Place};
+use super::home::{LinkContext, LinkEvent, WorkerRuntime};
 use super::opening;
 use super::socket::Opened;
-use super::task::{self, Made, Seat};
+use super::task::{self, NewConnection, Seat};
 use super::udp;
-use crate::listener::{Quiet, bind_to, canonical};
+use crate::listener::{LogLimiter, bind_to, canonical};
 use crate::sync::lock;
 use broadcast::{Addresses, Channel, LinkId};
 use rustix::io::Errno;
@@ -26,8 +26,8 @@ use tokio::time::timeout;
 /// One generation of a port's listener. It lasts until its task is aborted.
 #[derive(Debug)]
 pub(super) struct Listening {
-    pub(super) home: Arc<Home>,
-    pub(super) place: Place,
+    pub(super) home: Arc<LinkContext>,
+    pub(super) place: WorkerRuntime,
     pub(super) channel: Channel,
     pub(super) number: u64,
     pub(super) addresses: Addresses,
@@ -42,7 +42,7 @@ impl Listening {
         }
         if let Err(reason) = self.listen().await {
             let Listening { home, place, channel, number: listening, .. } = self;
-            home.tell(&place.worker, Fact::ListenFailed { channel, listening, reason });
+            home.tell(&place.worker, LinkEvent::ListenFailed { channel, listening, reason });
         }
     }
 
@@ -55,7 +55,7 @@ impl Listening {
     }
 
     async fn accept_all(&self, listeners: &[TcpListener]) {
-        let mut quiet = Quiet::default();
+        let mut quiet = LogLimiter::default();
         loop {
             match accept(listeners).await {
                 Ok((stream, remote)) => {
@@ -71,7 +71,12 @@ impl Listening {
         }
     }
 
-    fn take_in(&self, stream: TcpStream, remote: SocketAddr, quiet: &mut Quiet) -> io::Result<()> {
+    fn take_in(
+        &self,
+        stream: TcpStream,
+        remote: SocketAddr,
+        quiet: &mut LogLimiter,
+    ) -> io::Result<()> {
         let Some(seat) = Seat::take(&self.home, self.number) else {
             if let Some(more) = quiet.speak() {
                 tracing::warn!(
@@ -98,7 +103,7 @@ impl Listening {
 
 /// An accepted connection whose link has not started.
 struct Accepted {
-    home: Arc<Home>,
+    home: Arc<LinkContext>,
     id: LinkId,
     channel: Channel,
     seat: Seat,
@@ -107,7 +112,7 @@ struct Accepted {
 impl Accepted {
     /// Starts the link once the peer has authenticated, if that is required. The member is not
     /// notified of a connection that fails earlier.
-    async fn open(self, place: Place, stream: TcpStream, remote: SocketAddr) {
+    async fn open(self, place: WorkerRuntime, stream: TcpStream, remote: SocketAddr) {
         let Accepted { home, id, channel, seat } = self;
         let settings = &home.settings;
         let opened = async {
@@ -126,7 +131,7 @@ impl Accepted {
                 task::start(
                     &home,
                     &place,
-                    Made { id, channel, opened, logs_in: None, seat: Some(seat) },
+                    NewConnection { id, channel, opened, logs_in: None, seat: Some(seat) },
                 );
             }
             // Typical of probes that only check whether the port is open.
@@ -152,7 +157,7 @@ async fn accept(listeners: &[TcpListener]) -> io::Result<(TcpStream, SocketAddr)
 
 /// Backs off briefly after an error, which may be transient. When file descriptors or memory run
 /// out, the connection stays in the backlog.
-async fn accept_failed(error: &io::Error, quiet: &mut Quiet) {
+async fn accept_failed(error: &io::Error, quiet: &mut LogLimiter) {
     if let Some(Errno::INTR | Errno::CONNABORTED | Errno::PROTO) = Errno::from_io_error(error) {
         return;
     }

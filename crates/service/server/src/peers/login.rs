@@ -108,7 +108,7 @@ impl PeerLogins {
         let (own, hosts) = (Arc::clone(own), hosts.to_vec());
         // Fetching a ticket from the Kerberos server may block.
         let begun = spawn_blocking(move || begin(&*own, &hosts));
-        let client = match timeout(PROOF_WAIT_MAX, begun).await {
+        let client = match timeout(TICKET_WAIT_MAX, begun).await {
             Ok(begun) => begun??,
             Err(_) => return Err(io::Error::new(io::ErrorKind::TimedOut, NO_PROOF)),
         };
@@ -201,7 +201,7 @@ const NOT_ANSWERED: &str = "the peer closed the connection during authentication
 const NO_PROOF: &str = "no Kerberos ticket yet: is the KDC reachable?";
 /// How long authentication waits for a Kerberos ticket. It is shorter than `cnxTimeout`, so that
 /// the log names the actual cause. A later attempt uses the ticket if it has arrived by then.
-const PROOF_WAIT_MAX: Duration = Duration::from_secs(3);
+const TICKET_WAIT_MAX: Duration = Duration::from_secs(3);
 /// If authentication is optional, how long a peer may be silent before it is admitted without it.
 /// In an election some peers have nothing more to send, whereas peers that authenticate start
 /// immediately.

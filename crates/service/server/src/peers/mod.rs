@@ -27,7 +27,7 @@ mod task;
 mod tests;
 mod udp;
 
-pub(crate) use home::{Fact, Home, PeerSettings, Place};
+pub(crate) use home::{LinkContext, LinkEvent, PeerSettings, WorkerRuntime};
 pub(crate) use login::PeerLogins;
 pub(crate) use opening::PeerTls;
 pub(crate) use queue::Queued;
@@ -50,7 +50,7 @@ use wire::quorum::Membership;
 /// The links and ports, as the member's driver sees them.
 #[derive(Debug)]
 pub(crate) struct Peers {
-    home: Arc<Home>,
+    home: Arc<LinkContext>,
     open: BTreeMap<LinkId, Open>,
     dialling: BTreeMap<LinkId, AbortHandle>,
     ports: BTreeMap<Channel, Port>,
@@ -90,7 +90,7 @@ struct Port {
 }
 
 impl Peers {
-    pub(crate) fn new(home: Arc<Home>) -> Peers {
+    pub(crate) fn new(home: Arc<LinkContext>) -> Peers {
         Peers {
             home,
             open: BTreeMap::new(),
@@ -260,38 +260,38 @@ impl Peers {
     }
 
     /// The counters of the datagram port.
-    pub(crate) fn udp_figures(&self) -> datagrams::Figures {
+    pub(crate) fn udp_figures(&self) -> datagrams::PortCounters {
         self.udp.as_ref().map(|udp| udp.figures()).unwrap_or_default()
     }
 
     /// Converts a link event into an input for the member; `None` if the event is obsolete.
     /// Afterwards [`Peers::next_datagram`] may have more inputs.
-    pub(crate) fn admit(&mut self, fact: Fact, wall: WallTime) -> Option<Input> {
+    pub(crate) fn admit(&mut self, fact: LinkEvent, wall: WallTime) -> Option<Input> {
         match fact {
-            Fact::Up { link, listening } => self.up(link, listening),
-            Fact::Down { link, reason } => {
+            LinkEvent::Up { link, listening } => self.up(link, listening),
+            LinkEvent::Down { link, reason } => {
                 let was_dialling = self.dialling.remove(&link).is_some();
                 let open = self.open.remove(&link);
                 open.iter().for_each(|open| self.remember(&open.link, open.learner));
                 (was_dialling || open.is_some()).then_some(Input::LinkDown { link, reason })
             }
-            Fact::Received { link, bytes } => {
+            LinkEvent::Received { link, bytes } => {
                 self.open.get(&link)?.link.handled(bytes.len());
                 Some(Input::Received { link, bytes, wall })
             }
-            Fact::ListenFailed { channel, listening, reason } => {
+            LinkEvent::ListenFailed { channel, listening, reason } => {
                 if !self.is_current(channel, listening) {
                     return None;
                 }
                 self.unlisten(channel);
                 Some(Input::ListenFailed { channel, reason })
             }
-            Fact::UdpOpened { udp, listening } => {
+            LinkEvent::UdpOpened { udp, listening } => {
                 let (link, channel) = (udp.inlet, udp.channel);
                 self.udp = Some(self.is_current(channel, listening).then_some(udp)?);
                 Some(Input::LinkUp { link, channel })
             }
-            Fact::UdpDialled { link, to } => {
+            LinkEvent::UdpDialled { link, to } => {
                 self.dialling.remove(&link)?;
                 let Some(udp) = &mut self.udp else {
                     return Some(Input::LinkDown {
@@ -302,11 +302,11 @@ impl Peers {
                 udp.add(link, to);
                 Some(Input::LinkUp { link, channel: udp.channel })
             }
-            Fact::UdpReadable => {
+            LinkEvent::UdpReadable => {
                 self.udp.as_mut()?.read(|datagram| self.datagrams.push_back(datagram));
                 self.next_datagram(wall)
             }
-            Fact::Answer(input) => Some(input),
+            LinkEvent::Answer(input) => Some(input),
         }
     }
 

@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_comes_in_its_order_whatever_the_steps() {
+    fn order_is_preserved_for_any_write_size() {
         for step in [1, 2, 3, 100] {
             let mut outgoing = Outgoing::default();
             outgoing.push(frames(&["ab", "c"]).into_iter()).unwrap();
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn more_may_wait_behind_a_bulk_until_it_is_through() {
+    fn limit_is_raised_until_a_bulk_transfer_has_drained() {
         let mut outgoing = Outgoing::default();
         let small = Bytes::from(vec![0; BULK_SIZE_MIN / 2]);
         let fill = |outgoing: &mut Outgoing, size: usize| {
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_goes_on_where_it_was_cut_and_ends_when_the_socket_is_full() {
+    fn partial_write_resumes_until_the_socket_is_full() {
         for (cut, room) in [(1, 100), (3, 100), (100, 100), (2, 4), (3, 0)] {
             let mut taken = Vec::new();
             let written = write_some(&frames(&["ab", "cde", "f"]), |slices| {

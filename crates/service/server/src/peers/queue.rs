@@ -67,7 +67,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn frames_count_with_those_before_them() {
+    fn each_frame_records_the_queue_length_before_it() {
         let mut queue = Queue::default();
         queue.passed(3);
         assert!(!queue.waits(4, 3, 0)); // 0, then 0, 1, 2

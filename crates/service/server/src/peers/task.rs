@@ -7,8 +7,8 @@
 //! Guarantee: whatever the cause, the member is notified of the link's end exactly once, after
 //! everything that arrived before it.
 
-use super::home::{Fact, Home, Place};
-use super::link::{Link, Look};
+use super::home::{LinkContext, LinkEvent, WorkerRuntime};
+use super::link::{Link, LinkStatus};
 use super::login::Line;
 use super::outgoing::{Next, write_some};
 use super::socket::Opened;
@@ -37,7 +37,7 @@ thread_local! {
 
 /// A new connection, and what its task needs.
 #[derive(Debug)]
-pub(super) struct Made {
+pub(super) struct NewConnection {
     pub(super) id: LinkId,
     pub(super) channel: Channel,
     /// The connection, registered with the runtime in which the task will run.
@@ -51,13 +51,13 @@ pub(super) struct Made {
 /// One of the [`SEATS`] slots for accepted connections. It is released on drop.
 #[derive(Debug)]
 pub(super) struct Seat {
-    home: Arc<Home>,
+    home: Arc<LinkContext>,
     pub(super) listening: u64,
 }
 
 impl Seat {
     /// Takes a slot; `None` if all are in use.
-    pub(super) fn take(home: &Arc<Home>, listening: u64) -> Option<Seat> {
+    pub(super) fn take(home: &Arc<LinkContext>, listening: u64) -> Option<Seat> {
         let taken = home.seats.fetch_add(1, Ordering::Relaxed);
         let seat = Seat { home: Arc::clone(home), listening };
         (taken < SEATS).then_some(seat)
@@ -71,7 +71,7 @@ impl Drop for Seat {
 }
 
 struct Task {
-    home: Arc<Home>,
+    home: Arc<LinkContext>,
     worker: Arc<Worker>,
     link: Arc<Link>,
     reader: OwnedReadHalf,
@@ -92,17 +92,18 @@ enum End {
 }
 
 /// Reports a new connection to the member, and starts its task.
-pub(super) fn start(home: &Arc<Home>, place: &Place, made: Made) {
-    let Made { id, channel, opened: Opened { socket, reader, unread }, logs_in, seat } = made;
+pub(super) fn start(home: &Arc<LinkContext>, place: &WorkerRuntime, made: NewConnection) {
+    let NewConnection { id, channel, opened: Opened { socket, reader, unread }, logs_in, seat } =
+        made;
     let link = Arc::new(Link::new(id, channel, socket));
     if logs_in.is_some() {
         link.hold();
     }
     let listening = seat.as_ref().map(|seat| seat.listening);
-    home.tell(&place.worker, Fact::Up { link: Arc::clone(&link), listening });
+    home.tell(&place.worker, LinkEvent::Up { link: Arc::clone(&link), listening });
     if !unread.is_empty() {
         link.received(unread.len());
-        home.tell(&place.worker, Fact::Received { link: id, bytes: unread.into() });
+        home.tell(&place.worker, LinkEvent::Received { link: id, bytes: unread.into() });
     }
     let (home, worker) = (Arc::clone(home), Arc::clone(&place.worker));
     let task = Task {
@@ -156,7 +157,7 @@ impl Task {
         if !unread.is_empty() {
             self.link.received(unread.len());
             let (link, bytes) = (self.link.id, unread.into());
-            home.tell(&self.worker, Fact::Received { link, bytes });
+            home.tell(&self.worker, LinkEvent::Received { link, bytes });
         }
         Ok(())
     }
@@ -164,7 +165,7 @@ impl Task {
     /// Reads and writes until the link ends.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<End> {
         for _ in 0..TURNS_MAX {
-            let Look { is_closing, failure } = self.link.look(cx.waker());
+            let LinkStatus { is_closing, failure } = self.link.look(cx.waker());
             if is_closing {
                 return Poll::Ready(End::Closed);
             }
@@ -182,7 +183,7 @@ impl Task {
                 }
                 Poll::Ready(Ok(bytes)) => {
                     self.link.received(bytes.len());
-                    self.home.tell(&self.worker, Fact::Received { link: self.link.id, bytes });
+                    self.home.tell(&self.worker, LinkEvent::Received { link: self.link.id, bytes });
                 }
                 Poll::Ready(Err(error)) => {
                     return Poll::Ready(End::Down(failure.unwrap_or_else(|| error.to_string())));
@@ -317,7 +318,7 @@ impl Task {
 
     fn tell_down(&mut self, reason: String) {
         self.has_ended = true;
-        self.home.tell(&self.worker, Fact::Down { link: self.link.id, reason });
+        self.home.tell(&self.worker, LinkEvent::Down { link: self.link.id, reason });
     }
 }
 

@@ -6,13 +6,13 @@
 //! unknown senders.
 
 use super::dial::resolve;
-use super::home::Fact;
+use super::home::LinkEvent;
 use super::listen::Listening;
-use crate::listener::Quiet;
+use crate::listener::LogLimiter;
 use base::NodeId;
 use broadcast::{Addresses, Channel, LinkId};
 use bytes::Bytes;
-use datagrams::{Event, Figures, Options, Port};
+use datagrams::{Event, Options, Port, PortCounters};
 use keyring::Keyring;
 use std::collections::BTreeMap;
 use std::io;
@@ -39,7 +39,7 @@ pub(crate) struct Udp {
     was_read: Arc<Notify>,
     /// Empty between reads. Kept to reuse its allocation.
     events: Vec<Event>,
-    troubles: Quiet,
+    troubles: LogLimiter,
     /// When the port may repeat errors that it has already reported.
     next_reminder: Instant,
     /// The number of datagrams from unknown senders that have been logged.
@@ -134,7 +134,7 @@ impl Udp {
         }
     }
 
-    pub(super) fn figures(&self) -> Figures {
+    pub(super) fn figures(&self) -> PortCounters {
         self.port.figures()
     }
 }
@@ -167,18 +167,18 @@ pub(super) async fn listen(listening: &Listening) -> Result<(), String> {
         outlets: BTreeMap::new(),
         was_read: Arc::clone(&was_read),
         events: Vec::new(),
-        troubles: Quiet::default(),
+        troubles: LogLimiter::default(),
         next_reminder: Instant::now(),
         strangers: 0,
     };
-    home.tell(&place.worker, Fact::UdpOpened { udp: Box::new(udp), listening });
+    home.tell(&place.worker, LinkEvent::UdpOpened { udp: Box::new(udp), listening });
     let mut beside = JoinSet::new(); // aborted when this task ends
     if is_encrypted {
         beside.spawn(follow(options.keys.clone()));
     }
     while let Ok(mut ready) = watched.readable().await {
         ready.clear_ready();
-        home.tell(&place.worker, Fact::UdpReadable);
+        home.tell(&place.worker, LinkEvent::UdpReadable);
         was_read.notified().await;
     }
     Ok(()) // the server is stopping

@@ -63,7 +63,7 @@ pub(super) fn restore(
         }
         // Conflicts with concurrent changes by other clients may be resolved by the next
         // comparison.
-        if !troubles.iter().any(Trouble::may_pass) {
+        if !troubles.iter().any(RejectedStep::may_pass) {
             break;
         }
     }
@@ -79,14 +79,14 @@ struct Writer<'a> {
     under_way: VecDeque<(OpCode, Vec<Step>)>,
     /// Rejected steps and their error codes, until they are retried.
     refused: Vec<(Vec<Step>, i32)>,
-    troubles: Vec<Trouble>,
+    troubles: Vec<RejectedStep>,
     /// The number of requests sent.
     requests: u64,
 }
 
 /// A step that was rejected even when sent on its own.
 #[derive(Debug)]
-struct Trouble {
+struct RejectedStep {
     path: String,
     err: i32,
 }
@@ -104,7 +104,7 @@ impl<'a> Writer<'a> {
         self.session.send(OpCode::Sync, &encoded_root())?;
         self.session.answer()?;
         let mut steps = Vec::new();
-        while self.troubles.len() < TROUBLES_MAX {
+        while self.troubles.len() < REJECTED_STEPS_MAX {
             let next = self.plan.next(&self.service.hub.tree(), &mut steps);
             self.carry_out(&steps)?;
             steps.clear();
@@ -175,7 +175,7 @@ impl<'a> Writer<'a> {
                 self.take_answer()?;
                 let Some((mut steps, err)) = self.refused.pop() else { continue };
                 if let [step] = &steps[..] {
-                    self.troubles.push(Trouble { path: step.path().to_owned(), err });
+                    self.troubles.push(RejectedStep { path: step.path().to_owned(), err });
                     continue;
                 }
                 let later = steps.split_off(steps.len() / 2);
@@ -186,7 +186,7 @@ impl<'a> Writer<'a> {
     }
 }
 
-impl Trouble {
+impl RejectedStep {
     /// Whether concurrent changes may have caused the error, so that a new comparison can help.
     fn may_pass(&self) -> bool {
         matches!(
@@ -203,9 +203,9 @@ impl Trouble {
     }
 }
 
-impl fmt::Display for Trouble {
+impl fmt::Display for RejectedStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Trouble { path, err } = self;
+        let RejectedStep { path, err } = self;
         match ErrorCode::from_number(*err) {
             Some(ErrorCode::InvalidAcl) => {
                 write!(f, "{path}: the leader does not know the scheme of an identity in its ACL")
@@ -232,4 +232,4 @@ const REST_MAX: Duration = Duration::from_millis(20);
 /// The maximum number of comparisons before the restore is abandoned.
 const ROUNDS_MAX: u32 = 10;
 /// A pass is abandoned after this many rejected znodes.
-const TROUBLES_MAX: usize = 100;
+const REJECTED_STEPS_MAX: usize = 100;

@@ -48,12 +48,12 @@ impl Session {
     /// Opens a session on behalf of the operator, as soon as this server has a leader.
     ///
     /// # Errors
-    /// If the server has no leader for [`PATIENCE`], or is stopping.
+    /// If the server has no leader for [`RESTORE_WAIT_MAX`], or is stopping.
     pub(super) fn open(
         service: &Arc<Service>,
         operator: &Operator,
     ) -> Result<Session, RestoreError> {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + RESTORE_WAIT_MAX;
         while !service.is_stopping() && Instant::now() < until {
             if service.mode().is_some()
                 && let Some(worker) = service.workers.first()
@@ -61,7 +61,7 @@ impl Session {
             {
                 return Ok(session);
             }
-            thread::sleep(LOOK_EVERY);
+            thread::sleep(POLL_INTERVAL);
         }
         let reason =
             if service.is_stopping() { "this server is stopping" } else { "there is no leader" };
@@ -174,7 +174,7 @@ impl Session {
 
     /// Waits for the next frame of the connection.
     fn frame(&mut self) -> Result<Vec<u8>, Lost> {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + RESTORE_WAIT_MAX;
         loop {
             if let Some(frame) = self.next_frame() {
                 return Ok(frame);
@@ -194,7 +194,7 @@ impl Session {
             if self.service.is_stopping() || Instant::now() >= until {
                 return Err(Lost);
             }
-            thread::park_timeout(LOOK_EVERY);
+            thread::park_timeout(POLL_INTERVAL);
             self.stay()?;
         }
     }
@@ -238,8 +238,8 @@ impl Wake for Unpark {
 }
 
 /// The timeout for a leader or a response. An election takes a few seconds.
-const PATIENCE: Duration = Duration::from_secs(60);
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const RESTORE_WAIT_MAX: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The requested session timeout. If this server dies, another server can restore after this time.
 const TIMEOUT_MS: i32 = 6_000;
 /// Less than a third of the shortest session timeout that servers with typical settings may grant.

@@ -46,7 +46,7 @@ pub(super) fn wait(service: &Service, session: &mut Session, name: &Bytes) -> Re
         if !std::mem::replace(&mut has_said, true) {
             tracing::info!("waiting for another restore that is in progress in the ensemble");
         }
-        thread::sleep(LOOK_EVERY);
+        thread::sleep(POLL_INTERVAL);
     }
 }
 
@@ -59,4 +59,4 @@ fn ask(session: &mut Session, step: &Step) -> Result<Option<ErrorCode>, Lost> {
 
 /// The lock znode. It is among the servers' own znodes, which a restore never changes.
 const NODE: &str = "/zookeeper/quorate-restore";
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);

@@ -6,20 +6,20 @@ use std::path::PathBuf;
 use tempfile::TempDir;
 use tls::{Options, Store};
 
-pub(crate) struct Authority {
+pub(crate) struct TestCa {
     folder: TempDir,
     issuer: CertifiedIssuer<'static, KeyPair>,
 }
 
-impl Authority {
-    pub(crate) fn new() -> Authority {
+impl TestCa {
+    pub(crate) fn new() -> TestCa {
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, "authority");
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let issuer = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
         let folder = tempfile::tempdir().unwrap();
         fs::write(folder.path().join("trust.pem"), issuer.pem()).unwrap();
-        Authority { folder, issuer }
+        TestCa { folder, issuer }
     }
 
     /// The trust store file that contains this CA's certificate.

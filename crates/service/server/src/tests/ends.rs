@@ -19,7 +19,7 @@ fn no_worker_has_clearly_more_connections_than_another() {
 }
 
 #[test]
-fn the_last_reply_comes_although_the_client_has_sent_more() {
+fn last_reply_arrives_despite_unread_requests() {
     let running = Running::start(&[]);
     for _ in 0..20 {
         let mut client = Client::open(running.address);
@@ -33,7 +33,7 @@ fn the_last_reply_comes_although_the_client_has_sent_more() {
 /// A client that has seen its connection close can reconnect immediately, and the old connection is
 /// no longer listed.
 #[test]
-fn a_connection_that_has_ended_counts_no_more() {
+fn closed_connection_no_longer_counts_toward_limits() {
     let running = Running::start(&[("maxClientCnxns", "1")]);
     for _ in 0..1000 {
         let mut client = Client::dial(running.address);
@@ -47,7 +47,7 @@ fn a_connection_that_has_ended_counts_no_more() {
 }
 
 #[test]
-fn a_login_that_failed_is_refused_after_a_while() {
+fn failed_authentication_is_rejected_after_a_delay() {
     let running = Running::start(&[]);
     let mut client = Client::open(running.address);
     let start = Instant::now();

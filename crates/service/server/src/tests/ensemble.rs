@@ -16,11 +16,11 @@ use wire::quorum::{LearnerInfo, Opening, OpeningForm, PacketKind, put_packet_wit
 
 /// Three members, each with its own IP address.
 struct Ensemble {
-    members: Vec<Member>,
+    members: Vec<TestMember>,
     options: Vec<(&'static str, &'static str)>,
 }
 
-struct Member {
+struct TestMember {
     server: Option<Server>,
     dir: tempfile::TempDir,
     ip: Ipv4Addr,
@@ -32,7 +32,7 @@ impl Ensemble {
     fn start(options: &[(&'static str, &'static str)]) -> Ensemble {
         static GIVEN: AtomicU8 = AtomicU8::new(1);
         let [.., high, low] = std::process::id().to_be_bytes();
-        let member = || Member {
+        let member = || TestMember {
             server: None,
             dir: tempfile::tempdir().unwrap(),
             ip: Ipv4Addr::new(127, high, low, GIVEN.fetch_add(1, Ordering::Relaxed)),
@@ -146,21 +146,21 @@ const RAFT: &[(&str, &str)] = &[("engine", "raft")];
 const PAXOS: &[(&str, &str)] = &[("engine", "paxos")];
 
 #[test]
-fn every_member_tells_its_place() {
-    tells_its_place(ZAB);
+fn every_member_reports_its_role() {
+    reports_its_role(ZAB);
 }
 
 #[test]
-fn over_raft_every_member_tells_its_place() {
-    tells_its_place(RAFT);
+fn over_raft_every_member_reports_its_role() {
+    reports_its_role(RAFT);
 }
 
 #[test]
-fn over_paxos_every_member_tells_its_place() {
-    tells_its_place(PAXOS);
+fn over_paxos_every_member_reports_its_role() {
+    reports_its_role(PAXOS);
 }
 
-fn tells_its_place(engine: &'static [(&'static str, &'static str)]) {
+fn reports_its_role(engine: &'static [(&'static str, &'static str)]) {
     let ensemble = Ensemble::start(engine);
     let (leader, [one, other]) = ensemble.await_all();
     ensemble.await_answer(leader, b"mntr", "zk_synced_followers\t2\n");
@@ -255,17 +255,17 @@ fn measures_its_learners(keys: &'static [(&'static str, &'static str)]) {
 }
 
 #[test]
-fn without_a_quorum_clients_are_sent_away_and_the_port_stays_open() {
+fn without_a_quorum_clients_are_rejected_and_the_port_stays_open() {
     is_without_quorum(ZAB);
 }
 
 #[test]
-fn over_raft_without_a_quorum_clients_are_sent_away() {
+fn over_raft_without_a_quorum_clients_are_rejected() {
     is_without_quorum(RAFT);
 }
 
 #[test]
-fn over_paxos_without_a_quorum_clients_are_sent_away() {
+fn over_paxos_without_a_quorum_clients_are_rejected() {
     is_without_quorum(PAXOS);
 }
 
@@ -336,7 +336,7 @@ fn nonsense() -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn strangers_on_the_ports_for_members_are_sent_away_and_nobody_else_notices() {
+fn non_members_are_rejected_without_disruption() {
     let ensemble = Ensemble::start(&[]);
     let (leader, others) = ensemble.await_all();
     ensemble.await_answer(leader, b"mntr", "zk_synced_followers\t2\n");
@@ -371,16 +371,16 @@ fn strangers_on_the_ports_for_members_are_sent_away_and_nobody_else_notices() {
 }
 
 #[test]
-fn over_raft_strangers_are_sent_away_and_nobody_else_notices() {
-    sends_strangers_away(RAFT);
+fn over_raft_non_members_are_rejected_without_disruption() {
+    rejects_non_members(RAFT);
 }
 
 #[test]
-fn over_paxos_strangers_are_sent_away_and_nobody_else_notices() {
-    sends_strangers_away(PAXOS);
+fn over_paxos_non_members_are_rejected_without_disruption() {
+    rejects_non_members(PAXOS);
 }
 
-fn sends_strangers_away(engine: &'static [(&'static str, &'static str)]) {
+fn rejects_non_members(engine: &'static [(&'static str, &'static str)]) {
     let ensemble = Ensemble::start(engine);
     let (leader, others) = ensemble.await_all();
     ensemble.await_answer(leader, b"mntr", "zk_synced_followers\t2\n");
@@ -466,7 +466,7 @@ fn data_of_the_other_engine_is_refused() {
 }
 
 #[test]
-fn who_says_nothing_on_the_election_port_is_sent_away() {
+fn silent_connection_to_the_election_port_is_closed() {
     let ensemble = Ensemble::start(&[("quorumCnxnTimeoutMs", "300")]);
     ensemble.await_all();
     assert_eq!(ensemble.call(0, ELECTION).rest(), b"");

@@ -7,7 +7,7 @@ use std::io::Write;
 use wire::{OpCode, RequestHeader};
 
 #[test]
-fn an_address_has_only_so_many_connections() {
+fn connections_per_address_are_limited() {
     let running = Running::start(&[("maxClientCnxns", "2")]);
     let mut first = Client::open(running.address);
     let second = Client::open(running.address);
@@ -19,7 +19,7 @@ fn an_address_has_only_so_many_connections() {
 }
 
 #[test]
-fn all_addresses_together_have_only_so_many_connections() {
+fn total_connections_are_limited() {
     let running = Running::start(&[("maxCnxns", "1")]);
     let mut first = Client::open(running.address);
     assert_eq!(Client::dial(running.address).rest(), b"");
@@ -34,7 +34,7 @@ fn a_connection_without_a_session_is_closed_after_a_while() {
 }
 
 #[test]
-fn half_a_frame_keeps_nobody_waiting() {
+fn partial_frame_does_not_block_other_clients() {
     let running = Running::start(&[]);
     let mut slow = Client::open(running.address);
     let mut frame = Vec::new();
@@ -48,7 +48,7 @@ fn half_a_frame_keeps_nobody_waiting() {
 }
 
 #[test]
-fn lengths_that_cannot_be_close_the_connection_alone() {
+fn invalid_frame_length_closes_only_that_connection() {
     let running = Running::start(&[]);
     let mut good = Client::open(running.address);
     for length in [-1, 0, i32::MAX, 0x10_0000] {
@@ -63,7 +63,7 @@ fn lengths_that_cannot_be_close_the_connection_alone() {
 }
 
 #[test]
-fn malformed_requests_cost_nobody_else() {
+fn malformed_requests_do_not_affect_other_clients() {
     let running = Running::start(&[]);
     let mut good = Client::open(running.address);
     for op in OpCode::ALL {
@@ -87,7 +87,7 @@ fn malformed_requests_cost_nobody_else() {
 }
 
 #[test]
-fn who_does_not_read_holds_up_nobody_and_takes_little_memory() {
+fn stalled_reader_blocks_no_other_client_and_uses_little_memory() {
     const READS: usize = 200;
     if !is_alone_in_process() {
         return run_alone();

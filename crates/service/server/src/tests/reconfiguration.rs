@@ -307,7 +307,7 @@ fn leave_move_and_restart(ensemble: &mut Ensemble, leader: usize, next: usize) {
 }
 
 #[test]
-fn an_observer_that_keeps_nothing_fetches_its_state_and_ends_when_it_is_to_vote() {
+fn diskless_observer_fetches_its_state_and_stops_when_promoted() {
     let keys = "reconfigEnabled=true";
     let mut ensemble = Ensemble::start(keys);
     assert_eq!(ensemble.client(1).create("/before", b"1"), 0);
@@ -348,7 +348,7 @@ fn an_observer_that_keeps_nothing_fetches_its_state_and_ends_when_it_is_to_vote(
 }
 
 #[test]
-fn without_reconfiguration_the_file_counts_and_stays_as_it_is() {
+fn without_reconfiguration_the_static_file_applies_unchanged() {
     let ensemble = Ensemble::start("reconfigEnabled=false");
     let text = format!("{}\nversion=0", ensemble.lines[..3].join("\n"));
     ensemble.have(&[1, 2, 3], &text);

@@ -1,6 +1,6 @@
 //! Clients that connect with TLS, and which other clients the ports accept or reject.
 
-use super::certificates::Authority;
+use super::certificates::TestCa;
 use super::client::{Client, word};
 use super::{Running, config, options};
 use crate::Server;
@@ -16,7 +16,7 @@ use wire::{Acl, Acls, CreateRequest, Id, OpCode};
 type Secure = Client<StreamOwned<ClientConnection, TcpStream>>;
 
 /// Starts a server with certificates and these additional options.
-fn start(authority: &Authority, options: &[(&str, &str)]) -> Running {
+fn start(authority: &TestCa, options: &[(&str, &str)]) -> Running {
     let (key, trust) = (authority.sign("server"), authority.trust());
     let mut all = vec![
         ("ssl.keyStore.location", key.to_str().unwrap()),
@@ -48,7 +48,7 @@ const SECOND_PORT: (&str, &str) = ("secureClientPort", "0");
 
 #[test]
 fn clients_are_served_by_tls_beside_plain_text() {
-    let authority = Authority::new();
+    let authority = TestCa::new();
     let running = start(&authority, &[SECOND_PORT]);
     let mut secure = open(secure_address(&running), authority.options("client"));
     let mut plain = Client::open(running.address);
@@ -65,8 +65,8 @@ fn clients_are_served_by_tls_beside_plain_text() {
 }
 
 #[test]
-fn a_certificate_is_an_identity_that_access_lists_know() {
-    let authority = Authority::new();
+fn certificate_subject_is_an_acl_identity() {
+    let authority = TestCa::new();
     let superuser = ("X509AuthenticationProvider.superUser", "CN=boss");
     let running = start(&authority, &[SECOND_PORT, superuser]);
     let address = secure_address(&running);
@@ -87,8 +87,8 @@ fn a_certificate_is_an_identity_that_access_lists_know() {
 }
 
 #[test]
-fn one_port_may_take_both() {
-    let authority = Authority::new();
+fn unified_port_accepts_plaintext_and_tls() {
+    let authority = TestCa::new();
     let running = start(&authority, &[("client.portUnification", "true")]);
     assert_eq!(Client::open(running.address).create("/plain", b""), 0);
     assert_eq!(open(running.address, authority.options("client")).create("/secure", b""), 0);
@@ -96,8 +96,8 @@ fn one_port_may_take_both() {
 }
 
 #[test]
-fn who_does_not_belong_at_the_port_is_told_so_at_once() {
-    let (authority, stranger) = (Authority::new(), Authority::new());
+fn tls_port_rejects_invalid_clients_immediately() {
+    let (authority, stranger) = (TestCa::new(), TestCa::new());
     let running = start(&authority, &[SECOND_PORT]);
     let address = secure_address(&running);
     assert_eq!(word(address, b"ruok"), "This port accepts only TLS.\n");
@@ -118,8 +118,8 @@ fn who_does_not_belong_at_the_port_is_told_so_at_once() {
 }
 
 #[test]
-fn handshakes_that_stall_hold_up_nobody_and_leave_nothing_behind() {
-    let authority = Authority::new();
+fn stalled_handshakes_block_no_client_and_are_cleaned_up() {
+    let authority = TestCa::new();
     let limits = [("netty.server.outstandingHandshake.limit", "20"), ("maxClientCnxns", "0")];
     let running = start(&authority, &[SECOND_PORT, limits[0], limits[1]]);
     let address = secure_address(&running);
@@ -147,7 +147,7 @@ fn handshakes_that_stall_hold_up_nobody_and_leave_nothing_behind() {
 
 #[test]
 fn certificates_that_cannot_be_used_stop_the_start() {
-    let authority = Authority::new();
+    let authority = TestCa::new();
     let folder = tempfile::tempdir().unwrap();
     let trust = authority.trust();
     let config = config(

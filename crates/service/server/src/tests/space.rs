@@ -32,7 +32,7 @@ fn a_write_waits_until_a_file_can_be_opened() {
 }
 
 #[test]
-fn a_log_directory_that_is_the_data_directory_by_another_name_is_that_one() {
+fn log_directory_may_be_an_alias_of_the_data_directory() {
     let links = tempfile::tempdir().unwrap();
     let mut running = Running::start(&[]);
     let mut client = Client::open(running.address);
@@ -56,7 +56,7 @@ fn a_log_directory_that_is_the_data_directory_by_another_name_is_that_one() {
 }
 
 #[test]
-fn a_stopped_server_keeps_the_space_of_its_records_alone() {
+fn shutdown_releases_preallocated_space() {
     let mut running = Running::start(&[("preAllocSize", "1024")]);
     for round in 0..3 {
         let mut client = Client::open(running.address);

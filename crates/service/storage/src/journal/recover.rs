@@ -11,7 +11,7 @@ use super::reader::{Survey, read_journal};
 use super::writer::{Current, Journal, Options, Recovered};
 use super::{Identity, Refusal};
 use crate::error::At;
-use crate::log::{Preparations, write_again};
+use crate::log::{Preallocation, write_again};
 use crate::space::reserve;
 use crate::{Disk, DiskFile, Error};
 use base::Lsn;
@@ -112,7 +112,7 @@ impl<D: Disk> Journal<D> {
             current,
             state,
             buffer: Vec::new(),
-            ahead: Preparations::default(),
+            ahead: Preallocation::default(),
             appended: Lsn::ZERO,
             syncing: None,
             durable: Lsn::ZERO,

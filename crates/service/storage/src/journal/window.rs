@@ -39,7 +39,7 @@ pub(super) enum Found<'a> {
 /// A summary of the bytes after the last valid record. It distinguishes a torn write, which may be
 /// truncated, from corruption of durable records.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Behind {
+pub(super) struct TrailingBytes {
     /// The highest durable offset recorded by a mark in these bytes; 0 if there is no mark.
     pub(super) durable: u64,
     /// The offset after the last non-zero byte; 0 if all bytes are zero.
@@ -99,8 +99,8 @@ impl<F: DiskFile> Window<F> {
     ///
     /// # Errors
     /// [`Error::Io`].
-    pub(super) fn behind(&mut self, offset: u64) -> Result<Behind, Error> {
-        let mut behind = Behind::default();
+    pub(super) fn behind(&mut self, offset: u64) -> Result<TrailingBytes, Error> {
+        let mut behind = TrailingBytes::default();
         let mut at = offset;
         while at < self.len {
             let size = (self.len - at).min(WINDOW_SIZE as u64) as usize;

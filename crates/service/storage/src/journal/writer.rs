@@ -10,7 +10,7 @@ use super::recover::SPARE_NAME;
 use super::state::State;
 use super::{Entries, Identity, Kept, Record, TornTail};
 use crate::error::At;
-use crate::log::Preparations;
+use crate::log::Preallocation;
 use crate::{Ahead, AheadPlan, Disk, DiskFile, Error, SyncDone, SyncJob};
 use base::{Lsn, Zxid};
 use std::path::PathBuf;
@@ -63,7 +63,7 @@ pub struct Journal<D: Disk> {
     pub(super) state: State,
     /// Records that are not written to the file yet.
     pub(super) buffer: Vec<u8>,
-    pub(super) ahead: Preparations<D::File>,
+    pub(super) ahead: Preallocation<D::File>,
     /// The last record that was appended.
     pub(super) appended: Lsn,
     /// The last record covered by the background sync in progress, if any.

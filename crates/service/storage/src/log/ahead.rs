@@ -59,20 +59,20 @@ pub(crate) struct Spare<F> {
 
 /// The preallocation state of a log.
 #[derive(Debug)]
-pub(crate) struct Preparations<F> {
+pub(crate) struct Preallocation<F> {
     spare: Option<Spare<F>>,
     is_under_way: bool,
     /// Whether a plan has failed. No further plan is made until the next file is started.
     gave_up: bool,
 }
 
-impl<F> Default for Preparations<F> {
+impl<F> Default for Preallocation<F> {
     fn default() -> Self {
-        Preparations { spare: None, is_under_way: false, gave_up: false }
+        Preallocation { spare: None, is_under_way: false, gave_up: false }
     }
 }
 
-impl<F> Preparations<F> {
+impl<F> Preallocation<F> {
     /// Takes the spare, if any, for the file that is being started.
     pub(crate) fn begin_file(&mut self) -> Option<Spare<F>> {
         self.gave_up = false;

@@ -121,7 +121,7 @@ mod tests {
     use base::{Rng, Zxid};
 
     #[test]
-    fn what_is_appended_meanwhile_waits_for_the_next_sync() {
+    fn records_appended_during_a_sync_wait_for_the_next_sync() {
         let disk = disk();
         let mut log = log(&disk);
         log.append(Zxid(1), &payload(1, 10)).unwrap();
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sync_that_fails_ends_the_log() {
+    fn a_failed_sync_poisons_the_log() {
         let disk = disk();
         let mut log = log(&disk);
         log.append(Zxid(1), &payload(1, 10)).unwrap();

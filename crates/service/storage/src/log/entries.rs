@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn section_17_the_log_must_reach_back_to_the_place() {
+    fn the_log_must_reach_back_to_the_requested_zxid() {
         let disk = disk();
         assert_eq!(all(&disk, 1), None);
         let mut log = log(&disk);
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_told() {
+    fn corruption_is_reported() {
         let disk = disk();
         write_one_by_one(&disk, 1..=3);
         assert!(disk.flip_bit(&in_dir("log.1"), 8 * 60));

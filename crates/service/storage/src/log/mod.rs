@@ -24,7 +24,7 @@ mod truncate;
 mod writer;
 
 pub use ahead::{Ahead, AheadPlan};
-pub(crate) use ahead::{Preparations, Spare, make_spare};
+pub(crate) use ahead::{Preallocation, Spare, make_spare};
 pub use beside::{SyncDone, SyncJob};
 pub use entries::{LogEntry, read_entries};
 pub use reader::{FINDINGS_MAX, Finding, LogReader, LogRecord, ReadOptions, Tail, last_logged};

@@ -212,7 +212,7 @@ impl<D: Disk> LogReader<D> {
                 if self.open_next()? {
                     continue;
                 }
-                self.judge_torn_without_successor();
+                self.report_torn_without_successor();
                 return Ok(None);
             };
             match scan.step()? {
@@ -226,8 +226,8 @@ impl<D: Disk> LogReader<D> {
                 Step::End if !scan.is_before_mark() => {
                     self.leave();
                 }
-                Step::End => self.judge(Damage::Missing)?,
-                Step::Bad(damage) => self.judge(damage)?,
+                Step::End => self.classify_tail(Damage::Missing)?,
+                Step::Bad(damage) => self.classify_tail(damage)?,
             }
         }
     }
@@ -254,7 +254,7 @@ impl<D: Disk> LogReader<D> {
 
     /// Closes the current file and classifies its invalid tail. Returns an error if reading must
     /// stop.
-    fn judge(&mut self, damage: Damage) -> Result<(), Error> {
+    fn classify_tail(&mut self, damage: Damage) -> Result<(), Error> {
         let scan = self.leave().expect("it was just read");
         let (path, offset) = (scan.path.clone(), scan.position());
         let is_last = self.files.is_empty();
@@ -278,7 +278,7 @@ impl<D: Disk> LogReader<D> {
     /// Reports a torn file that is followed only by empty files as a torn tail. If Quorate wrote
     /// the file, it was never rolled, because rolling advances the mark to its end. Its tail is
     /// truncated like any other.
-    fn judge_torn_without_successor(&mut self) {
+    fn report_torn_without_successor(&mut self) {
         if let Some(Torn { path, offset, damage }) = self.torn.take() {
             let after = self.last_or_zero();
             self.note(Finding::TornTail { path, offset, damage, after });

@@ -18,7 +18,7 @@ use wire::{Txn, TxnRecord};
 const RECORD_SIZE: u64 = 12 + 32 + 6 + 4 + 50 + 4 + 1;
 
 #[test]
-fn the_bytes_are_the_reference_s() {
+fn bytes_match_zookeeper() {
     let payload = hex("0000000000000000 00000000 00000000000000d5 000001a1f98b9617 00000014
          00000004 2f74746c 00000002 0000000d378bf03c");
     let disk = disk();
@@ -33,7 +33,7 @@ fn the_bytes_are_the_reference_s() {
 }
 
 #[test]
-fn files_grow_as_the_reference_s_do() {
+fn file_padding_matches_zookeeper() {
     const MIB64: u64 = 64 * 1024 * 1024;
     assert_eq!(padded_size(16, 16, MIB64), MIB64 + 16);
     assert_eq!(padded_size(MIB64 - 4096, MIB64 + 16, MIB64), MIB64 + 16);
@@ -131,7 +131,7 @@ fn a_batch_larger_than_the_padding_and_the_buffer_reads_back() {
 }
 
 #[test]
-fn an_error_ends_the_log_for_ever() {
+fn an_error_poisons_the_log_permanently() {
     for operation in [Operation::Write, Operation::Sync] {
         let disk = disk();
         let mut log = log(&disk);
@@ -173,7 +173,7 @@ fn a_full_disk_is_an_error_and_what_was_synced_stays() {
 }
 
 #[test]
-fn damage_before_the_mark_is_refused_with_its_place() {
+fn corruption_before_the_mark_is_reported_with_its_offset() {
     let disk = disk();
     write_one_by_one(&disk, 1..=100);
     let path = in_dir("log.1");
@@ -195,7 +195,7 @@ fn damage_before_the_mark_is_refused_with_its_place() {
 /// ZooKeeper's files have no mark, so intact records after the damage are what identifies
 /// corruption.
 #[test]
-fn without_a_mark_records_behind_the_damage_make_it_corruption() {
+fn without_a_mark_later_records_indicate_corruption() {
     let image = |zero_from: u64, zero_to: u64| {
         let disk = disk();
         let options = LogOptions { durable_mark: false, ..options() };
@@ -273,7 +273,7 @@ fn gaps_within_an_epoch_are_refused_and_other_oddities_reported() {
 }
 
 #[test]
-fn bad_beginnings_of_files() {
+fn invalid_file_headers_are_classified() {
     let check = |name: &str, bytes: &[u8]| {
         let disk = disk();
         write_one_by_one(&disk, 5..=6);
@@ -347,7 +347,7 @@ fn fixture(name: &str, bytes: &[u8]) -> SimulatedDisk {
 }
 
 #[test]
-fn the_reference_s_logs_are_read_and_written_alike() {
+fn zookeeper_logs_round_trip() {
     let ops = [-10, 1, 1, 1, 1, 1, 1, 19, 21, 1, 7, 5, -1, -1, -1, 14, 14, -10, 1, 1, -11, 1, 1, 2];
     let files = [
         (&include_bytes!("../../testdata/digest.log.1")[..], true),

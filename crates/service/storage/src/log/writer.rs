@@ -10,7 +10,7 @@
 //! Reaching the open file limit does not count as such an error: the records stay buffered until a
 //! file can be opened.
 
-use super::ahead::{Preparations, Spare, make_spare};
+use super::ahead::{Preallocation, Spare, make_spare};
 use super::current::Current;
 use super::{HEADER_SIZE, PREFIX_SIZE, TRAILER, adler32};
 use crate::error::At;
@@ -54,7 +54,7 @@ pub struct TxnLog<D: Disk> {
     pub(super) dir: PathBuf,
     pub(super) options: LogOptions,
     pub(super) current: Option<Current<D::File>>,
-    pub(super) ahead: Preparations<D::File>,
+    pub(super) ahead: Preallocation<D::File>,
     /// The first zxid of a file that has not been created yet.
     begins: Option<Zxid>,
     /// Records that are not written to the file yet.
@@ -81,7 +81,7 @@ impl<D: Disk> TxnLog<D> {
             dir: dir.into(),
             options,
             current: None,
-            ahead: Preparations::default(),
+            ahead: Preallocation::default(),
             begins: None,
             buffer: Vec::new(),
             buffered: 0,

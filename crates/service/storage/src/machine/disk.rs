@@ -53,15 +53,15 @@ impl Disk for StdDisk {
 
     fn create(&self, path: &Path) -> io::Result<StdFile> {
         let options = OpenOptions::new().read(true).write(true).create(true).truncate(true).clone();
-        patiently(|| options.open(path)).map(StdFile)
+        open_with_retry(|| options.open(path)).map(StdFile)
     }
 
     fn open(&self, path: &Path) -> io::Result<StdFile> {
-        patiently(|| File::open(path)).map(StdFile)
+        open_with_retry(|| File::open(path)).map(StdFile)
     }
 
     fn open_rw(&self, path: &Path) -> io::Result<StdFile> {
-        patiently(|| OpenOptions::new().read(true).write(true).open(path)).map(StdFile)
+        open_with_retry(|| OpenOptions::new().read(true).write(true).open(path)).map(StdFile)
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -74,7 +74,7 @@ impl Disk for StdDisk {
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
-        match patiently(|| File::open(dir))?.sync_all() {
+        match open_with_retry(|| File::open(dir))?.sync_all() {
             Err(error) if !can_sync(&error) => {
                 UNSYNCED.get_or_init(|| format!("{}: {error}", dir.display()));
                 Ok(())
@@ -94,7 +94,7 @@ impl Disk for StdDisk {
 
 /// Opens a file, retrying at the open file limit: closing connections may free a descriptor
 /// shortly.
-fn patiently(open: impl Fn() -> io::Result<File>) -> io::Result<File> {
+fn open_with_retry(open: impl Fn() -> io::Result<File>) -> io::Result<File> {
     for _ in 0..OPEN_TRIES {
         match open() {
             Err(error) if is_out_of_files(&error) => thread::sleep(OPEN_PAUSE),

@@ -39,7 +39,7 @@ fn payload(zxid: i64) -> Vec<u8> {
 
 #[test]
 #[ignore = "needs root"]
-fn a_file_is_never_cut_by_what_finds_space_beside_its_writer() {
+fn background_growth_never_truncates_a_file() {
     let mounted = Mounted::without_reservations();
     let (disk, dir) = (StdDisk, mounted.0.path());
     let mut file = disk.create(&dir.join("file")).unwrap();
@@ -82,7 +82,7 @@ fn a_file_is_never_cut_by_what_finds_space_beside_its_writer() {
 }
 
 #[test]
-fn a_directory_that_cannot_be_synced_stops_nobody() {
+fn unsupported_directory_sync_is_not_an_error() {
     // procfs does not support directory syncs, like some network and VM shares.
     let dir = Path::new("/proc/self");
     if dir.exists() {

@@ -4,7 +4,7 @@ use super::{Recovery, repair};
 use crate::error::At;
 use crate::log::{Finding, LogReader, LogRecord, ReadOptions, Tail, settle, trim};
 use crate::names::SnapshotFile;
-use crate::reset::Nobody;
+use crate::reset::NullTarget;
 use crate::snapshot::{SnapshotItem, SnapshotReader, SnapshotTrailer};
 use crate::{Damage, Disk, DiskFile, Error};
 use base::{SessionId, Zxid};
@@ -136,7 +136,7 @@ impl Restored {
 }
 
 /// Why a snapshot is skipped: its file is invalid, or the target rejected it.
-enum Unfit<E> {
+enum SkipReason<E> {
     Bad(Error),
     Refused(E),
 }
@@ -168,13 +168,13 @@ impl<D: Disk> Recovery<D> {
                     return Ok(Some(snapshot.zxid));
                 }
                 // An I/O error does not mean that the snapshot is invalid.
-                Err(Unfit::Bad(error @ Error::Io { .. })) => return Err(error.into()),
-                Err(Unfit::Bad(error)) => error,
-                Err(Unfit::Refused(error)) if candidates.len() == 1 => {
+                Err(SkipReason::Bad(error @ Error::Io { .. })) => return Err(error.into()),
+                Err(SkipReason::Bad(error)) => error,
+                Err(SkipReason::Refused(error)) if candidates.len() == 1 => {
                     let path = snapshot.path.clone();
                     return Err(RestoreError::Snapshot { path, error });
                 }
-                Err(Unfit::Refused(_)) => Error::Corrupt {
+                Err(SkipReason::Refused(_)) => Error::Corrupt {
                     path: snapshot.path.clone(),
                     offset: 0,
                     damage: Damage::Malformed,
@@ -217,7 +217,7 @@ impl<D: Disk> Recovery<D> {
         candidates: &[SnapshotFile],
         end: Option<Zxid>,
     ) -> Result<Option<Zxid>, Error> {
-        match self.load_newest(candidates, end, &mut Nobody, &mut Vec::new()) {
+        match self.load_newest(candidates, end, &mut NullTarget, &mut Vec::new()) {
             Ok(found) => Ok(found),
             Err(RestoreError::Storage(error @ Error::Io { .. })) => Err(error),
             Err(RestoreError::Storage(_)) => Ok(None),
@@ -326,24 +326,24 @@ fn feed<D: Disk, R: Restore>(
     snapshot: &SnapshotFile,
     end: Option<Zxid>,
     target: &mut R,
-) -> Result<(), Unfit<R::Error>> {
-    let mut reader =
-        SnapshotReader::open(disk, &snapshot.path, snapshot.compression).map_err(Unfit::Bad)?;
-    while let Some(item) = reader.next_item().map_err(Unfit::Bad)? {
+) -> Result<(), SkipReason<R::Error>> {
+    let mut reader = SnapshotReader::open(disk, &snapshot.path, snapshot.compression)
+        .map_err(SkipReason::Bad)?;
+    while let Some(item) = reader.next_item().map_err(SkipReason::Bad)? {
         match item {
             SnapshotItem::Session(session, timeout_ms) => target.session(session, timeout_ms),
             SnapshotItem::Acl(id, acl) => target.acl(id, &acl),
             SnapshotItem::Node(node) => target.node(&node),
             SnapshotItem::End(trailer) if trailer.end() > end.or(trailer.end()) => {
                 let (path, at) = (snapshot.path.clone(), end.unwrap_or_default());
-                return Err(Unfit::Bad(Error::TooLate { path, at }));
+                return Err(SkipReason::Bad(Error::TooLate { path, at }));
             }
             SnapshotItem::End(mut trailer) => {
                 trailer.digest = trailer.digest.filter(|digest| digest.zxid >= snapshot.zxid);
                 target.snapshot_done(snapshot.zxid, &trailer)
             }
         }
-        .map_err(Unfit::Refused)?;
+        .map_err(SkipReason::Refused)?;
     }
     Ok(())
 }

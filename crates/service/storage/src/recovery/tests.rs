@@ -13,7 +13,7 @@ use wire::{Acls, NodeRecord, StatPersisted, TxnRecord};
 
 /// Records what it was fed. Like a tree, it rejects nodes without a parent.
 #[derive(Debug, Default)]
-struct Fed {
+struct RecordingTarget {
     begun: Vec<Begin>,
     paths: Vec<String>,
     sessions: Vec<i64>,
@@ -23,13 +23,13 @@ struct Fed {
     payloads: Vec<Vec<u8>>,
 }
 
-impl Restore for Fed {
+impl Restore for RecordingTarget {
     type Error = String;
 
     fn begin(&mut self, begin: Begin) -> Result<(), String> {
         let mut begun = std::mem::take(&mut self.begun);
         begun.push(begin);
-        *self = Fed { begun, ..Fed::default() };
+        *self = RecordingTarget { begun, ..RecordingTarget::default() };
         Ok(())
     }
 
@@ -67,18 +67,18 @@ impl Restore for Fed {
 fn recover_with(
     disk: &SimulatedDisk,
     options: RecoveryOptions,
-) -> Result<(Restored, Fed), RestoreError<String>> {
-    let mut fed = Fed::default();
+) -> Result<(Restored, RecordingTarget), RestoreError<String>> {
+    let mut fed = RecordingTarget::default();
     let recovery = Recovery::open(disk.clone(), Dirs::single("/data"), options)?;
     let restored = recovery.restore(&mut fed)?;
     Ok((restored, fed))
 }
 
-fn recover(disk: &SimulatedDisk) -> Result<(Restored, Fed), RestoreError<String>> {
+fn recover(disk: &SimulatedDisk) -> Result<(Restored, RecordingTarget), RestoreError<String>> {
     recover_with(disk, RecoveryOptions::default())
 }
 
-fn storage_error(result: Result<(Restored, Fed), RestoreError<String>>) -> Error {
+fn storage_error(result: Result<(Restored, RecordingTarget), RestoreError<String>>) -> Error {
     match result {
         Err(RestoreError::Storage(error)) => error,
         other => panic!("{other:?}"),
@@ -108,7 +108,7 @@ fn names(disk: &SimulatedDisk) -> Vec<String> {
 }
 
 #[test]
-fn the_newest_snapshot_and_what_follows_it() {
+fn restores_the_newest_snapshot_and_later_records() {
     let disk = disk();
     write_one_by_one(&disk, 1..=5);
     snapshot(&disk, 3, &["", "/a", "/a/b"]);
@@ -124,7 +124,7 @@ fn the_newest_snapshot_and_what_follows_it() {
 }
 
 #[test]
-fn a_bad_snapshot_makes_way_for_an_older_one() {
+fn an_invalid_snapshot_falls_back_to_an_older_one() {
     let disk = disk();
     write_one_by_one(&disk, 1..=5);
     snapshot(&disk, 3, &["", "/a/orphan"]);
@@ -167,7 +167,7 @@ fn logs_without_a_snapshot_are_refused_unless_trusted() {
 }
 
 #[test]
-fn an_empty_directory_is_a_new_database_only_if_someone_says_so() {
+fn an_empty_directory_needs_autocreate_or_the_initialize_marker() {
     let never = RecoveryOptions { create_database: false, ..RecoveryOptions::default() };
     let outcome = |disk: &SimulatedDisk, options| {
         let (restored, fed) = recover_with(disk, options).unwrap();
@@ -186,7 +186,7 @@ fn an_empty_directory_is_a_new_database_only_if_someone_says_so() {
 }
 
 #[test]
-fn directories_are_made_or_missed_and_never_mixed() {
+fn missing_or_mixed_directories_are_detected() {
     let open = |disk: &SimulatedDisk, create_dirs| {
         let dirs = Dirs { data: "/data".into(), log: "/log".into() };
         let options = RecoveryOptions { create_dirs, ..RecoveryOptions::default() };
@@ -222,7 +222,7 @@ fn a_torn_tail_is_cut_once_and_stays_cut() {
 }
 
 #[test]
-fn the_reference_s_directory_is_restored() {
+fn a_zookeeper_directory_is_restored() {
     let disk = SimulatedDisk::default();
     disk.install(&in_dir("log.1"), include_bytes!("../../testdata/digest.log.1"));
     disk.install(&in_dir("snapshot.0"), include_bytes!("../../testdata/digest.snapshot.0"));
@@ -241,7 +241,7 @@ const OPERATIONS: [Operation; 5] =
 
 /// A simulated server on a faulty disk. Tracks which records were appended and which were reported
 /// as durable.
-struct Life {
+struct CrashFixture {
     disk: SimulatedDisk,
     rng: Rng,
     log: TxnLog<SimulatedDisk>,
@@ -256,8 +256,8 @@ struct Life {
     spares_used: usize,
 }
 
-impl Life {
-    fn new(seed: u64, options: LogOptions) -> Life {
+impl CrashFixture {
+    fn new(seed: u64, options: LogOptions) -> CrashFixture {
         let mut rng = Rng::new(seed);
         let mode = *rng.pick(&[MetadataMode::Ordered, MetadataMode::Strict]);
         let disk = SimulatedDisk::new(mode);
@@ -267,7 +267,7 @@ impl Life {
         let options = LogOptions { preallocation, ..options };
         let log = TxnLog::new(disk.clone(), DIR, options);
         let (sizes, synced, ahead, spares_used) = (Vec::new(), 0, None, 0);
-        Life { disk, rng, log, options, sizes, synced, ahead, spares_used }
+        CrashFixture { disk, rng, log, options, sizes, synced, ahead, spares_used }
     }
 
     fn step(&mut self) {
@@ -362,7 +362,7 @@ impl Life {
 fn no_crash_loses_what_was_synced_or_stops_a_recovery() {
     let mut spares_used = 0;
     for seed in 0..3000 {
-        let mut life = Life::new(seed, options());
+        let mut life = CrashFixture::new(seed, options());
         for _ in 0..4 {
             for _ in 0..life.rng.below(40) {
                 life.step();
@@ -375,9 +375,9 @@ fn no_crash_loses_what_was_synced_or_stops_a_recovery() {
 }
 
 #[test]
-fn no_failing_disk_makes_a_false_promise() {
+fn disk_failures_never_lose_acknowledged_records() {
     for seed in 0..2000 {
-        let mut life = Life::new(seed, options());
+        let mut life = CrashFixture::new(seed, options());
         for _ in 0..3 {
             let operation = *life.rng.pick(&OPERATIONS);
             life.disk.fail_after(operation, life.rng.below(20));
@@ -394,7 +394,7 @@ fn no_failing_disk_makes_a_false_promise() {
 fn without_a_mark_a_crash_may_stop_a_recovery_but_loses_nothing() {
     let mut refused = 0;
     for seed in 0..2000 {
-        let mut life = Life::new(seed, LogOptions { durable_mark: false, ..options() });
+        let mut life = CrashFixture::new(seed, LogOptions { durable_mark: false, ..options() });
         for _ in 0..life.rng.below(60) {
             life.step();
         }

@@ -1,6 +1,6 @@
 //! Tests truncations and installs with a crash at every step, and the recovery that follows.
 
-use super::{Nobody, Truncated};
+use super::{NullTarget, Truncated};
 use crate::simulated::{MetadataMode, Operation, SimulatedDisk};
 use crate::testing::{DIR, in_dir, options, payload};
 use crate::{
@@ -180,7 +180,7 @@ fn fail_everywhere(
 }
 
 #[test]
-fn section_8_a_truncation_ends_everything_that_leads_further() {
+fn truncation_removes_later_records_and_snapshots() {
     let cases = [
         (9, "log.1 log.3 log.8 snapshot.0 snapshot.4 snapshot.7"),
         (8, "log.1 log.3 log.8 snapshot.0 snapshot.4 snapshot.7"),
@@ -212,7 +212,7 @@ fn section_8_a_truncation_ends_everything_that_leads_further() {
 }
 
 #[test]
-fn section_8_what_is_not_there_is_not_truncated_to() {
+fn truncation_to_an_unreachable_zxid_changes_nothing() {
     let disk = disk(MetadataMode::Ordered);
     let before = (names(&disk), recover(&disk).unwrap());
     let truncate = |disk: &SimulatedDisk, to| log(disk).truncate(&dirs(), Zxid(to), read());
@@ -238,7 +238,7 @@ fn section_8_what_is_not_there_is_not_truncated_to() {
 }
 
 #[test]
-fn a_snapshot_whose_walk_saw_later_transactions_goes_as_well() {
+fn truncation_removes_a_fuzzy_snapshot_with_later_transactions() {
     let disk = disk(MetadataMode::Ordered);
     snapshot(&disk, Old, 5, Some(7)).unwrap();
     assert_eq!(reach(&disk, 7).unwrap().snapshot, Some(7));
@@ -260,7 +260,7 @@ fn a_snapshot_that_is_being_written_does_not_appear_after_a_truncation() {
 }
 
 #[test]
-fn a_sync_that_was_under_way_says_nothing_of_a_file_of_the_same_name() {
+fn an_earlier_sync_does_not_cover_a_new_file_of_the_same_name() {
     let disk = disk(MetadataMode::Ordered);
     let mut log = log(&disk);
     append(&mut log, Old, 10).unwrap();
@@ -278,7 +278,7 @@ fn a_sync_that_was_under_way_says_nothing_of_a_file_of_the_same_name() {
 }
 
 #[test]
-fn a_crash_within_a_truncation_leaves_a_beginning_from_which_it_can_be_asked_again() {
+fn an_interrupted_truncation_leaves_a_prefix_and_can_be_retried() {
     for to in [2, 4, 5, 8] {
         let truncate = |disk: &SimulatedDisk| {
             log(disk).truncate(&dirs(), Zxid(to), read()).map(|done| {
@@ -307,11 +307,11 @@ fn install(disk: &SimulatedDisk, at: i64) -> Result<TxnLog<SimulatedDisk>, Error
     Ok(log)
 }
 
-const PLACES: [i64; 7] = [0, 4, 6, 9, 20, 0x2_0000_0000, 0x2_0000_0005];
+const INSTALL_ZXIDS: [i64; 7] = [0, 4, 6, 9, 20, 0x2_0000_0000, 0x2_0000_0005];
 
 #[test]
 fn a_crash_within_an_install_leaves_the_old_history_or_the_new_and_never_both() {
-    for at in PLACES {
+    for at in INSTALL_ZXIDS {
         let step = |disk: &SimulatedDisk| {
             let mut log = install(disk, at)?;
             append(&mut log, New, at + 1)?;
@@ -342,8 +342,8 @@ fn a_crash_within_an_install_leaves_the_old_history_or_the_new_and_never_both() 
 }
 
 #[test]
-fn a_received_snapshot_that_goes_bad_does_not_let_the_old_history_in() {
-    for at in PLACES {
+fn a_corrupt_received_snapshot_does_not_restore_the_old_history() {
+    for at in INSTALL_ZXIDS {
         let disk = disk(MetadataMode::Ordered);
         let mut log = install(&disk, at).unwrap();
         append(&mut log, New, at + 1).unwrap();
@@ -394,5 +394,5 @@ fn a_failed_reset_ends_the_log() {
         assert!(matches!(log.append(Zxid(10), &payload(10, 1)), Err(Error::Poisoned)));
         assert!(matches!(log.installed(&dirs(), Zxid(5)), Err(Error::Poisoned)));
     }
-    Nobody.begin(Begin::Empty).unwrap();
+    NullTarget.begin(Begin::Empty).unwrap();
 }

@@ -120,7 +120,7 @@ fn a_failed_sync_loses_what_can_still_be_read() {
 }
 
 #[test]
-fn forks_are_apart_and_crashes_close_files() {
+fn forks_are_independent_and_crashes_close_files() {
     let disk = with_file();
     let fork = disk.fork();
     let mut file = disk.open_rw(Path::new(FILE)).unwrap();

@@ -97,7 +97,7 @@ fn large() -> Contents {
 }
 
 #[test]
-fn an_empty_database_is_the_reference_s_478_bytes() {
+fn an_empty_database_matches_zookeepers_478_bytes() {
     let zeros = "00".repeat(60);
     let config_stat = format!("{}ffffffff{}", "00".repeat(40), "00".repeat(16));
     let text = |s: &str| s.bytes().map(|b| format!("{b:02x}")).collect::<String>();
@@ -174,7 +174,7 @@ fn a_digest_of_the_first_version_is_text() {
 }
 
 #[test]
-fn the_reference_s_snapshots_are_read_and_written_alike() {
+fn zookeeper_snapshots_round_trip() {
     let disk = disk();
     let plain = include_bytes!("../../testdata/digest.snapshot.18");
     disk.install(&in_dir("snapshot.18"), plain);
@@ -224,7 +224,7 @@ fn streams_of_snappy_java_may_be_joined() {
 }
 
 #[test]
-fn no_flipped_bit_and_no_cut_goes_unseen() {
+fn bit_flips_and_truncations_are_detected() {
     for method in METHODS {
         let disk = disk();
         let path = write(&disk, 5, method, &empty_database()).unwrap();

@@ -16,13 +16,13 @@ pub enum Fate {
 /// The nodes to delete whose children are still being listed: at most one per level.
 #[derive(Debug, Default)]
 pub struct Removals {
-    going: Vec<Going>,
+    going: Vec<PendingDelete>,
     /// The number of ephemeral nodes visited.
     pub ephemerals: usize,
 }
 
 #[derive(Debug)]
-struct Going {
+struct PendingDelete {
     path: String,
     version: i32,
     /// Whether an ephemeral node is below it.
@@ -43,7 +43,7 @@ impl Removals {
             }
             Fate::Stays if self.going.is_empty() => {}
             Fate::Stays | Fate::Goes => {
-                self.going.push(Going { path: path.to_owned(), version, is_kept: false });
+                self.going.push(PendingDelete { path: path.to_owned(), version, is_kept: false });
             }
         }
     }
@@ -57,7 +57,7 @@ impl Removals {
 
     /// Finishes the last node, all of whose children have been listed.
     fn close(&mut self, steps: &mut Vec<Step>) {
-        if let Some(Going { path, version, is_kept: false }) = self.going.pop() {
+        if let Some(PendingDelete { path, version, is_kept: false }) = self.going.pop() {
             steps.push(Step::Delete { path, version });
         }
     }

@@ -207,7 +207,7 @@ fn expected_quota(wanted: &Tree, live: &Tree) -> Option<crate::Quota> {
 }
 
 #[test]
-fn what_was_refused_is_planned_again_only_if_it_is_still_needed() {
+fn rejected_step_is_retried_only_if_still_needed() {
     let (mut wanted, mut live) = (tree(), tree());
     let create = |path: &str, data: &'static str| Step::Create {
         path: path.to_owned(),

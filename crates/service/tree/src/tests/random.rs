@@ -332,7 +332,7 @@ proptest! {
     }
 
     #[test]
-    fn section_13_4_a_fuzzy_snapshot_and_the_log_behind_it_give_the_same_tree(
+    fn fuzzy_snapshot_plus_log_replay_gives_the_same_tree(
         before in proptest::collection::vec((1i64..4, op(good_path().boxed())), 0..60),
         during in proptest::collection::vec((1i64..4, op(good_path().boxed()), 0usize..4), 0..60),
         after in proptest::collection::vec((1i64..4, op(good_path().boxed())), 0..20),

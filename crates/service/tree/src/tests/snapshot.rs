@@ -12,7 +12,7 @@ fn node(path: &str, acl_id: i64) -> NodeRecord<'_> {
 }
 
 #[test]
-fn section_9_a_snapshot_that_is_no_tree_is_refused() {
+fn malformed_snapshot_is_rejected() {
     let mut builder = TreeBuilder::new(Config::default());
     assert_eq!(builder.node(&node("/a", -1)), Err(RestoreError::MissingParent("/a".into())));
     builder.node(&node("", -1)).unwrap();
@@ -29,7 +29,7 @@ fn section_9_a_snapshot_that_is_no_tree_is_refused() {
 }
 
 #[test]
-fn section_10_a_snapshots_lists_are_counted_and_the_unused_purged() {
+fn snapshot_acls_are_counted_and_unused_ones_purged() {
     let mut builder = TreeBuilder::new(Config::default());
     builder.acl(5, Acl::open());
     builder.acl(9, Acl::read_only());
@@ -55,7 +55,7 @@ fn section_10_a_snapshots_lists_are_counted_and_the_unused_purged() {
 }
 
 #[test]
-fn section_18_quotas_are_rebuilt_from_the_nodes() {
+fn quotas_are_rebuilt_from_the_nodes() {
     let mut builder = TreeBuilder::new(Config::default());
     for path in ["", "/a", "/a/b", "/zookeeper", "/zookeeper/quota", "/zookeeper/quota/a"] {
         builder.node(&node(path, -1)).unwrap();
@@ -110,7 +110,7 @@ fn large_nodes_end_a_batch() {
 }
 
 #[test]
-fn section_9_walks_do_not_disturb_each_other_and_deletes_move_all_of_them() {
+fn walks_are_independent_and_deletes_advance_all_cursors() {
     let mut tree = tree();
     ["/c", "/b", "/a"].iter().zip(1..).for_each(|(path, zxid)| {
         apply(&mut tree, zxid, &create(path));
@@ -132,7 +132,7 @@ fn section_9_walks_do_not_disturb_each_other_and_deletes_move_all_of_them() {
 }
 
 #[test]
-fn a_walk_does_not_go_on_over_another_tree() {
+fn walk_cannot_continue_on_another_tree() {
     let mut walk = tree().begin_walk();
     let other = tree();
     drop(other.begin_walk());

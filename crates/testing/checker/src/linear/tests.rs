@@ -59,7 +59,7 @@ fn overlapping_calls_may_take_effect_in_either_order() {
 }
 
 #[test]
-fn a_read_behind_a_write_shows_it() {
+fn read_after_a_write_must_see_it() {
     assert!(!holds(&[call(Write(1), 0, 1), call(Read(0), 2, 3)]));
     assert!(!holds(&[call(Write(1), 0, 1), call(Write(2), 2, 3), call(Read(1), 4, 5)]));
     assert!(!holds(&[call(Swap(0, 1, true), 0, 1), call(Swap(0, 2, true), 0, 1)]));
@@ -77,14 +77,14 @@ fn a_lost_call_takes_effect_late_or_never_and_not_early() {
 }
 
 #[test]
-fn the_message_names_what_cannot_be() {
+fn verdict_names_the_impossible_call() {
     let calls = [call(Write(1), 0, 1), call(Read(0), 2, 3)];
     let Verdict::Not(why) = linearize(&Register, 0, &calls, 100) else { panic!("it passed") };
     assert!(why.contains("after 1 of 2 in 1") && why.contains("Read(0)"), "{why}");
 }
 
 #[test]
-fn a_search_that_takes_too_long_says_so() {
+fn search_over_the_limit_is_undecided() {
     let calls: Vec<_> = (0..20).map(|n| call(Write(n), 0, 100)).collect();
     let calls = [calls, vec![call(Read(99), 1, 2)]].concat();
     assert_eq!(linearize(&Register, 0, &calls, 1000), Verdict::Undecided(1000));
@@ -111,7 +111,7 @@ fn by_force(calls: &[Call<Action>], done: &mut Vec<usize>, state: u8) -> bool {
 }
 
 #[test]
-fn small_histories_are_judged_as_by_trying_all_orders() {
+fn search_agrees_with_brute_force_on_small_histories() {
     let mut rng = Rng::new(1);
     let mut verdicts = [0, 0];
     for _ in 0..20_000 {

@@ -65,7 +65,7 @@ impl World {
         let is_lost = matches!(asked, Asked::Write(_)) && self.rng.one_in(lost);
         let answer = if is_lost { Answer::Unknown } else { answer };
         let operation = Operation { group, asked, invoked, returned, answer, zxid: self.zxid };
-        self.hear(session, operation, is_lost);
+        self.record_operation(session, operation, is_lost);
     }
 
     fn read(&mut self, group: usize) -> (Asked, Answer) {
@@ -111,7 +111,7 @@ impl World {
         Write { register, version, value: Some(self.value) }
     }
 
-    fn hear(&mut self, session: usize, operation: Operation, is_lost: bool) {
+    fn record_operation(&mut self, session: usize, operation: Operation, is_lost: bool) {
         let log = &mut self.registers.sessions[session];
         let watched = &mut self.watched[session];
         let changed = |(register, since): (&(usize, usize), &i64)| {
@@ -133,7 +133,7 @@ impl World {
 }
 
 #[test]
-fn a_hundred_thousand_calls_with_lost_ones_are_linearizable() {
+fn large_history_with_lost_writes_is_linearizable() {
     let history = World::new(7).run(120_000, 50);
     let held = judge_registers(&history, Reads::All).unwrap();
     assert_eq!(held.operations, 120_000);
@@ -220,7 +220,7 @@ fn rule(sessions: &[(&[Operation], &[usize])]) -> &'static str {
 }
 
 #[test]
-fn a_session_never_sees_less_than_before() {
+fn session_never_sees_an_older_state() {
     let writer = [write(1, 1, (0, 1), 10), write(2, 2, (2, 3), 11)];
     let reads = [read(2, 2, 11, (4, 5), 11), read(1, 1, 10, (6, 7), 11)];
     assert_eq!(rule(&[(&writer, &[]), (&reads, &[])]), "session.stale");
@@ -265,7 +265,7 @@ fn zxids_of_writes_follow_the_clock() {
 }
 
 #[test]
-fn nobody_reads_what_nobody_wrote() {
+fn read_of_an_unwritten_value_is_a_violation() {
     assert_eq!(rule(&[(&[read(3, 1, 10, (0, 1), 10)], &[])]), "registers.made_up");
     let early = [read(1, 1, 10, (0, 1), 10)];
     assert_eq!(rule(&[(&[write(1, 1, (2, 3), 10)], &[]), (&early, &[])]), "registers.made_up");

@@ -52,7 +52,7 @@ impl Front {
 
     /// Kills a server, makes a server lose its session, or fails PostgreSQL over. The first three
     /// calls inject one of each.
-    pub(super) fn strike(
+    pub(super) fn inject_fault(
         &mut self,
         count: usize,
         postgres: &mut Server,

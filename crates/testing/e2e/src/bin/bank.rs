@@ -35,7 +35,7 @@ fn main() -> Result<()> {
         }
         [number, servers, postgres, mariadb] => {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-            runtime.block_on(e2e::bank::tell(number.parse()?, servers, postgres, mariadb))
+            runtime.block_on(e2e::bank::run_teller(number.parse()?, servers, postgres, mariadb))
         }
         _ => bail!("a teller has four arguments"),
     }

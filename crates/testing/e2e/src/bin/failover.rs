@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use clap::Parser;
-use e2e::recovery::{Loss, Subject, middle_and_worst};
+use e2e::recovery::{Loss, Subject, median_and_worst};
 use e2e::servers::{Config, Kind};
 use std::time::Duration;
 
@@ -70,7 +70,7 @@ fn config(Arguments { tick, lines: more, .. }: &Arguments) -> Config {
 
 fn row(kind: &Kind, what: &str, mut times: Vec<Duration>) -> Result<String> {
     times.sort();
-    let (median, worst) = middle_and_worst(&times)?;
+    let (median, worst) = median_and_worst(&times)?;
     let ms = |time: Duration| format!("{:.1} ms", 1000.0 * time.as_secs_f64());
     let kind = kind.to_string();
     Ok(format!("{kind:<8} {what:<28} {:>10} {:>10}", ms(median), ms(worst)))

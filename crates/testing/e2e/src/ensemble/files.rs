@@ -1,6 +1,6 @@
 //! The `zoo.cfg` and the binary with which a member starts.
 
-use super::{Ensemble, Member};
+use super::{Ensemble, EnsembleMember};
 use anyhow::Result;
 use std::fmt::Write;
 use std::fs;
@@ -23,7 +23,7 @@ impl Ensemble {
     /// The server line for member `n` in `zoo.cfg`.
     #[must_use]
     pub fn server_line(&self, n: usize) -> String {
-        let member @ Member { quorum_port, election_port, role, .. } = &self.members[n];
+        let member @ EnsembleMember { quorum_port, election_port, role, .. } = &self.members[n];
         let suffix = if *role == PeerType::Observer { ":observer" } else { "" };
         format!("server.{}={}:{quorum_port}:{election_port}{suffix}", n + 1, member.host())
     }

@@ -154,12 +154,12 @@ impl Generator {
             80..84 => vec![self.authenticate(slot)],
             84..87 => vec![self.lose(slot, Step::Drop { slot })],
             87 => {
-                let requests = self.last_words(slot, OpCode::CloseSession.number());
+                let requests = self.final_request(slot, OpCode::CloseSession.number());
                 vec![self.lose(slot, requests)]
             }
             88..90 => {
                 let op = *self.rng.pick(self.dialect.fatal_operations());
-                let requests = self.last_words(slot, op);
+                let requests = self.final_request(slot, op);
                 vec![self.lose(slot, requests)]
             }
             90 => {
@@ -203,7 +203,7 @@ impl Generator {
         requests
     }
 
-    fn last_words(&mut self, slot: Slot, op: i32) -> Step {
+    fn final_request(&mut self, slot: Slot, op: i32) -> Step {
         let request = Request { op, xid: None, values: vec![Value::Int(0)], cut: 0 };
         Step::Last { slot, requests: vec![request] }
     }
@@ -360,7 +360,7 @@ mod tests {
     use crate::program::Program;
 
     #[test]
-    fn a_seed_gives_one_program_and_its_text_gives_it_back() {
+    fn generation_is_deterministic_and_text_round_trips() {
         for seed in 0..20 {
             let made = program(seed, Dialect::Since39);
             assert_eq!(made, program(seed, Dialect::Since39));

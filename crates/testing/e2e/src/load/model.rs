@@ -8,7 +8,7 @@ use wire::{ErrorCode, OpCode};
 
 /// The expected state of a znode. A zxid is `None` if the write that set it got no reply.
 #[derive(Clone, Debug)]
-struct Known {
+struct ExpectedNode {
     data: Vec<u8>,
     acl: usize,
     owner: i64,
@@ -26,7 +26,7 @@ struct Known {
 #[derive(Clone, Debug)]
 pub(super) struct Model {
     base: String,
-    nodes: BTreeMap<String, Known>,
+    nodes: BTreeMap<String, ExpectedNode>,
 }
 
 type Applied<T> = Result<T, ErrorCode>;
@@ -35,7 +35,7 @@ impl Model {
     /// A subtree with only its root, created at `zxid` with an open ACL.
     #[must_use]
     pub(super) fn new(base: &str, zxid: i64) -> Model {
-        let root = Known::new(Vec::new(), 0, 0, Some(zxid));
+        let root = ExpectedNode::new(Vec::new(), 0, 0, Some(zxid));
         Model { base: base.to_owned(), nodes: BTreeMap::from([(base.to_owned(), root)]) }
     }
 
@@ -109,7 +109,7 @@ impl Model {
             return Err(ErrorCode::NoChildrenForEphemerals);
         }
         let owner = if ephemeral { session } else { 0 };
-        self.nodes.insert(path.clone(), Known::new(data.to_vec(), acl, owner, zxid));
+        self.nodes.insert(path.clone(), ExpectedNode::new(data.to_vec(), acl, owner, zxid));
         let parent = self.nodes.get_mut(parent_path).ok_or(ErrorCode::NoNode)?;
         parent.created += 1;
         parent.children += 1;
@@ -195,11 +195,11 @@ impl Model {
     }
 }
 
-impl Known {
-    fn new(data: Vec<u8>, acl: usize, owner: i64, zxid: Option<i64>) -> Known {
+impl ExpectedNode {
+    fn new(data: Vec<u8>, acl: usize, owner: i64, zxid: Option<i64>) -> ExpectedNode {
         let (version, aversion, created, children) = (0, 0, 0, 0);
         let (czxid, mzxid, pzxid) = (zxid, zxid, zxid);
-        Known { data, acl, owner, version, aversion, created, children, czxid, mzxid, pzxid }
+        ExpectedNode { data, acl, owner, version, aversion, created, children, czxid, mzxid, pzxid }
     }
 
     fn matches(&self, node: &Znode, floor: i64) -> bool {
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_a_session_takes_its_nodes_alone() {
+    fn closing_a_session_deletes_only_its_own_nodes() {
         let mut model = Model::new("/w", 1);
         model.apply(&create("/w/mine", 1), 5, Some(2));
         model.apply(&create("/w/other", 1), 6, Some(3));

@@ -143,7 +143,7 @@ impl Outcome {
     ///
     /// # Errors
     /// If the reply does not match.
-    pub(super) fn judge(&self, header: ReplyHeader, body: &[u8]) -> Result<()> {
+    pub(super) fn check_reply(&self, header: ReplyHeader, body: &[u8]) -> Result<()> {
         let expected = if let Outcome::Failed(err) = self { *err } else { 0 };
         ensure!(header.err == expected, "err={}, not {expected}", header.err);
         match self {

@@ -50,9 +50,9 @@ impl Load {
         self.collect()?;
         self.move_to(&ensemble.addresses())?;
         let address = *self.rng.pick(&sound(ensemble)?);
-        let tree = patiently(|| read_synced_tree(address))?;
+        let tree = with_retries(|| read_synced_tree(address))?;
         self.check(&tree)?;
-        patiently(|| self.check_numbers(address))?;
+        with_retries(|| self.check_numbers(address))?;
         for worker in &mut self.workers {
             if self.rng.percent(CLOSES_PERCENT) {
                 worker.close().with_context(|| worker.base.clone())?;
@@ -90,11 +90,11 @@ impl Load {
     }
 
     fn check_trees(&mut self, addresses: &[SocketAddr]) -> Result<()> {
-        let mut first = patiently(|| read_synced_tree(addresses[0]))?;
+        let mut first = with_retries(|| read_synced_tree(addresses[0]))?;
         self.check(&first)?;
         first.remove(OWN_NODE);
         for address in addresses {
-            let mut tree = patiently(|| read_synced_tree(*address))?;
+            let mut tree = with_retries(|| read_synced_tree(*address))?;
             tree.remove(OWN_NODE);
             if let Some(difference) = tree::difference(&first, &tree) {
                 bail!("{} and {address} differ: {difference}", addresses[0]);
@@ -111,7 +111,7 @@ fn sound(ensemble: &Ensemble) -> Result<Vec<SocketAddr>> {
     let mut addresses = Vec::new();
     for n in ensemble.running() {
         let address = ensemble.address(n);
-        if ensemble.kind(n).is_ours() || patiently(|| wrong_digests(address))? == 0 {
+        if ensemble.kind(n).is_ours() || with_retries(|| wrong_digests(address))? == 0 {
             addresses.push(address);
         }
     }
@@ -127,7 +127,7 @@ fn wrong_digests(address: SocketAddr) -> Result<u64> {
 }
 
 /// Retries an attempt until it succeeds or [`READ_TIME_MAX`] has passed.
-fn patiently<T>(mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
+fn with_retries<T>(mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
     let deadline = Instant::now() + READ_TIME_MAX;
     loop {
         match attempt() {

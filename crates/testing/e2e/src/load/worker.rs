@@ -18,7 +18,7 @@ use wire::ReplyHeader;
 
 /// Whether a worker's session still exists, as far as the worker knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Standing {
+enum SessionStatus {
     /// The session must exist.
     Open,
     /// The worker asked to close the session and got no reply, so it may or may not exist.
@@ -40,7 +40,7 @@ pub struct Worker {
     pub(super) acknowledged: usize,
     model: Model,
     dialect: Dialect,
-    standing: Standing,
+    standing: SessionStatus,
     /// Writes that were sent and have no reply yet.
     pending: VecDeque<Op>,
     rng: Rng,
@@ -71,7 +71,7 @@ impl Worker {
             acknowledged: 0,
             model: Model::new(base, zxid),
             dialect,
-            standing: Standing::Ended,
+            standing: SessionStatus::Ended,
             pending: VecDeque::new(),
             rng,
             names: Vec::new(),
@@ -93,12 +93,12 @@ impl Worker {
             let again = Hello { again: true, ..Hello::new_session() };
             self.client.connect(address, &again, &[])?;
             match self.standing {
-                Standing::Open => {
+                SessionStatus::Open => {
                     ensure!(self.client.is_connected(), "session {before:#x} is lost");
                     ensure!(self.session() == before, "another session than {before:#x}");
                 }
-                Standing::Unclear => {}
-                Standing::Ended => {
+                SessionStatus::Unclear => {}
+                SessionStatus::Ended => {
                     ensure!(!self.client.is_connected(), "session {before:#x} is back");
                 }
             }
@@ -108,7 +108,7 @@ impl Worker {
             self.client.connect(address, &Hello::new_session(), &[])?;
             ensure!(self.client.is_connected(), "no session");
         }
-        self.standing = Standing::Open;
+        self.standing = SessionStatus::Open;
         Ok(())
     }
 
@@ -145,7 +145,7 @@ impl Worker {
         let items = self.client.drain()?;
         items.into_iter().try_for_each(|item| self.take(item))?;
         if self.pending.contains(&Op::Close) {
-            self.standing = Standing::Unclear;
+            self.standing = SessionStatus::Unclear;
         }
         Ok(())
     }
@@ -171,11 +171,11 @@ impl Worker {
         self.acknowledged += 1;
         let session = self.session();
         let outcome = self.model.apply(op, session, Some(header.zxid));
-        outcome.judge(header, body)?;
+        outcome.check_reply(header, body)?;
         if let Op::Return(name) = op {
             self.absent.insert(name.clone());
         } else if *op == Op::Close {
-            self.standing = Standing::Ended;
+            self.standing = SessionStatus::Ended;
         } else if outcome == Outcome::Drawn {
             let path = Reader::new(body).string()?.context("no path")?;
             self.drawn.push((number(&path)?, header.zxid));
@@ -198,7 +198,7 @@ impl Worker {
     /// new session is opened.
     pub(super) fn move_to(&mut self, addresses: &[SocketAddr]) -> Result<()> {
         let deadline = Instant::now() + MOVE_TIME_MAX;
-        let again = self.standing == Standing::Open;
+        let again = self.standing == SessionStatus::Open;
         let before = self.session();
         if self.rng.one_in(2) {
             self.client.drop_connection()?;
@@ -219,7 +219,7 @@ impl Worker {
         }
         drop(old);
         ensure!(!again || self.session() == before, "another session than {before:#x}");
-        self.standing = Standing::Open;
+        self.standing = SessionStatus::Open;
         Ok(())
     }
 
@@ -230,8 +230,8 @@ impl Worker {
         let (header, body) = tree::replies(items, 1)?.remove(0);
         self.model.apply(&Op::Close, session, Some(header.zxid));
         self.last_zxid = header.zxid;
-        self.standing = Standing::Ended;
-        Outcome::Done.judge(header, &body)
+        self.standing = SessionStatus::Ended;
+        Outcome::Done.check_reply(header, &body)
     }
 
     /// Determines which unanswered writes were applied. They must be a prefix of the writes in the

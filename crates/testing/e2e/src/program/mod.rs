@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_back() {
+    fn program_text_round_trips() {
         let text = "connect 0 new timeout=40000 password=right seen=zero form=new\n  \
                     create \"/a\\\"\\n\\u{1}\" x00ff i1 i31 \"world\" \"anyone\" i0 cut=2\n\
                     burst 0\n  set_watches @-8 z-3 i1 \"/a\" i0 null\n  \

@@ -113,7 +113,7 @@ impl Load {
         }
         for n in 0..ensemble.size() {
             let address = ensemble.address(n);
-            let session = ensemble.inside(n, || self.read_patiently(address));
+            let session = ensemble.inside(n, || self.read_with_retries(address));
             sessions.push(session.with_context(|| format!("member {}", n + 1))?);
         }
         let groups = vec![self.shape.size; self.shape.groups];
@@ -121,7 +121,7 @@ impl Load {
     }
 
     /// Retries [`Load::read_all`] if an election interrupts it.
-    fn read_patiently(&self, address: SocketAddr) -> Result<Session> {
+    fn read_with_retries(&self, address: SocketAddr) -> Result<Session> {
         let deadline = Instant::now() + SERVE_TIME_MAX;
         loop {
             match self.read_all(address) {

@@ -23,7 +23,7 @@ fn run(address: &str, options: &[&str], command: &str) -> Result<String> {
 
 #[test]
 #[ignore = "needs the C client"]
-fn it_is_served_by_tls() -> Result<()> {
+fn c_client_connects_over_tls() -> Result<()> {
     let folder = repository().join("crates/security/tls/testdata");
     let file = |name: &str| folder.join(name).display().to_string();
     let port = free_port()?;
@@ -44,7 +44,7 @@ fn it_is_served_by_tls() -> Result<()> {
 
 #[test]
 #[ignore = "needs the C client"]
-fn it_logs_in_by_a_password() -> Result<()> {
+fn c_client_authenticates_with_digest_md5() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let file = |name: &str, text: &str| -> Result<String> {
         let path = folder.path().join(name);

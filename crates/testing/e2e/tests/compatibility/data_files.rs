@@ -190,18 +190,18 @@ fn chain(compression: &str, seed: u64) -> Result<()> {
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn files_change_hands() {
+fn data_files_are_interchangeable() {
     chain("", 1).unwrap();
 }
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn files_with_gzip_snapshots_change_hands() {
+fn data_files_with_gzip_snapshots_are_interchangeable() {
     chain("gz", 2).unwrap();
 }
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn files_with_snappy_snapshots_change_hands() {
+fn data_files_with_snappy_snapshots_are_interchangeable() {
     chain("snappy", 3).unwrap();
 }

@@ -122,7 +122,7 @@ fn is_container(client: &mut Client, path: &str) -> Result<()> {
 }
 
 #[test]
-fn a_time_to_live_with_the_flags_of_another_kind_is_refused() {
+fn create_ttl_with_non_ttl_flags_is_refused() {
     check(|_, client| {
         for flags in 0..=4 {
             // The other create modes are stored with a negative TTL, and the reference accepts one.
@@ -165,7 +165,7 @@ fn a_container_with_other_flags_is_a_container() {
 }
 
 #[test]
-fn what_only_servers_may_ask_for_ends_the_connection() {
+fn server_only_opcodes_close_the_connection() {
     check(|server, client| {
         let container = Request::new(OpCode::DeleteContainer, vec![text("/before")]);
         ensure!(ask_to_end(client, container)? == UNIMPLEMENTED);
@@ -177,7 +177,7 @@ fn what_only_servers_may_ask_for_ends_the_connection() {
 }
 
 #[test]
-fn a_truncated_write_has_a_place_in_the_order_of_its_own() {
+fn a_truncated_write_gets_its_own_zxid() {
     check(|_, client| {
         let mut last = client.last_zxid;
         let set = vec![text("/before"), Value::Bytes(b"data".to_vec()), Value::Int(-1)];
@@ -204,7 +204,7 @@ fn a_truncated_write_has_a_place_in_the_order_of_its_own() {
 }
 
 #[test]
-fn a_quota_that_is_no_text_of_one_stops_nothing() {
+fn a_malformed_quota_does_not_block_writes() {
     check(|server, client| {
         let mut quotas = supervisor(server.address())?;
         let texts = ["garbage", "count=x,bytes=y", "", "=,=,=", "count=99999999999999999999"];
@@ -225,7 +225,7 @@ fn a_quota_that_is_no_text_of_one_stops_nothing() {
 }
 
 #[test]
-fn a_wrong_password_does_not_cost_the_owner_its_connection() {
+fn a_wrong_password_does_not_disconnect_the_session_owner() {
     check(|server, owner| {
         let session = owner.session.clone().context("no session")?;
         let mut thief = Client::of(session.clone());
@@ -242,7 +242,7 @@ fn a_wrong_password_does_not_cost_the_owner_its_connection() {
 }
 
 #[test]
-fn the_root_has_one_name_in_a_batch() {
+fn pipelined_writes_to_the_root_and_its_children_are_consistent() {
     check(|_, client| {
         let set = |path| {
             let values = vec![text(path), Value::Bytes(b"root".to_vec()), Value::Int(-1)];
@@ -287,7 +287,7 @@ fn multi(client: &mut Client, operations: Vec<Request>) -> Result<Vec<i32>> {
 }
 
 #[test]
-fn a_multi_does_not_let_through_what_is_refused_alone() {
+fn a_multi_rejects_operations_that_are_invalid_alone() {
     check(|_, client| {
         let good = || create_with(OpCode::Create, "/good", 0);
         for ttl in [3_600_000, -1] {
@@ -332,7 +332,7 @@ fn end(connection: &mut Connection) -> Result<Vec<u8>> {
 }
 
 #[test]
-fn lengths_that_no_frame_has_end_the_connection() {
+fn invalid_frame_lengths_close_the_connection() {
     check(|server, client| {
         for length in [-1, i32::MIN, i32::MAX, 0x0010_0000, 0x7f00_0000] {
             let mut connection = server.connect()?;
@@ -352,7 +352,7 @@ fn lengths_that_no_frame_has_end_the_connection() {
 }
 
 #[test]
-fn lengths_inside_a_request_are_not_believed() {
+fn invalid_lengths_inside_a_request_are_rejected() {
     check(|server, _| {
         for length in [-2, i32::MIN, i32::MAX, 1_000_000] {
             for op in [OpCode::Create, OpCode::SetData, OpCode::GetData, OpCode::SetWatches] {
@@ -372,7 +372,7 @@ fn lengths_inside_a_request_are_not_believed() {
 }
 
 #[test]
-fn connections_that_say_nothing_or_half_keep_nobody_waiting() {
+fn idle_and_partial_connections_do_not_block_other_clients() {
     check(|server, client| {
         let mut hello = Vec::new();
         jute::Writer::new(&mut hello).int(0).long(0).int(30_000).long(0).buffer(Some(&[0; 16]));

@@ -23,7 +23,7 @@ fn campaign() -> Campaign {
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn clients_cannot_tell_us_from_the_reference() {
+fn random_programs_match_the_reference() {
     let campaign = campaign();
     let report = campaign.run(|_| ()).expect("both servers start");
     if let Some(failure) = &report.failure {
@@ -62,7 +62,7 @@ fn kept_programs_agree() {
 /// and TTL nodes disabled.
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn a_server_that_behaves_otherwise_is_found_out() {
+fn a_differently_configured_server_is_detected() {
     let kind = reference();
     let start = |profile: &Profile| Server::start(kind.clone(), profile.config()).unwrap();
     let mut pair = Pair { reference: start(&PROFILES[0]), subject: start(&PROFILES[1]) };

@@ -21,7 +21,7 @@ const ROUNDS: i32 = 25;
 fn session(ensemble: &Ensemble, n: usize, reads: &str) -> Result<Client> {
     let mut client = Client::default();
     let hello = Hello::new_session();
-    let items = client.connect(ensemble.address(n), &hello, &[wish(reads)])?;
+    let items = client.connect(ensemble.address(n), &hello, &[read_mode_request(reads)])?;
     match &items[..] {
         [Item::Hello(_), Item::Reply { header, .. }, Item::Barrier(_)] if header.err == 0 => {
             Ok(client)
@@ -32,7 +32,7 @@ fn session(ensemble: &Ensemble, n: usize, reads: &str) -> Result<Client> {
 
 /// The request with which a client chooses how its reads are served: an addAuth with the scheme
 /// `reads`.
-fn wish(reads: &str) -> Request {
+fn read_mode_request(reads: &str) -> Request {
     let data = Value::Bytes(reads.as_bytes().to_vec());
     let values = vec![Value::Int(0), Value::Text("reads".to_owned()), data];
     Request::new(OpCode::Auth, values).with_xid(wire::xid::AUTH)
@@ -107,7 +107,7 @@ fn reads_at_a_member_that_lags(members: &[(Kind, PeerType)]) -> Result<()> {
 }
 
 #[test]
-fn a_linearizable_read_shows_what_was_acknowledged_wherever_it_is_asked() {
+fn linearizable_reads_see_acknowledged_writes_on_every_member() {
     let members = [(OURS, Participant), (OURS, Participant), (OURS, Participant), (OURS, Observer)];
     reads_at_a_member_that_lags(&members).unwrap();
 }
@@ -120,7 +120,7 @@ fn over_raft_a_linearizable_read_shows_what_was_acknowledged() {
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn a_linearizable_read_is_one_under_a_leader_of_theirs_too() {
+fn reads_are_linearizable_under_a_zookeeper_leader() {
     let members = [(OURS, Participant), (JAVA, Participant), (JAVA, Participant), (OURS, Observer)];
     reads_at_a_member_that_lags(&members).unwrap();
 }
@@ -156,14 +156,14 @@ fn has_no_quorum(kind: Kind) -> Result<()> {
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn a_server_of_theirs_refuses_to_promise_it_and_ours_what_it_does_not_know() {
+fn zookeeper_rejects_linearizable_mode_and_quorate_rejects_unknown_modes() {
     let mut ensemble = Ensemble::new(&[OURS, JAVA], faults::config()).unwrap();
     ensemble.start_all().unwrap();
     for (n, reads) in [(0, "sometimes"), (1, "linearizable")] {
         let mut client = Client::default();
         let (address, hello) = (ensemble.address(n), Hello::new_session());
         client.connect(address, &hello, &[]).unwrap();
-        let items = client.exchange_to_end(&[wish(reads)]).unwrap();
+        let items = client.exchange_to_end(&[read_mode_request(reads)]).unwrap();
         let [Item::Reply { header, .. }, Item::Closed] = &items[..] else { panic!("{items:?}") };
         assert_eq!(header.err, ErrorCode::AuthFailed.number(), "member {}", n + 1);
     }

@@ -329,13 +329,13 @@ fn check(kinds: [Kind; 3], upgrading: bool) -> Result<()> {
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn local_sessions_are_upgraded_where_ours_leads() {
+fn local_sessions_are_upgraded_under_a_quorate_leader() {
     check([JAVA, OURS, OURS], true).unwrap();
 }
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn local_sessions_are_upgraded_where_theirs_leads() {
+fn local_sessions_are_upgraded_under_a_zookeeper_leader() {
     check([OURS, JAVA, JAVA], true).unwrap();
 }
 
@@ -346,12 +346,12 @@ fn local_sessions_are_upgraded_over_raft() {
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn local_sessions_stay_local_where_ours_leads() {
+fn local_sessions_stay_local_under_a_quorate_leader() {
     check([JAVA, OURS, OURS], false).unwrap();
 }
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn local_sessions_stay_local_where_theirs_leads() {
+fn local_sessions_stay_local_under_a_zookeeper_leader() {
     check([OURS, JAVA, JAVA], false).unwrap();
 }

@@ -134,7 +134,7 @@ fn observe(ensemble: &mut Ensemble, of: usize) -> Result<Vec<String>> {
     let values = vec![text("/mine"), Value::Bytes(Vec::new()), Value::Raw(acl), Value::Int(1)];
     let (err, _) = ask(&mut writer, Request::new(OpCode::Create, values))?;
     ensure!(err == 0, "the session is not upgraded: {err}");
-    let everybodys = writer.session.clone().context("no session")?;
+    let global_session = writer.session.clone().context("no session")?;
     for other in (0..3).filter(|other| *other != of) {
         ensemble.kill(other)?;
     }
@@ -146,7 +146,7 @@ fn observe(ensemble: &mut Ensemble, of: usize) -> Result<Vec<String>> {
         seen.push(format!("{form:?} {outcome}"));
     }
     let again = |form| Hello { again: true, ..hello(form) };
-    let outcome = connect(&mut Client::of(everybodys), address, &again(Form::ReadOnly))?;
+    let outcome = connect(&mut Client::of(global_session), address, &again(Form::ReadOnly))?;
     seen.push(format!("a global session {outcome}"));
     let mut client = Client::default();
     let outcome = connect(&mut client, address, &hello(Form::ReadOnly))?;
@@ -240,22 +240,22 @@ fn check(kinds: [Kind; 3], of: usize) -> Result<()> {
 }
 
 #[test]
-fn ours_reads_on_without_a_quorum() {
+fn a_follower_serves_reads_without_a_quorum() {
     check([OURS, OURS, OURS], 0).unwrap();
 }
 
 #[test]
-fn a_leader_of_ours_reads_on_without_a_quorum() {
+fn a_leader_serves_reads_without_a_quorum() {
     check([OURS, OURS, OURS], 2).unwrap();
 }
 
 #[test]
-fn over_raft_a_leader_reads_on_without_a_quorum() {
+fn a_raft_leader_serves_reads_without_a_quorum() {
     check([RAFT, RAFT, RAFT], 2).unwrap();
 }
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn theirs_reads_on_just_so() {
+fn zookeeper_has_the_same_read_only_behaviour() {
     check([JAVA, OURS, OURS], 0).unwrap();
 }

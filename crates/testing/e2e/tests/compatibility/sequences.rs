@@ -57,7 +57,7 @@ fn delete(client: &mut Client, path: &str) -> Result<()> {
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn a_leader_of_ours_gives_no_number_twice_and_members_of_both_kinds_agree() {
+fn sequence_numbers_are_not_reused_at_the_limit_in_a_mixed_ensemble() {
     numbers_end().unwrap();
 }
 

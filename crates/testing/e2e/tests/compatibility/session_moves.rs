@@ -145,7 +145,7 @@ fn visit(ensemble: &Ensemble) -> Result<()> {
 }
 
 /// Checks that nothing can be written on the old connection of a session that has moved.
-fn write_behind_a_move(ensemble: &Ensemble) -> Result<()> {
+fn write_after_a_move(ensemble: &Ensemble) -> Result<()> {
     let addresses = ensemble.addresses();
     for (from, to) in [(0, 1), (1, 0), (0, 2), (2, 0)] {
         let mut old = open(addresses[from], 30_000)?;
@@ -190,13 +190,13 @@ fn expire(ensemble: &Ensemble) -> Result<()> {
 fn all(kinds: [Kind; 3]) -> Result<()> {
     let ensemble = ensemble(kinds)?;
     visit(&ensemble)?;
-    write_behind_a_move(&ensemble)?;
+    write_after_a_move(&ensemble)?;
     expire(&ensemble)
 }
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn sessions_move_where_ours_leads() {
+fn sessions_move_under_a_quorate_leader() {
     all([reference(), OURS, OURS]).unwrap();
 }
 
@@ -207,6 +207,6 @@ fn sessions_move_over_raft() {
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn sessions_move_where_theirs_leads() {
+fn sessions_move_under_a_zookeeper_leader() {
     all([reference(), OURS, reference()]).unwrap();
 }

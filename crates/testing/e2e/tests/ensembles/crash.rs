@@ -108,7 +108,7 @@ impl Watcher {
     }
 
     /// Checks that each event belongs to a watch that is set, and removes the watch.
-    fn hear(&mut self, items: Vec<Item>) -> Result<()> {
+    fn consume_events(&mut self, items: Vec<Item>) -> Result<()> {
         for event in events(items)? {
             let watch = match event.0 {
                 1 => vec![Watch::Exist],
@@ -167,7 +167,7 @@ impl Watcher {
         ensure!(unique.len() == found.len(), "an event came twice: {found:?}");
         ensure!(unique == expected, "missed since {since}: {expected:?}, events: {unique:?}");
         self.missed += found.len();
-        self.hear(items)
+        self.consume_events(items)
     }
 }
 
@@ -231,10 +231,10 @@ fn round(
     let short = expires.then(|| mortal(server, &path)).transpose()?;
     // In half of the rounds the watcher has no connection, and misses all events.
     let items = if rng.one_in(2) { watcher.client.drop_connection()? } else { Vec::new() };
-    watcher.hear(items)?;
+    watcher.consume_events(items)?;
     load.run_to_end_of(server, WRITES, End::Kill)?;
     let items = watcher.client.drain()?;
-    watcher.hear(items)?;
+    watcher.consume_events(items)?;
     drop(short);
     server.start_again()?;
     let tree = read_tree(server.address())?;
@@ -251,7 +251,7 @@ fn round(
 }
 
 #[test]
-fn nothing_acknowledged_is_lost_and_nothing_ended_comes_back() {
+fn crashes_lose_no_acknowledged_write_and_revive_no_session() {
     let seed = number_from("E2E_SEED", 1);
     let mut rng = Rng::new(seed);
     let mut server = Server::start(Kind::QUORATE, config()).unwrap();
@@ -278,7 +278,7 @@ fn nothing_acknowledged_is_lost_and_nothing_ended_comes_back() {
 
 /// The test above relies on this: as long as the server runs, no event is missing.
 #[test]
-fn every_change_is_heard_while_the_server_runs() {
+fn every_change_triggers_its_watch_while_the_server_runs() {
     let mut server = Server::start(Kind::QUORATE, config()).unwrap();
     let mut client = supervisor(server.address()).unwrap();
     create(&mut client, "/w0", "").unwrap();
@@ -298,7 +298,7 @@ fn every_change_is_heard_while_the_server_runs() {
 
 /// The checks must fail if the server forgets an acknowledged write.
 #[test]
-fn a_lost_write_is_found_out() {
+fn a_lost_write_is_detected() {
     let mut server = Server::start(Kind::QUORATE, config()).unwrap();
     let mut load = Load::start(server.address(), 3, WORKERS, Dialect::Since39).unwrap();
     let before = read_tree(server.address()).unwrap();

@@ -56,7 +56,7 @@ fn with_leader(kinds: [Kind; 3]) -> Result<()> {
 }
 
 #[test]
-fn three_of_ours_lose_nothing_when_killed_or_paused() {
+fn members_over_zab_lose_nothing_when_killed_or_paused() {
     lose_nothing(&[OURS, OURS, OURS].map(|kind| (kind, Participant)), rounds()).unwrap();
 }
 
@@ -100,13 +100,13 @@ fn lose_nothing(members: &[(Kind, PeerType)], rounds: u64) -> Result<()> {
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn ours_leads_theirs() {
+fn quorate_leads_zookeeper_followers() {
     with_leader([reference(), reference(), OURS]).unwrap();
 }
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn theirs_leads_ours() {
+fn zookeeper_leads_quorate_followers() {
     with_leader([OURS, OURS, reference()]).unwrap();
 }
 
@@ -159,7 +159,7 @@ fn observers_of_both_kinds_show_the_same() {
 /// sessions. If the leader responded to a sync too late, the follower would wait indefinitely.
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn syncs_between_writes_do_not_silence_their_follower() {
+fn syncs_between_writes_do_not_stall_a_zookeeper_follower() {
     let mut ensemble = Ensemble::new(&[reference(), OURS, OURS], faults::config()).unwrap();
     ensemble.start_led_by_last_voter().unwrap();
     let mut clients: Vec<Client> = (0..4)

@@ -158,18 +158,18 @@ fn behind(master: Kind, leader: Kind) -> Result<()> {
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn observers_behind_ours_where_theirs_leads() {
+fn quorate_observer_master_under_a_zookeeper_leader() {
     behind(OURS, reference()).unwrap();
 }
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn observers_behind_theirs_where_ours_leads() {
+fn zookeeper_observer_master_under_a_quorate_leader() {
     behind(reference(), OURS).unwrap();
 }
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn observers_behind_ours_where_ours_leads() {
+fn quorate_observer_master_under_a_quorate_leader() {
     behind(OURS, OURS).unwrap();
 }

@@ -56,12 +56,12 @@ fn check(kinds: &[Kind; 2]) -> Result<()> {
 }
 
 #[test]
-fn either_of_two_goes_on_alone_when_the_oracle_lets_it() {
+fn either_member_continues_alone_when_the_oracle_permits() {
     check(&[Kind::QUORATE, Kind::QUORATE]).unwrap();
 }
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn with_a_java_server_each_goes_on_without_the_other() {
+fn the_oracle_works_in_a_mixed_ensemble() {
     check(&[Kind::Reference38, Kind::QUORATE]).unwrap();
 }

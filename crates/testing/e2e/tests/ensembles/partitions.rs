@@ -42,7 +42,7 @@ const DATAGRAM_BYTES: usize = 1000;
 
 #[test]
 #[ignore = "needs root"]
-fn a_narrow_cable_delays_and_loses() {
+fn a_throttled_link_delays_and_drops_packets() {
     let mut network = Network::new(2).unwrap();
     let bind = |n: usize| {
         let space = &network.spaces[n];
@@ -124,13 +124,13 @@ fn histories(kind: Kind, time: Duration, reads: Reads, lines: &[String]) {
     let all = [held.written, held.refused, held.multis, held.reads, held.events, held.unknown];
     assert!(all.iter().all(|many| *many > 0), "the run shows nothing: {held:?}");
     let mut registers = report.registers;
-    lie(&mut registers, held.written / 2);
+    corrupt_version(&mut registers, held.written / 2);
     let verdict = judge_registers(&registers, reads);
     assert!(verdict.is_err(), "one wrong version among {} is not found", held.written);
 }
 
 /// Corrupts the version in the reply to one write, skipping the first `after` writes.
-fn lie(registers: &mut Registers, after: usize) {
+fn corrupt_version(registers: &mut Registers, after: usize) {
     let operations = registers.sessions.iter_mut().flat_map(|session| &mut session.operations);
     let mut written = operations.filter_map(|operation| match &mut operation.answer {
         Answer::Written(versions) => Some(versions),

@@ -187,13 +187,13 @@ fn all_ways(learner: Kind, leader: Kind) -> Result<()> {
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn theirs_is_brought_to_ours() {
+fn zookeeper_synchronizes_with_a_quorate_leader() {
     all_ways(reference(), OURS).unwrap();
 }
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn ours_is_brought_to_theirs() {
+fn quorate_synchronizes_with_a_zookeeper_leader() {
     all_ways(OURS, reference()).unwrap();
 }
 

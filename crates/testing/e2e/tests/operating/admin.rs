@@ -171,7 +171,7 @@ fn names(page: &[u8]) -> Vec<String> {
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn every_command_answers_as_zookeepers() -> Result<()> {
+fn admin_commands_match_zookeeper() -> Result<()> {
     let reference = reference();
     let ((java, java_admin), (ours, our_admin)) = (start(reference.clone())?, start(OURS)?);
     let _clients = [client(java.address())?, client(ours.address())?];
@@ -201,7 +201,7 @@ fn every_command_answers_as_zookeepers() -> Result<()> {
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn members_answer_as_zookeepers_do() -> Result<()> {
+fn admin_commands_of_members_match_zookeeper() -> Result<()> {
     let reference = reference();
     let lines = ["tickTime=500", "initLimit=20", "syncLimit=10"].map(str::to_owned);
     let config = Config { lines: lines.into(), properties: Vec::new() };
@@ -274,7 +274,7 @@ fn nodes(address: SocketAddr) -> Result<BTreeMap<String, String>> {
 }
 
 #[test]
-fn a_snapshot_is_restored_for_good_and_a_bad_one_changes_nothing() -> Result<()> {
+fn a_restore_is_durable_and_a_bad_snapshot_changes_nothing() -> Result<()> {
     let (mut server, admin) = start(OURS)?;
     drop(client(server.address())?);
     let before = nodes(server.address())?;

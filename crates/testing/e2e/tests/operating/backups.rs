@@ -91,7 +91,7 @@ fn starts_from(file: &Path, kind: Kind, expected: &Tree) -> Result<()> {
 }
 
 /// Backs up a running server as a client and from its files, and starts the other kind on both.
-fn goes_from_to(from: Kind, to: Kind) -> Result<()> {
+fn backup_and_restore(from: Kind, to: Kind) -> Result<()> {
     let server = Server::start(from, config(&[]))?;
     let (address, dir) = (server.address(), tempfile::tempdir()?);
     play(address, FIRST)?;
@@ -106,11 +106,11 @@ fn goes_from_to(from: Kind, to: Kind) -> Result<()> {
     run("backup", &[&arguments[..], &[earlier.as_os_str()]].concat(), "")?;
     starts_from(&seen, to.clone(), &before)?;
     starts_from(&earlier, to, &before)?;
-    goes_back(address, &earlier, &before)
+    restore_subtree(address, &earlier, &before)
 }
 
 /// Restores a subtree into the running server, whose data has changed since the backup.
-fn goes_back(address: SocketAddr, file: &Path, before: &Tree) -> Result<()> {
+fn restore_subtree(address: SocketAddr, file: &Path, before: &Tree) -> Result<()> {
     let (file, hosts) = (file.to_string_lossy(), address.to_string());
     let restore = [&*file, "--server", &hosts, "--path", "/app"];
     let changed = see(address)?;
@@ -134,19 +134,19 @@ fn goes_back(address: SocketAddr, file: &Path, before: &Tree) -> Result<()> {
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn backups_of_ours_start_zookeeper() -> Result<()> {
-    goes_from_to(Kind::QUORATE, reference())
+fn zookeeper_starts_from_quorate_backups() -> Result<()> {
+    backup_and_restore(Kind::QUORATE, reference())
 }
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn backups_of_zookeeper_start_ours() -> Result<()> {
-    goes_from_to(reference(), Kind::QUORATE)
+fn quorate_starts_from_zookeeper_backups() -> Result<()> {
+    backup_and_restore(reference(), Kind::QUORATE)
 }
 
 /// Backs up the files of a running member: at the latest state, and at a zxid and a time before its
 /// latest snapshots.
-fn comes_from_a_journal(kind: &Kind) -> Result<()> {
+fn backup_from_journal(kind: &Kind) -> Result<()> {
     let mut config = faults::config_of(kind);
     config.lines.push("snapCount=10".to_owned());
     let mut ensemble = Ensemble::new(&[kind.clone(), kind.clone(), kind.clone()], config)?;
@@ -179,17 +179,17 @@ fn comes_from_a_journal(kind: &Kind) -> Result<()> {
 
 #[test]
 fn the_files_of_raft_give_a_backup() -> Result<()> {
-    comes_from_a_journal(&Kind::RAFT)
+    backup_from_journal(&Kind::RAFT)
 }
 
 #[test]
 fn the_files_of_paxos_give_a_backup() -> Result<()> {
-    comes_from_a_journal(&Kind::PAXOS)
+    backup_from_journal(&Kind::PAXOS)
 }
 
 #[test]
 fn the_files_of_totem_give_a_backup() -> Result<()> {
-    comes_from_a_journal(&Kind::TOTEM)
+    backup_from_journal(&Kind::TOTEM)
 }
 
 #[test]
@@ -228,7 +228,7 @@ fn with_admin_server(kind: Kind) -> Result<(Server, SocketAddr)> {
 
 /// Takes a backup through the admin server of one kind of server, and starts the other kind from
 /// it.
-fn comes_by_http(from: Kind, to: Kind) -> Result<()> {
+fn backup_over_http(from: Kind, to: Kind) -> Result<()> {
     let (server, admin) = with_admin_server(from)?;
     play(server.address(), FIRST)?;
     let (before, dir) = (see(server.address())?, tempfile::tempdir()?);
@@ -242,18 +242,18 @@ fn comes_by_http(from: Kind, to: Kind) -> Result<()> {
 #[ignore = "needs ZooKeeper 3.9"]
 fn the_admin_server_of_zookeeper_gives_a_backup() -> Result<()> {
     // Older releases have no such command.
-    comes_by_http(Kind::Reference39, Kind::QUORATE)
+    backup_over_http(Kind::Reference39, Kind::QUORATE)
 }
 
 #[test]
 #[ignore = "needs ZooKeeper"]
 fn our_admin_server_gives_a_backup() -> Result<()> {
-    comes_by_http(Kind::QUORATE, reference())
+    backup_over_http(Kind::QUORATE, reference())
 }
 
 /// Two nodes are written in turn, so their versions never differ by more than one. A backup that
 /// reads them at different times would show a larger difference.
-fn is_of_one_moment(kind: Kind) -> Result<()> {
+fn check_backup_consistency(kind: Kind) -> Result<()> {
     let server = Server::start(kind, config(&[]))?;
     let (hosts, dir) = (server.address().to_string(), tempfile::tempdir()?);
     let many: String = (0..100).map(|n| format!("create /m{n} x\n")).collect();
@@ -281,21 +281,21 @@ fn is_of_one_moment(kind: Kind) -> Result<()> {
 }
 
 #[test]
-fn a_backup_as_a_client_is_of_one_moment() -> Result<()> {
-    is_of_one_moment(Kind::QUORATE)
+fn a_client_backup_is_consistent() -> Result<()> {
+    check_backup_consistency(Kind::QUORATE)
 }
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn a_backup_of_zookeeper_as_a_client_is_of_one_moment() -> Result<()> {
-    is_of_one_moment(reference())
+fn a_client_backup_of_zookeeper_is_consistent() -> Result<()> {
+    check_backup_consistency(reference())
 }
 
 /// The number of large nodes.
 const NODES: usize = 60;
 
 #[test]
-fn a_restore_goes_on_after_an_interruption() -> Result<()> {
+fn a_restore_resumes_after_an_interruption() -> Result<()> {
     let server = Server::start(Kind::QUORATE, config(&[]))?;
     let (hosts, dir) = (server.address().to_string(), tempfile::tempdir()?);
     let file = dir.path().join("file").display().to_string();
@@ -321,7 +321,7 @@ fn a_restore_goes_on_after_an_interruption() -> Result<()> {
 }
 
 #[test]
-fn what_is_no_whole_backup_is_refused() -> Result<()> {
+fn truncated_backups_and_existing_targets_are_refused() -> Result<()> {
     let server = Server::start(Kind::QUORATE, config(&[]))?;
     play(server.address(), FIRST)?;
     let dir = tempfile::tempdir()?;
@@ -343,7 +343,7 @@ fn what_is_no_whole_backup_is_refused() -> Result<()> {
 }
 
 #[test]
-fn a_partial_backup_is_never_taken_for_the_whole_tree() -> Result<()> {
+fn a_partial_backup_cannot_replace_the_whole_tree() -> Result<()> {
     let (server, admin) = with_admin_server(Kind::QUORATE)?;
     play(server.address(), FIRST)?;
     let (before, dir) = (see(server.address())?, tempfile::tempdir()?);

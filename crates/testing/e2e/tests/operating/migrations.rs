@@ -111,7 +111,7 @@ fn agreed(ensemble: &Ensemble) -> Result<Tree> {
 }
 
 /// Checks that the tree has not changed.
-fn is_still(ensemble: &Ensemble, before: &Tree) -> Result<()> {
+fn check_unchanged(ensemble: &Ensemble, before: &Tree) -> Result<()> {
     match tree::difference(before, &agreed(ensemble)?) {
         Some(difference) => anyhow::bail!("moved data differs: {difference}"),
         None => Ok(()),
@@ -126,7 +126,7 @@ fn stop_all(ensemble: &mut Ensemble) -> Result<()> {
 }
 
 /// The fields of a `quorate migrate` output line that describe the data rather than the engine.
-fn standing(line: &str) -> Result<String> {
+fn data_summary(line: &str) -> Result<String> {
     let words = line.lines().next().context("no line")?.split(' ');
     let is_of_data = |word: &&str| {
         ["zxid=", "digest=", "nodes=", "sessions=", "voters="].iter().any(|k| word.starts_with(k))
@@ -148,7 +148,7 @@ fn move_all(ensemble: &mut Ensemble, to: &Kind) -> Result<()> {
         ensure!(moved.contains(&format!("moved to engine={}", engine(to))), "{moved}");
         let after = ensemble.migrate(n, &["--check"])?;
         ensure!(after.starts_with(&format!("engine={} ", engine(to))), "{after}");
-        ensure!(standing(&after)? == standing(&checked[0])?, "{after} was {}", checked[0]);
+        ensure!(data_summary(&after)? == data_summary(&checked[0])?, "{after} was {}", checked[0]);
         let again = ensemble.refused_migration(n, &["--to", engine(to)])?;
         ensure!(again.contains("already"), "{again}");
     }
@@ -183,7 +183,7 @@ fn there_and_back() -> Result<()> {
         owner.drop_connection()?;
         stop_all(&mut ensemble)?;
         move_all(&mut ensemble, to).with_context(|| format!("move {round}"))?;
-        is_still(&ensemble, &before).with_context(|| format!("move {round}"))?;
+        check_unchanged(&ensemble, &before).with_context(|| format!("move {round}"))?;
         // The session and its ephemeral node still exist, even at another member, and the ACL still
         // denies other clients.
         renew(&mut owner, &ensemble, (round + 1) % 3)?;
@@ -198,7 +198,7 @@ fn there_and_back() -> Result<()> {
         ensemble.kill(round % 3)?;
         ensemble.start(round % 3)?;
         ensemble.wait_for_all()?;
-        is_still(&ensemble, &before)?;
+        check_unchanged(&ensemble, &before)?;
         renew(&mut owner, &ensemble, round % 3)?;
     }
 

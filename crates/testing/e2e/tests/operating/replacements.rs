@@ -15,7 +15,7 @@ const TIME_MAX: Duration = Duration::from_secs(60);
 /// The last three of six members become the voters. As soon as the client has the response, the
 /// first three are killed. If the reconfiguration still needed them, the ensemble would never
 /// accept a write again.
-fn the_old_ones_can_go_with_the_answer(kind: &Kind) -> Result<()> {
+fn old_voters_can_stop_after_reconfig(kind: &Kind) -> Result<()> {
     let mut config = faults::patient_config_of(kind);
     config.lines.extend(["reconfigEnabled=true", "skipACL=yes"].map(str::to_owned));
     let roles = [Participant, Participant, Participant, Observer, Observer, Observer];
@@ -44,16 +44,16 @@ fn the_old_ones_can_go_with_the_answer(kind: &Kind) -> Result<()> {
 }
 
 #[test]
-fn members_over_totem_can_go_with_the_answer() -> Result<()> {
-    the_old_ones_can_go_with_the_answer(&Kind::TOTEM)
+fn old_voters_can_stop_after_reconfig_over_totem() -> Result<()> {
+    old_voters_can_stop_after_reconfig(&Kind::TOTEM)
 }
 
 #[test]
-fn members_over_raft_can_go_with_the_answer() -> Result<()> {
-    the_old_ones_can_go_with_the_answer(&Kind::RAFT)
+fn old_voters_can_stop_after_reconfig_over_raft() -> Result<()> {
+    old_voters_can_stop_after_reconfig(&Kind::RAFT)
 }
 
 #[test]
-fn members_over_paxos_can_go_with_the_answer() -> Result<()> {
-    the_old_ones_can_go_with_the_answer(&Kind::PAXOS)
+fn old_voters_can_stop_after_reconfig_over_paxos() -> Result<()> {
+    old_voters_can_stop_after_reconfig(&Kind::PAXOS)
 }

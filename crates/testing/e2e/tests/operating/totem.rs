@@ -92,7 +92,7 @@ fn a_restart_of_all_with_another_setting_loses_no_write() -> Result<()> {
 }
 
 #[test]
-fn a_rolling_restart_changes_a_setting_while_writes_go_on() -> Result<()> {
+fn a_rolling_restart_changes_a_setting_while_writes_continue() -> Result<()> {
     let mut ensemble = three(&[])?;
     ensemble.start_all()?;
     run(async {

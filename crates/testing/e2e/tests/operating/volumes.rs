@@ -30,7 +30,7 @@ fn taken(server: &Server) -> Result<u64> {
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn restarts_leave_the_records_alone_and_the_reference_starts_on_them() -> Result<()> {
+fn restarts_leave_only_records_on_disk_and_zookeeper_reads_them() -> Result<()> {
     let mut server = Server::start(Kind::QUORATE, config(&[]))?;
     for round in 0..6 {
         create(&mut open(&server)?, &format!("/{round}"), "x")?;

@@ -28,7 +28,7 @@ fn writer(server: &Server, store: &Database, text: &str) -> Result<Partner> {
 
 #[test]
 #[ignore = "needs databases"]
-fn a_database_refuses_the_write_of_a_holder_that_slept() -> Result<()> {
+fn a_database_refuses_the_write_of_a_paused_holder() -> Result<()> {
     let store = Database::start(Software::Postgres, &[])?;
     store.run("CREATE TABLE report (id int, text text, token bigint)")?;
     store.run("INSERT INTO report VALUES (7, '', 0)")?;

@@ -100,7 +100,7 @@ fn a_command_runs_while_its_lock_is_held_at_zookeeper() -> Result<()> {
 }
 
 #[test]
-fn a_command_ends_with_its_lock_and_with_its_keeper() -> Result<()> {
+fn a_command_is_killed_when_its_lock_is_lost_or_its_parent_dies() -> Result<()> {
     let server = Server::start(Kind::QUORATE, Config::default())?;
     // The script ignores SIGTERM, and so does its child.
     let script = "trap '' TERM; sleep 1000 & echo $$; wait; sleep 1000";
@@ -123,7 +123,7 @@ fn a_command_ends_with_its_lock_and_with_its_keeper() -> Result<()> {
 const STUBBORN: &str = "trap '' TERM; (setsid sleep 300 & echo $!); sleep 300";
 
 #[test]
-fn a_command_is_gone_before_its_session_can_expire() -> Result<()> {
+fn a_command_is_killed_before_its_session_can_expire() -> Result<()> {
     let server = Server::start(Kind::QUORATE, Config::default())?;
     // Only the holder is disconnected, so the server passes the lock on as early as it may.
     let (proxy, connections) = proxy(server.address())?;
@@ -218,7 +218,7 @@ fn is_running(pid: &str) -> bool {
 }
 
 #[test]
-fn the_next_one_leads_when_a_leader_ends() -> Result<()> {
+fn the_next_candidate_leads_when_the_leader_dies() -> Result<()> {
     let server = Server::start(Kind::QUORATE, Config::default())?;
     let mut first =
         Partner::start(held("elect", &server, &[], "echo $QUORATE_TOKEN; exec sleep 1000")?)?;

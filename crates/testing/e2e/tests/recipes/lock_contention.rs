@@ -153,11 +153,11 @@ impl Fleet<'_> {
         let mut last = Instant::now();
         while let Some(fate) = fates.peek() {
             if let Ok((number, line)) = self.heard.recv_timeout(LOOK_TIME) {
-                self.hear(number, line.as_deref())?;
+                self.handle_output(number, line.as_deref())?;
             } else if let Some(holder) = self.holder.filter(|_| !self.is_doomed)
                 && self.is_complete()?
             {
-                self.meet(holder, *fate)?;
+                self.apply_fate(holder, *fate)?;
                 fates.next();
                 last = Instant::now();
             }
@@ -170,7 +170,7 @@ impl Fleet<'_> {
         Ok(())
     }
 
-    fn hear(&mut self, number: usize, line: Option<&str>) -> Result<()> {
+    fn handle_output(&mut self, number: usize, line: Option<&str>) -> Result<()> {
         if line.is_none() {
             let ended = self.programs.remove(&number).context("it has ended twice")?;
             self.holder = self.holder.filter(|holder| *holder != number);
@@ -193,7 +193,7 @@ impl Fleet<'_> {
         signal(&program.partner.process, Signal::CONT)
     }
 
-    fn meet(&mut self, number: usize, fate: Fate) -> Result<()> {
+    fn apply_fate(&mut self, number: usize, fate: Fate) -> Result<()> {
         let Some(program) = self.programs.get_mut(&number) else { return Ok(()) };
         self.is_doomed = true;
         match fate {
@@ -213,7 +213,7 @@ impl Fleet<'_> {
 /// leader expires their sessions and grants their locks to other clients.
 #[test]
 #[ignore = "needs root"]
-fn a_holder_knows_of_its_loss_though_its_server_does_not() -> Result<()> {
+fn a_holder_detects_lock_loss_before_its_partitioned_server_does() -> Result<()> {
     let mut network = Network::new(4)?;
     let spaces = network.spaces.clone();
     let mut config = config();

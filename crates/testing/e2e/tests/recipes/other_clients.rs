@@ -35,7 +35,7 @@ impl Pair {
 
     async fn check(&mut self) -> Result<()> {
         self.leases_are_shared().await?;
-        self.barriers_keep_back().await?;
+        self.barriers_block().await?;
         self.items_go_both_ways().await?;
         self.all_count_together().await
     }
@@ -58,7 +58,7 @@ impl Pair {
         Ok(())
     }
 
-    async fn barriers_keep_back(&mut self) -> Result<()> {
+    async fn barriers_block(&mut self) -> Result<()> {
         let barrier = self.client.barrier(&self.path("barrier"));
         self.partner.ask("set barrier")?;
         ensure!(!barrier.wait_within(Duration::from_millis(50)).await?);

@@ -182,7 +182,7 @@ const KEY_STORES: [(&str, &str); 14] = [
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn servers_start_on_key_stores_as_people_have_them() -> Result<()> {
+fn servers_start_with_common_key_store_formats() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let dir = directory.path();
     let is_used = |name: &str| ["p521", "pss-key", "rsa", "intermediate"].contains(&name);

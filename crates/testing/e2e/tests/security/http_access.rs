@@ -87,7 +87,7 @@ fn server_with_ports(lines: &[String]) -> Result<(Server, [SocketAddr; 2])> {
 }
 
 #[test]
-fn no_port_serves_a_foreign_page() -> Result<()> {
+fn every_port_rejects_foreign_hosts_and_origins() -> Result<()> {
     let dir = secrets()?;
     let allowed = ["quorate.http.allowedHosts=zk.example.com".to_owned()];
     let (server, [admin, metrics]) = server_with_ports(&allowed)?;
@@ -118,7 +118,7 @@ fn no_port_serves_a_foreign_page() -> Result<()> {
 }
 
 #[test]
-fn every_port_requires_a_token_of_the_present_file() -> Result<()> {
+fn every_port_requires_a_token_from_the_current_file() -> Result<()> {
     let dir = secrets()?;
     let file = dir.path().join("tokens");
     let (server, [admin, metrics]) =
@@ -158,7 +158,7 @@ fn an_agent_with_tls_requires_a_client_certificate() -> Result<()> {
 }
 
 #[test]
-fn a_backup_comes_over_https_with_a_token() -> Result<()> {
+fn backup_works_over_https_with_a_token() -> Result<()> {
     let secrets = secrets()?;
     let (dir, path) = (secrets.path(), secrets.path().display());
     let (server, [admin, metrics]) = server_with_ports(&[

@@ -78,7 +78,7 @@ fn ensemble(kinds: &[Kind; 3], responder: &Responder) -> Result<Ensemble> {
 
 #[test]
 #[ignore = "needs ZooKeeper, openssl"]
-fn members_of_both_kinds_ask_about_each_other() {
+fn members_of_both_kinds_check_each_other_with_ocsp() {
     let responder = Responder::start().unwrap();
     let kinds = [reference(), Kind::QUORATE, Kind::QUORATE];
     let mut ensemble = ensemble(&kinds, &responder).unwrap();
@@ -93,7 +93,7 @@ fn members_of_both_kinds_ask_about_each_other() {
 
 #[test]
 #[ignore = "needs openssl"]
-fn a_member_with_a_revoked_certificate_stays_out() {
+fn a_member_with_a_revoked_certificate_is_refused() {
     let responder = Responder::start().unwrap();
     let kinds = [Kind::QUORATE, Kind::QUORATE, Kind::QUORATE];
     let mut ensemble = ensemble(&kinds, &responder).unwrap();

@@ -94,7 +94,7 @@ fn java(address: SocketAddr, file: &Path) -> Result<String> {
 
 #[test]
 #[ignore = "needs kazoo"]
-fn a_server_without_logins_says_so_to_kazoo() -> Result<()> {
+fn kazoo_gets_auth_failed_from_a_server_without_sasl() -> Result<()> {
     let server = Server::start(Kind::QUORATE, Config::default())?;
     ensure!(kazoo(server.address(), "bob", "secret")? == "AuthFailedError");
     Ok(())
@@ -102,7 +102,7 @@ fn a_server_without_logins_says_so_to_kazoo() -> Result<()> {
 
 #[test]
 #[ignore = "needs ZooKeeper, kazoo"]
-fn clients_of_others_log_in() -> Result<()> {
+fn kazoo_and_java_clients_authenticate() -> Result<()> {
     let file = jaas(JAAS)?;
     let provider = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
     let server = Server::start(Kind::QUORATE, with_jaas(file.path(), &[provider]))?;
@@ -145,7 +145,7 @@ fn members(kinds: [Kind; 3], file: Option<&Path>, lines: &[&str]) -> Result<Ense
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn members_of_both_kinds_log_in_to_each_other() -> Result<()> {
+fn members_of_both_kinds_authenticate_each_other() -> Result<()> {
     let file = jaas(JAAS)?;
     for kinds in
         [[Kind::QUORATE, Kind::QUORATE, reference()], [reference(), Kind::QUORATE, Kind::QUORATE]]
@@ -162,7 +162,7 @@ fn members_of_both_kinds_log_in_to_each_other() -> Result<()> {
 }
 
 #[test]
-fn members_over_raft_log_in_to_each_other() -> Result<()> {
+fn members_over_raft_authenticate_each_other() -> Result<()> {
     let file = jaas(JAAS)?;
     let mut ensemble = members([Kind::RAFT, Kind::RAFT, Kind::RAFT], Some(file.path()), &DEMANDED)?;
     ensemble.start_all()?;
@@ -171,7 +171,7 @@ fn members_over_raft_log_in_to_each_other() -> Result<()> {
 
 /// The three steps from ZooKeeper's manual, each as a rolling restart. A quorum exists throughout.
 #[test]
-fn a_running_ensemble_comes_to_demand_logins() -> Result<()> {
+fn rolling_restarts_enable_quorum_sasl() -> Result<()> {
     let file = jaas(JAAS)?;
     let ours = [Kind::QUORATE, Kind::QUORATE, Kind::QUORATE];
     let mut ensemble = members(ours, Some(file.path()), &[])?;
@@ -191,7 +191,7 @@ fn a_running_ensemble_comes_to_demand_logins() -> Result<()> {
 /// Partway through such a change, some members authenticate and others do not yet.
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn members_that_log_in_go_together_with_members_that_do_not() -> Result<()> {
+fn members_with_and_without_sasl_work_together() -> Result<()> {
     let file = jaas(JAAS)?;
     for first in [0, 1] {
         let kinds = [Kind::QUORATE, reference(), Kind::QUORATE];
@@ -204,7 +204,7 @@ fn members_that_log_in_go_together_with_members_that_do_not() -> Result<()> {
 }
 
 #[test]
-fn a_member_with_another_password_stays_outside() -> Result<()> {
+fn a_member_with_a_wrong_password_is_refused() -> Result<()> {
     let (right, wrong) = (jaas(JAAS)?, jaas(&JAAS.replace("\"shared\"", "\"guess\""))?);
     let mut ensemble = members([Kind::QUORATE, Kind::QUORATE, Kind::QUORATE], None, &DEMANDED)?;
     for (n, file) in [&right, &right, &wrong].into_iter().enumerate() {

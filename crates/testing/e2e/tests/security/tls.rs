@@ -104,7 +104,7 @@ fn shell(port: u16, command: &[&str]) -> Result<String> {
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn zookeepers_client_is_served_by_tls_and_known_by_its_certificate() {
+fn zookeeper_client_authenticates_with_its_tls_certificate() {
     let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap().port();
     let mut lines = stores("ssl");
     lines.push(format!("secureClientPort={port}"));
@@ -117,7 +117,7 @@ fn zookeepers_client_is_served_by_tls_and_known_by_its_certificate() {
 }
 
 #[test]
-fn the_admin_server_knows_a_client_by_its_certificate() -> Result<()> {
+fn the_admin_server_authenticates_a_client_by_its_certificate() -> Result<()> {
     let testdata = |name| {
         let path = repository().join("crates/security/tls/testdata").join(name);
         tls::Store { password: tls::Password::Text("quorate".to_owned()), ..tls::Store::at(path) }

@@ -82,7 +82,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn what_only_builds_or_tests_is_left_out() {
+    fn build_and_dev_dependencies_are_omitted() {
         let package = |name: &str, source| json!({"id": name, "name": name, "version": "1", "source": source});
         let needs = |name: &str, kind| json!({"pkg": name, "dep_kinds": [{"kind": kind}]});
         let none: Option<&str> = None;

@@ -61,7 +61,7 @@ mod tests {
     use std::path::Path;
 
     #[test]
-    fn prose_is_narrow_and_all_else_may_be_wide() {
+    fn only_prose_lines_have_a_width_limit() {
         let complaints = |text: &str| page(Path::new("README.md"), text).len();
         let wide = "word ".repeat(30);
         assert_eq!(complaints(&"é".repeat(100)), 0);
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_file_is_no_link_to_one() {
+    fn urls_anchors_and_code_are_not_file_links() {
         let files = |line| linked_files(line).collect::<Vec<_>>();
         assert_eq!(files("[a](https://example.org/a.md) [b](#below) `[c](c.md)`"), [""; 0]);
         assert_eq!(files("`code` [a](a.md#part) [`b`](b.md \"title\")"), ["a.md", "b.md"]);

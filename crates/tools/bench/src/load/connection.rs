@@ -31,7 +31,7 @@ pub(crate) enum State {
 
 /// Whether a connection pipelines its requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Manner {
+pub(crate) enum Pipelining {
     /// Requests are sent while earlier requests are still in flight.
     Pipelined,
     /// Each request waits for the reply to the previous request.
@@ -110,7 +110,7 @@ impl Connection {
         &mut self,
         (host, name): (SocketAddr, &str),
         access: &Access,
-        manner: Manner,
+        manner: Pipelining,
         timeout_ms: u32,
         now: u64,
     ) -> io::Result<()> {
@@ -118,9 +118,9 @@ impl Connection {
         let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
         let socket = rustix::net::socket_with(family, SocketType::STREAM, flags, None)?;
         match manner {
-            Manner::Pipelined => sockopt::set_tcp_nodelay(&socket, true)?,
+            Pipelining::Pipelined => sockopt::set_tcp_nodelay(&socket, true)?,
             // Suppress separate TCP ACKs: the ACK is piggybacked on the next request.
-            Manner::InTurn => sockopt::set_tcp_quickack(&socket, false)?,
+            Pipelining::InTurn => sockopt::set_tcp_quickack(&socket, false)?,
         }
         match rustix::net::connect(&socket, &host) {
             Ok(()) | Err(Errno::INPROGRESS) => {}
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_multi_says_so_in_its_first_result() {
+    fn failed_multi_is_detected_from_its_first_result() {
         let failed_later = frame(&[1, 0, 9, 0, -1], &[0, 0, 0, 0, 0, 0, 0, 0, 0]);
         assert_eq!(error_of(&failed_later, true), Some(-2));
         assert_eq!(error_of(&failed_later, false), Some(0));

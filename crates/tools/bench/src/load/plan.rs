@@ -267,7 +267,7 @@ mod tests {
     use clap::ValueEnum;
 
     #[test]
-    fn what_cannot_run_is_refused() {
+    fn invalid_plans_are_rejected() {
         assert_eq!(DEFAULT.validate(), Ok(()));
         let bad = [
             Load { connections: 0, ..DEFAULT },

@@ -5,7 +5,7 @@
 //! requests. If a reply does not match the oldest request, the worker closes the connection and
 //! reports the error, because such a server cannot be measured.
 
-use crate::load::connection::{Manner, Pending, State, error_of};
+use crate::load::connection::{Pending, Pipelining, State, error_of};
 use crate::load::login::{Exchange, Next};
 use crate::load::plan::Kind;
 use crate::load::scan::Frame;
@@ -20,7 +20,7 @@ impl Worker<'_> {
         let now = self.now();
         for index in 0..self.connections.len() {
             if self.connections[index].state == State::Ready {
-                self.take_part(index, now);
+                self.start_workload(index, now);
                 self.refill(index, now);
             }
         }
@@ -39,7 +39,8 @@ impl Worker<'_> {
 
     /// Opens the connections that are due.
     pub(crate) fn open_some(&mut self, now: u64) {
-        let manner = if self.load.kind.is_steady() { Manner::Pipelined } else { Manner::InTurn };
+        let manner =
+            if self.load.kind.is_steady() { Pipelining::Pipelined } else { Pipelining::InTurn };
         while self.opening < self.opening_max() {
             match self.to_open.front() {
                 Some((not_before, _)) if *not_before <= now => {}
@@ -66,19 +67,19 @@ impl Worker<'_> {
     pub(crate) fn frame(&mut self, index: usize, frame: &Frame, now: u64) {
         match self.connections[index].state {
             State::Ready | State::Closing => self.reply(index, frame, now),
-            State::Opening => self.welcome(index, frame, now),
+            State::Opening => self.handle_connect_response(index, frame, now),
             State::LoggingIn | State::Closed => self.lose(index, "unexpected data"),
         }
     }
 
     /// Handles the reply to the handshake: protocol version, timeout and session.
-    fn welcome(&mut self, index: usize, frame: &Frame, now: u64) {
+    fn handle_connect_response(&mut self, index: usize, frame: &Frame, now: u64) {
         if frame.int(4).is_none_or(|timeout_ms| timeout_ms <= 0) {
             return self.lose(index, "the server refused a session");
         }
         let at = self.connections[index].lane.number as usize % self.target.hosts.len();
         match self.target.access.begin_login(&self.target.name(at)) {
-            Ok(None) => self.settle_in(index, now),
+            Ok(None) => self.become_ready(index, now),
             Ok(Some(client)) => {
                 let connection = &mut self.connections[index];
                 let (exchange, frame) = Exchange::begin(client);
@@ -102,7 +103,7 @@ impl Worker<'_> {
             }
             Ok(Next::Done) => {
                 connection.login = None;
-                self.settle_in(index, now);
+                self.become_ready(index, now);
                 self.refill(index, now);
             }
             Err(why) => self.lose(index, &why),
@@ -110,7 +111,7 @@ impl Worker<'_> {
     }
 
     /// Marks a connection as ready, once it has a session and is authenticated.
-    fn settle_in(&mut self, index: usize, now: u64) {
+    fn become_ready(&mut self, index: usize, now: u64) {
         let connection = &mut self.connections[index];
         connection.state = State::Ready;
         let opened_at = connection.opened_at;
@@ -127,21 +128,21 @@ impl Worker<'_> {
             self.tally.slots[0].record(now.saturating_sub(opened_at));
         }
         if self.phase == Phase::Running {
-            self.take_part(index, now);
+            self.start_workload(index, now);
         } else if self.phase == Phase::Closing {
-            self.say_goodbye(index, now);
+            self.close_session(index, now);
         }
     }
 
     /// Performs the workload-specific first step on a connection that has a session, for workloads
     /// that do more than send requests.
-    fn take_part(&mut self, index: usize, now: u64) {
+    fn start_workload(&mut self, index: usize, now: u64) {
         match self.load.kind {
             Kind::Watch if index != SETTER => {
                 self.connections[index].heard = self.fired;
                 self.arm(index, now);
             }
-            Kind::Churn => self.say_goodbye(index, self.connections[index].opened_at),
+            Kind::Churn => self.close_session(index, self.connections[index].opened_at),
             Kind::Watch
             | Kind::Get
             | Kind::Exists
@@ -226,7 +227,7 @@ impl Worker<'_> {
     /// ACK for the event, whereas after a read the kernel would send a separate ACK. If an event is
     /// due, the worker reads everything immediately: the event may have arrived together with the
     /// reply, and epoll would not report it again.
-    pub(crate) fn hear(&mut self, index: usize) {
+    pub(crate) fn serve_watcher(&mut self, index: usize) {
         if self.is_owed(index) {
             let now = self.now();
             self.ask_again(index, now);
@@ -340,7 +341,7 @@ impl Worker<'_> {
 
     /// Sends the request to close the session. If the workload counts it, its latency is measured
     /// from `since`.
-    fn say_goodbye(&mut self, index: usize, since: u64) {
+    fn close_session(&mut self, index: usize, since: u64) {
         let now = self.now();
         let connection = &mut self.connections[index];
         connection.state = State::Closing;
@@ -396,7 +397,7 @@ impl Worker<'_> {
         let now = self.now();
         for index in 0..self.connections.len() {
             match self.connections[index].state {
-                State::Ready => self.say_goodbye(index, now),
+                State::Ready => self.close_session(index, now),
                 // The socket is not connected yet.
                 State::Opening if !self.connections[index].out.is_empty() => {
                     self.connections[index].close();

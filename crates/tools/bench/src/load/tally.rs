@@ -53,7 +53,7 @@ pub(crate) struct Timing {
 
 /// A message from a worker.
 #[derive(Debug)]
-pub(crate) enum News {
+pub(crate) enum WorkerMessage {
     /// All sessions of the worker are open.
     Ready,
     /// An interval has ended. Its number is `None` for the warm-up.

@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_emitted_is_what_wire_encodes() {
+    fn emitted_request_matches_wire_encoding() {
         let data = value(100);
         let sent = emitted(&Template::set("/b/k########", &data), 77, &[1234]);
         let mut expected = vec![0; 4];
@@ -204,7 +204,7 @@ mod tests {
 
     /// A path of 35 bytes has a length field that ends in the byte of `#`.
     #[test]
-    fn a_length_is_no_hole() {
+    fn length_field_is_not_mistaken_for_a_hole() {
         let (holes, plain) =
             ("/a-path-of-thirty-five-bytes/n#####", "/a-path-of-thirty-five-bytes/n00012");
         assert_eq!(holes.len(), usize::from(b'#'));

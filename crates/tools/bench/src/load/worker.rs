@@ -12,7 +12,7 @@ use crate::load::connection::{Connection, Pending, State};
 use crate::load::pace::Schedule;
 use crate::load::plan::{Kind, Load};
 use crate::load::poll::{Poll, Readiness};
-use crate::load::tally::{News, Tally, Timing};
+use crate::load::tally::{Tally, Timing, WorkerMessage};
 use crate::load::traffic::Traffic;
 use crate::target::Target;
 use anyhow::{Context, Result, bail};
@@ -102,18 +102,18 @@ impl<'a> Worker<'a> {
     }
 
     /// Runs the load from start to finish. A failure is also reported as a message.
-    pub(crate) fn run(mut self, tell: &Sender<News>, timing: &Receiver<Timing>) {
+    pub(crate) fn run(mut self, tell: &Sender<WorkerMessage>, timing: &Receiver<Timing>) {
         if let Err(error) = self.live(tell, timing) {
             // The receiver has been dropped if the measurement was aborted.
-            let _ = tell.send(News::Failed(error));
+            let _ = tell.send(WorkerMessage::Failed(error));
         }
     }
 
-    fn live(&mut self, tell: &Sender<News>, timing: &Receiver<Timing>) -> Result<()> {
+    fn live(&mut self, tell: &Sender<WorkerMessage>, timing: &Receiver<Timing>) -> Result<()> {
         if !self.load.kind.opens_under_load() {
             self.open_all()?;
         }
-        tell.send(News::Ready)?;
+        tell.send(WorkerMessage::Ready)?;
         let timing = timing.recv().context("the measurement was aborted")?;
         self.work(tell, timing)?;
         self.phase = Phase::Draining;
@@ -138,7 +138,7 @@ impl<'a> Worker<'a> {
         Ok(())
     }
 
-    fn work(&mut self, tell: &Sender<News>, timing: Timing) -> Result<()> {
+    fn work(&mut self, tell: &Sender<WorkerMessage>, timing: Timing) -> Result<()> {
         self.phase = Phase::Running;
         let threads = self.load.threads_in_use() as f64;
         self.schedule = self.load.rate.map(|rate| Schedule::new(self.now(), rate / threads));
@@ -153,14 +153,14 @@ impl<'a> Worker<'a> {
             if now >= interval_end || is_over {
                 let fresh = Tally::new(self.tally.slots.len());
                 let tally = mem::replace(&mut self.tally, fresh);
-                tell.send(News::Interval { number, tally })?;
+                tell.send(WorkerMessage::Interval { number, tally })?;
                 let next = now.saturating_sub(timing.from) / timing.interval;
                 number = Some(usize::try_from(next).unwrap_or(usize::MAX));
                 interval_end = timing.from + (next + 1) * timing.interval;
             }
             if is_over {
                 let last_error = self.last_error.clone();
-                tell.send(News::Ended { at: now.min(timing.until), last_error })?;
+                tell.send(WorkerMessage::Ended { at: now.min(timing.until), last_error })?;
                 return Ok(());
             }
         }
@@ -198,7 +198,7 @@ impl<'a> Worker<'a> {
             self.ready = ready;
         }
         if self.now() >= self.next_look {
-            self.look();
+            self.check_timeouts();
         }
         Ok(())
     }
@@ -226,7 +226,7 @@ impl<'a> Worker<'a> {
         }
         if event.readable && self.connections[event.index].state != State::Closed {
             if self.is_watcher(event.index) && !event.is_over {
-                self.hear(event.index);
+                self.serve_watcher(event.index);
             } else {
                 self.read(event.index);
             }
@@ -361,7 +361,7 @@ impl<'a> Worker<'a> {
     }
 
     /// Sends pings on idle sessions, and closes connections that have waited too long for a reply.
-    fn look(&mut self) {
+    fn check_timeouts(&mut self) {
         self.read_answers();
         let now = self.now();
         let timeout = u64::from(self.load.session_timeout_ms) * NS_PER_MS;

@@ -57,7 +57,7 @@ pub(crate) async fn apply(client: &Client, steps: &[Step], progress: &Progress) 
         };
         match outcome {
             Ok(()) => progress.add(count as u64),
-            Err((error, _)) if is_passing(&error) => return Ok(Outcome::Again),
+            Err((error, _)) if is_transient(&error) => return Ok(Outcome::Again),
             Err((error, step)) => return Err(about(error, step.path())),
         }
     }
@@ -104,7 +104,7 @@ fn blame(error: Error, batch: &[Step]) -> (Error, &Step) {
 }
 
 /// Whether the error is transient, so that comparing again may resolve it.
-fn is_passing(error: &Error) -> bool {
+fn is_transient(error: &Error) -> bool {
     let has_changed =
         matches!(error, Error::NodeExists | Error::NoNode | Error::BadVersion | Error::NotEmpty);
     has_changed || error.outcome_unknown() || error.is_retryable()

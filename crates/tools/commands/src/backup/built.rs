@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_part_of_a_tree_gets_all_that_a_server_needs() {
+    fn subtree_is_completed_with_ancestors_and_system_nodes() {
         let stat = Stat { mzxid: 7, cversion: 5, num_children: 1, ..Stat::default() };
         let ephemeral = Stat { ephemeral_owner: 3, ..Stat::default() };
         let nodes = Nodes::from([

@@ -101,14 +101,14 @@ async fn catch_up(
         // The server sends the events for all transactions that it has applied before its reply to
         // the sync.
         client.sync(top).await.map_err(|error| about(error, top))?;
-        match news(watch, top) {
-            News::Changed(paths) => changed.extend(paths),
-            News::Missed => {
+        match drain_events(watch, top) {
+            WatchedChanges::Changed(paths) => changed.extend(paths),
+            WatchedChanges::Missed => {
                 *nodes = read(client, top).await?;
                 changed.clear();
                 continue;
             }
-            News::Over => return Ok(false),
+            WatchedChanges::Over => return Ok(false),
         }
         if changed.is_empty() {
             return Ok(true);
@@ -125,23 +125,23 @@ async fn catch_up(
         let paths: Vec<String> = changed.iter().cloned().collect();
         let reads = paths.iter().cloned().map(ReadOp::Data).collect();
         let found = client.multi_read(reads).await.map_err(|error| about(error, top))?;
-        let since = news(watch, top);
+        let since = drain_events(watch, top);
         update(client, nodes, paths, found).await?;
         match since {
-            News::Changed(paths) if paths.is_subset(&changed) => return Ok(true),
-            News::Changed(paths) => changed.extend(paths),
-            News::Missed => {
+            WatchedChanges::Changed(paths) if paths.is_subset(&changed) => return Ok(true),
+            WatchedChanges::Changed(paths) => changed.extend(paths),
+            WatchedChanges::Missed => {
                 *nodes = read(client, top).await?;
                 changed.clear();
             }
-            News::Over => return Ok(false),
+            WatchedChanges::Over => return Ok(false),
         }
     }
     Ok(false)
 }
 
 /// The changes that a watch has reported.
-enum News {
+enum WatchedChanges {
     /// These nodes have changed. The set includes parents whose stat has changed.
     Changed(BTreeSet<String>),
     /// Some events were missed.
@@ -151,11 +151,11 @@ enum News {
 }
 
 /// Drains the events received so far.
-fn news(watch: &mut Watch, top: &str) -> News {
+fn drain_events(watch: &mut Watch, top: &str) -> WatchedChanges {
     let (mut changed, mut is_whole) = (BTreeSet::new(), true);
     let mut context = Context::from_waker(Waker::noop());
     while let Poll::Ready(event) = watch.poll_next(&mut context) {
-        let Some(event) = event else { return News::Over };
+        let Some(event) = event else { return WatchedChanges::Over };
         if matches!(event.kind, EventKind::Lagged | EventKind::Resumed) {
             is_whole = false;
             continue;
@@ -166,7 +166,7 @@ fn news(watch: &mut Watch, top: &str) -> News {
         }
         changed.insert(event.path);
     }
-    if is_whole { News::Changed(changed) } else { News::Missed }
+    if is_whole { WatchedChanges::Changed(changed) } else { WatchedChanges::Missed }
 }
 
 /// Merges the results of one multi-read into `nodes`. The ACLs of new nodes are read individually.

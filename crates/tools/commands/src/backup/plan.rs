@@ -30,15 +30,15 @@ pub(crate) struct Plan {
 
 /// Maps a source path in the backup to a destination path in the ensemble.
 #[derive(Clone, Debug)]
-pub(crate) struct Way {
+pub(crate) struct PathMapping {
     from: String,
     to: String,
 }
 
-impl Way {
+impl PathMapping {
     /// # Errors
     /// If a path is invalid, or is in the reserved `/zookeeper` subtree.
-    pub(crate) fn new(from: &str, to: &str) -> Result<Way> {
+    pub(crate) fn new(from: &str, to: &str) -> Result<PathMapping> {
         for path in [from, to] {
             ensure!(validate_path(path).is_ok(), "{path:?} is not a valid path");
             ensure!(
@@ -46,7 +46,7 @@ impl Way {
                 "{path}: reserved for the servers; clients may not write it"
             );
         }
-        Ok(Way { from: from.to_owned(), to: to.to_owned() })
+        Ok(PathMapping { from: from.to_owned(), to: to.to_owned() })
     }
 
     pub(crate) fn to(&self) -> &str {
@@ -77,7 +77,7 @@ impl Plan {
     /// If the source path is not in the backup, or an ephemeral node occupies a path to restore.
     pub(crate) fn new(
         state: &State,
-        way: &Way,
+        way: &PathMapping,
         present: &Nodes,
         missing: &[String],
         may_delete: bool,
@@ -140,7 +140,7 @@ impl Plan {
 /// children.
 fn counters_behind(
     state: &State,
-    way: &Way,
+    way: &PathMapping,
     present: &Nodes,
     wanted: &BTreeSet<String>,
 ) -> Vec<Counter> {

@@ -63,7 +63,7 @@ fn text(done: u64, total: u64) -> String {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn a_share_is_shown_if_the_whole_is_known() {
+    fn percentage_is_shown_if_the_total_is_known() {
         assert_eq!(super::text(5, 10), "50%");
         assert_eq!(super::text(12, 10), "100%");
         assert_eq!(super::text(12, 0), "12");

@@ -4,7 +4,7 @@
 use crate::backup::apply::{Outcome, apply};
 use crate::backup::counters::{Counter, raise_all};
 use crate::backup::install::install;
-use crate::backup::plan::{Line, Plan, Way};
+use crate::backup::plan::{Line, PathMapping, Plan};
 use crate::backup::progress::Progress;
 use crate::backup::snapshot::{State, count, load};
 use crate::backup::subtree::{is_below, select};
@@ -80,7 +80,7 @@ pub(crate) fn run(arguments: &Restore) -> Result<()> {
         println!("{}: {nodes} nodes, the state after {}", path.display(), state.zxid);
         return Ok(());
     }
-    let way = Way::new(from, arguments.to.as_deref().unwrap_or(from))?;
+    let way = PathMapping::new(from, arguments.to.as_deref().unwrap_or(from))?;
     let servers = arguments.server.as_deref().unwrap_or_default();
     crate::backup::with_client(&arguments.access, servers, async |client| {
         let plan = compare(client, &state, &way, arguments).await?;
@@ -125,7 +125,12 @@ fn check_partial(partial: &Partial, options: &Restore) -> Result<()> {
     Ok(())
 }
 
-async fn compare(client: &Client, state: &State, way: &Way, options: &Restore) -> Result<Plan> {
+async fn compare(
+    client: &Client,
+    state: &State,
+    way: &PathMapping,
+    options: &Restore,
+) -> Result<Plan> {
     client.sync("/").await?;
     let present = live::read(client, way.to()).await?;
     let missing = live::missing_above(client, way.to()).await?;
@@ -137,7 +142,7 @@ async fn carry_out(
     client: &Client,
     mut plan: Plan,
     state: &State,
-    way: &Way,
+    way: &PathMapping,
     options: &Restore,
 ) -> Result<()> {
     println!("{}", sums(&plan));

@@ -78,7 +78,7 @@ mod tests {
     use super::{is_below, is_on_the_way};
 
     #[test]
-    fn a_name_that_begins_the_same_is_another_node() {
+    fn shared_name_prefix_does_not_make_a_descendant() {
         assert!(is_below("/a", "/a") && is_below("/a/b", "/a") && is_below("/a", "/"));
         assert!(!is_below("/ab", "/a") && !is_below("/", "/a"));
         let way = |path| is_on_the_way(path, "/a/b");

@@ -58,7 +58,7 @@ pub(crate) fn find(path: &Path) -> Result<Found> {
     let mut records = Records::from(path, Records::FIRST)?;
     let mut last = None;
     while let Some(record) = records.next_record()? {
-        match judge(&record, last) {
+        match check_record(&record, last) {
             Ok((zxid, text)) => {
                 last = Some(zxid);
                 if !record.is_sealed {
@@ -80,7 +80,7 @@ pub(crate) fn find(path: &Path) -> Result<Found> {
 
 /// Checks whether a record can be the next one in a log. Returns its zxid and its text, or the
 /// reason why not.
-fn judge(record: &Record, last: Option<Zxid>) -> Result<(Zxid, String), String> {
+fn check_record(record: &Record, last: Option<Zxid>) -> Result<(Zxid, String), String> {
     let txn = TxnRecord::decode(&record.payload)
         .map_err(|error| format!("not only the checksum is wrong: {error}"))?;
     let zxid = Zxid(txn.header.zxid);

@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_file_is_told_in_steps_and_only_on_a_terminal() {
+    fn progress_is_shown_in_steps_for_large_files_on_a_terminal() {
         let size = 100 * SIZE_MIN_BYTES;
         assert_eq!(told(size, true), (1..=20).map(|step| step * 5).collect::<Vec<_>>());
         assert!(told(size, false).is_empty());

@@ -53,7 +53,7 @@ fn zxid(text: &str) -> Result<Zxid, String> {
 }
 
 /// Where a log is damaged, and how.
-pub(crate) struct Wound {
+pub(crate) struct LogDamage {
     /// The last good record before the damage.
     after: Option<Zxid>,
     pub(crate) text: String,
@@ -176,7 +176,7 @@ fn cut_after(path: &Path, after: Zxid, backup: &Path, out: &mut dyn Write) -> Re
 }
 
 /// Reads the log as a server does. Returns the damage at which the server would stop, if any.
-pub(crate) fn examine(path: &Path) -> Result<Option<Wound>> {
+pub(crate) fn examine(path: &Path) -> Result<Option<LogDamage>> {
     let (disk, dir) = Inspected::one_log(path);
     let mut reader = LogReader::open(disk.clone(), &dir, Zxid::ZERO, log::reading(Tail::Closed))?;
     let mut after = None;
@@ -186,13 +186,17 @@ pub(crate) fn examine(path: &Path) -> Result<Option<Wound>> {
             Ok(None) => break,
             Err(error @ Error::Corrupt { .. }) => {
                 let text = log::explain(&disk, &error);
-                return Ok(Some(Wound { after, text, is_inside: true }));
+                return Ok(Some(LogDamage { after, text, is_inside: true }));
             }
             Err(error) => return Err(error.into()),
         }
     }
     let torn = reader.findings().iter().find(|finding| matches!(finding, Finding::TornTail { .. }));
-    Ok(torn.map(|finding| Wound { after, text: log::describe(&disk, finding), is_inside: false }))
+    Ok(torn.map(|finding| LogDamage {
+        after,
+        text: log::describe(&disk, finding),
+        is_inside: false,
+    }))
 }
 
 #[cfg(test)]

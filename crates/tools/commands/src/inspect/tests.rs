@@ -63,7 +63,7 @@ fn position_of(path: &Path, what: &[u8]) -> usize {
 }
 
 #[test]
-fn a_log_is_printed_in_the_references_shape() {
+fn log_is_printed_in_zookeeper_format() {
     let out = good(&["log", text(&testdata("digest.log.1"))]);
     let lines: Vec<&str> = out.lines().collect();
     assert_eq!(lines.len(), 26);
@@ -138,7 +138,7 @@ fn a_flipped_log_is_printed_up_to_the_damage() {
 }
 
 #[test]
-fn what_follows_damage_is_printed_on_request() {
+fn records_after_damage_are_printed_on_request() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("log.1");
     fs::copy(testdata("digest.log.1"), &path).unwrap();
@@ -201,7 +201,7 @@ fn a_flipped_snapshot_is_refused_and_nothing_of_it_is_printed() {
 }
 
 #[test]
-fn a_summary_counts_what_is_below() {
+fn summary_counts_descendants() {
     let path = testdata("digest.snapshot.18");
     let out = good(&["summary", text(&path), "--depth", "2"]);
     assert_eq!(
@@ -215,7 +215,7 @@ fn a_summary_counts_what_is_below() {
 }
 
 #[test]
-fn a_diff_lists_what_the_references_does() {
+fn diff_output_matches_zookeeper() {
     let (old, new) = (testdata("digest.snapshot.0"), testdata("digest.snapshot.18"));
     let (verdict, out) = inspect(&["diff", text(&old), text(&new), "--bytes", "1", "--nodes", "1"]);
     assert_eq!(verdict, Ok(Verdict::Bad));
@@ -380,7 +380,7 @@ fn a_change_under_a_good_checksum_is_found_by_the_digests() {
 }
 
 #[test]
-fn transactions_that_are_missing_behind_the_snapshot_are_found() {
+fn missing_transactions_after_the_snapshot_are_detected() {
     let dir = data_dir();
     let inner = dir.path().join("version-2");
     fs::remove_file(inner.join("snapshot.18")).unwrap();
@@ -406,7 +406,7 @@ fn adler32(bytes: &[u8]) -> u32 {
 }
 
 #[test]
-fn what_is_no_file_or_no_log_is_said() {
+fn missing_or_unrecognized_files_are_reported() {
     assert!(inspect(&["log", "/no/such/file"]).0.is_err());
     assert!(inspect(&["verify", "/no/such/dir"]).0.is_err());
     let dir = tempfile::tempdir().unwrap();

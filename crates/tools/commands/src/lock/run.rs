@@ -1,7 +1,7 @@
 //! Acquires the lock, and runs the command for as long as the lock is held.
 
 use crate::lock::child::Child;
-use crate::lock::{BUSY, Elect, FAILED, Line, Lock, Work};
+use crate::lock::{BUSY, Elect, FAILED, Lock, LockTarget, Work};
 use anyhow::{Context, Result, ensure};
 use quorate_client::{Client, Contender, Error, Guard, Status};
 use rustix::process::Signal;
@@ -102,7 +102,7 @@ pub(crate) fn elect(arguments: &Elect) -> Result<u8> {
 }
 
 /// Serves one term as leader. Returns the exit code if a signal ended the term.
-async fn lead(line: &Line, work: &Work, signals: &mut Signals) -> Result<Option<u8>> {
+async fn lead(line: &LockTarget, work: &Work, signals: &mut Signals) -> Result<Option<u8>> {
     let Some(client) = line.connect(None, signals).await? else { return Ok(Some(INTERRUPTED)) };
     let leadership = client.leadership(&line.path).layout(line.layout.layout()).owner(line.owner());
     let taken = tokio::select! {
@@ -166,7 +166,7 @@ async fn runs_out(guard: &Guard, reserve: Duration) {
     }
 }
 
-impl Line {
+impl LockTarget {
     /// Opens a session. Returns `None` if a signal arrives first.
     async fn connect(
         &self,

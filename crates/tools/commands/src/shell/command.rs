@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_may_stand_anywhere() {
+    fn flags_may_appear_anywhere() {
         let command = table::find("deleteall").unwrap();
         for line in ["-b 5 /a", "/a -b 5"] {
             let parsed = command.parse(&words(line)).unwrap();
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_may_share_a_dash_and_values_stand_behind_them() {
+    fn flags_may_share_a_dash_and_have_attached_values() {
         let set = table::find("set").unwrap();
         for line in ["-sv5 /a x", "-s -v=5 /a x", "/a x -s -v 5", "-v5 -s /a x", "-sv 5 /a x"] {
             let parsed = set.parse(&words(line)).unwrap();
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn words_beyond_what_zkcli_uses_are_ignored_and_known() {
+    fn extra_arguments_are_ignored_and_recorded() {
         let parsed = table::find("set").unwrap().parse(&words("/a b c d")).unwrap();
         assert_eq!(parsed.word(1), Some("b"));
         assert_eq!(parsed.ignored, ["c", "d"]);
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_row_does_not_name_is_refused() {
+    fn unknown_flags_and_missing_arguments_are_rejected() {
         let ls = table::find("ls").unwrap();
         assert!(matches!(ls.parse(&words("-q /")), Err(Failure::Usage(Some(_)))));
         assert!(matches!(ls.parse(&words("-sq /")), Err(Failure::Usage(Some(_)))));

@@ -124,7 +124,7 @@ mod tests {
     use super::{Wanted, wanted};
 
     #[test]
-    fn the_place_says_what_is_wanted() {
+    fn completion_kind_depends_on_the_position() {
         for (line, want) in [
             ("", (0, Wanted::Command(""))),
             ("ge", (0, Wanted::Command("ge"))),

@@ -184,7 +184,7 @@ mod tests {
     use quorate_client::{Error, ErrorCode};
 
     #[test]
-    fn refusals_have_zkclis_words() {
+    fn error_messages_match_zkcli() {
         for (error, want) in [
             (Error::NoNode, "Node does not exist: /a"),
             (Error::BadVersion, "version No is not valid : /a"),

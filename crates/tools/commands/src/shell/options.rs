@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn options_come_before_the_command_and_keep_out_of_it() {
+    fn options_are_parsed_only_before_the_command() {
         let options = parse("-server h:1/c -timeout 500 -r ls -R /").unwrap();
         assert_eq!(options.servers, "h:1/c");
         assert_eq!(options.timeout, Duration::from_millis(500));
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused() {
+    fn invalid_options_are_rejected() {
         for line in ["-server", "-timeout x", "-nosuch ls"] {
             assert!(parse(line).is_err(), "{line}");
         }

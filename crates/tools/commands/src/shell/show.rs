@@ -109,7 +109,7 @@ mod tests {
     use super::{acl, hexdump, list, parse_acl};
 
     #[test]
-    fn access_lists_are_read_and_shown() {
+    fn acls_are_parsed_and_formatted() {
         let parsed = parse_acl("world:anyone:ar,ip:127.0.0.1:r,digest:u:h=:cdrwa").unwrap();
         assert_eq!(
             acl(&parsed),

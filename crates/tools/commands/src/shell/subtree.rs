@@ -110,7 +110,7 @@ mod tests {
     use super::children_together;
 
     #[test]
-    fn children_stand_together_as_zkcli_lists_them() {
+    fn siblings_are_listed_together_as_in_zkcli() {
         let ordered = |paths: &[&str]| {
             children_together(paths.iter().map(|path| (*path).to_owned()).collect()).join(" ")
         };

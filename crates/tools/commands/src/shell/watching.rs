@@ -184,13 +184,13 @@ mod tests {
     }
 
     #[test]
-    fn an_event_that_several_watches_hear_is_printed_once() {
+    fn event_for_several_watches_is_printed_once() {
         assert_eq!(printed(&[(0, 5), (1, 5), (0, 6), (1, 6)]), 2);
         assert_eq!(printed(&[(0, 5), (0, 6), (1, 5), (1, 6)]), 2);
     }
 
     #[test]
-    fn events_without_a_zxid_are_told_apart_by_who_has_heard_them() {
+    fn events_without_a_zxid_are_deduplicated_per_watch() {
         assert_eq!(printed(&[(0, -1), (1, -1), (1, -1), (0, -1)]), 2);
         assert_eq!(printed(&[(0, -1), (0, -1), (1, -1), (1, -1)]), 2);
         assert_eq!(printed(&[(0, -1), (0, -1), (0, -1)]), 3);

@@ -64,7 +64,7 @@ mod tests {
     use super::Databases;
 
     #[test]
-    fn a_file_as_people_save_it_is_read() {
+    fn bom_crlf_and_comments_are_accepted() {
         let text = "\u{feff}# ours\r\nbank\tpostgres://app:s3cret@db1/bank\r\n\r\n  shop   mysql://app@db2:3307/shop  \r\n";
         let databases = Databases::parse(text).unwrap();
         assert_eq!(databases.0.keys().collect::<Vec<_>>(), ["bank", "shop"]);

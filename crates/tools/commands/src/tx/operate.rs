@@ -1,6 +1,6 @@
 //! The commands that list and finish transactions. Each returns true if nothing is left in doubt.
 
-use crate::tx::{How, show};
+use crate::tx::{Resolution, show};
 use anyhow::{Context, Result, bail, ensure};
 use quorate_tx::{Coordinator, Domain, Error, Id, Outcome, Status, parse_id, show_id};
 use std::time::Duration;
@@ -71,16 +71,18 @@ impl Tool {
         Ok(doubts.is_clean() && last.failures.is_empty())
     }
 
-    pub(crate) async fn resolve(&self, name: &str, how: How) -> Result<bool> {
+    pub(crate) async fn resolve(&self, name: &str, how: Resolution) -> Result<bool> {
         let coordinator = &self.coordinator;
         let own = coordinator.domain().await?;
         let (domain, id) = parse(name)?;
         match (domain.filter(|domain| *domain != own), how) {
-            (Some(domain), How::Commit | How::Abort) => self.finish(domain, id, how).await?,
+            (Some(domain), Resolution::Commit | Resolution::Abort) => {
+                self.finish(domain, id, how).await?
+            }
             (Some(_), _) => {
                 bail!("a transaction of another domain can only be committed or aborted")
             }
-            (None, How::Commit | How::Abort) => {
+            (None, Resolution::Commit | Resolution::Abort) => {
                 if coordinator.status(id).await? == Status::NotKnown {
                     let mut branches = coordinator.survey().await?.branches.into_iter();
                     let is_prepared = branches.any(|branch| branch.transaction == show_id(id));
@@ -96,12 +98,12 @@ impl Tool {
                     "the transaction is already decided and cannot be changed"
                 );
             }
-            (None, How::Discard) => {
+            (None, Resolution::Discard) => {
                 let is_finished = coordinator.status(id).await? == Status::Committed;
                 ensure!(is_finished, "{name} is not a committed and finished transaction");
                 self.finish(own, id, how).await?;
             }
-            (None, How::Seen) => {
+            (None, Resolution::Seen) => {
                 let forgotten = coordinator.forget_report(name).await;
                 ensure!(
                     forgotten != Err(Error::Ensemble(quorate_client::Error::NoNode)),
@@ -109,19 +111,19 @@ impl Tool {
                 );
                 forgotten?;
             }
-            (None, How::Forget) => {
+            (None, Resolution::Forget) => {
                 ensure!(coordinator.forget_record(name).await?, "{name} has no record")
             }
         }
         Ok(true)
     }
 
-    async fn finish(&self, domain: Domain, id: Id, how: How) -> Result<()> {
+    async fn finish(&self, domain: Domain, id: Id, how: Resolution) -> Result<()> {
         let count = self.coordinator.finish_branches(domain, id, how.outcome()).await?;
         ensure!(count > 0, "no database has a prepared branch of this transaction");
         println!(
             "{count} branches {}",
-            if how == How::Commit { "committed" } else { "rolled back" }
+            if how == Resolution::Commit { "committed" } else { "rolled back" }
         );
         Ok(())
     }
@@ -140,9 +142,9 @@ impl Tool {
     }
 }
 
-impl How {
+impl Resolution {
     fn outcome(self) -> Outcome {
-        if self == How::Commit { Outcome::Commit } else { Outcome::Abort }
+        if self == Resolution::Commit { Outcome::Commit } else { Outcome::Abort }
     }
 }
 

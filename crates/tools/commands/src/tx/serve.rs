@@ -1,6 +1,6 @@
 //! `quorate tx serve`.
 
-use crate::tx::{Place, Services};
+use crate::tx::{Services, TxTarget};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use std::net::SocketAddr;
@@ -12,7 +12,7 @@ use web::{Port, PortFlags, Speaks, Web};
 #[derive(Debug, Args)]
 pub(crate) struct Serve {
     #[command(flatten)]
-    place: Place,
+    place: TxTarget,
     /// Address on which the HTTP API listens
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:8700")]
     http: SocketAddr,

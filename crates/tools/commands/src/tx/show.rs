@@ -84,7 +84,7 @@ mod tests {
     use tx_service::Doubts;
 
     #[test]
-    fn a_list_says_who_does_what_next() {
+    fn list_shows_the_next_action_for_each_branch() {
         let branch = |transaction: &str, outcome, owner| InDoubt {
             transaction: transaction.to_owned(),
             database: "bank".to_owned(),

@@ -2,7 +2,7 @@
 //! so it keeps running when the ensemble or a database is down, and never leaves a stale list on
 //! the screen.
 
-use crate::tx::{Place, show};
+use crate::tx::{TxTarget, show};
 use anyhow::Result;
 use std::io::Write;
 use std::pin::pin;
@@ -10,7 +10,7 @@ use std::time::Duration;
 use tx_service::Policy;
 
 /// Redraws the list with a pause of `every` in between, until the process is terminated.
-pub(crate) async fn run(place: &Place, every: Duration, out: &mut impl Write) -> Result<bool> {
+pub(crate) async fn run(place: &TxTarget, every: Duration, out: &mut impl Write) -> Result<bool> {
     let tool = place.tool("quorate tx watch", Policy::default()).await?;
     loop {
         let mut survey = pin!(tool.doubts());
@@ -68,7 +68,7 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread")]
     #[ignore = "needs databases"]
-    async fn who_watches_sees_what_is_in_doubt_and_when_nobody_knows() {
+    async fn watch_shows_in_doubt_transactions_and_ensemble_outages() {
         let postgres = Server::start(Kind::Postgres, &[]).unwrap();
         let mut ensemble = quorate_test::Server::start().unwrap();
         let file = tempfile::NamedTempFile::new().unwrap();

@@ -74,7 +74,7 @@ pub(super) struct Agent {
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Member {
+struct ListedAgent {
     name: String,
     addr: String,
     port: u16,
@@ -174,9 +174,9 @@ impl Agent {
     }
 }
 
-fn members(mut members: Vec<Member>, out: &mut impl Write) -> io::Result<()> {
+fn members(mut members: Vec<ListedAgent>, out: &mut impl Write) -> io::Result<()> {
     members.sort_by(|a, b| a.name.cmp(&b.name));
-    for Member { name, addr, port, status } in members {
+    for ListedAgent { name, addr, port, status } in members {
         // These are Serf's status codes.
         let status = match status {
             1 => "alive",
@@ -260,7 +260,7 @@ mod tests {
     use super::{encoded, shown};
 
     #[test]
-    fn foreign_text_stays_text() {
+    fn untrusted_text_is_escaped() {
         assert_eq!(encoded("a/b c?ä"), "a%2Fb%20c%3F%C3%A4");
         assert_eq!(shown("a\u{1b}[31mb\n"), "a\u{fffd}[31mb\u{fffd}");
     }

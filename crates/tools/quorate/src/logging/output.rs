@@ -61,7 +61,7 @@ impl Output {
         let output = Output::default();
         let for_thread = output.clone();
         let thread = std::thread::Builder::new().name("log".to_owned());
-        let thread = thread.spawn(move || for_thread.write_for_ever(to, report))?;
+        let thread = thread.spawn(move || for_thread.run_writer(to, report))?;
         output.0.writer.get_or_init(|| thread.thread().id());
         Ok(output)
     }
@@ -96,7 +96,7 @@ impl Output {
         }
     }
 
-    fn write_for_ever(&self, mut to: impl Write, report: impl Fn(u64, &str)) {
+    fn run_writer(&self, mut to: impl Write, report: impl Fn(u64, &str)) {
         let mut lines = Lines::default();
         let mut is_torn = false;
         loop {
@@ -243,7 +243,7 @@ mod tests {
     const LONG: Duration = Duration::from_mins(1);
 
     #[test]
-    fn lines_that_a_full_disk_does_not_take_are_counted_and_reported_when_it_does_again() {
+    fn lines_lost_to_a_full_disk_are_counted_and_reported_later() {
         let file = Small::default();
         file.give(6);
         let (reports, reported) = channel();
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn who_logs_does_not_wait_for_a_pipe_that_nobody_reads() {
+    fn logging_does_not_block_on_an_unread_pipe() {
         let (go, may_go) = channel::<()>();
         let (sizes, taken) = channel();
         let output = Output::start(Stuck(may_go, sizes), |_, _| {}).unwrap();

@@ -9,7 +9,7 @@
 use super::Called;
 use super::environment::{Environment, split_config_dir};
 use super::pid_file::PidFile;
-use super::question;
+use super::status_query;
 use crate::notify;
 use crate::sources;
 use config::{Loaded, Speaks};
@@ -190,7 +190,7 @@ impl Server {
         let (port, by_tls) = (listen.port, listen.speaks == Speaks::Tls);
         println!("Client port found: {port}. Client address: {host}. Client SSL: {by_tls}.");
         let tls_flags = by_tls.then(|| self.environment.client_flags());
-        let answer = question::srvr(&host, port, tls_flags.as_ref());
+        let answer = status_query::srvr(&host, port, tls_flags.as_ref());
         let is_mode = |line: &&str| line.starts_with("Mode: ");
         match answer.as_deref().unwrap_or_default().lines().find(is_mode) {
             Some(mode) => done(mode),

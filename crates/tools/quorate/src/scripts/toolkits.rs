@@ -11,7 +11,7 @@ use std::process::Command;
 /// `zkTxnLogToolkit.sh`: prints a log. With `-r` it repairs the checksums in a copy, and with `-c
 /// -z ZXID` it truncates a copy after that transaction.
 pub(super) fn log(words: &[String]) -> Called {
-    let (mut print, mut files, mut mends, mut chops, mut zxid) =
+    let (mut print, mut files, mut fixes_checksums, mut chops, mut zxid) =
         (Vec::new(), Vec::new(), false, false, None);
     let mut rest = words.iter();
     while let Some(word) = rest.next() {
@@ -19,7 +19,7 @@ pub(super) fn log(words: &[String]) -> Called {
             // No confirmation is needed, because the original log is not modified.
             "-d" | "--dump" | "-y" | "--yes" => {}
             "-v" | "--verbose" => print.push("--verbose"),
-            "-r" | "--recover" => mends = true,
+            "-r" | "--recover" => fixes_checksums = true,
             "-c" | "--chop" => chops = true,
             "-z" | "--zxid" => zxid = rest.next(),
             other => files.push(other),
@@ -28,7 +28,7 @@ pub(super) fn log(words: &[String]) -> Called {
     match (files.as_slice(), chops, zxid) {
         ([file], true, Some(zxid)) => on_copy(file, "chopped", &["--chop", zxid]),
         (_, true, _) => Called::failed(2, "-c needs -z ZXID and one log"),
-        ([file], false, _) if mends => on_copy(file, "fixed", &["--fix-checksums"]),
+        ([file], false, _) if fixes_checksums => on_copy(file, "fixed", &["--fix-checksums"]),
         _ => Called::quorate(&["inspect", "log"], &[print, files].concat()),
     }
 }

@@ -74,7 +74,7 @@ const WRITTEN: &str = "d\u{e4}ten";
 const OF_ZOOKEEPER: &str = "d\u{c3}\u{a4}ten";
 
 #[test]
-fn a_database_is_found_whatever_an_encoding_made_of_its_folder() {
+fn database_is_found_under_either_encoding_of_its_directory() {
     let home = Home::new();
     home.write(&format!("dataDir=~/{WRITTEN}"));
     assert!(home.start().contains("ISO-8859-1"));
@@ -98,7 +98,7 @@ fn a_database_is_found_whatever_an_encoding_made_of_its_folder() {
 }
 
 #[test]
-fn two_names_of_a_folder_are_one() {
+fn two_paths_to_one_directory_are_treated_as_equal() {
     let home = Home::new();
     fs::create_dir(home.path("data")).unwrap();
     std::os::unix::fs::symlink(home.path("data"), home.path("logs")).unwrap();

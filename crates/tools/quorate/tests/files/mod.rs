@@ -39,7 +39,7 @@ fn end(child: Child) -> String {
 }
 
 #[test]
-fn a_log_file_takes_all_lines_and_is_opened_anew_after_a_hangup() {
+fn log_file_gets_all_lines_and_is_reopened_on_sighup() {
     let dir = tempfile::tempdir().unwrap();
     let (path, old) = (dir.path().join("logs/q.log"), dir.path().join("logs/q.log.old"));
     let child = start(dir.path(), &["--log-file", path.to_str().unwrap()]);
@@ -69,7 +69,7 @@ fn a_full_log_file_is_renamed_and_few_are_kept() {
 }
 
 #[test]
-fn without_its_folder_the_log_is_on_stderr_and_clients_are_served() {
+fn log_falls_back_to_stderr_without_its_directory() {
     let dir = tempfile::tempdir().unwrap();
     let child = start(dir.path(), &["--log-file", "/dev/null/q.log"]);
     let log = end_when_served(child);

@@ -6,17 +6,17 @@ use std::io::{BufRead, BufReader, Lines, Write};
 use std::net::UdpSocket;
 use std::process::{Child, ChildStdout, Stdio};
 
-struct Member {
+struct RingProcess {
     child: Child,
     lines: Lines<BufReader<ChildStdout>>,
 }
 
-impl Member {
-    fn join(arguments: &[&str]) -> Member {
+impl RingProcess {
+    fn join(arguments: &[&str]) -> RingProcess {
         let mut command = command(&[&["ring", "join"], arguments].concat());
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        Member { child, lines }
+        RingProcess { child, lines }
     }
 
     /// Reads until this line appears.
@@ -27,7 +27,7 @@ impl Member {
 }
 
 #[test]
-fn members_talk_and_tell_how_their_ring_is() {
+fn members_exchange_messages_and_report_ring_status() {
     let dir = tempfile::tempdir().unwrap();
     let folder = dir.path().to_str().unwrap();
     let ports = [1, 2, 3].map(|_| UdpSocket::bind("127.0.0.1:0").unwrap());
@@ -45,10 +45,10 @@ fn members_talk_and_tell_how_their_ring_is() {
         "{error}"
     );
 
-    let mut one = Member::join(&[&["--me", "1", "--folder", folder], &*all].concat());
+    let mut one = RingProcess::join(&[&["--me", "1", "--folder", folder], &*all].concat());
     one.until("= 1");
     assert_eq!(status(&[]).status.code(), Some(2), "one of three is no majority");
-    let mut two = Member::join(&[&["--me", "2", "--safe"], &*all].concat());
+    let mut two = RingProcess::join(&[&["--me", "2", "--safe"], &*all].concat());
     one.until("= 1 2");
     two.child.stdin.as_mut().unwrap().write_all(b"hello\n").unwrap();
     one.until("2: hello");

@@ -20,7 +20,7 @@ fn use_it(port: u16, nodes: std::ops::Range<u32>) {
 }
 
 #[test]
-fn a_log_on_a_full_disk_stops_nobody() {
+fn full_log_disk_does_not_stop_the_server() {
     let dir = tempfile::tempdir().unwrap();
     // The log is unreadable, so the test cannot learn a system-assigned port from it.
     let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
@@ -40,7 +40,7 @@ fn a_log_on_a_full_disk_stops_nobody() {
 }
 
 #[test]
-fn a_log_whose_reader_died_stops_nobody() {
+fn closed_log_pipe_does_not_stop_the_server() {
     let dir = tempfile::tempdir().unwrap();
     let Served { mut child, port, log } = Served::start(dir.path(), &["--log-level", "debug"]);
     drop(log);
@@ -53,7 +53,7 @@ fn a_log_whose_reader_died_stops_nobody() {
 const MANY: u32 = 1000;
 
 #[test]
-fn a_log_that_nobody_reads_stops_nobody_and_is_whole_when_it_is_read() {
+fn unread_log_does_not_block_and_loses_no_lines() {
     let dir = tempfile::tempdir().unwrap();
     let served = Served::start(dir.path(), &["--log-level", "debug"]);
     use_it(served.port, 0..MANY);
@@ -65,7 +65,7 @@ fn a_log_that_nobody_reads_stops_nobody_and_is_whole_when_it_is_read() {
 }
 
 #[test]
-fn an_end_does_not_wait_for_a_log_that_nobody_reads() {
+fn shutdown_does_not_wait_for_an_unread_log() {
     let dir = tempfile::tempdir().unwrap();
     let mut served = Served::start(dir.path(), &["--log-level", "debug"]);
     use_it(served.port, 0..MANY);
@@ -103,7 +103,7 @@ fn a_signal_ends_a_start_that_waits_for_the_disk() {
 }
 
 #[test]
-fn a_tool_whose_reader_has_seen_enough_ends_without_a_complaint() {
+fn tool_exits_silently_on_a_closed_pipe() {
     let tools: &[&[&str]] = &[
         &["bench", "list"],
         #[cfg(feature = "simulator")]

@@ -77,7 +77,7 @@ fn the_packaged_scripts_can_be_given_to_a_shell() {
 }
 
 #[test]
-fn a_server_is_started_asked_and_stopped_as_by_the_script() {
+fn start_status_and_stop_match_zkserver() {
     let home = Home::new();
     home.check(&["status"], 1, "It is probably not running.");
     home.check(&["stop"], 0, "no zookeeper to stop (could not find file");
@@ -170,7 +170,7 @@ fn logs_and_snapshots_are_printed_and_old_ones_removed() {
 }
 
 #[test]
-fn a_container_writes_its_files_once_and_runs_what_it_is_told() {
+fn container_writes_its_files_once_and_runs_the_command() {
     let home = Home::new();
     let run = |tick: &str, words: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));

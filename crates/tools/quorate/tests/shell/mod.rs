@@ -10,7 +10,7 @@ use std::path::Path;
 use std::process::Stdio;
 
 /// A server, and a shell that is connected to it.
-struct Shelled {
+struct ShellFixture {
     served: Served,
     hosts: String,
     _dir: tempfile::TempDir,
@@ -18,41 +18,41 @@ struct Shelled {
 
 /// The output of a command, and its exit code.
 #[derive(Debug, PartialEq, Eq)]
-struct Left {
+struct ShellOutput {
     code: i32,
     out: String,
     err: String,
 }
 
-fn left(output: std::process::Output) -> Left {
-    Left {
+fn left(output: std::process::Output) -> ShellOutput {
+    ShellOutput {
         code: output.status.code().unwrap(),
         out: String::from_utf8(output.stdout).unwrap(),
         err: String::from_utf8(output.stderr).unwrap(),
     }
 }
 
-impl Shelled {
-    fn start() -> Shelled {
+impl ShellFixture {
+    fn start() -> ShellFixture {
         let dir = tempfile::tempdir().unwrap();
         let served = Served::start(dir.path(), &[]);
         let hosts = format!("127.0.0.1:{}", served.port);
-        Shelled { served, hosts, _dir: dir }
+        ShellFixture { served, hosts, _dir: dir }
     }
 
-    fn run(&self, words: &[&str]) -> Left {
+    fn run(&self, words: &[&str]) -> ShellOutput {
         left(run(&[&["shell", "-server", &self.hosts], words].concat()))
     }
 
     /// Runs a command that must succeed, and returns its stdout.
     fn out(&self, words: &[&str]) -> String {
-        let Left { code, out, err } = self.run(words);
+        let ShellOutput { code, out, err } = self.run(words);
         assert_eq!(code, 0, "{words:?}: {err}");
         out
     }
 
     /// Runs the shell with `lines` piped to its stdin.
-    fn piped(&self, lines: &str) -> Left {
+    fn piped(&self, lines: &str) -> ShellOutput {
         let mut command = command(&["shell", "-server", &self.hosts]);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().unwrap();
@@ -76,7 +76,7 @@ impl Shelled {
     }
 }
 
-impl Drop for Shelled {
+impl Drop for ShellFixture {
     fn drop(&mut self) {
         // Errors are ignored: the server may have exited already.
         let _ = self.served.child.kill();
@@ -90,27 +90,27 @@ fn text(path: &Path) -> &str {
 
 #[test]
 fn results_go_to_stdout_and_everything_else_to_stderr() {
-    let shelled = Shelled::start();
-    let Left { code, out, err } = shelled.run(&["create", "/a", "data"]);
+    let shelled = ShellFixture::start();
+    let ShellOutput { code, out, err } = shelled.run(&["create", "/a", "data"]);
     assert_eq!((code, out.as_str(), err.as_str()), (0, "", "Created /a\n"));
-    let Left { code, out, err } = shelled.run(&["get", "/a"]);
+    let ShellOutput { code, out, err } = shelled.run(&["get", "/a"]);
     assert_eq!((code, out.as_str(), err.as_str()), (0, "data\n", ""));
-    let Left { code, out, err } = shelled.run(&["get", "/none"]);
+    let ShellOutput { code, out, err } = shelled.run(&["get", "/none"]);
     let said = "Node does not exist: /none\n";
     assert_eq!((code, out.as_str(), err.as_str()), (1, "", said));
-    let Left { code, out, err } = shelled.run(&["nosuch"]);
+    let ShellOutput { code, out, err } = shelled.run(&["nosuch"]);
     assert_eq!((code, out.as_str()), (127, ""));
     assert!(err.contains("\n\tget [-s] [-w] [-b] [-x] path\n"), "{err}");
     assert!(err.ends_with("Command not found: Command not found nosuch\n"), "{err}");
-    let Left { code, out, err } = shelled.run(&["-nosuch", "ls", "/"]);
+    let ShellOutput { code, out, err } = shelled.run(&["-nosuch", "ls", "/"]);
     assert_eq!((code, out.as_str()), (2, ""));
     assert!(err.contains("unknown option -nosuch"), "{err}");
 }
 
 #[test]
 fn a_pipe_gets_no_prompt_no_colours_and_the_last_exit_code() {
-    let shelled = Shelled::start();
-    let Left { code, out, err } = shelled.piped("create /a x\nget /none\nget /a\n");
+    let shelled = ShellFixture::start();
+    let ShellOutput { code, out, err } = shelled.piped("create /a x\nget /none\nget /a\n");
     assert_eq!(code, 0);
     assert!(out.lines().any(|line| line == "x"), "{out}");
     assert!(err.contains("Node does not exist: /none"), "{err}");
@@ -123,12 +123,12 @@ fn a_pipe_gets_no_prompt_no_colours_and_the_last_exit_code() {
 }
 
 #[test]
-fn nobody_there_is_a_failure_within_the_timeout() {
+fn unreachable_server_fails_within_the_timeout() {
     let nobody = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     for more in [&["-waitforconnection"][..], &[]] {
         let hosts = nobody.to_string();
         let first = ["shell", "-server", hosts.as_str(), "-timeout", "300"];
-        let Left { code, out, err } = left(run(&[&first, more, &["ls", "/"]].concat()));
+        let ShellOutput { code, out, err } = left(run(&[&first, more, &["ls", "/"]].concat()));
         assert_eq!((code, out.as_str()), (1, ""));
         assert!(!err.is_empty());
     }
@@ -136,21 +136,21 @@ fn nobody_there_is_a_failure_within_the_timeout() {
 
 #[test]
 fn data_that_is_no_text_goes_in_and_out_as_base64_and_out_as_a_hexdump() {
-    let shelled = Shelled::start();
+    let shelled = ShellFixture::start();
     shelled.out(&["create", "/a"]);
     shelled.out(&["set", "-b", "/a", "AP9oZWxsbw=="]);
     assert_eq!(shelled.out(&["get", "-b", "/a"]), "AP9oZWxsbw==\n");
     let dump = shelled.out(&["get", "-x", "/a"]);
     let row = "|00000000| 00 ff 68 65 6c 6c 6f                            |..hello         |";
     assert_eq!(dump.lines().nth(3), Some(row));
-    let Left { code, err, .. } = shelled.run(&["set", "-b", "/a", "no base64"]);
+    let ShellOutput { code, err, .. } = shelled.run(&["set", "-b", "/a", "no base64"]);
     assert_eq!(code, 1);
     assert!(err.contains("invalid base64"), "{err}");
 }
 
 #[test]
 fn a_subtree_is_drawn_and_searched() {
-    let shelled = Shelled::start();
+    let shelled = ShellFixture::start();
     shelled.plant();
     assert_eq!(
         shelled.out(&["tree", "/t"]),
@@ -169,14 +169,14 @@ fn a_subtree_is_drawn_and_searched() {
 
 #[test]
 fn a_value_is_decided_once() {
-    let shelled = Shelled::start();
+    let shelled = ShellFixture::start();
     assert_eq!(shelled.out(&["decide", "/a/leader", "host 1"]), "host 1\n");
     assert_eq!(shelled.out(&["decide", "/a/leader", "host 2"]), "host 1\n");
     assert_eq!(shelled.out(&["decide", "/a/empty", ""]), "\n");
-    let Left { code, out, err } = shelled.run(&["set", "/a/leader", "host 2"]);
+    let ShellOutput { code, out, err } = shelled.run(&["set", "/a/leader", "host 2"]);
     assert_eq!((code, &out[..], &err[..]), (1, "", "Insufficient permission : /a/leader\n"));
     shelled.out(&["create", "/open", "x"]);
-    let Left { code, out, err } = shelled.run(&["decide", "/open", "y"]);
+    let ShellOutput { code, out, err } = shelled.run(&["decide", "/open", "y"]);
     let said = "/open: the node is writable, so it is not a decided value\n";
     assert_eq!((code, &out[..], &err[..]), (1, "", said));
     assert_eq!(shelled.run(&["decide", "/a/leader"]).code, 1);
@@ -184,7 +184,7 @@ fn a_value_is_decided_once() {
 
 #[test]
 fn an_export_comes_back_byte_for_byte() {
-    let shelled = Shelled::start();
+    let shelled = ShellFixture::start();
     shelled.plant();
     let dir = tempfile::tempdir().unwrap();
     let (file, again) = (dir.path().join("export.json"), dir.path().join("again.json"));
@@ -216,13 +216,13 @@ fn an_export_comes_back_byte_for_byte() {
 
 #[test]
 fn an_import_overwrites_only_on_request() {
-    let shelled = Shelled::start();
+    let shelled = ShellFixture::start();
     shelled.plant();
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("export.json");
     shelled.out(&["export", "/t", text(&file)]);
     shelled.out(&["set", "/t", "changed"]);
-    let Left { code, err, .. } = shelled.run(&["import", text(&file)]);
+    let ShellOutput { code, err, .. } = shelled.run(&["import", text(&file)]);
     assert_eq!((code, err.as_str()), (1, "Node already exists: /t\n"));
     assert_eq!(shelled.out(&["get", "/t"]), "changed\n");
     shelled.out(&["import", "-f", text(&file)]);
@@ -235,7 +235,7 @@ fn an_import_overwrites_only_on_request() {
 
 #[test]
 fn ephemeral_nodes_are_exported_on_request_and_never_imported() {
-    let shelled = Shelled::start();
+    let shelled = ShellFixture::start();
     let dir = tempfile::tempdir().unwrap();
     let (without, with) = (dir.path().join("without"), dir.path().join("with"));
     let lines = format!(
@@ -243,7 +243,7 @@ fn ephemeral_nodes_are_exported_on_request_and_never_imported() {
         text(&without),
         text(&with)
     );
-    let Left { code, out, err } = shelled.piped(&lines);
+    let ShellOutput { code, out, err } = shelled.piped(&lines);
     assert_eq!(code, 0, "{err}");
     assert!(out.lines().any(|line| line == "/t/e"), "{out}");
     assert!(err.contains("1 ephemeral nodes were left out"), "{err}");
@@ -252,15 +252,15 @@ fn ephemeral_nodes_are_exported_on_request_and_never_imported() {
         export["nodes"].as_array().unwrap().len()
     };
     assert_eq!((count(&without), count(&with)), (1, 2));
-    let Left { code, err, .. } = shelled.run(&["import", text(&with), "/u"]);
+    let ShellOutput { code, err, .. } = shelled.run(&["import", text(&with), "/u"]);
     assert_eq!(code, 0);
     assert!(err.contains("1 ephemeral nodes were left out"), "{err}");
     assert_eq!(shelled.out(&["tree", "/u"]), "/u\n");
 }
 
 #[test]
-fn a_watch_follows_a_subtree_until_it_has_seen_enough() {
-    let shelled = Shelled::start();
+fn watch_follows_a_subtree_until_the_event_limit() {
+    let shelled = ShellFixture::start();
     shelled.out(&["create", "/t"]);
     shelled.out(&["create", "/t/a"]);
     let mut watch = command(&["shell", "-server", &shelled.hosts, "watch", "-n", "3", "/t"]);

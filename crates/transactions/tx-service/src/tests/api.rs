@@ -5,7 +5,7 @@ use crate::Limits;
 use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_wrong_gets_a_clear_error() {
+async fn invalid_requests_get_clear_errors() {
     let fixture = Fixture::start();
     let server = fixture.server().await;
     let order = server.begin().await;
@@ -113,7 +113,7 @@ async fn requests_that_need_a_dead_ensemble_get_503() {
 }
 
 #[test]
-fn the_description_has_all_routes() {
+fn openapi_describes_all_routes() {
     let source = include_str!("../routes.rs");
     let paths = source.lines().filter_map(|line| line.trim().strip_prefix(".route(\""));
     let paths = paths.map(|line| line.split('"').next().unwrap());

@@ -8,7 +8,7 @@ use std::time::Duration;
 const BEGIN: &str = "/v1/transactions";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn any_server_tells_the_outcome() {
+async fn any_server_reports_the_outcome() {
     let fixture = Fixture::start();
     let (first, second) = (fixture.server().await, fixture.server().await);
     let [committed, aborted, open] =

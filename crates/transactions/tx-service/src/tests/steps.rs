@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn services_confirm_in_their_order_and_cancel_in_the_opposite_one() {
+async fn steps_confirm_in_order_and_cancel_in_reverse() {
     let fixture = Fixture::start();
     let server = fixture.server().await;
     let order = server.begin().await;
@@ -35,7 +35,7 @@ async fn services_confirm_in_their_order_and_cancel_in_the_opposite_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_service_is_told_to_cancel_until_it_does_and_the_ones_before_it_wait() {
+async fn failed_cancel_is_retried_before_earlier_steps_are_cancelled() {
     let fixture = Fixture::start();
     let server = fixture.server().await;
     let order = server.begin().await;

@@ -32,7 +32,7 @@ enum Stage {
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Question {
+pub(super) struct CacheRead {
     pub(super) path: Arc<str>,
     pub(super) what: What,
     stage: Stage,
@@ -61,9 +61,9 @@ const ANSWERS_MAX_BYTES: usize = 4 * 1024 * 1024;
 const NONE: u32 = u32::MAX;
 
 #[derive(Debug, Default)]
-pub(super) struct Questions {
+pub(super) struct CacheReads {
     /// All reads, indexed by id.
-    all: Vec<Question>,
+    all: Vec<CacheRead>,
     free: Vec<u32>,
     /// For each znode, the id of its read of each kind, or [`NONE`].
     numbers: BTreeMap<Arc<str>, [u32; 3]>,
@@ -78,9 +78,9 @@ pub(super) struct Questions {
     size: usize,
 }
 
-impl Questions {
+impl CacheReads {
     /// Queues a read, or returns the same read if it is already pending.
-    pub(super) fn open(&mut self, path: &Arc<str>, what: What, since: Moment) -> &mut Question {
+    pub(super) fn open(&mut self, path: &Arc<str>, what: What, since: Moment) -> &mut CacheRead {
         let n = if let Some(n) = self.number(path, what) {
             if self.all[index(n)].stage != Stage::Watching {
                 return &mut self.all[index(n)];
@@ -92,7 +92,7 @@ impl Questions {
             let stage = Stage::Queued;
             let (is_new, zxid, walks, stale_reads) = (false, 0, false, 0);
             let question =
-                Question { path, what, stage, since, event, is_new, zxid, walks, stale_reads };
+                CacheRead { path, what, stage, since, event, is_new, zxid, walks, stale_reads };
             let n = if let Some(n) = self.free.pop() {
                 self.all[index(n)] = question;
                 n
@@ -134,7 +134,7 @@ impl Questions {
     }
 
     /// The next read to send, with its id, unless the limit on requests in flight is reached.
-    pub(super) fn next(&mut self) -> Option<(u32, &Question)> {
+    pub(super) fn next(&mut self) -> Option<(u32, &CacheRead)> {
         let by_size = ANSWERS_MAX_BYTES / self.size.max(1);
         let limit = (ASKED_FIRST + self.answered).min(by_size).clamp(ASKED_FIRST, ASKED_MAX);
         while self.asked < limit {
@@ -161,7 +161,7 @@ impl Questions {
     }
 
     /// The read that a response belongs to; `None` if it was cancelled.
-    pub(super) fn answered(&mut self, n: u32) -> Option<Question> {
+    pub(super) fn answered(&mut self, n: u32) -> Option<CacheRead> {
         self.asked -= 1;
         self.answered = self.answered.saturating_add(1);
         let question = self.all.get(index(n))?;
@@ -173,7 +173,7 @@ impl Questions {
     }
 
     /// The read whose watch has id `n`, if it is still waiting for that watch.
-    pub(super) fn watching(&self, n: u32) -> Option<&Question> {
+    pub(super) fn watching(&self, n: u32) -> Option<&CacheRead> {
         self.all.get(index(n)).filter(|question| question.stage == Stage::Watching)
     }
 

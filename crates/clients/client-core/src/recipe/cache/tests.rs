@@ -2,7 +2,7 @@
 //! and never shows a znode in an older state than before.
 
 use super::{Cache, Depth, State, Watching};
-use crate::recipe::world::{Judge, World, run};
+use crate::recipe::world::{Scenario, World, run};
 use crate::recipe::{Change, Fact, News, Nodes, Recipe, Step};
 use crate::{ANY_VERSION, Mode, Op, Request};
 use std::cell::Cell;
@@ -103,7 +103,7 @@ impl Copies {
     }
 }
 
-impl Judge for Copies {
+impl Scenario for Copies {
     const CLIENTS: usize = 4;
     const CALM: u64 = 50;
     const STEADY: u64 = 4;

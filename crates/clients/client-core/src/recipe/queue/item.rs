@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn items_come_back_and_bad_data_is_refused() {
+    fn items_round_trip_and_bad_data_is_rejected() {
         let mut rng = Rng::new(1);
         for size in 0..200 {
             let data: Vec<u8> = (0..size).map(|_| rng.next_u64().to_le_bytes()[0]).collect();

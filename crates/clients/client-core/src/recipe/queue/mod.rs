@@ -18,7 +18,7 @@ mod item;
 
 use self::backlog::Backlog;
 use super::flow::{Flow, Link, Turn};
-use super::keep::FOLDERS_MAX;
+use super::keep::PATH_RETRIES_MAX;
 use super::once::{Marks, alone};
 use super::{Layout, Line, Loss, News, Place, Recipe, Role};
 use crate::{ANY_VERSION, Error, Mode, Op, Reply, Request};
@@ -92,12 +92,12 @@ impl Queue {
                 acl: self.acl.clone(),
                 mode: Mode::PersistentSequential,
             };
-            for _ in 0..FOLDERS_MAX {
+            for _ in 0..PATH_RETRIES_MAX {
                 match link.once(vec![create.clone()], &self.marks, &self.acl, random).await {
                     Ok(_) => return News::Done,
                     Err(error) if is_refused(&error, 0, ErrorCode::NoNode) => {
                         let none = Bytes::new();
-                        if let Err(error) = link.make_folder(&self.items, &none, &self.acl).await {
+                        if let Err(error) = link.ensure_path(&self.items, &none, &self.acl).await {
                             return News::Failed(error.into());
                         }
                     }
@@ -191,7 +191,7 @@ impl Queue {
 
     /// Lists the unlocked items, and returns whether there are any.
     async fn list(&self, link: &Link, is_watched: bool) -> Result<bool, Error> {
-        for _ in 0..FOLDERS_MAX {
+        for _ in 0..PATH_RETRIES_MAX {
             let list = |n: u32, path: &str| {
                 let path = path.to_owned();
                 link.watch(n, move |watch| {
@@ -204,8 +204,8 @@ impl Queue {
                 (Ok(Reply::Children(items)), Ok(Reply::Children(taken))) => (items.to_vec(), taken),
                 (Err(Error::Refused(ErrorCode::NoNode)), _)
                 | (_, Err(Error::Refused(ErrorCode::NoNode))) => {
-                    link.make_folder(&self.items, &Bytes::new(), &self.acl).await?;
-                    link.make_folder(&self.taken, &Bytes::new(), &self.acl).await?;
+                    link.ensure_path(&self.items, &Bytes::new(), &self.acl).await?;
+                    link.ensure_path(&self.taken, &Bytes::new(), &self.acl).await?;
                     continue;
                 }
                 (Err(error), _) | (_, Err(error)) => return Err(error),

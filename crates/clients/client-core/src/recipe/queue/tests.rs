@@ -3,7 +3,7 @@
 
 use super::{Confirmation, Queue};
 use crate::Error;
-use crate::recipe::world::{Judge, World, open, run};
+use crate::recipe::world::{Scenario, World, open, run};
 use crate::recipe::{Layout, Loss, News, Recipe};
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -31,7 +31,7 @@ fn number(item: &Bytes) -> u32 {
     std::str::from_utf8(item).unwrap().parse().unwrap()
 }
 
-impl Judge for Work {
+impl Scenario for Work {
     const CLIENTS: usize = 5;
     const PATIENCE: u64 = 10;
 

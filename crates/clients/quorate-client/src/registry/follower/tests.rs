@@ -1,7 +1,7 @@
 //! What callers see when the registry loses its state, loses hosts, or becomes unreachable.
 
-use super::{Answer, Follower, PACE, Question, Step};
-use crate::registry::instance::{Instance, Word};
+use super::{Answer, Follower, PACE, Query, Step};
+use crate::registry::instance::{Health, Instance};
 use crate::registry::known::DOUBT_MAX;
 use base::{Rng, Time};
 use std::time::Duration;
@@ -13,14 +13,14 @@ struct World {
     agents: Vec<Option<Answer>>,
 }
 
-fn instances(ids: &str, word: Word) -> Vec<(Instance, Word)> {
+fn instances(ids: &str, word: Health) -> Vec<(Instance, Health)> {
     let instance = |id: &str| Instance { id: id.to_owned(), weight: 1, ..Instance::default() };
     ids.split_whitespace().map(|id| (instance(id), word)).collect()
 }
 
 /// An agent's view: the healthy instances, and the health of the others.
-fn knows(index: u64, working: &str, others: &[(&str, Word)]) -> Option<Answer> {
-    let mut all = instances(working, Word::Works);
+fn knows(index: u64, working: &str, others: &[(&str, Health)]) -> Option<Answer> {
+    let mut all = instances(working, Health::Works);
     all.extend(others.iter().flat_map(|(ids, word)| instances(ids, *word)));
     Some(Answer { index, is_partial: false, instances: all })
 }
@@ -45,13 +45,13 @@ impl World {
         list.iter().map(|instance| name(instance)).collect::<Vec<_>>().join(" ")
     }
 
-    fn ask(&mut self, agent: usize, question: Question) {
+    fn ask(&mut self, agent: usize, question: Query) {
         let Some(mut answer) = self.agents[agent].clone() else {
             self.now += Duration::from_millis(1);
             return self.follower.failed(self.now);
         };
-        if let Question::Working { index, wait } = question {
-            answer.instances.retain(|(_, word)| *word == Word::Works);
+        if let Query::Working { index, wait } = question {
+            answer.instances.retain(|(_, word)| *word == Health::Works);
             self.now += if index == answer.index { wait } else { Duration::from_millis(1) };
         }
         self.follower.answered(self.now, answer);
@@ -63,7 +63,7 @@ impl World {
 }
 
 #[test]
-fn what_a_registry_says_is_taken_while_most_are_still_there() {
+fn removals_are_trusted_while_most_instances_are_listed() {
     let mut world = World::new(&[knows(1, "a b c d", &[])]);
     assert_eq!(world.soon(), "a b c d");
     assert!(world.follower.is_ready());
@@ -71,14 +71,14 @@ fn what_a_registry_says_is_taken_while_most_are_still_there() {
     assert_eq!(world.soon(), "a b c", "one was deregistered");
     world.agents[0] = knows(3, "e f g", &[]);
     assert_eq!(world.soon(), "e f g", "all were replaced");
-    world.agents[0] = knows(4, "e", &[("f g", Word::Fails)]);
+    world.agents[0] = knows(4, "e", &[("f g", Health::Fails)]);
     assert_eq!(world.soon(), "e", "their own checks are believed always");
-    world.agents[0] = knows(5, "", &[("e f g", Word::Fails)]);
+    world.agents[0] = knows(5, "", &[("e f g", Health::Fails)]);
     assert_eq!(world.soon(), "");
 }
 
 #[test]
-fn a_registry_without_memory_takes_nothing_away() {
+fn a_registry_that_lost_its_state_removes_no_instance() {
     let mut world = World::new(&[knows(100, "a b c d", &[])]);
     world.soon();
     world.agents[0] = knows(1, "", &[]);
@@ -92,17 +92,17 @@ fn a_registry_without_memory_takes_nothing_away() {
 }
 
 #[test]
-fn hosts_that_are_silent_together_are_kept_and_a_single_one_is_not() {
+fn many_unreachable_hosts_are_kept_but_a_single_one_is_removed() {
     let mut world = World::new(&[knows(1, "a b c d", &[])]);
     world.soon();
-    world.agents[0] = knows(2, "a b c", &[("d", Word::Silence)]);
+    world.agents[0] = knows(2, "a b c", &[("d", Health::Silence)]);
     assert_eq!(world.soon(), "a b c");
-    world.agents[0] = knows(3, "a", &[("b c", Word::Silence)]);
+    world.agents[0] = knows(3, "a", &[("b c", Health::Silence)]);
     assert_eq!(world.soon(), "a b? c?");
 }
 
 #[test]
-fn a_partial_answer_adds_and_proves_nothing() {
+fn a_partial_response_adds_instances_but_removes_none() {
     let mut world = World::new(&[knows(1, "a b c", &[])]);
     world.soon();
     let partial = Answer { is_partial: true, ..knows(2, "d", &[]).unwrap() };
@@ -113,7 +113,7 @@ fn a_partial_answer_adds_and_proves_nothing() {
 }
 
 #[test]
-fn an_agent_that_has_learnt_all_is_asked_again_soon() {
+fn an_agent_with_a_partial_view_is_queried_again_soon() {
     let partial = |ids| Answer { is_partial: true, ..knows(1, ids, &[]).unwrap() };
     let mut world = World::new(&[Some(partial(""))]);
     world.soon();
@@ -134,7 +134,7 @@ fn another_agent_that_knows_more_ends_the_doubt() {
 }
 
 #[test]
-fn a_doubted_one_goes_when_a_call_to_it_fails() {
+fn a_doubted_instance_is_removed_when_a_call_fails() {
     let mut world = World::new(&[knows(1, "a b c", &[])]);
     world.soon();
     world.agents[0] = knows(2, "", &[]);
@@ -145,7 +145,7 @@ fn a_doubted_one_goes_when_a_call_to_it_fails() {
 }
 
 #[test]
-fn without_a_registry_all_stay() {
+fn instances_are_kept_while_the_registry_is_unreachable() {
     let mut world = World::new(&[knows(1, "a b c", &[]), None]);
     world.soon();
     world.agents[0] = None;
@@ -157,9 +157,9 @@ fn without_a_registry_all_stay() {
 }
 
 #[test]
-fn what_was_saved_holds_until_somebody_knows_better() {
+fn saved_instances_are_used_until_an_agent_responds() {
     let mut world = World::new(&[None]);
-    let saved = instances("a b c", Word::Works).into_iter().map(|(instance, _)| instance);
+    let saved = instances("a b c", Health::Works).into_iter().map(|(instance, _)| instance);
     world.follower.remember(world.now, saved.collect());
     assert_eq!(world.pass(Duration::from_secs(1000)), "a? b? c?");
     assert!(!world.follower.is_ready());

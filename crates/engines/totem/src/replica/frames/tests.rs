@@ -1,6 +1,6 @@
 //! Property tests for the encoding of the replicas' messages.
 
-use super::{Letter, Members, Report, Said, State, reread};
+use super::{LinkMessage, Members, Report, RingMessage, State, reread};
 use base::{NodeId, Rng, Zxid};
 use broadcast::Items;
 use bytes::Bytes;
@@ -21,8 +21,8 @@ fn bodies(rng: &mut Rng) -> Vec<Vec<u8>> {
     let entries = payloads.map(|payload| Entry::new(epoch, at, payload)).to_vec();
     let (runs, configuration) = (vec![(epoch, index), (epoch + 1, index + 1)], members());
     let said = [
-        Said::Proposed { epoch, items },
-        Said::Report(Report {
+        RingMessage::Proposed { epoch, items },
+        RingMessage::Report(Report {
             round: 3,
             epoch,
             runs,
@@ -30,39 +30,45 @@ fn bodies(rng: &mut Rng) -> Vec<Vec<u8>> {
             fetches: !flag,
             configuration,
         }),
-        Said::Fill { epoch, first: index, entries: entries.clone() },
-        Said::Ready { epoch },
-        Said::Again,
-        Said::Members { epoch, configuration: members() },
+        RingMessage::Fill { epoch, first: index, entries: entries.clone() },
+        RingMessage::Ready { epoch },
+        RingMessage::Again,
+        RingMessage::Members { epoch, configuration: members() },
     ];
     let told = Members { index, decided: members(), with_added: members() };
     let letters = [
-        Letter::Hello { version: 1, cluster: epoch, history, from: NodeId(1), to: NodeId(index) },
-        Letter::Welcome { version: 1, cluster: epoch, history, from: NodeId(index) },
-        Letter::Alike { settings: vec![format!("ä={index}")], is_back: flag },
-        Letter::Datagram { datagram: item.clone(), is_back: flag },
-        Letter::Fetch { behind: flag.then_some((index, epoch)) },
-        Letter::State(State { history, index, epoch, at, configuration: members() }),
-        Letter::Entries { first: index, entries, is_all: flag },
-        Letter::Members { members: told, is_back: flag },
-        Letter::Reversed(Box::new(Letter::Touch { letter: item.clone() })),
-        Letter::Touch { letter: item },
+        LinkMessage::Hello {
+            version: 1,
+            cluster: epoch,
+            history,
+            from: NodeId(1),
+            to: NodeId(index),
+        },
+        LinkMessage::Welcome { version: 1, cluster: epoch, history, from: NodeId(index) },
+        LinkMessage::Alike { settings: vec![format!("ä={index}")], is_back: flag },
+        LinkMessage::Datagram { datagram: item.clone(), is_back: flag },
+        LinkMessage::Fetch { behind: flag.then_some((index, epoch)) },
+        LinkMessage::State(State { history, index, epoch, at, configuration: members() }),
+        LinkMessage::Entries { first: index, entries, is_all: flag },
+        LinkMessage::Members { members: told, is_back: flag },
+        LinkMessage::Reversed(Box::new(LinkMessage::Touch { letter: item.clone() })),
+        LinkMessage::Touch { letter: item },
     ];
     let said = said.map(|said| {
-        assert_eq!(Said::decode(&said.encode()).as_ref(), Ok(&said));
+        assert_eq!(RingMessage::decode(&said.encode()).as_ref(), Ok(&said));
         said.encode().to_vec()
     });
     let letters = letters.map(|letter| {
         let mut frame = Vec::new();
         letter.put(&mut frame);
-        assert_eq!(Letter::decode(&frame.clone().into()), Ok(letter));
+        assert_eq!(LinkMessage::decode(&frame.clone().into()), Ok(letter));
         frame.split_off(replication::frames::HEADER)
     });
     said.into_iter().chain(letters).collect()
 }
 
 #[test]
-fn messages_come_out_as_they_went_in_and_damaged_ones_are_refused_or_read_alike_twice() {
+fn messages_round_trip_and_corrupted_ones_are_rejected_or_round_trip() {
     let mut rng = Rng::new(1);
     for _ in 0..1000 {
         for mut body in bodies(&mut rng) {

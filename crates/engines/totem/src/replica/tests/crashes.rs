@@ -4,7 +4,7 @@ use super::room::{Room, ms};
 use super::steps::{at_each_step, decide, with_items};
 
 #[test]
-fn s45_after_a_power_loss_any_majority_has_what_was_applied() {
+fn after_a_power_loss_any_majority_has_all_applied_items() {
     let write = || {
         let mut room = with_items(3, &["a"]);
         room.propose_only(2, &["b"]);
@@ -28,7 +28,7 @@ fn s45_after_a_power_loss_any_majority_has_what_was_applied() {
 }
 
 #[test]
-fn nobody_applies_an_item_before_all_disks_have_it() {
+fn no_member_applies_an_item_before_all_disks_have_it() {
     let mut room = with_items(3, &["a"]);
     room.hold_disk(3);
     room.propose(1, &["b"]);
@@ -42,7 +42,7 @@ fn nobody_applies_an_item_before_all_disks_have_it() {
 /// Member 3 gets the history from member 1, and is then left with only member 2. If member 3 had
 /// the new epoch without the whole history, its shorter log would win.
 #[test]
-fn s49_s50_a_member_may_crash_between_the_history_its_epoch_and_its_word() {
+fn member_may_crash_between_writing_history_writing_epoch_and_sending_ready() {
     let returns = || {
         let mut room = with_items(3, &["a"]);
         room.crash(3);
@@ -79,7 +79,7 @@ fn far_behind() -> Room {
 }
 
 #[test]
-fn s51_pitfall_4_the_sender_or_the_receiver_of_a_state_may_crash_at_any_step() {
+fn snapshot_sender_or_receiver_may_crash_at_any_step() {
     for (lost, left) in [(1, [2, 3]), (3, [1, 2])] {
         let mut while_fetching = 0;
         at_each_step(far_behind, |mut room| {
@@ -96,7 +96,7 @@ fn s51_pitfall_4_the_sender_or_the_receiver_of_a_state_may_crash_at_any_step() {
 }
 
 #[test]
-fn s52_one_state_is_enough_beside_writes() {
+fn one_snapshot_suffices_despite_concurrent_writes() {
     let mut room = Room::empty(&[1, 2, 3], &[]);
     (room.setup.limits.recent_entries, room.setup.limits.append_size_max) = (1, 100);
     ::room::scenarios::one_state_is_enough_beside_writes(room);
@@ -104,7 +104,7 @@ fn s52_one_state_is_enough_beside_writes() {
 
 /// A member that loses its disk also loses its ring numbers.
 #[test]
-fn s41_s53_a_voter_that_has_lost_its_disk_learns_everything_and_makes_no_quorum() {
+fn voter_with_lost_disk_catches_up_but_does_not_complete_a_quorum() {
     let mut room = with_items(3, &["a"]);
     room.crash(3);
     decide(&mut room, 1, "b");
@@ -123,7 +123,7 @@ fn s41_s53_a_voter_that_has_lost_its_disk_learns_everything_and_makes_no_quorum(
 
 /// The journal drops a torn tail when it opens, so the engine finds a shorter log.
 #[test]
-fn s57_members_that_start_with_logs_of_different_lengths_take_the_longest() {
+fn members_that_start_with_logs_of_different_lengths_adopt_the_longest() {
     for kept in [[0, 1, 2], [2, 0, 1], [1, 2, 0]] {
         let mut room = with_items(3, &["a"]);
         (1..=3).for_each(|id| room.hold_disk(id));

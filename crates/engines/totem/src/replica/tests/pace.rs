@@ -84,7 +84,7 @@ fn one_long_pause_does_not_keep_a_member_out() {
 }
 
 #[test]
-fn slow_members_stay_if_the_others_are_no_quorum() {
+fn slow_members_stay_if_the_others_are_not_a_quorum() {
     for slow in [&[2, 3][..], &[1, 2, 3]] {
         let mut room = calm(3);
         let epoch = room.status(1).epoch;

@@ -3,11 +3,11 @@
 use super::room::{Room, ms};
 use super::steps::{at_each_step, decide, with_items};
 use crate::replica::Role;
-use crate::replica::message::Said;
+use crate::replica::message::RingMessage;
 use broadcast::{Input, ReadLevel, View};
 
 #[test]
-fn s46_a_ring_of_a_minority_decides_nothing() {
+fn minority_ring_commits_nothing() {
     let mut room = with_items(5, &["a"]);
     for one in 1..=2 {
         (3..=5).for_each(|other| room.cut(one, other));
@@ -52,7 +52,7 @@ fn with_void_tail() -> (Room, Vec<broadcast::Context>) {
 }
 
 #[test]
-fn s47_the_tail_of_a_minority_is_cut_and_never_acknowledged() {
+fn tail_of_a_minority_is_truncated_and_never_acknowledged() {
     let (mut room, contexts) = with_void_tail();
     room.heal();
     decide(&mut room, 1, "c");
@@ -62,7 +62,7 @@ fn s47_the_tail_of_a_minority_is_cut_and_never_acknowledged() {
 }
 
 #[test]
-fn s48_the_history_of_the_later_epoch_wins_over_a_longer_one() {
+fn history_of_the_later_epoch_wins_over_a_longer_one() {
     let (mut room, _) = with_void_tail();
     room.crash(2);
     room.restart(3); // it forgets its commit index
@@ -74,7 +74,7 @@ fn s48_the_history_of_the_later_epoch_wins_over_a_longer_one() {
 /// Members 1 and 2 are a quorum of the three voters, and the other members are a quorum of the
 /// five.
 #[test]
-fn s54_a_partition_at_any_step_of_a_change_leaves_at_most_one_side_that_decides() {
+fn partition_during_reconfiguration_lets_at_most_one_side_commit() {
     let (three, five): ((&[u64], &[u64]), _) =
         ((&[1, 2, 3], &[4, 5]), (&[1, 2, 3, 4, 5][..], &[][..]));
     for (from, to) in [(three, five), (five, three)] {
@@ -105,7 +105,7 @@ fn s54_a_partition_at_any_step_of_a_change_leaves_at_most_one_side_that_decides(
 }
 
 #[test]
-fn s55_a_member_that_does_not_know_that_it_is_left_out_answers_no_read() {
+fn member_unaware_of_its_exclusion_serves_no_read() {
     for id in 1..=3 {
         let mut room = with_items(3, &["a"]);
         room.pause(id);
@@ -131,7 +131,11 @@ fn a_read_between_two_epochs_of_one_ring_sees_all_that_is_decided() {
             room.propose_only(writer, &["b"]);
             (0..before).for_each(|_| _ = room.step());
             let (now, third) = (room.now, 6 - writer - reader);
-            room.members.get_mut(&third).expect("it runs").engine.tell_all(now, &Said::Again);
+            room.members
+                .get_mut(&third)
+                .expect("it runs")
+                .engine
+                .submit_to_ring(now, &RingMessage::Again);
             room.give(third, Input::TimerExpired);
             (0..after).for_each(|_| _ = room.step());
             let decided = room.order().last().map(|(at, _)| at.0);
@@ -144,7 +148,7 @@ fn a_read_between_two_epochs_of_one_ring_sees_all_that_is_decided() {
 
 /// Like the service, the test proposes an item again if the new epoch has not delivered it.
 #[test]
-fn s56_pitfall_3_an_item_counts_once_at_whichever_step_the_ring_breaks() {
+fn item_is_applied_once_at_whichever_step_the_ring_breaks() {
     let write = || {
         let mut room = with_items(3, &["a"]);
         room.propose_only(2, &["b"]);

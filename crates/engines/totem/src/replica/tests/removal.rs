@@ -4,7 +4,7 @@
 use super::room::Room;
 use super::steps::with_items;
 use crate::message::Message;
-use crate::replica::message::{Letter, Members};
+use crate::replica::message::{LinkMessage, Members};
 use ::room::members_item;
 use base::{NodeId, Rng};
 use broadcast::View;
@@ -45,7 +45,7 @@ fn a_member_that_removes_itself_knows_the_outcome_before_it_stops_serving() {
 
 /// TCP can coalesce separate writes, so both messages may arrive in one read.
 #[test]
-fn a_decision_and_a_removal_in_one_piece_are_handled_in_their_order() {
+fn commit_and_removal_in_one_read_are_handled_in_order() {
     let mut room = with_items(4, &["a"]);
     room.propose_only(4, &[&members_item(&[1, 2, 3], &[])]);
     let has_stored_the_end = |room: &Room| {
@@ -63,8 +63,8 @@ fn a_decision_and_a_removal_in_one_piece_are_handled_in_their_order() {
     let decided = Configuration::clone(decided);
     let members = Members { index, with_added: decided.clone(), decided };
     let mut bytes = Vec::new();
-    Letter::Datagram { datagram, is_back: true }.put(&mut bytes);
-    Letter::Members { members, is_back: true }.put(&mut bytes);
+    LinkMessage::Datagram { datagram, is_back: true }.put(&mut bytes);
+    LinkMessage::Members { members, is_back: true }.put(&mut bytes);
     let (link, mut engine) = (engine.links.to(NodeId(1)).unwrap(), engine.clone());
     engine.received(link, bytes.into(), room.now, &mut Vec::new());
     assert_eq!((engine.view, engine.log.committed()), (View::WithoutQuorum, index));

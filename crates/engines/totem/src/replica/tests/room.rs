@@ -1,6 +1,6 @@
 //! The adapter that lets the test harness in the crate `room` run replicas.
 
-use crate::replica::message::Letter;
+use crate::replica::message::LinkMessage;
 use crate::replica::{Config, Durable, EPOCH, Evidence, HISTORY, RING, Replica, Role, Status};
 use crate::{RingId, Timing};
 pub(super) use ::room::ms;
@@ -44,7 +44,7 @@ fn configuration(voters: &[u64], learners: &[u64]) -> Configuration {
 impl Protocol for Setup {
     type Engine = Replica;
     type Status = Status;
-    type Message = Letter;
+    type Message = LinkMessage;
     type Seen = Truth;
 
     const CHANNEL: Channel = replication::PEERS;
@@ -156,26 +156,26 @@ impl Protocol for Setup {
         }
     }
 
-    fn check_sent(_: &Room, _: &mut Truth, _: (u64, Option<u64>), _: &Letter) {}
+    fn check_sent(_: &Room, _: &mut Truth, _: (u64, Option<u64>), _: &LinkMessage) {}
 
     fn led(seen: &Truth) -> usize {
         seen.epochs.len()
     }
 
-    fn frame(message: &Letter) -> Item {
+    fn frame(message: &LinkMessage) -> Item {
         let mut out = Vec::new();
         message.put(&mut out);
         out.into()
     }
 
-    fn messages(frames: &Bytes) -> Vec<Letter> {
+    fn messages(frames: &Bytes) -> Vec<LinkMessage> {
         replication::frames::frames(frames)
-            .filter_map(|frame| Letter::decode(&frame).ok())
+            .filter_map(|frame| LinkMessage::decode(&frame).ok())
             .collect()
     }
 
     fn show(frames: &Bytes) -> String {
-        let show = |letter: &Letter| {
+        let show = |letter: &LinkMessage| {
             crate::replica::transcript::said(letter).unwrap_or_else(|| format!("{letter:?}"))
         };
         let mut text: String = Self::messages(frames).iter().map(show).collect();
@@ -183,12 +183,12 @@ impl Protocol for Setup {
         text
     }
 
-    fn greeting(from: NodeId, to: Option<NodeId>) -> Letter {
-        let greeting = Greeting { version: Letter::VERSION, cluster: 0xc1, history: 0, from };
-        to.map_or_else(|| Letter::welcome(greeting), |to| Letter::hello(greeting, to))
+    fn greeting(from: NodeId, to: Option<NodeId>) -> LinkMessage {
+        let greeting = Greeting { version: LinkMessage::VERSION, cluster: 0xc1, history: 0, from };
+        to.map_or_else(|| LinkMessage::welcome(greeting), |to| LinkMessage::hello(greeting, to))
     }
 
-    fn said(letter: &Letter) -> Option<String> {
+    fn said(letter: &LinkMessage) -> Option<String> {
         crate::replica::transcript::said(letter)
     }
 

@@ -3,7 +3,7 @@
 use super::room::{Room, ms};
 use super::steps::decide;
 use crate::replica::Evidence;
-use crate::replica::message::Letter;
+use crate::replica::message::LinkMessage;
 use base::NodeId;
 use broadcast::LinkId;
 
@@ -21,7 +21,7 @@ fn origin(room: &Room, id: u64) -> String {
 fn dial_as_legacy(room: &mut Room, id: u64, setting: &str) -> Option<LinkId> {
     let link = room.dial_as(id, 1);
     let settings = ["a=1", "b=false", setting].map(str::to_owned).into();
-    room.say(id, link, &Letter::Alike { settings, is_back: false });
+    room.say(id, link, &LinkMessage::Alike { settings, is_back: false });
     room.heard(id, link).map(|_| link)
 }
 
@@ -90,7 +90,7 @@ fn a_legacy_member_is_not_asked_on_the_connection_that_it_has_dialled() {
 }
 
 #[test]
-fn the_service_is_told_when_a_stale_announcement_goes_with_its_connection() {
+fn service_is_notified_when_a_stale_announcement_is_dropped_with_its_connection() {
     let mut room = with_files(["q=new"; 3]);
     (1..=3).for_each(|id| room.start(id));
     decide(&mut room, 1, "a");

@@ -12,7 +12,7 @@ const INLET: LinkId = LinkId::accepted(1000);
 
 /// Whether member 1 accepts a Leave datagram from member 2 that arrives `later_ms` after member 2's
 /// offer.
-fn is_heard(offer: &str, later_ms: u64) -> bool {
+fn note_received_from(offer: &str, later_ms: u64) -> bool {
     let mut room = with_items(3, &["a"]);
     let engine = &mut room.members.get_mut(&1).unwrap().engine;
     let (mut now, out) = (room.now, &mut Vec::new());
@@ -30,8 +30,8 @@ fn is_heard(offer: &str, later_ms: u64) -> bool {
 }
 
 #[test]
-fn a_datagram_counts_only_soon_after_the_same_offer() {
-    assert!(is_heard("udp=", 800));
-    assert!(!is_heard("udp=", 801));
-    assert!(!is_heard("udp=239.192.0.1:2889", 0));
+fn datagram_is_accepted_only_soon_after_a_matching_offer() {
+    assert!(note_received_from("udp=", 800));
+    assert!(!note_received_from("udp=", 801));
+    assert!(!note_received_from("udp=239.192.0.1:2889", 0));
 }

@@ -8,7 +8,7 @@ use crate::leader::handshake::{leader_info, read_epoch_ack, read_history_ack, re
 use crate::leader::peers::{Stage, is_full, taken_over};
 use crate::leader::sync::Plan;
 use crate::leader::synchronize::{
-    ForWhom, choose_in_memory, choose_with_log, decided_by_quorum, put_difference,
+    SyncTarget, choose_in_memory, choose_with_log, decided_by_quorum, put_difference,
 };
 use base::{Lsn, NodeId, Time, Zxid};
 use broadcast::{Item, LinkId, Output};
@@ -163,7 +163,7 @@ impl ObserverMaster {
     ) {
         let Some(observer) = self.observers.get_mut(&link) else { return };
         let (last, decided) = decided_by_quorum(core);
-        let to = ForWhom { link, observes: true, epoch: self.epoch };
+        let to = SyncTarget { link, observes: true, epoch: self.epoch };
         let frame = put_difference(core, to, (plan, log), (last, decided), out);
         observer.was_sent(plan, p, last, out);
         out.push(Output::Send { link, frame: frame.into(), after: Lsn::ZERO });

@@ -19,20 +19,20 @@ use wire::quorum::{
 };
 
 /// The origin of a request: an observer's connection, or `None` for this member's own service.
-type Asker = Option<LinkId>;
+type RequestOrigin = Option<LinkId>;
 
 /// The requests that await a response from the leader.
 #[derive(Clone, Debug, Default, Hash)]
-pub(super) struct Asked {
+pub(super) struct PendingRequests {
     /// The origin of each sync, oldest first.
-    syncs: VecDeque<Asker>,
+    syncs: VecDeque<RequestOrigin>,
     /// The session id and origin of each renewal.
-    renewals: VecDeque<(i64, Asker)>,
+    renewals: VecDeque<(i64, RequestOrigin)>,
 }
 
-impl Asked {
+impl PendingRequests {
     /// Records the origin of a packet, if the leader will respond to it.
-    fn note(&mut self, asker: Asker, packet: &Packet<'_>) -> Result<(), jute::Error> {
+    fn note(&mut self, asker: RequestOrigin, packet: &Packet<'_>) -> Result<(), jute::Error> {
         let mut data = Reader::new(packet.data.unwrap_or_default());
         match packet.kind() {
             Some(PacketKind::Request) => {
@@ -50,7 +50,7 @@ impl Asked {
     }
 
     /// Removes the request that matches this response from the leader, and returns its origin.
-    fn take(&mut self, packet: &Packet<'_>) -> Asker {
+    fn take(&mut self, packet: &Packet<'_>) -> RequestOrigin {
         if packet.kind() == Some(PacketKind::Sync) {
             return self.syncs.pop_front().flatten();
         }

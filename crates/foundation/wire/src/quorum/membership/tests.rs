@@ -81,7 +81,7 @@ fn ids_are_listed_in_the_order_of_a_hash_table() {
 }
 
 #[test]
-fn what_is_wrong_is_said_with_its_key() {
+fn errors_name_the_invalid_key() {
     for (text, says) in [
         ("peer.1=a:2:3", "peer.1: not a valid membership key"),
         ("server.x=a:2:3", "server.x: \"x\" is not a number"),
@@ -175,7 +175,7 @@ fn more_than_half_of_the_groups_are_a_quorum() {
 }
 
 #[test]
-fn equality_has_the_versions_apart() {
+fn has_same_members_ignores_the_version() {
     let three = read(THREE);
     let newer = three.clone().with_version(7);
     assert!(three != newer && three.has_same_members(&newer));
@@ -281,7 +281,7 @@ proptest! {
     }
 
     #[test]
-    fn two_quorums_have_a_voter_in_both(
+    fn any_two_quorums_intersect(
         groups in vec(0..4_i64, 1..9),
         weights in vec(0..4_u8, 9),
         acks: [u16; 2],

@@ -123,7 +123,7 @@ fn transaction(bytes: &[u8], zxid: i64) -> String {
 }
 
 #[test]
-fn a_follower_joins_with_an_image() {
+fn follower_joins_with_snap() {
     let learner = transcript(recorded!("snap.learner"));
     assert_eq!(
         learner[..5],
@@ -152,7 +152,7 @@ fn a_follower_joins_with_an_image() {
 }
 
 #[test]
-fn a_follower_joins_with_what_it_missed() {
+fn follower_joins_with_diff() {
     assert_eq!(
         transcript(recorded!("diff.learner")),
         [
@@ -207,7 +207,7 @@ fn a_follower_joins_with_what_it_missed() {
 }
 
 #[test]
-fn an_old_leader_joins_and_cuts_what_it_alone_has() {
+fn former_leader_joins_with_trunc() {
     assert_eq!(
         transcript(recorded!("trunc.learner")),
         [
@@ -382,7 +382,7 @@ fn reconfigurations_have_the_answers_of_the_reference() {
 }
 
 #[test]
-fn a_configuration_is_filed_as_the_reference_files_it() {
+fn dynamic_file_matches_zookeepers() {
     let file = text(recorded!("dynamic"));
     assert_eq!(Membership::parse(file, &Rules::DEFAULT).unwrap().file_text(), file);
 }

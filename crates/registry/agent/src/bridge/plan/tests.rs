@@ -71,7 +71,7 @@ fn native(path: &str, address: &str) -> (String, String) {
 }
 
 #[test]
-fn both_sides_get_what_they_lack_and_nothing_comes_back() {
+fn missing_instances_are_copied_both_ways_and_never_copied_back() {
     let to = "curator:/s";
     let folder = ("/s".to_owned(), String::new());
     let nodes = [folder, ("/s/shop".to_owned(), String::new()), native("/s/shop/a", "10.9.9.9")];
@@ -94,7 +94,7 @@ fn both_sides_get_what_they_lack_and_nothing_comes_back() {
 }
 
 #[test]
-fn an_instance_that_is_on_both_sides_is_bridged_to_none() {
+fn an_instance_on_both_sides_is_not_bridged() {
     let nodes = [("/s".to_owned(), String::new()), native("/s/shop/a", "10.0.0.3")];
     for is_offered in [true, false] {
         let (plan, _) = run("curator:/s", &nodes, &[(&instance("web", "shop", &[]), is_offered)]);
@@ -104,7 +104,7 @@ fn an_instance_that_is_on_both_sides_is_bridged_to_none() {
 }
 
 #[test]
-fn providers_of_dubbo_come_with_their_parameters_and_others_stay() {
+fn only_dubbo_providers_are_exported_with_their_parameters() {
     let folder = [("/dubbo".to_owned(), String::new())];
     let shop = instance("web", "com.acme.Shop", &[("dubbo-protocol", "tri"), ("dubbo-group", "g")]);
     let (_, after) =
@@ -126,7 +126,7 @@ fn providers_of_dubbo_come_with_their_parameters_and_others_stay() {
 }
 
 #[test]
-fn no_name_and_no_data_break_the_bridge() {
+fn malformed_names_and_data_do_not_break_the_bridge() {
     let path = "/s/com.acme.Shop/providers/dubbo%3A%2F%2F10.0.0.7%3A20880%2Fa%3Fb%3Dc%26weight%3D1";
     let (_, data) = native("", "10.0.0.7");
     let mut rng = base::Rng::new(1);

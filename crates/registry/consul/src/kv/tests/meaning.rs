@@ -46,7 +46,7 @@ fn an_index_decides_whether_a_key_is_written() {
 }
 
 #[test]
-fn keys_are_found_by_how_they_begin() {
+fn keys_are_listed_by_prefix() {
     let mut tree = Tree::new(&[]);
     for key in ["web", "web/", "web/a", "web/a/b", "web2/c", "we", "x"] {
         run(&mut tree, &[set(key, key)]);

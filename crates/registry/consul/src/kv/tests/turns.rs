@@ -40,7 +40,7 @@ fn operations(rng: &mut Rng) -> Vec<Operation> {
 
 proptest! {
     #[test]
-    fn whoever_succeeds_has_done_it_at_one_moment(seed in any::<u64>()) {
+    fn successful_operations_are_atomic(seed in any::<u64>()) {
         let mut rng = Rng::new(seed);
         let mut tree = Tree::new(&["s1", "s2", "s3"]);
         let mut agents: Vec<Agent> = Vec::new();
@@ -80,7 +80,7 @@ proptest! {
 }
 
 #[test]
-fn a_key_that_was_created_anew_is_another_one() {
+fn a_recreated_key_invalidates_an_earlier_plan() {
     let mut tree = Tree::new(&["s1", "s2"]);
     run(&mut tree, &[set("a", "")]);
     let late = plan(&tree, &[lock("a", "s1")]);

@@ -1,7 +1,7 @@
 //! Tests that settings are taken from the log and the tree, and that all members that execute
 //! requests agree on them.
 
-use super::super::harness::{House, create, request};
+use super::super::harness::{Fixture, create, request};
 use super::{OK, Ring, changing, remove};
 use crate::{Config, Files, Recorded, replay};
 use base::{NodeId, WallTime, Zxid};
@@ -19,9 +19,9 @@ impl Ring {
     fn begin_view_of(&mut self, members: &[usize]) {
         let file = |of: &usize| (NodeId(*of as u64 + 1), Some(self.houses[*of].config.rules()));
         let files: Files = members.iter().map(file).collect();
-        self.houses.iter_mut().for_each(|house| house.keeper.set_files(Some(files.clone())));
+        self.houses.iter_mut().for_each(|fixture| fixture.keeper.set_files(Some(files.clone())));
         self.begin_view();
-        for House { keeper, tree, now, wall, outgoing, order, .. } in &mut self.houses {
+        for Fixture { keeper, tree, now, wall, outgoing, order, .. } in &mut self.houses {
             keeper.review_settings(tree, *now, *wall, outgoing);
             order.extend(outgoing.proposals.drain(..));
         }
@@ -30,13 +30,13 @@ impl Ring {
     /// Restarts a member from a snapshot of its tree, with TTL znodes enabled or disabled in its
     /// file.
     fn restart(&mut self, of: usize, has_ttls: bool) {
-        let mut house = House::without_quorum(|config| {
+        let mut fixture = Fixture::without_quorum(|config| {
             (config.alone, config.server_id) = (false, of as u8 + 1);
             config.owners.extended_types = has_ttls;
         });
-        house.tree = snapshot(&self.houses[of].tree, &house.config);
-        house.keeper.load_settings(&mut house.tree, &house.config.rules());
-        self.houses[of] = house;
+        fixture.tree = snapshot(&self.houses[of].tree, &fixture.config);
+        fixture.keeper.load_settings(&mut fixture.tree, &fixture.config.rules());
+        self.houses[of] = fixture;
         self.begin_view();
         self.keep_time(0);
         self.begin_view_of(&[0, 1, 2]);
@@ -86,7 +86,7 @@ fn a_setting_takes_effect_when_the_last_member_has_it() {
     }
     ring.restart(2, true);
     assert_eq!(ring.create_ttl(2, "/t"), OK);
-    assert!(ring.houses.iter().all(|house| house.keeper.settings_not_in_force().is_empty()));
+    assert!(ring.houses.iter().all(|fixture| fixture.keeper.settings_not_in_force().is_empty()));
 }
 
 #[test]
@@ -159,7 +159,7 @@ fn a_reconfiguration_is_refused_unless_the_running_members_are_a_quorum_of_it() 
         }
         ring.run();
         assert_eq!(ring.got(client), [(1, no_quorum)]);
-        assert!(ring.houses.iter_mut().all(|house| house.keeper.take_reconfigured().is_none()));
+        assert!(ring.houses.iter_mut().all(|fixture| fixture.keeper.take_reconfigured().is_none()));
         ring.send(client, remove(b"4"));
         ring.run();
         assert!(ring.houses[1].keeper.take_reconfigured().is_some());

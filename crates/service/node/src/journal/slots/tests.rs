@@ -153,7 +153,7 @@ enum Step {
 }
 
 /// A test fixture: a member's journal, its disk, and a model of both.
-struct Life {
+struct SlotsFixture {
     disk: SimulatedDisk,
     journal: Recorder<SimulatedDisk>,
     tree: Tree,
@@ -165,15 +165,15 @@ struct Life {
     possible: Possible,
 }
 
-impl Life {
+impl SlotsFixture {
     /// A new member.
-    fn begin(disk: SimulatedDisk) -> Result<Life, RecoverError> {
+    fn begin(disk: SimulatedDisk) -> Result<SlotsFixture, RecoverError> {
         let found = recover(&disk)?;
         assert!(!found.log.is_lost);
         let (tree, logs) = (found.tree, vec![Log::default()]);
         let possible = Possible { logs, trees: vec![state(&tree)], coming: None };
         let journal = open(&disk, found.journal);
-        Ok(Life { disk, journal, tree, applied: 0, lsn: 0, possible })
+        Ok(SlotsFixture { disk, journal, tree, applied: 0, lsn: 0, possible })
     }
 
     /// Restarts, and continues from the recovered state.

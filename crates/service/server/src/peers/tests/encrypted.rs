@@ -3,7 +3,7 @@
 use super::host::{Host, PATIENCE, free_address, link, wait_for};
 use super::links::{Pattern, exchange_thousands, pattern};
 use crate::peers::{PeerSettings, PeerTls};
-use crate::tests::certificates::Authority;
+use crate::tests::certificates::TestCa;
 use broadcast::LinkId;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,11 +11,11 @@ use tls::Options;
 
 /// A host that dials with TLS if `connects` is set, and accepts plaintext if `accepts_plain` is
 /// set.
-fn host(authority: &Authority, connects: bool, accepts_plain: bool) -> Host {
+fn host(authority: &TestCa, connects: bool, accepts_plain: bool) -> Host {
     Host::start_as(settings(authority, connects, accepts_plain))
 }
 
-pub(super) fn settings(authority: &Authority, connects: bool, accepts_plain: bool) -> PeerSettings {
+pub(super) fn settings(authority: &TestCa, connects: bool, accepts_plain: bool) -> PeerSettings {
     // The default between servers.
     let options = Options { check_server_name: false, ..authority.options("member") };
     let client = connects.then(|| tls::Client::open(options.clone()).unwrap());
@@ -27,13 +27,13 @@ pub(super) fn settings(authority: &Authority, connects: bool, accepts_plain: boo
 
 #[test]
 fn frames_keep_their_order_through_tls() {
-    let authority = Authority::new();
+    let authority = TestCa::new();
     exchange_thousands(link(host(&authority, true, false), host(&authority, true, false)));
 }
 
 #[test]
-fn a_snapshot_goes_through_tls_and_the_end_comes_behind_it() {
-    let authority = Authority::new();
+fn snapshot_over_tls_arrives_before_the_close() {
+    let authority = TestCa::new();
     let sides = link(host(&authority, true, true), host(&authority, false, true));
     let [(mut from, link), (mut to, accepted)] = sides;
     let size = 3 << 20;
@@ -45,8 +45,8 @@ fn a_snapshot_goes_through_tls_and_the_end_comes_behind_it() {
 }
 
 #[test]
-fn every_step_of_the_change_works_with_the_next() {
-    let authority = Authority::new();
+fn adjacent_tls_rollout_steps_interoperate() {
+    let authority = TestCa::new();
     let plain = Host::start;
     let steps: [&dyn Fn() -> Host; 4] =
         [&plain, &|| host(&authority, false, true), &|| host(&authority, true, true), &|| {
@@ -63,8 +63,8 @@ fn every_step_of_the_change_works_with_the_next() {
 }
 
 #[test]
-fn who_does_not_fit_is_refused_and_the_member_does_not_hear_of_it() {
-    let (ours, others) = (Authority::new(), Authority::new());
+fn plaintext_and_untrusted_peers_never_reach_the_member() {
+    let (ours, others) = (TestCa::new(), TestCa::new());
     let mut listener = host(&ours, true, false);
     let address = free_address();
     listener.listen(&[&address]);

@@ -1,7 +1,7 @@
 //! A test endpoint for links, without a member. It collects the inputs that the member would get.
 
 use crate::inbox::{Inbox, Waiting};
-use crate::peers::{Home, PeerSettings, Peers, Place};
+use crate::peers::{LinkContext, PeerSettings, Peers, WorkerRuntime};
 use crate::threads;
 use base::WallTime;
 use broadcast::{Addresses, Channel, LinkId};
@@ -26,7 +26,7 @@ pub(super) struct Host {
     pub(super) peers: Peers,
     pub(super) inbox: Arc<Inbox>,
     accepts_plain: bool,
-    place: Place,
+    place: WorkerRuntime,
     news: VecDeque<Input>,
     waits: Runtime,
     thread: Option<JoinHandle<()>>,
@@ -49,11 +49,11 @@ impl Host {
 
     pub(super) fn start_as(settings: PeerSettings) -> Host {
         let runtime = threads::runtime().unwrap();
-        let place = Place { runtime: runtime.handle().clone(), worker: Arc::default() };
+        let place = WorkerRuntime { runtime: runtime.handle().clone(), worker: Arc::default() };
         let inbox = Arc::new(Inbox::default());
         let accepts_plain = settings.tls.as_ref().is_none_or(|tls| tls.accepts_plain)
             && settings.logins.as_ref().is_none_or(|logins| !logins.required);
-        let home = Home::new(Arc::clone(&inbox), vec![place.clone()], settings);
+        let home = LinkContext::new(Arc::clone(&inbox), vec![place.clone()], settings);
         let worker = Arc::clone(&place.worker);
         let thread = std::thread::spawn(move || {
             runtime.block_on(worker.end.notified());

@@ -82,7 +82,7 @@ pub(super) fn exchange_thousands(mut sides: [(Host, LinkId); 2]) {
 }
 
 #[test]
-fn what_a_slow_reader_leaves_waits_and_nothing_overtakes_it() {
+fn output_for_a_slow_reader_is_queued_in_order() {
     let (mut host, link, mut socket) = with_socket();
     let size = 1 << 20;
     for number in 0..40 {
@@ -95,7 +95,7 @@ fn what_a_slow_reader_leaves_waits_and_nothing_overtakes_it() {
 }
 
 #[test]
-fn a_peer_that_takes_nothing_is_cut_off_and_others_are_not_held_up() {
+fn stalled_peer_is_disconnected_without_blocking_others() {
     let (mut host, link, _deaf) = with_socket();
     let frame = Bytes::from(vec![1; 1 << 20]);
     (0..80).for_each(|_| host.send_now(link, frame.clone()));
@@ -106,7 +106,7 @@ fn a_peer_that_takes_nothing_is_cut_off_and_others_are_not_held_up() {
 }
 
 #[test]
-fn a_source_is_asked_as_it_is_taken_and_later_frames_come_behind_it() {
+fn source_is_read_on_demand_and_later_frames_follow_it() {
     let size = 200 << 20;
     let [(mut sender, to), (mut receiver, from)] = linked();
     sender.send(to, pattern(0, 1000));
@@ -131,7 +131,7 @@ fn a_source_is_asked_as_it_is_taken_and_later_frames_come_behind_it() {
 }
 
 #[test]
-fn a_source_that_rests_does_so_behind_each_piece() {
+fn throttled_source_pauses_after_each_chunk() {
     let size = 10 << 20;
     let [(mut sender, to), (mut receiver, from)] = linked();
     let began = Instant::now();
@@ -155,7 +155,7 @@ fn a_source_that_breaks_off_ends_the_link() {
 }
 
 #[test]
-fn bytes_that_were_received_take_no_more_memory_than_they_are() {
+fn received_bytes_have_no_spare_capacity() {
     let (mut host, link, mut socket) = with_socket();
     socket.write_all(b"few").unwrap();
     let Input::Received { bytes, link: from, .. } = host.next() else { panic!("no bytes") };
@@ -165,7 +165,7 @@ fn bytes_that_were_received_take_no_more_memory_than_they_are() {
 }
 
 #[test]
-fn a_close_sends_what_waits_although_something_came_that_nobody_reads() {
+fn close_flushes_output_despite_unread_input() {
     let (mut host, link, mut socket) = with_socket();
     socket.write_all(&[9; 100_000]).unwrap();
     let size = 30 << 20;
@@ -180,7 +180,7 @@ fn a_close_sends_what_waits_although_something_came_that_nobody_reads() {
 }
 
 #[test]
-fn a_close_does_not_wait_for_ever_for_a_peer_that_takes_nothing() {
+fn close_times_out_if_the_peer_does_not_read() {
     let (mut host, link, mut deaf) = with_socket();
     host.send(link, vec![1; 60 << 20]);
     host.peers.close(link);
@@ -195,7 +195,7 @@ fn a_close_does_not_wait_for_ever_for_a_peer_that_takes_nothing() {
 }
 
 #[test]
-fn all_that_came_is_told_before_the_end_and_the_end_once() {
+fn link_down_is_reported_once_after_all_received_bytes() {
     let (mut host, link, mut socket) = with_socket();
     let bytes = pattern(0, 3 << 20);
     std::thread::scope(|scope| {
@@ -249,7 +249,7 @@ fn a_member_that_is_busy_stops_the_sender_and_then_gets_everything() {
 }
 
 #[test]
-fn links_beside_each_other_do_not_mix() {
+fn concurrent_links_do_not_mix_data() {
     let (mut dialler, mut listener) = (Host::start(), Host::start());
     let address = super::host::free_address();
     listener.listen(&[&address]);

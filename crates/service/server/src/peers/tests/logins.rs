@@ -5,7 +5,7 @@ use super::host::{CHANNEL, Host, PATIENCE, free_address, link, wait_for};
 use super::links::pattern;
 use crate::peers::{PeerLogins, PeerSettings};
 use crate::settings::accounts;
-use crate::tests::certificates::Authority;
+use crate::tests::certificates::TestCa;
 use broadcast::{Channel, LinkId};
 use sasl::members::Hosts;
 use sasl::{Account, Credentials, Password};
@@ -50,7 +50,7 @@ fn member(names_first: Option<Channel>) -> Host {
 }
 
 #[test]
-fn frames_come_behind_a_login_both_ways() {
+fn frames_flow_both_ways_after_authentication() {
     exchange(link(member(NEVER), member(NEVER)));
 }
 
@@ -62,23 +62,23 @@ fn exchange([(mut dialler, dialled), (mut listener, accepted)]: [(Host, LinkId);
 }
 
 #[test]
-fn a_member_says_who_it_is_before_it_logs_in() {
-    says_who_it_is(member(ALWAYS), member(ALWAYS));
+fn member_sends_its_id_before_it_authenticates() {
+    check_id_precedes_authentication(member(ALWAYS), member(ALWAYS));
 }
 
 #[test]
 fn logins_go_through_tls() {
-    let authority = Authority::new();
+    let authority = TestCa::new();
     let member = |names_first| {
         let logins = Some(logins(Some("secret"), true, names_first));
         Host::start_as(PeerSettings { logins, ..encrypted::settings(&authority, true, false) })
     };
-    says_who_it_is(member(ALWAYS), member(ALWAYS));
+    check_id_precedes_authentication(member(ALWAYS), member(ALWAYS));
     exchange(link(member(NEVER), member(NEVER)));
 }
 
 /// The first frame is sent before authentication, and all others after it.
-fn says_who_it_is(mut dialler: Host, mut listener: Host) {
+fn check_id_precedes_authentication(mut dialler: Host, mut listener: Host) {
     let address = free_address();
     listener.listen(&[&address]);
     wait_for(&address);
@@ -102,7 +102,7 @@ fn says_who_it_is(mut dialler: Host, mut listener: Host) {
 }
 
 #[test]
-fn a_change_to_logins_keeps_the_members_linked() {
+fn members_stay_linked_during_authentication_rollout() {
     for names_first in [NEVER, ALWAYS] {
         let steps: [&dyn Fn() -> Host; 3] = [
             &|| host(None, false, names_first),
@@ -126,7 +126,7 @@ fn a_change_to_logins_keeps_the_members_linked() {
 }
 
 #[test]
-fn a_login_that_stands_still_is_given_up() {
+fn stalled_authentication_times_out() {
     let mut listener = Host::start_as(PeerSettings {
         udp: None,
         connect_timeout: Duration::from_millis(100),
@@ -145,7 +145,7 @@ fn a_login_that_stands_still_is_given_up() {
 }
 
 #[test]
-fn who_does_not_log_in_is_refused_and_the_member_does_not_hear_of_it() {
+fn unauthenticated_peer_never_reaches_the_member() {
     let mut listener = member(NEVER);
     let address = free_address();
     listener.listen(&[&address]);

@@ -11,7 +11,7 @@ use std::time::Duration;
 const LINK: LinkId = LinkId(1);
 
 #[test]
-fn nobody_at_an_address_and_a_name_of_nobody_are_told_with_the_address() {
+fn dial_errors_include_the_address() {
     let mut host = Host::start();
     let address = free_address();
     host.dial(LINK, &[&address]);
@@ -26,7 +26,7 @@ fn nobody_at_an_address_and_a_name_of_nobody_are_told_with_the_address() {
 }
 
 #[test]
-fn the_first_of_several_addresses_that_answers_counts() {
+fn dial_uses_the_first_address_that_connects() {
     let mut host = Host::start();
     let (nobody, somebody) = (free_address(), TcpListener::bind(free_address()).unwrap());
     let somewhere = somebody.local_addr().unwrap().to_string();
@@ -68,7 +68,7 @@ fn mute() -> (TcpListener, Vec<TcpStream>) {
 }
 
 #[test]
-fn who_does_not_answer_in_time_is_given_up() {
+fn dial_times_out() {
     let (listener, _waiting) = mute();
     let mut host = Host::start_with(Duration::from_millis(50));
     let address = listener.local_addr().unwrap().to_string();
@@ -77,7 +77,7 @@ fn who_does_not_answer_in_time_is_given_up() {
 }
 
 #[test]
-fn a_dial_that_is_closed_is_not_heard_of_again() {
+fn cancelled_dial_produces_no_events() {
     let (listener, _waiting) = mute();
     let mut host = Host::start();
     host.dial(LINK, &[&listener.local_addr().unwrap().to_string()]);
@@ -95,7 +95,7 @@ fn a_dial_that_is_closed_is_not_heard_of_again() {
 }
 
 #[test]
-fn a_port_in_use_is_told_and_can_be_had_later() {
+fn port_in_use_is_reported_and_can_be_bound_later() {
     let address = free_address();
     let holder = TcpListener::bind(&address).unwrap();
     let mut host = Host::start();
@@ -114,7 +114,7 @@ fn a_port_in_use_is_told_and_can_be_had_later() {
 }
 
 #[test]
-fn a_name_of_nobody_cannot_be_listened_to() {
+fn listening_on_an_unresolvable_name_fails() {
     let mut host = Host::start();
     host.listen(&["nobody.invalid:2888"]);
     let Input::ListenFailed { reason, .. } = host.next() else { panic!("it listens") };
@@ -153,7 +153,7 @@ fn an_ipv6_address_is_listened_to() {
 }
 
 #[test]
-fn listening_anew_replaces_and_listening_as_before_keeps() {
+fn listener_is_replaced_only_if_its_addresses_change() {
     let mut host = Host::start();
     let address = free_address();
     host.listen(&[&address]);
@@ -176,7 +176,7 @@ fn listening_anew_replaces_and_listening_as_before_keeps() {
 }
 
 #[test]
-fn a_port_that_is_given_up_tells_nothing_any_more() {
+fn closed_port_produces_no_events() {
     let mut host = Host::start();
     let address = free_address();
     host.listen(&[&address]);

@@ -11,7 +11,7 @@ const UDP: (&str, &str) = ("quorate.totem.transport", "udp");
 
 /// Every member proposes its own clients' writes, and counts token events.
 #[test]
-fn over_totem_every_member_tells_of_its_ring() {
+fn over_totem_every_member_reports_ring_metrics() {
     let ensemble = Ensemble::start(&[TOTEM]);
     let (leader, [one, _]) = ensemble.await_all();
     let mut client = Client::open(ensemble.members[one].address);
@@ -59,7 +59,7 @@ fn writes_travel_by_unicast_multicast_and_broadcast() {
 }
 
 #[test]
-fn the_transport_is_changed_one_server_at_a_time() {
+fn transport_can_be_changed_by_a_rolling_restart() {
     let mut ensemble = Ensemble::start(&[TOTEM]);
     ensemble.await_all();
     ensemble.options.push(UDP);

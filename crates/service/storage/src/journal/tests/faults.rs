@@ -14,15 +14,15 @@ use std::path::Path;
 
 /// The workload: appends, rollovers, truncations, compactions, inline and background syncs, and
 /// preallocated segments.
-fn life() -> Vec<Step> {
+fn workload() -> Vec<Step> {
     let mut rng = Rng::new(20);
     let step = |_| (rng.below(u64::from(KINDS)) as u8, rng.below(1 << 16) as u16);
     (0..160).map(step).collect()
 }
 
 /// Runs the workload until a step fails. Returns whether one did.
-fn live(run: &mut Run) -> bool {
-    for step in life() {
+fn run_workload(run: &mut Run) -> bool {
+    for step in workload() {
         if let Err(error) = run.step(step) {
             assert!(matches!(error, Error::Io { .. }), "{error}");
             assert!(run.journal.has_failed());
@@ -41,7 +41,7 @@ fn every_operation_may_fail_and_every_step_crash() {
                 let disk = disk_of(mode);
                 disk.fail_after(operation, skipped);
                 let Ok(mut run) = Run::new(disk.clone()) else { continue };
-                let has_failed = live(&mut run);
+                let has_failed = run_workload(&mut run);
                 disk.clear_faults();
                 if skipped % 2 == 0 {
                     // Only the process crashes, so data that never reached the disk is still
@@ -61,7 +61,7 @@ fn every_operation_may_fail_and_every_step_crash() {
 /// How many operations of this kind the workload performs.
 fn count_of(operation: Operation) -> u64 {
     let mut run = Run::new(disk()).unwrap_or_else(|error| panic!("{error}"));
-    assert!(!live(&mut run));
+    assert!(!run_workload(&mut run));
     let counters = run.disk.counters();
     match operation {
         Operation::Read => counters.reads,
@@ -98,7 +98,7 @@ fn a_full_disk_ends_the_journal_and_loses_nothing() {
         let disk = disk();
         disk.set_capacity(Some(capacity));
         let Ok(mut run) = Run::new(disk) else { continue };
-        failures += u64::from(live(&mut run));
+        failures += u64::from(run_workload(&mut run));
         run.crash(&mut Rng::new(capacity));
     }
     assert!(failures > 5, "{failures}");
@@ -122,7 +122,7 @@ fn a_torn_batch_is_cut_and_reported_once() {
 }
 
 #[test]
-fn a_mark_does_not_speak_for_what_was_written_during_the_sync() {
+fn a_mark_does_not_cover_writes_made_during_the_sync() {
     for seed in 0..100 {
         let disk = disk();
         let mut journal = opened(&disk);
@@ -143,7 +143,7 @@ fn a_mark_does_not_speak_for_what_was_written_during_the_sync() {
 fn a_flip_is_refused_or_changes_nothing() {
     let disk = disk();
     let mut run = Run::new(disk.clone()).unwrap_or_else(|error| panic!("{error}"));
-    assert!(!live(&mut run));
+    assert!(!run_workload(&mut run));
     run.restart();
     run.step((8, 0)).unwrap();
     let expected = kept(&disk);

@@ -62,7 +62,7 @@ fn places(journal: &mut Journal<SimulatedDisk>, from: i64) -> Vec<i64> {
 }
 
 #[test]
-fn all_that_was_kept_is_there_again() {
+fn committed_records_survive_a_crash() {
     let disk = disk();
     let Recovered { mut journal, torn, is_new } = recover(&disk).ok().unwrap();
     assert!(is_new && torn.is_none());
@@ -111,7 +111,7 @@ fn a_batch_costs_one_write_and_one_sync() {
 }
 
 #[test]
-fn what_is_appended_during_a_sync_waits_for_the_next() {
+fn records_appended_during_a_sync_wait_for_the_next() {
     let disk = disk();
     let mut journal = opened(&disk);
     entry(&mut journal, 1, b"one");
@@ -127,7 +127,7 @@ fn what_is_appended_during_a_sync_waits_for_the_next() {
 }
 
 #[test]
-fn a_prepared_segment_is_used_and_a_left_one_removed() {
+fn a_spare_segment_is_used_and_a_leftover_removed() {
     let disk = disk();
     let mut journal = opened(&disk);
     let plan = journal.plan_ahead().expect("nothing is prepared");
@@ -188,7 +188,7 @@ fn compaction_keeps_what_the_caller_and_the_checkpoint_need() {
 }
 
 #[test]
-fn the_space_of_a_long_segment_is_given_back_in_pieces() {
+fn a_long_segment_is_freed_in_pieces() {
     let disk = disk();
     let mut journal = opened(&disk);
     entry(&mut journal, 1, &vec![3; 10 << 20]);
@@ -205,7 +205,7 @@ fn the_space_of_a_long_segment_is_given_back_in_pieces() {
 }
 
 #[test]
-fn a_received_snapshot_stands_in_place_of_all_entries() {
+fn a_received_snapshot_replaces_all_entries() {
     let disk = disk();
     let mut journal = opened(&disk);
     entry(&mut journal, 1, b"old");
@@ -237,7 +237,7 @@ fn after_a_failure_nothing_is_written() {
 
 #[test]
 #[allow(clippy::disallowed_methods)] // the test expects a panic
-fn records_that_cannot_come_now_are_not_taken() {
+fn appending_an_invalid_record_panics() {
     let bad = [
         Record::Entry { at: Zxid(3), bytes: b"" },
         Record::Truncate { to: Zxid(0) },

@@ -69,7 +69,7 @@ fn a_segment_that_cannot_be_begun_leaves_no_file_behind() {
 }
 
 #[test]
-fn without_another_file_a_segment_becomes_longer() {
+fn a_segment_is_extended_at_the_open_file_limit() {
     let disk = disk();
     let mut journal = opened(&disk);
     disk.set_lack_of_files(true);
@@ -91,7 +91,7 @@ fn without_another_file_a_segment_becomes_longer() {
 }
 
 #[test]
-fn on_a_small_disk_segments_are_short_enough_to_be_given_up() {
+fn on_a_small_disk_segments_are_short_enough_to_compact() {
     let disk = disk();
     disk.set_capacity(Some(8 << 20));
     let options = Options { segment_size: 1 << 26 };

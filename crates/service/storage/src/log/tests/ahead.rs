@@ -76,7 +76,7 @@ fn a_file_that_is_three_quarters_full_grows_ahead_and_rolls_no_earlier() {
 }
 
 #[test]
-fn what_cannot_be_done_ahead_is_done_in_time() {
+fn failed_preallocation_falls_back_to_inline() {
     for operation in [Operation::Name, Operation::Write, Operation::Sync] {
         let disk = disk();
         let mut log = log(&disk);
@@ -96,7 +96,7 @@ fn what_cannot_be_done_ahead_is_done_in_time() {
 
 /// ZooKeeper permanently refuses to start on a log without a header.
 #[test]
-fn no_log_is_without_its_header_whatever_fails_as_it_begins() {
+fn no_failure_leaves_a_log_without_a_header() {
     let mut failures = 0;
     for operation in [Operation::Name, Operation::Write, Operation::Sync] {
         for skipped in 0..3 {

@@ -38,7 +38,7 @@ fn a_file_that_ends_keeps_its_records_and_no_padding() {
 }
 
 #[test]
-fn a_start_gives_back_what_nobody_will_write() {
+fn startup_trims_unused_padding() {
     let disk = disk();
     write_one_by_one(&disk, 1..=20); // as if killed: padded, mark in mid-file
     write_one_by_one(&disk, 21..=21);
@@ -85,7 +85,7 @@ fn a_small_disk_is_reserved_in_part_and_then_written_to_its_end() {
 }
 
 #[test]
-fn growth_beside_the_writer_adds_nothing_to_a_file_that_has_ended() {
+fn background_growth_skips_a_closed_file() {
     let disk = disk();
     let mut log = log_on(&disk, 65_536);
     log.append(Zxid(1), &payload(1, 60_000)).unwrap();

@@ -1,6 +1,6 @@
 //! Tests of which nodes a restore changes, and which it preserves.
 
-use super::{Line, Plan, Way, moved};
+use super::{Line, PathMapping, Plan, moved};
 use crate::backup::built::build;
 use crate::backup::live::{Node, Nodes};
 use expect_test::expect;
@@ -18,7 +18,7 @@ fn nodes(list: &[(&str, &str, i64)]) -> Nodes {
 /// The steps that turn `there`, the ensemble's nodes, into `backup`.
 fn plan(backup: &[(&str, &str, i64)], there: &[(&str, &str, i64)], way: (&str, &str)) -> String {
     let state = build(&nodes(backup), true).unwrap().0;
-    let way = Way::new(way.0, way.1).unwrap();
+    let way = PathMapping::new(way.0, way.1).unwrap();
     let plan = match Plan::new(&state, &way, &nodes(there), &[], true) {
         Ok(plan) => plan,
         Err(error) => return error.to_string(),
@@ -45,15 +45,18 @@ fn only_differences_are_changed_parents_first_and_deleted_last() {
 }
 
 #[test]
-fn the_servers_own_nodes_are_left_alone() {
+fn reserved_zookeeper_subtree_is_preserved() {
     let there = [("/", "", 0), ("/zookeeper", "", 0), ("/zookeeper/quota", "", 0), ("/b", "", 0)];
     let backup = [("/", "", 0), ("/zookeeper", "", 0), ("/zookeeper/quota", "x", 0)];
     assert_eq!(plan(&backup, &there, ("/", "/")), "delete /b\n");
-    assert!(Way::new("/zookeeper/quota", "/a").is_err() && Way::new("/a", "/zookeeper").is_err());
+    assert!(
+        PathMapping::new("/zookeeper/quota", "/a").is_err()
+            && PathMapping::new("/a", "/zookeeper").is_err()
+    );
 }
 
 #[test]
-fn nodes_of_living_sessions_stay_with_those_above_them() {
+fn ephemeral_nodes_and_their_ancestors_are_preserved() {
     let there = [("/a", "", 0), ("/a/lock", "", 0), ("/a/lock/1", "", 7), ("/a/old", "", 0)];
     assert_eq!(plan(&[("/a", "", 0)], &there, ("/a", "/a")), "delete /a/old\n");
     let text =

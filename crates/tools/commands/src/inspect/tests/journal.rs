@@ -39,7 +39,7 @@ pub(super) fn journal_of(records: &[Record<'_>]) -> (tempfile::TempDir, PathBuf)
 }
 
 #[test]
-fn records_are_printed_with_their_places() {
+fn records_are_printed_with_their_offsets() {
     let (dir, _) = journal();
     let printed = good(&["journal", text(dir.path())]);
     let lines: Vec<&str> = printed.lines().collect();
@@ -106,7 +106,7 @@ fn of_slots() -> (tempfile::TempDir, PathBuf) {
 }
 
 #[test]
-fn the_records_of_an_engine_with_slots_are_told_by_what_they_mean() {
+fn slot_records_are_decoded() {
     let (dir, _) = of_slots();
     let printed = good(&["journal", text(dir.path())]);
     let what = |line: &str| line.splitn(4, ' ').nth(3).unwrap_or_default().to_owned();

@@ -7,18 +7,18 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// A copy of one of ZooKeeper's logs, and a path for its backup.
-struct Patient {
+struct LogFixture {
     path: PathBuf,
     backup: PathBuf,
     _dir: tempfile::TempDir,
 }
 
-impl Patient {
-    fn of(name: &str) -> Patient {
+impl LogFixture {
+    fn of(name: &str) -> LogFixture {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log.1");
         fs::copy(testdata(name), &path).unwrap();
-        Patient { path, backup: dir.path().join("backup"), _dir: dir }
+        LogFixture { path, backup: dir.path().join("backup"), _dir: dir }
     }
 
     fn bytes(&self) -> Vec<u8> {
@@ -87,7 +87,7 @@ fn a_repair_asks_for_its_flags_and_keeps_a_backup() {
 }
 
 #[test]
-fn records_behind_the_damage_are_cut_only_on_request() {
+fn records_after_the_damage_are_cut_only_on_request() {
     let dir = tempfile::tempdir().unwrap();
     let (path, backup) = (dir.path().join("log.1"), dir.path().join("backup"));
     fs::copy(testdata("digest.log.1"), &path).unwrap();
@@ -103,8 +103,8 @@ fn records_behind_the_damage_are_cut_only_on_request() {
 }
 
 #[test]
-fn nothing_is_written_without_a_way_and_a_backup() {
-    let patient = Patient::of("digest.log.1");
+fn nothing_is_written_without_a_repair_flag_and_a_backup() {
+    let patient = LogFixture::of("digest.log.1");
     flip(&patient.path, position_of(&patient.path, b"hello"));
     let before = patient.bytes();
     let (verdict, out) = inspect(&["repair", text(&patient.path)]);
@@ -126,7 +126,7 @@ fn nothing_is_written_without_a_way_and_a_backup() {
 #[test]
 fn a_log_is_chopped_after_the_transaction_that_is_named() {
     for name in ["digest.log.1", "plain.log.1"] {
-        let patient = Patient::of(name);
+        let patient = LogFixture::of(name);
         let out = patient.repaired(&["--chop", "0x9"]);
         assert!(out.contains("15 good transactions follow 0x9"), "{out}");
         assert_eq!(patient.count(), 9);
@@ -141,23 +141,23 @@ fn a_log_is_chopped_after_the_transaction_that_is_named() {
 }
 
 #[test]
-fn a_chop_takes_damage_with_it_but_never_reaches_over_it() {
-    let patient = Patient::of("digest.log.1");
+fn chop_removes_damage_but_rejects_a_zxid_after_it() {
+    let patient = LogFixture::of("digest.log.1");
     flip(&patient.path, position_of(&patient.path, b"world\0\0\0\x01"));
     assert!(patient.refused(&["--chop", "0x18"]).contains(": no transaction 0x18"));
     assert!(patient.refused(&["--chop", "0x99"]).contains(": no transaction 0x99"));
     patient.repaired(&["--chop", "0xb"]);
     assert_eq!(patient.count(), 11);
 
-    let patient = Patient::of("digest.log.1");
+    let patient = LogFixture::of("digest.log.1");
     patient.tear(900);
     patient.repaired(&["--chop", "0x8"]);
     assert_eq!(patient.count(), 8);
 }
 
 #[test]
-fn a_chop_names_the_files_that_hold_what_is_later() {
-    let patient = Patient::of("digest.log.1");
+fn chop_lists_files_with_later_transactions() {
+    let patient = LogFixture::of("digest.log.1");
     let dir = patient.path.parent().unwrap();
     for (from, to) in [("digest.snapshot.0", "snapshot.0"), ("digest.snapshot.18", "snapshot.18")] {
         fs::copy(testdata(from), dir.join(to)).unwrap();
@@ -168,8 +168,8 @@ fn a_chop_names_the_files_that_hold_what_is_later() {
 }
 
 #[test]
-fn a_flipped_checksum_is_mended_to_what_it_was() {
-    let patient = Patient::of("digest.log.1");
+fn flipped_checksum_is_restored() {
+    let patient = LogFixture::of("digest.log.1");
     let whole = patient.bytes();
     flip(&patient.path, checksum_at(&patient.path, b"hello") + 7);
     flip(&patient.path, checksum_at(&patient.path, b"world\0\0\0\x01") + 5);
@@ -185,8 +185,8 @@ fn a_flipped_checksum_is_mended_to_what_it_was() {
 }
 
 #[test]
-fn a_flipped_transaction_is_taken_as_it_stands() {
-    let patient = Patient::of("plain.log.1");
+fn fix_checksums_accepts_a_flipped_payload() {
+    let patient = LogFixture::of("plain.log.1");
     flip(&patient.path, position_of(&patient.path, b"hello"));
     patient.repaired(&["--fix-checksums"]);
     let out = good(&["log", text(&patient.path)]);
@@ -194,32 +194,32 @@ fn a_flipped_transaction_is_taken_as_it_stands() {
 }
 
 #[test]
-fn what_is_more_than_a_wrong_checksum_is_not_taken() {
+fn fix_checksums_rejects_other_damage() {
     // Corrupt a length, an end marker, a type and a zxid; then tear the tail as a crash would.
-    let hello = |patient: &Patient| checksum_at(&patient.path, b"hello");
-    let patient = Patient::of("digest.log.1");
+    let hello = |patient: &LogFixture| checksum_at(&patient.path, b"hello");
+    let patient = LogFixture::of("digest.log.1");
     flip(&patient.path, hello(&patient) + 10);
     assert!(patient.refused(&["--fix-checksums"]).contains("no checksum can be fixed"));
-    let patient = Patient::of("digest.log.1");
+    let patient = LogFixture::of("digest.log.1");
     let end = checksum_at(&patient.path, b"hello") - 1;
     flip(&patient.path, end);
     assert!(patient.refused(&["--fix-checksums"]).contains("no checksum can be fixed"));
     for (field, said) in [(12 + 31, "not only the checksum"), (12 + 19, "does not follow 0x1")] {
-        let patient = Patient::of("digest.log.1");
+        let patient = LogFixture::of("digest.log.1");
         flip(&patient.path, hello(&patient) + field);
         assert!(patient.refused(&["--fix-checksums"]).contains("no checksum can be fixed"));
         let (verdict, out) = inspect(&["repair", text(&patient.path)]);
         assert_eq!(verdict, Ok(Verdict::Bad));
         assert!(out.contains(said), "{out}");
     }
-    let patient = Patient::of("digest.log.1");
+    let patient = LogFixture::of("digest.log.1");
     patient.tear(900);
     assert!(patient.refused(&["--fix-checksums"]).contains("torn tail"));
 }
 
 #[test]
-fn checksums_before_a_torn_tail_are_mended_and_the_tail_is_told() {
-    let patient = Patient::of("digest.log.1");
+fn checksums_before_a_torn_tail_are_fixed_and_the_tail_is_reported() {
+    let patient = LogFixture::of("digest.log.1");
     patient.tear(900);
     flip(&patient.path, position_of(&patient.path, b"hello"));
     let before = patient.bytes();
@@ -236,7 +236,7 @@ fn checksums_before_a_torn_tail_are_mended_and_the_tail_is_told() {
 fn wherever_a_log_is_torn_its_good_part_is_kept() {
     let whole = fs::read(testdata("digest.log.1")).unwrap();
     for len in (16..whole.len()).step_by(61) {
-        let patient = Patient::of("digest.log.1");
+        let patient = LogFixture::of("digest.log.1");
         patient.tear(len);
         let (verdict, out) = inspect(&["repair", text(&patient.path)]);
         if verdict == Ok(Verdict::Good) {
@@ -257,7 +257,7 @@ fn wherever_a_log_is_torn_its_good_part_is_kept() {
 fn wherever_a_log_is_flipped_its_repair_ends_in_a_good_log_or_changes_nothing() {
     let whole = fs::read(testdata("plain.log.1")).unwrap();
     for at in (16..whole.len()).step_by(23) {
-        let patient = Patient::of("plain.log.1");
+        let patient = LogFixture::of("plain.log.1");
         flip(&patient.path, at);
         let flipped = patient.bytes();
         let (verdict, _) = patient.repair(&["--fix-checksums"]);

@@ -138,7 +138,7 @@ fn meanings(printed: &str) -> String {
 }
 
 #[test]
-fn votes_are_told_slot_by_slot() {
+fn votes_are_printed_slot_by_slot() {
     let (dir, _) = journal(&records(&transactions(2)));
     let printed = meanings(&good(&["journal", text(dir.path())]));
     let golden = "\
@@ -182,7 +182,7 @@ Checkpoint: 0, after slot 0, zxid 0x0, voters 3, of which 1 accept a value, lear
 }
 
 #[test]
-fn what_a_segment_repeats_is_not_counted_again() {
+fn repeated_records_are_not_counted_again() {
     let (dir, _) = journal(&records(&transactions(24)));
     assert!(good(&["journal", text(dir.path())]).contains(" register round = 2 (repeated)\n"));
     let printed = good(&["journal", "--summary", text(dir.path())]);
@@ -196,7 +196,7 @@ fn entry(index: u64, kind: SlotKind, body: &[u8]) -> Record {
 }
 
 #[test]
-fn a_state_on_its_way_is_told_by_its_slot_and_members() {
+fn announced_state_transfer_shows_its_slot_and_members() {
     let configuration = paxos::beginning(members(&[1, 2, 3], &[]));
     let base = Base { index: 1, period: 0, at: Zxid(7), configuration };
     let mut records = records(&transactions(1));
@@ -215,7 +215,7 @@ checkpoint 6, after slot 1, zxid 0x7, voters 1,2,3, of which 2 accept a value
 }
 
 #[test]
-fn entries_that_hold_no_votes_are_told_apart() {
+fn entries_without_votes_are_reported() {
     let mut records = records(&transactions(1));
     let next = found(&records).slots.len() as u64 + 1;
     records.push(entry(next, SlotKind::Control, b"cut"));
@@ -233,7 +233,7 @@ fn entries_that_hold_no_votes_are_told_apart() {
 }
 
 #[test]
-fn votes_before_damage_are_still_told() {
+fn votes_before_damage_are_still_printed() {
     let (dir, path) = journal(&records(&transactions(2)));
     flip(&path, position_of(&path, b"/a"));
     let (verdict, printed) = inspect(&["journal", text(dir.path())]);

@@ -201,7 +201,7 @@ mod tests {
     use quorate_client::Acl;
 
     #[test]
-    fn data_and_lists_come_back_exactly() {
+    fn data_and_acls_round_trip() {
         for data in [&b"text \xc3\xa9\n\"quoted\""[..], b"", b"\xff\x00\x80", b"\0"] {
             let node = Node::new("/a", Some(data), Acl::open(), false);
             let json = serde_json::to_string(&node).unwrap();
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_find_their_place_below_any_root() {
+    fn relative_paths_are_joined_to_any_root() {
         assert_eq!(place("/x", ""), "/x");
         assert_eq!(place("/x", "/a/b"), "/x/a/b");
         assert_eq!(place("/", ""), "/");

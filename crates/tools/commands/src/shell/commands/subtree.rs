@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_drawing_shows_who_is_whose_child() {
+    fn tree_drawing_shows_the_hierarchy() {
         let paths = ["/a", "/a/b", "/a/b/c", "/a/b/d", "/a/e"].map(str::to_owned);
         assert_eq!(draw("/a", &paths), "/a\n├── b\n│   ├── c\n│   └── d\n└── e");
         let paths = ["/", "/x", "/x/y"].map(str::to_owned);

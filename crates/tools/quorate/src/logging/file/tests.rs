@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 
 /// Captures standard error.
 #[derive(Clone, Default)]
-struct Heard(Arc<Mutex<Vec<u8>>>);
+struct CapturedStderr(Arc<Mutex<Vec<u8>>>);
 
-impl Write for Heard {
+impl Write for CapturedStderr {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0.lock().unwrap().write(bytes)
     }
@@ -21,8 +21,8 @@ impl Write for Heard {
     }
 }
 
-fn file(path: &Path, size_max: u64, keep: u32) -> (LogFile, Output, Heard) {
-    let heard = Heard::default();
+fn file(path: &Path, size_max: u64, keep: u32) -> (LogFile, Output, CapturedStderr) {
+    let heard = CapturedStderr::default();
     let stderr = Output::start(heard.clone(), |_, _| {}).unwrap();
     let rotation = Rotation { size_max, keep };
     (LogFile::new(path.to_owned(), rotation, stderr.clone()), stderr, heard)
@@ -33,7 +33,7 @@ fn text(path: &Path) -> String {
 }
 
 #[test]
-fn whole_lines_fill_a_file_and_old_files_move_on_until_they_are_too_many() {
+fn rotation_keeps_lines_whole_and_limits_old_files() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("not/there/yet/a.log");
     let (mut log, ..) = file(&path, 10, 2);
@@ -62,7 +62,7 @@ fn no_limit_and_no_old_files_are_possible() {
 }
 
 #[test]
-fn a_file_that_was_renamed_is_left_alone_after_the_signal_and_a_torn_line_stays_alone() {
+fn renamed_file_is_reopened_and_torn_line_is_terminated() {
     let dir = tempfile::tempdir().unwrap();
     let (path, old) = (dir.path().join("a.log"), dir.path().join("a.log-2026"));
     fs::write(&path, "cut o").unwrap();

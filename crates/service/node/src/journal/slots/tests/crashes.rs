@@ -1,7 +1,7 @@
 //! Injects a power failure or a disk error at every point of a scenario that uses every journal
 //! operation.
 
-use super::{Life, Step, in_logs, new_disk, recover, segments, state};
+use super::{SlotsFixture, Step, in_logs, new_disk, recover, segments, state};
 use crate::testing::{CONFIG, SNAPSHOT, apply, dirs, entry};
 use crate::{Output, SnapshotTask};
 use base::{Lsn, Rng};
@@ -16,7 +16,7 @@ const MODES: [MetadataMode; 2] = [MetadataMode::Ordered, MetadataMode::Strict];
 
 /// A scenario with appends, truncations, both kinds of sync, bases, compactions, and all kinds of
 /// received states.
-const LIFE: &[Step] = &[
+const SCENARIO: &[Step] = &[
     Step::Cut(0),
     Step::Slots(4, 300),
     Step::Commit,
@@ -51,13 +51,13 @@ const LIFE: &[Step] = &[
     Step::Chores,
 ];
 
-fn begin(mode: MetadataMode) -> Life {
-    Life::begin(new_disk(mode)).unwrap_or_else(|error| panic!("{error}"))
+fn begin(mode: MetadataMode) -> SlotsFixture {
+    SlotsFixture::begin(new_disk(mode)).unwrap_or_else(|error| panic!("{error}"))
 }
 
 /// Runs all steps, until one fails.
-fn live(life: &mut Life) -> Result<(), Error> {
-    LIFE.iter().try_for_each(|step| life.step(*step))
+fn live(life: &mut SlotsFixture) -> Result<(), Error> {
+    SCENARIO.iter().try_for_each(|step| life.step(*step))
 }
 
 fn of_kind(counters: Counters, operation: Operation) -> u64 {
@@ -72,7 +72,7 @@ fn of_kind(counters: Counters, operation: Operation) -> u64 {
 
 /// After an error the journal accepts nothing and reports nothing more as durable. The next start
 /// recovers all durable records and continues.
-fn ends_and_goes_on(mut life: Life, error: &Error, seed: u64) {
+fn check_failure_and_recovery(mut life: SlotsFixture, error: &Error, seed: u64) {
     assert!(matches!(error, Error::Io { .. }), "{error}");
     let (durable, writes) = (life.journal.durable(), life.disk.counters().writes);
     let slot =
@@ -99,10 +99,10 @@ fn ends_and_goes_on(mut life: Life, error: &Error, seed: u64) {
 }
 
 #[test]
-fn the_power_may_fail_behind_every_step() {
+fn the_power_may_fail_after_every_step() {
     for mode in MODES {
         let mut life = begin(mode);
-        for step in LIFE {
+        for step in SCENARIO {
             life.step(*step).unwrap();
             for seed in 0..8 {
                 let disk = life.disk.fork();
@@ -117,7 +117,7 @@ fn the_power_may_fail_behind_every_step() {
 }
 
 #[test]
-fn the_power_may_fail_while_a_sync_is_under_way() {
+fn the_power_may_fail_during_a_sync() {
     let (mut found, mut torn) = (BTreeSet::new(), 0);
     for seed in 0..60 {
         let mut life = begin(MetadataMode::Ordered);
@@ -146,19 +146,19 @@ fn every_operation_may_fail() {
             for skipped in 0..of_kind(counters, operation) {
                 let disk = new_disk(mode);
                 disk.fail_after(operation, skipped);
-                let mut life = match Life::begin(disk.clone()) {
+                let mut life = match SlotsFixture::begin(disk.clone()) {
                     Ok(life) => life,
                     Err(_) => {
                         // The first start failed; the next start must still be that of a new
                         // member.
                         disk.crash(&mut Rng::new(skipped));
-                        Life::begin(disk).unwrap_or_else(|error| panic!("{error}"));
+                        SlotsFixture::begin(disk).unwrap_or_else(|error| panic!("{error}"));
                         continue;
                     }
                 };
                 // A failed preallocation causes no error.
                 if let Err(error) = live(&mut life) {
-                    ends_and_goes_on(life, &error, skipped);
+                    check_failure_and_recovery(life, &error, skipped);
                     failures += 1;
                 }
             }
@@ -173,9 +173,9 @@ fn a_full_disk_ends_the_journal_and_loses_nothing() {
     for capacity in (8_000..60_000).step_by(500) {
         let disk = new_disk(MetadataMode::Ordered);
         disk.set_capacity(Some(capacity));
-        let Ok(mut life) = Life::begin(disk) else { continue };
+        let Ok(mut life) = SlotsFixture::begin(disk) else { continue };
         if let Err(error) = live(&mut life) {
-            ends_and_goes_on(life, &error, capacity);
+            check_failure_and_recovery(life, &error, capacity);
             failures += 1;
         }
     }
@@ -184,7 +184,7 @@ fn a_full_disk_ends_the_journal_and_loses_nothing() {
 
 /// A member whose power failed after the snapshot of a received state was complete, and before the
 /// log had its base.
-fn half_installed(step: Step, seed: u64) -> Life {
+fn half_installed(step: Step, seed: u64) -> SlotsFixture {
     let mut life = begin(MetadataMode::Strict);
     let before = [Step::Cut(0), Step::Slots(9, 200), Step::Commit, Step::Slots(2, 600)];
     before.iter().for_each(|step| life.step(*step).unwrap());
@@ -228,7 +228,7 @@ fn a_start_may_fail_anywhere_between_two_states_and_is_tried_again() {
 }
 
 #[test]
-fn a_state_that_never_came_is_forgotten() {
+fn an_announced_state_that_never_arrived_is_discarded() {
     let mut life = begin(MetadataMode::Ordered);
     for step in [Step::Cut(0), Step::Slots(5, 200), Step::Commit] {
         life.step(step).unwrap();
@@ -249,7 +249,7 @@ fn a_state_that_never_came_is_forgotten() {
 }
 
 #[test]
-fn who_lost_its_journal_says_so_whatever_start_fails() {
+fn a_lost_journal_is_reported_even_after_failed_starts() {
     let mut life = begin(MetadataMode::Strict);
     life.restart(); // a new member has lost nothing
     for step in [Step::Cut(0), Step::Slots(5, 200), Step::Snapshot(0)] {

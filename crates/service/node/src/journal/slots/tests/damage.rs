@@ -1,6 +1,6 @@
 //! Journals that are damaged after they were synced, and undamaged ones with impossible contents.
 
-use super::{IDENTITY, Life, OPTIONS, Step, in_logs, new_disk, recover, segments};
+use super::{IDENTITY, OPTIONS, SlotsFixture, Step, in_logs, new_disk, recover, segments};
 use crate::RecoverError;
 use crate::testing::dirs;
 use base::{Lsn, Zxid};
@@ -10,8 +10,8 @@ use storage::simulated::{MetadataMode, SimulatedDisk};
 use storage::{Disk, Error};
 
 /// A member with a base, a truncation, and slots in several segments, each synced separately.
-fn lived() -> Life {
-    let mut life = Life::begin(new_disk(MetadataMode::Ordered)).ok().unwrap();
+fn lived() -> SlotsFixture {
+    let mut life = SlotsFixture::begin(new_disk(MetadataMode::Ordered)).ok().unwrap();
     let steps = [Step::Cut(0), Step::Slots(3, 300), Step::Snapshot(1), Step::Cut(1)];
     steps.iter().for_each(|step| life.step(*step).unwrap());
     for _ in 0..9 {
@@ -35,7 +35,7 @@ fn place_of(disk: &SimulatedDisk, index: u64) -> (String, u64) {
 }
 
 #[test]
-fn a_flip_in_what_was_synced_is_refused_with_its_place_or_changes_nothing() {
+fn a_bit_flip_in_synced_data_is_reported_or_harmless() {
     let mut life = lived();
     life.restart(); // marks all records as synced
     let (mut refused, mut harmless) = (0, 0);
@@ -112,7 +112,7 @@ fn a_base_without_its_snapshot_is_refused() {
 
 /// A member's journal with this record at its end.
 fn with(record: &Record<'_>) -> SimulatedDisk {
-    let disk = Life::begin(new_disk(MetadataMode::Ordered)).ok().unwrap().disk;
+    let disk = SlotsFixture::begin(new_disk(MetadataMode::Ordered)).ok().unwrap().disk;
     let recovered = Journal::recover(disk.clone(), dirs().logs(), IDENTITY, OPTIONS).unwrap();
     let mut journal = recovered.journal;
     journal.append(Lsn(journal.appended().0 + 1), record).unwrap();
@@ -121,7 +121,7 @@ fn with(record: &Record<'_>) -> SimulatedDisk {
 }
 
 #[test]
-fn what_no_engine_writes_is_refused_and_named() {
+fn malformed_records_are_refused_and_named() {
     let (at, long) = (Zxid(1), [0; 17]);
     let mut unknown = long;
     unknown[16] = 3;

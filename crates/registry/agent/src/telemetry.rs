@@ -7,10 +7,10 @@ use std::fmt::Write;
 use swim::State;
 
 /// A metric: its name, its help text, whether it is a counter, and its value.
-struct Figure(&'static str, &'static str, bool, u64);
+struct Metric(&'static str, &'static str, bool, u64);
 
-fn figures(host: &Host) -> [Figure; 11] {
-    let heard = host.heard();
+fn figures(host: &Host) -> [Metric; 11] {
+    let message_counts = host.message_counts();
     let (counters, local, [alive, suspect, dead, left]) = host.with_members(|swim| {
         let mut states = [0; 4];
         for seen in swim.members() {
@@ -25,39 +25,39 @@ fn figures(host: &Host) -> [Figure; 11] {
     });
     let partial = host.with_registry(|registry, _, _| registry.is_partial());
     [
-        Figure("members_alive", "Agents that are alive.", false, alive),
-        Figure("members_suspect", "Agents that are suspected to have failed.", false, suspect),
-        Figure("members_failed", "Agents that have failed.", false, dead),
-        Figure("members_left", "Agents that have left gracefully.", false, left),
-        Figure(
+        Metric("members_alive", "Agents that are alive.", false, alive),
+        Metric("members_suspect", "Agents that are suspected to have failed.", false, suspect),
+        Metric("members_failed", "Agents that have failed.", false, dead),
+        Metric("members_left", "Agents that have left gracefully.", false, left),
+        Metric(
             "health_score",
             "Local health score: how delayed this agent is, 0 if healthy.",
             false,
             local.into(),
         ),
-        Figure(
+        Metric(
             "partial",
             "1 while this agent's view of the cluster may be incomplete.",
             false,
             partial.into(),
         ),
-        Figure("messages", "Messages received from other agents.", true, heard.messages),
-        Figure(
+        Metric("messages", "Messages received from other agents.", true, message_counts.messages),
+        Metric(
             "foreign_keys",
             "Messages that could not be decrypted or were incomplete.",
             true,
-            heard.foreign,
+            message_counts.foreign,
         ),
-        Figure("strangers", "Messages from other clusters.", true, counters.strangers),
-        Figure("damaged", "Malformed messages.", true, counters.damaged),
-        Figure("stalls", "Times that this agent was paused.", true, counters.stalls),
+        Metric("strangers", "Messages from other clusters.", true, counters.strangers),
+        Metric("damaged", "Malformed messages.", true, counters.damaged),
+        Metric("stalls", "Times that this agent was paused.", true, counters.stalls),
     ]
 }
 
 /// Renders the metrics in the Prometheus text format.
 pub(crate) fn prometheus(host: &Host) -> String {
     let mut text = String::new();
-    for Figure(name, help, grows, value) in figures(host) {
+    for Metric(name, help, grows, value) in figures(host) {
         let (kind, end) = if grows { ("counter", "_total") } else { ("gauge", "") };
         let name = format!("quorate_agent_{name}{end}");
         writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind}\n{name} {value}")
@@ -69,7 +69,7 @@ pub(crate) fn prometheus(host: &Host) -> String {
 /// Renders the metrics in Consul's JSON format. Telegraf requires the timestamp, and uses the sums.
 pub(crate) fn json(host: &Host) -> Value {
     let (mut gauges, mut counters) = (Vec::new(), Vec::new());
-    for Figure(name, _, grows, value) in figures(host) {
+    for Metric(name, _, grows, value) in figures(host) {
         let name = format!("quorate.agent.{name}");
         if grows {
             counters.push(json!({ "Name": name, "Count": value, "Sum": value, "Labels": {} }));

@@ -1,9 +1,9 @@
 //! Dispatches requests from other agents to the components that handle them.
 
-use crate::centres::{self, Centres, Told};
-use crate::face::Face;
-use crate::letters::{Delivery, Letter, Wish};
-use crate::naming::Naming;
+use crate::centres::{self, Datacenters, ForwardedResponse};
+use crate::http_api::HttpApi;
+use crate::naming::DnsServer;
+use crate::peer_requests::{Delivery, Letter, PeerRequest};
 use crate::{noting, rotation};
 use dns::Transport;
 use minicbor::Encode;
@@ -11,16 +11,16 @@ use tokio::sync::mpsc;
 
 /// The components of an agent that handle requests from other agents.
 #[derive(Clone, Debug)]
-pub(crate) struct Desk {
-    pub(crate) centres: Centres,
-    pub(crate) face: Face,
-    pub(crate) naming: Naming,
+pub(crate) struct Dispatcher {
+    pub(crate) centres: Datacenters,
+    pub(crate) face: HttpApi,
+    pub(crate) naming: DnsServer,
 }
 
-impl Desk {
+impl Dispatcher {
     /// Starts serving requests. Call it inside the runtime that will serve them.
     pub(crate) fn open(&self) {
-        let Centres { site, wide, .. } = &self.centres;
+        let Datacenters { site, wide, .. } = &self.centres;
         for (host, is_from_afar) in [(Some(site), false), (wide.as_ref(), true)] {
             if let Some(letters) = host.and_then(crate::Host::letters) {
                 tokio::spawn(self.clone().work(letters, is_from_afar));
@@ -52,21 +52,23 @@ impl Desk {
             };
         }
         match wish {
-            Wish::Keys(order) => Some(encoded(&self.centres.site.obey(order).await)),
-            Wish::AllKeys(order) => Some(encoded(&rotation::here(&self.centres, &order).await)),
-            Wish::Request(request) => {
-                Some(encoded(&Told::new(self.face.answer_for_others(&request).await)))
+            PeerRequest::Keys(order) => Some(encoded(&self.centres.site.obey(order).await)),
+            PeerRequest::AllKeys(order) => {
+                Some(encoded(&rotation::here(&self.centres, &order).await))
             }
-            Wish::Query(query) => {
+            PeerRequest::Request(request) => {
+                Some(encoded(&ForwardedResponse::new(self.face.answer_for_others(&request).await)))
+            }
+            PeerRequest::Query(query) => {
                 let by = if query.is_by_tcp { Transport::Tcp } else { Transport::Udp };
                 self.naming.look_up(by, &query.message)
             }
-            Wish::Seen(subject) => {
+            PeerRequest::Seen(subject) => {
                 let notes =
                     self.centres.site.with_registry(|registry, _, _| registry.notes(&subject));
                 Some(encoded(&notes.context))
             }
-            Wish::Knows(seen) => {
+            PeerRequest::Knows(seen) => {
                 let known = noting::catch_up(&self.centres.site, &seen).await;
                 known.is_ok().then(Vec::new)
             }

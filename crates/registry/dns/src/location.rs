@@ -6,42 +6,42 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// An IPv4 and an IPv6 address, or a host name that must be resolved separately.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Place<'a> {
+pub(crate) struct Location<'a> {
     pub v4: Option<Ipv4Addr>,
     pub v6: Option<Ipv6Addr>,
     pub name: Option<&'a str>,
 }
 
-impl<'a> Place<'a> {
-    pub(crate) fn of_node(node: &'a NodeView) -> Place<'a> {
+impl<'a> Location<'a> {
+    pub(crate) fn of_node(node: &'a NodeView) -> Location<'a> {
         let tagged = |tag| node.node.tagged_addresses.get(tag).map(String::as_str);
-        Place::new(&node.node.address, FAMILIES.map(tagged))
+        Location::new(&node.node.address, FAMILIES.map(tagged))
     }
 
     /// The instance's own address if it has one, and otherwise its host's.
-    pub(crate) fn of_instance(instance: &'a Instance) -> Place<'a> {
+    pub(crate) fn of_instance(instance: &'a Instance) -> Location<'a> {
         let service = &instance.service;
         if service.address.is_empty() {
-            return Place::of_node(&instance.node);
+            return Location::of_node(&instance.node);
         }
         let tagged = |tag| service.tagged_addresses.get(tag).map(|place| place.address.as_str());
-        Place::new(&service.address, FAMILIES.map(tagged))
+        Location::new(&service.address, FAMILIES.map(tagged))
     }
 
     /// A single IP address.
-    pub(crate) fn at(address: IpAddr) -> Place<'a> {
+    pub(crate) fn at(address: IpAddr) -> Location<'a> {
         match address {
-            IpAddr::V4(v4) => Place { v4: Some(v4), ..Place::default() },
-            IpAddr::V6(v6) => Place { v6: Some(v6), ..Place::default() },
+            IpAddr::V4(v4) => Location { v4: Some(v4), ..Location::default() },
+            IpAddr::V6(v6) => Location { v6: Some(v6), ..Location::default() },
         }
     }
 
     /// The tagged addresses supply the address family that the main address lacks.
-    fn new(address: &'a str, [v4, v6]: [Option<&str>; 2]) -> Place<'a> {
+    fn new(address: &'a str, [v4, v6]: [Option<&str>; 2]) -> Location<'a> {
         let Ok(main) = address.parse() else {
-            return Place { name: Some(address), ..Place::default() };
+            return Location { name: Some(address), ..Location::default() };
         };
-        let mut place = Place::at(main);
+        let mut place = Location::at(main);
         place.v4 = place.v4.or_else(|| v4?.parse().ok());
         place.v6 = place.v6.or_else(|| v6?.parse().ok());
         place

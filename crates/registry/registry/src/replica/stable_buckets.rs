@@ -10,14 +10,14 @@ use std::time::Duration;
 
 /// Recent snapshots of the bucket hashes.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Calm {
+pub(super) struct StableBuckets {
     taken: Time,
     latest: Vec<u64>,
     /// The previous snapshot, at least as old as a rumour may take to arrive.
     before: Vec<u64>,
 }
 
-impl Calm {
+impl StableBuckets {
     /// Takes a new snapshot if one is due. Must be called frequently.
     pub(super) fn observe(&mut self, now: Time, settle: Duration, catalogue: &Catalogue) {
         if self.latest.is_empty() || self.taken + settle <= now {

@@ -1,13 +1,13 @@
 //! The agent's HTTP interface: Consul's API plus Quorate's own endpoints.
 
-use crate::centres::{self, Centres};
+use crate::centres::{self, Datacenters};
 use crate::checking::Checker;
 use crate::clock::wall_time;
 use crate::definitions::Registration;
 use crate::ensemble::Ensemble;
 use crate::host::Host;
-use crate::waiters::Place;
-use crate::{figures, letters, noting, rotation, why};
+use crate::waiters::Waiter;
+use crate::{noting, peer_requests, rotation, telemetry, why};
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Request, State};
@@ -28,13 +28,13 @@ use web::Express;
 
 /// The HTTP API of an agent.
 #[derive(Clone, Debug)]
-pub(crate) struct Face(Arc<Shared>);
+pub(crate) struct HttpApi(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
     host: Host,
     checker: Checker,
-    centres: Centres,
+    centres: Datacenters,
     /// The storage for keys, sessions and locks, if an ensemble is configured.
     ensemble: Option<Ensemble>,
     http: Mutex<Http>,
@@ -53,15 +53,15 @@ struct Http {
     listed: Option<(u64, u64, u64)>,
 }
 
-impl Face {
+impl HttpApi {
     pub(crate) fn new(
-        (host, checker, centres): (Host, Checker, Centres),
+        (host, checker, centres): (Host, Checker, Datacenters),
         ensemble: Option<Ensemble>,
         site: Site,
         leaves: Arc<Notify>,
-    ) -> Face {
+    ) -> HttpApi {
         let http = Mutex::new(Http { cache: Cache::default(), site, listed: None });
-        Face(Arc::new(Shared { host, checker, centres, ensemble, http, leaves }))
+        HttpApi(Arc::new(Shared { host, checker, centres, ensemble, http, leaves }))
     }
 
     /// The routes of the HTTP port.
@@ -81,7 +81,7 @@ impl Face {
         };
         if let Some(datacenter) = self.elsewhere(&request) {
             let (method, target) = (method.to_owned(), target.to_owned());
-            let asked = letters::Request { method, target, body: body.to_vec().into() };
+            let asked = peer_requests::Request { method, target, body: body.to_vec().into() };
             if let Some(answer) = self.0.centres.request(datacenter, asked).await {
                 return answer;
             }
@@ -90,8 +90,8 @@ impl Face {
     }
 
     /// Handles a request that was forwarded from another datacenter.
-    pub(crate) async fn answer_for_others(&self, request: &letters::Request) -> Answer {
-        let letters::Request { method, target, body } = request;
+    pub(crate) async fn answer_for_others(&self, request: &peer_requests::Request) -> Answer {
+        let peer_requests::Request { method, target, body } = request;
         match consul::Request::new(method, target, body) {
             Ok(request) => self.answer_here(request, Some(centres::WAIT_MAX)).await,
             Err(answer) => answer,
@@ -102,7 +102,7 @@ impl Face {
     /// any local gateway, since gateways know all datacenters.
     fn elsewhere<'r>(&self, request: &'r consul::Request<'_>) -> Option<Option<&'r str>> {
         let is_about_all = request.path == DATACENTERS || request.path == KEYRING;
-        if is_about_all && self.0.centres.is_behind_others() {
+        if is_about_all && self.0.centres.depends_on_gateway() {
             return Some(None);
         }
         let mut query = request.query.iter();
@@ -132,13 +132,13 @@ impl Face {
         if request.path == KEYRING {
             return self.rotate(&request).await;
         }
-        if request.path == figures::PATH {
+        if request.path == telemetry::PATH {
             let is_text = request.query.iter().any(|(_, value)| value == "prometheus");
             let host = &self.0.host;
             return if is_text {
-                plain(200, &figures::prometheus(host))
+                plain(200, &telemetry::prometheus(host))
             } else {
-                json(&figures::json(host))
+                json(&telemetry::json(host))
             };
         }
         if request.path == noting::PATH {
@@ -187,7 +187,7 @@ impl Face {
         &self,
         request: &consul::Request<'_>,
         acts: &mut Vec<Act>,
-    ) -> Result<Answer, (Place<'_>, Time)> {
+    ) -> Result<Answer, (Waiter<'_>, Time)> {
         self.list_members();
         self.0.host.ask_once(|registry, now, out| {
             let mut http = self.http();
@@ -249,7 +249,7 @@ impl Face {
             }
             (method, _) => return plain(405, &format!("method {method} not allowed")),
         };
-        if self.0.centres.is_behind_others() {
+        if self.0.centres.depends_on_gateway() {
             // Changing the keys only locally would cut this datacenter off from the others.
             return plain(500, "no agent with WAN access responds");
         }
@@ -297,7 +297,7 @@ impl Face {
 
     /// Refreshes the cached member lists if they are out of date.
     fn list_members(&self) {
-        let Centres { site, wide, .. } = &self.0.centres;
+        let Datacenters { site, wide, .. } = &self.0.centres;
         let period = self.0.host.now().0 / MEASURED_EVERY;
         let changes = (site.membership(), wide.as_ref().map_or(0, Host::membership), period);
         if self.http().listed == Some(changes) {
@@ -332,7 +332,7 @@ fn plain(status: u16, text: &str) -> Answer {
 }
 
 /// The fast path for service reads, which are simple and make up most of an agent's requests.
-impl Express for Face {
+impl Express for HttpApi {
     fn answer(&self, target: &str, reply: &mut web::Reply) -> bool {
         if !SIMPLE.iter().any(|start| target.starts_with(start)) {
             return false;
@@ -355,7 +355,7 @@ impl Express for Face {
 }
 
 /// Serves one HTTP request.
-async fn serve(State(face): State<Face>, request: Request) -> Response {
+async fn serve(State(face): State<HttpApi>, request: Request) -> Response {
     let (parts, body) = request.into_parts();
     let target = parts.uri.path_and_query().map_or("/", |target| target.as_str()).to_owned();
     let method = parts.method.clone();
@@ -411,7 +411,7 @@ fn members(swim: &Swim) -> Vec<Member> {
 }
 
 const CONTENT_TYPE: &str = "Content-Type";
-/// The endpoint of [`Face::explain`]. The service name follows this prefix.
+/// The endpoint of [`HttpApi::explain`]. The service name follows this prefix.
 const WHY: &str = "/v1/quorate/why/";
 /// The interval at which round-trip times are refreshed, in nanoseconds.
 const MEASURED_EVERY: u64 = 10_000_000_000;

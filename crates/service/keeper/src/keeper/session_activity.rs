@@ -10,7 +10,7 @@ use wire::quorum::put_touch;
 
 /// The sessions that were active since the last report.
 #[derive(Debug, Default)]
-pub(super) struct Heard {
+pub(super) struct SessionActivity {
     /// The time of the last report. The next report lists the sessions that were active since then.
     told: Time,
     /// Sessions that were active since the last report and have lost their connection, with their
@@ -18,7 +18,7 @@ pub(super) struct Heard {
     left: Vec<(SessionId, Duration)>,
 }
 
-impl Heard {
+impl SessionActivity {
     /// Records that the session has lost its connection, on which it was last active at
     /// `last_heard`.
     pub(super) fn left(&mut self, session: SessionId, timeout: Duration, last_heard: Time) {

@@ -29,13 +29,13 @@ struct Served {
 struct Table(Vec<(Connection, Frames)>);
 
 #[derive(Clone)]
-struct Hall(Rc<RefCell<Served>>);
+struct SharedHandle(Rc<RefCell<Served>>);
 
 /// A member with its journal and its connections.
-pub(crate) struct House {
+pub(crate) struct Harness {
     config: Arc<keeper::Config>,
-    hall: Hall,
-    member: Member<Hall>,
+    hall: SharedHandle,
+    member: Member<SharedHandle>,
     journal: Recorder<Sink>,
     inbox: Submissions,
     outputs: Vec<Output>,
@@ -43,12 +43,13 @@ pub(crate) struct House {
     sent: Vec<u8>,
 }
 
-impl House {
+impl Harness {
     /// Creates a member with `nodes` znodes and no session.
-    pub(crate) fn new(nodes: usize) -> House {
+    pub(crate) fn new(nodes: usize) -> Harness {
         let config = Arc::new(keeper::Config::standalone());
         let (watches, table) = (Watches::default(), Table::default());
-        let hall = Hall(Rc::new(RefCell::new(Served { tree: tree(nodes), watches, table })));
+        let hall =
+            SharedHandle(Rc::new(RefCell::new(Served { tree: tree(nodes), watches, table })));
         let checkpoint = CheckpointConfig { txns: u64::from(u32::MAX), log_bytes: None };
         let member_config = node::Config {
             keeper: Arc::clone(&config),
@@ -65,7 +66,7 @@ impl House {
             .expect("a server alone has nothing to refuse");
         let journal = Recorder::new(TxnLog::new(Sink::default(), "/log", LogOptions::default()));
         let (inbox, sent) = (Submissions::default(), Vec::new());
-        let mut house = House { config, hall, member, journal, inbox, outputs, sent };
+        let mut house = Harness { config, hall, member, journal, inbox, outputs, sent };
         house.perform();
         house
     }
@@ -164,7 +165,7 @@ impl House {
     }
 }
 
-impl Shared for Hall {
+impl Shared for SharedHandle {
     fn read<R>(&self, act: impl FnOnce(&Tree) -> R) -> R {
         act(&self.0.borrow().tree)
     }

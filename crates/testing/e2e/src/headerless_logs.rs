@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_log_without_a_header_goes_and_all_else_stays() {
+    fn only_headerless_logs_are_removed() {
         let data = tempfile::tempdir().unwrap();
         remove_for(&Kind::Reference38, data.path()).unwrap();
         let dir = data.path().join("version-2");

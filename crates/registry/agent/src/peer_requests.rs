@@ -14,22 +14,22 @@ pub(crate) struct Letter {
     #[n(0)]
     pub(crate) datacenter: Option<String>,
     #[n(1)]
-    pub(crate) wish: Wish,
+    pub(crate) wish: PeerRequest,
 }
 
 /// The operation that one agent requests from another.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) enum Wish {
+pub(crate) enum PeerRequest {
     /// Applies a command to the receiver's own keyring. The response is a `Result<Vec<String>,
     /// String>`.
     #[n(0)]
     Keys(#[n(0)] Order),
     /// Applies a keyring command on all agents of the receiver's datacenter. The response is a
-    /// [`Census`](crate::rotation::Census).
+    /// [`KeyringStatus`](crate::rotation::KeyringStatus).
     #[n(1)]
     AllKeys(#[n(0)] Order),
     /// Handles an HTTP request that a client sent to another agent. The response is a
-    /// [`Told`](crate::centres::Told).
+    /// [`ForwardedResponse`](crate::centres::ForwardedResponse).
     #[n(2)]
     Request(#[n(0)] Request),
     /// Resolves a DNS query. The response is the DNS response message.
@@ -83,7 +83,11 @@ pub(crate) struct Mail {
 impl Mail {
     pub(crate) fn new() -> Mail {
         let (sender, receiver) = mpsc::channel(1);
-        Mail { sender, receiver: Mutex::new(Some(receiver)), seats: Semaphore::new(LETTERS_MAX) }
+        Mail {
+            sender,
+            receiver: Mutex::new(Some(receiver)),
+            seats: Semaphore::new(PEER_REQUESTS_MAX),
+        }
     }
 
     /// Takes the receiver of the requests. `None` if it has already been taken.
@@ -103,4 +107,4 @@ impl Mail {
 }
 
 /// How many requests are handled concurrently. Most of them are blocking queries.
-const LETTERS_MAX: usize = 1_000;
+const PEER_REQUESTS_MAX: usize = 1_000;

@@ -1,7 +1,7 @@
 //! A harness with a keeper, a tree, and connections whose clients check what they receive.
 //!
 //! Every step checks these invariants: each request gets one reply, in request order; the zxids of
-//! replies never decrease; a transaction's digest matches the tree's. [`House::settle`] checks the
+//! replies never decrease; a transaction's digest matches the tree's. [`Harness::settle`] checks the
 //! rest: no request stays unanswered, no ephemeral node outlives its session, and a snapshot
 //! restores the same tree.
 
@@ -22,7 +22,7 @@ use wire::{ConnectRequest, ConnectResponse, OpCode, PASSWORD_SIZE, ReplyHeader, 
 /// The number of client slots. A slot's client is replaced when it reconnects.
 pub(crate) const SLOTS: u8 = 4;
 
-pub(crate) struct House {
+pub(crate) struct Harness {
     config: Arc<Config>,
     tree: Tree,
     watches: Watches,
@@ -123,9 +123,9 @@ impl Client {
     }
 }
 
-impl House {
+impl Harness {
     /// Creates a harness over a tree, with no client connected.
-    pub(crate) fn new(tree: Tree, change: impl FnOnce(&mut Config)) -> House {
+    pub(crate) fn new(tree: Tree, change: impl FnOnce(&mut Config)) -> Harness {
         let mut config = Config::standalone();
         config.owners = trees::OWNERS;
         change(&mut config);
@@ -135,7 +135,7 @@ impl House {
         keeper.become_primary(&tree, tree.last_zxid(), now);
         let clients =
             (0..u32::from(SLOTS)).map(|slot| Client::new(slot, 0, now, &config)).collect();
-        House {
+        Harness {
             config,
             tree,
             watches: Watches::default(),
@@ -317,7 +317,7 @@ impl House {
 
     /// Runs until all requests are complete, and checks the final invariants.
     pub(crate) fn settle(mut self) {
-        let is_busy = |house: &House| {
+        let is_busy = |house: &Harness| {
             let waits = |c: &Client| c.connection.outstanding() > 0 && !c.connection.is_closed();
             !house.inbox.is_empty() || !house.order.is_empty() || house.clients.iter().any(waits)
         };
@@ -396,6 +396,6 @@ fn expected(frame: &[u8]) -> Option<(i32, bool)> {
     })
 }
 
-/// The limit on rounds in [`House::settle`]. Each round answers at least one batch of each client's
+/// The limit on rounds in [`Harness::settle`]. Each round answers at least one batch of each client's
 /// requests.
 const SETTLE_ROUNDS_MAX: u32 = 10_000;

@@ -8,7 +8,7 @@ use crate::record::{ACCUSERS_MAX, Accusation, Claim, State};
 use crate::round_trip::RoundTrip;
 use crate::suspicion::Suspicion;
 use crate::swim::{Stage, Swim, Timer};
-use crate::wire::News;
+use crate::wire::Update;
 use base::Time;
 
 impl Swim {
@@ -36,8 +36,8 @@ impl Swim {
         // A suspicion alone does not add a member to the table.
         let is_known = self.members.get(id).is_some();
         if (is_known || claim.state != State::Suspect) && self.counts(now, id, &claim, out) {
-            self.believe(now, id, claim.clone(), out);
-            self.tell(now, &News::Claim(claim));
+            self.apply_claim(now, id, claim.clone(), out);
+            self.queue_update(now, &Update::Claim(claim));
         }
     }
 
@@ -84,13 +84,13 @@ impl Swim {
         if accusation.is_some_and(|accusation| suspicion.accusation.merge(accusation)) {
             self.plan_end(id);
             if let Some(claim) = self.claim(id) {
-                self.tell(now, &News::Claim(claim));
+                self.queue_update(now, &Update::Claim(claim));
             }
         }
     }
 
     /// Applies a claim to the table, and reports the change to the host.
-    pub(crate) fn believe(&mut self, now: Time, id: Id, claim: Claim, out: &mut Vec<Output>) {
+    pub(crate) fn apply_claim(&mut self, now: Time, id: Id, claim: Claim, out: &mut Vec<Output>) {
         let Claim { record, state, accusation } = claim;
         let before = self.members.get(id).cloned();
         let round_trip = before.as_ref().map_or(RoundTrip::default(), |before| before.round_trip);
@@ -102,7 +102,7 @@ impl Swim {
         out.extend(events.into_iter().map(|event| Output::Event(event(name.clone()))));
         self.members.put(id, member, &mut self.rng);
         match state {
-            State::Alive => self.forgive(id),
+            State::Alive => self.clear_suspicion(id),
             State::Suspect => self.suspect(now, id, accusation, out),
             State::Dead => {
                 self.agenda.clear(Timer::Suspicion(id));
@@ -114,14 +114,14 @@ impl Swim {
                 }
                 self.agenda.set_by(Timer::Revival, now + self.config.join_interval);
             }
-            State::Left => self.forgive(id),
+            State::Left => self.clear_suspicion(id),
         }
         if !state.is_living() {
             self.agenda.set_by(Timer::Memory, now + self.config.memory);
         }
     }
 
-    fn forgive(&mut self, id: Id) {
+    fn clear_suspicion(&mut self, id: Id) {
         self.suspicions.remove(&id);
         self.conflicts.remove(&id);
         self.agenda.clear(Timer::Suspicion(id));
@@ -181,7 +181,7 @@ impl Swim {
         let is_first = claim.state == State::Alive;
         if is_first {
             (claim.state, claim.accusation) = (State::Suspect, Some(mine.clone()));
-            self.believe(now, id, claim, out);
+            self.apply_claim(now, id, claim, out);
         }
         let Some(suspicion) = self.suspicions.get_mut(&id) else { return };
         let was_private = is_first || suspicion.is_private;
@@ -191,30 +191,30 @@ impl Swim {
         self.plan_end(id);
         self.agenda.set_by(Timer::Insist(id), now);
         if let Some(claim) = self.claim(id).filter(|_| is_news && !is_deaf) {
-            self.tell(now, &News::Claim(claim));
+            self.queue_update(now, &Update::Claim(claim));
         }
     }
 
     /// Declares a member dead when its suspicion expires.
-    pub(crate) fn bury(&mut self, now: Time, id: Id, out: &mut Vec<Output>) {
+    pub(crate) fn declare_dead(&mut self, now: Time, id: Id, out: &mut Vec<Output>) {
         let Some(mut claim) = self.claim(id).filter(|claim| claim.state == State::Suspect) else {
             return;
         };
         let is_private = self.suspicions.get(&id).is_some_and(|suspicion| suspicion.is_private);
         claim.state = State::Dead;
-        self.believe(now, id, claim.clone(), out);
+        self.apply_claim(now, id, claim.clone(), out);
         if is_private {
             if let Some(suspicion) = self.suspicions.get_mut(&id) {
                 suspicion.is_private = true;
             }
         } else {
-            self.tell(now, &News::Claim(claim));
+            self.queue_update(now, &Update::Claim(claim));
         }
     }
 
     /// Records that a datagram arrived. If this member privately suspected the sender, the
     /// suspicion is dropped.
-    pub(crate) fn heard_from(&mut self, now: Time, sender: Option<Id>, out: &mut Vec<Output>) {
+    pub(crate) fn received_from(&mut self, now: Time, sender: Option<Id>, out: &mut Vec<Output>) {
         self.last_heard = now;
         let Some(id) = sender else { return };
         if let Some(heard) = self.expected.get_mut(&id) {
@@ -225,7 +225,7 @@ impl Swim {
             && let Some(mut claim) = self.claim(id)
         {
             (claim.state, claim.accusation) = (State::Alive, None);
-            self.believe(now, id, claim, out);
+            self.apply_claim(now, id, claim, out);
         }
     }
 
@@ -262,7 +262,7 @@ impl Swim {
     /// Gossips this member's own record.
     pub(crate) fn announce(&mut self, now: Time) {
         if let Some(claim) = self.claim(self.me) {
-            self.tell(now, &News::Claim(claim));
+            self.queue_update(now, &Update::Claim(claim));
         }
     }
 }

@@ -6,7 +6,7 @@ use quorate_tx::{Coordinator, Error, MariaDb, Postgres, Setup, Transaction};
 use std::time::{Duration, Instant};
 use test_env::databases::{Kind, Server};
 
-pub(crate) struct House {
+pub(crate) struct Fixture {
     pub(crate) ensemble: quorate_test::Server,
     pub(crate) postgres: Server,
     pub(crate) mariadb: Server,
@@ -16,12 +16,12 @@ pub(crate) struct House {
 
 pub(crate) const TIME: Duration = Duration::from_secs(20);
 
-impl House {
-    pub(crate) fn open() -> House {
-        House::with_shop(Kind::MariaDb, &[])
+impl Fixture {
+    pub(crate) fn open() -> Fixture {
+        Fixture::with_shop(Kind::MariaDb, &[])
     }
 
-    pub(crate) fn with_shop(kind: Kind, settings: &[&str]) -> House {
+    pub(crate) fn with_shop(kind: Kind, settings: &[&str]) -> Fixture {
         let mut postgres = Server::new(Kind::Postgres, &[]).unwrap();
         postgres.listen_at(free_port());
         postgres.start_again().unwrap();
@@ -31,7 +31,7 @@ impl House {
         postgres.run(table).unwrap();
         postgres.run(rows).unwrap();
         mariadb.run(&format!("CREATE DATABASE shop; USE shop; {table}; {rows}")).unwrap();
-        House {
+        Fixture {
             ensemble: quorate_test::Server::start().unwrap(),
             bank: Postgres::new("bank", &postgres.parameters("postgres")).unwrap(),
             shop: MariaDb::new("shop", &mariadb.parameters("shop")).unwrap(),
@@ -64,7 +64,7 @@ impl House {
 
 /// Moves money from the bank to the shop, and does not commit it.
 pub(crate) async fn transfer(
-    house: &House,
+    house: &Fixture,
     coordinator: &Coordinator,
     amount: i32,
 ) -> Result<Transaction, Error> {
@@ -86,7 +86,7 @@ pub(crate) async fn soon(what: &str, mut holds: impl AsyncFnMut() -> bool) {
 }
 
 /// The children of a node, or none if it is missing.
-pub(crate) async fn children(house: &House, path: &str) -> Vec<String> {
+pub(crate) async fn children(house: &Fixture, path: &str) -> Vec<String> {
     let client = Client::connect(house.ensemble.address()).await.unwrap();
     let children = client.children(path).await.unwrap_or_default();
     client.close().await;

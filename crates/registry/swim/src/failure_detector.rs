@@ -5,10 +5,10 @@
 //! all of these fail.
 
 use crate::contract::{Call, CallId, Output, Silence};
+use crate::dissemination::Receiver;
 use crate::id::{Id, mix};
 use crate::record::State;
 use crate::swim::{Purpose, Stage, Swim, Timer};
-use crate::talking::Receiver;
 use crate::wire::{self, Answer, Asked, Header, Kind, Question, Relay};
 use base::Time;
 use bytes::Bytes;
@@ -186,7 +186,7 @@ impl Swim {
     }
 
     /// Handles a nack: a helper got no ack either.
-    pub(crate) fn refused_help(&mut self, number: u16) {
+    pub(crate) fn handle_nack(&mut self, number: u16) {
         if let Some(probe) = self.probes.get_mut(&number) {
             probe.deaf = probe.deaf.saturating_sub(1);
         }
@@ -238,7 +238,7 @@ impl Swim {
     }
 
     /// Handles a ping-req: pings a member on behalf of another.
-    pub(crate) fn run_errand(
+    pub(crate) fn handle_ping_req(
         &mut self,
         now: Time,
         asker: Receiver,

@@ -5,7 +5,7 @@ use crate::id::{Id, Name, Short};
 use crate::queue::Subject;
 use crate::record::Claim;
 use crate::swim::{Stage, Swim, Timer};
-use crate::wire::{self, BUDGET, Header, Kind, News, RUMOUR_MAX, Relay, Rumour};
+use crate::wire::{self, BUDGET, Header, Kind, RUMOUR_MAX, Relay, Rumour, Update};
 use base::Time;
 use bytes::Bytes;
 use std::net::SocketAddr;
@@ -33,7 +33,7 @@ impl Swim {
         relay: Option<Relay>,
         out: &mut Vec<Output>,
     ) {
-        self.send_claim(to, (kind, number, relay), self.reproach(to), out);
+        self.send_claim(to, (kind, number, relay), self.claim_against(to), out);
     }
 
     /// Like `send`, with a specific claim that the recipient must get.
@@ -56,7 +56,7 @@ impl Swim {
         };
         let mut bytes = wire::encode(&header);
         if let Some(claim) = claim {
-            bytes.extend(wire::encode(&News::Claim(claim)));
+            bytes.extend(wire::encode(&Update::Claim(claim)));
         }
         let digits = (self.living() as u64).checked_ilog10().unwrap_or(0) + 1;
         self.queue.fill(&mut bytes, BUDGET, self.config.transmissions * (digits + 1));
@@ -64,7 +64,7 @@ impl Swim {
     }
 
     /// The claim to send to the recipient if it is not considered alive.
-    fn reproach(&self, to: Receiver) -> Option<Claim> {
+    fn claim_against(&self, to: Receiver) -> Option<Claim> {
         let id = self.members.named(to.short, Some(to.address))?;
         let is_alive = self.members.get(id)?.state == crate::State::Alive;
         if is_alive || self.suspicions.get(&id).is_some_and(|suspicion| suspicion.is_private) {
@@ -73,7 +73,7 @@ impl Swim {
         self.claim(id)
     }
 
-    pub(crate) fn hear(
+    pub(crate) fn receive_datagram(
         &mut self,
         now: Time,
         from: SocketAddr,
@@ -93,19 +93,19 @@ impl Swim {
             return;
         }
         let sender = self.members.named(header.from, Some(from));
-        self.heard_from(now, sender, out);
+        self.received_from(now, sender, out);
         for news in news {
             match news {
-                News::Claim(claim) => self.claimed(now, claim, out),
-                News::Rumour(rumour) => self.hear_rumour(now, rumour, out),
+                Update::Claim(claim) => self.claimed(now, claim, out),
+                Update::Rumour(rumour) => self.receive_rumour(now, rumour, out),
             }
         }
         let back = Receiver { short: header.from, address: from };
         match Kind::of(header.kind) {
             Some(Kind::Ping) => self.send(back, Kind::Ack, header.number, None, out),
             Some(Kind::Ack) => self.acknowledged(now, &header, sender, out),
-            Some(Kind::Relay) => self.run_errand(now, back, &header, out),
-            Some(Kind::Nack) => self.refused_help(header.number),
+            Some(Kind::Relay) => self.handle_ping_req(now, back, &header, out),
+            Some(Kind::Nack) => self.handle_nack(header.number),
             Some(Kind::Gossip) | None => {}
         }
         if let Some(id) = sender {
@@ -126,10 +126,10 @@ impl Swim {
 
     /// Gossips an update: immediately to a few members, and then piggybacked on datagrams for a
     /// while.
-    pub(crate) fn tell(&mut self, now: Time, news: &News) {
+    pub(crate) fn queue_update(&mut self, now: Time, news: &Update) {
         let (subject, version) = match news {
-            News::Claim(claim) => (Subject::Member(claim.record.id()), claim.record.version()),
-            News::Rumour(rumour) => {
+            Update::Claim(claim) => (Subject::Member(claim.record.id()), claim.record.version()),
+            Update::Rumour(rumour) => {
                 (Subject::Rumour(rumour.origin, rumour.subject), (rumour.generation, rumour.number))
             }
         };
@@ -139,7 +139,7 @@ impl Swim {
 
     /// Sends new updates to a few members.
     pub(crate) fn flush(&mut self, now: Time, out: &mut Vec<Output>) {
-        self.send_news(self.config.fanout, 0, out);
+        self.send_updates(self.config.fanout, 0, out);
         if self.queue.is_fresh() {
             self.agenda.set(Timer::Flush, now + self.config.batch);
         }
@@ -150,7 +150,7 @@ impl Swim {
 
     /// Retransmits the queued updates.
     pub(crate) fn gossip(&mut self, now: Time, out: &mut Vec<Output>) {
-        self.send_news(self.config.fanout.div_ceil(2), 1, out);
+        self.send_updates(self.config.fanout.div_ceil(2), 1, out);
         if !self.queue.is_empty() {
             self.agenda.set(Timer::Gossip, now + self.config.gossip_interval);
         }
@@ -158,7 +158,7 @@ impl Swim {
 
     /// Purely random targets would miss one member in thousands. So one target is always a ring
     /// successor, skipping `after` members: every member is the successor of another.
-    fn send_news(&mut self, count: usize, after: usize, out: &mut Vec<Output>) {
+    fn send_updates(&mut self, count: usize, after: usize, out: &mut Vec<Output>) {
         let next = self.members.successors(after + 1).last();
         let mut receivers = self.members.some(count - 1, next, &mut self.rng);
         receivers.extend(next);
@@ -174,10 +174,10 @@ impl Swim {
         self.last_rumour += 1;
         let (origin, generation) = (self.me, self.me().generation);
         let rumour = Rumour { origin, generation, number: self.last_rumour, subject, bytes };
-        self.tell(now, &News::Rumour(rumour));
+        self.queue_update(now, &Update::Rumour(rumour));
     }
 
-    fn hear_rumour(&mut self, now: Time, rumour: Rumour, out: &mut Vec<Output>) {
+    fn receive_rumour(&mut self, now: Time, rumour: Rumour, out: &mut Vec<Output>) {
         let is_known = self.members.get(rumour.origin).is_some();
         let is_bounded = self.rumours.origins() < self.members.others() + NEWCOMERS_MAX;
         if rumour.origin == self.me
@@ -188,7 +188,7 @@ impl Swim {
             return;
         }
         out.push(Output::Heard(rumour.bytes.clone()));
-        self.tell(now, &News::Rumour(rumour));
+        self.queue_update(now, &Update::Rumour(rumour));
     }
 }
 

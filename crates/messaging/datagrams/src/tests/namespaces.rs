@@ -1,6 +1,6 @@
 //! Tests with a failing network or a small MTU, each in its own network namespace.
 
-use super::{group, hear, is, options};
+use super::{group, is, options, receive_until};
 use crate::Event;
 use base::NodeId;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
@@ -10,9 +10,9 @@ use std::process::Command;
 use std::thread;
 
 /// A network namespace with only a loopback interface. It is deleted on drop.
-struct Space(String);
+struct Namespace(String);
 
-impl Drop for Space {
+impl Drop for Namespace {
     fn drop(&mut self) {
         let _ = ip(&["netns", "del", &self.0]);
     }
@@ -26,7 +26,7 @@ fn ip(words: &[&str]) -> Result<(), String> {
 
 /// Runs a test in a new network namespace.
 fn run(name: &str, test: impl FnOnce() + Send + 'static) {
-    let space = Space(format!("quorate-{name}-{}", std::process::id()));
+    let space = Namespace(format!("quorate-{name}-{}", std::process::id()));
     ip(&["netns", "add", &space.0]).unwrap();
     let path = format!("/run/netns/{}", space.0);
     let inside = thread::spawn(move || {
@@ -49,7 +49,7 @@ fn datagrams_that_exceed_a_packet_arrive_as_well() {
             (0..5).for_each(|_| one.send_all(&[text.as_bytes()]).unwrap());
             one.send_all(&[b"end"]).unwrap();
             one.flush();
-            let events = hear(&mut two, is("end"));
+            let events = receive_until(&mut two, is("end"));
             assert_eq!(events.len(), 6, "{length}");
             assert!(events[..5].iter().all(is(&text)), "{length}");
         }
@@ -64,18 +64,18 @@ fn a_port_outlives_its_network() {
         let [mut one, mut two] = group([1, 2].map(options));
         one.send_all(&[b"before"]).unwrap();
         one.flush();
-        hear(&mut two, is("before"));
+        receive_until(&mut two, is("before"));
         ip(&["address", "del", "127.0.0.1/8", "dev", "lo"]).unwrap();
         one.send_all(&[b"lost"]).unwrap();
         let is_away = |event: &Event| matches!(event, Event::Unreachable(Some(NodeId(2)), _));
-        assert_eq!(hear(&mut one, is_away).len(), 1, "it is said once");
+        assert_eq!(receive_until(&mut one, is_away).len(), 1, "it is said once");
         assert!(one.figures().unsent > 0);
         one.forget_troubles();
         one.send_all(&[b"lost, too"]).unwrap();
-        assert_eq!(hear(&mut one, is_away).len(), 1, "and once more on demand");
+        assert_eq!(receive_until(&mut one, is_away).len(), 1, "and once more on demand");
         ip(&["address", "add", "127.0.0.1/8", "dev", "lo"]).unwrap();
         one.send_all(&[b"after"]).unwrap();
         one.flush();
-        hear(&mut two, is("after"));
+        receive_until(&mut two, is("after"));
     });
 }

@@ -39,7 +39,7 @@ fn check(file: &str, there: &[(&str, Holds)], expected: Expect) {
 }
 
 #[test]
-fn the_folder_with_the_database_is_the_one() {
+fn directory_with_the_database_is_chosen() {
     use Holds::{Database, MyId, Nothing};
     for folder in [WRITTEN, OF_ZOOKEEPER, IN_ASCII] {
         assert_eq!(chosen(FILE, &[(folder, Database)]), Path::new(folder));
@@ -56,7 +56,7 @@ fn the_folder_with_the_database_is_the_one() {
 }
 
 #[test]
-fn what_is_not_plain_is_said() {
+fn ambiguous_directory_names_are_reported() {
     check(
         FILE,
         &[(OF_ZOOKEEPER, Holds::Database)],
@@ -99,7 +99,7 @@ fn what_is_not_plain_is_said() {
 }
 
 #[test]
-fn a_link_makes_one_folder_of_two() {
+fn linked_paths_count_as_one_directory() {
     let there = [(OF_ZOOKEEPER, Holds::Database)];
     let loaded = load(FILE.as_bytes(), &there, &[(WRITTEN, OF_ZOOKEEPER)]).expect("one database");
     assert_eq!(
@@ -115,7 +115,7 @@ fn a_link_makes_one_folder_of_two() {
 }
 
 #[test]
-fn a_letter_elsewhere_says_nothing_about_a_path() {
+fn encoding_of_other_lines_does_not_affect_a_path() {
     let of_bytes = |bytes: &[u8]| {
         let there = [(OF_ZOOKEEPER, Holds::Database)];
         load(bytes, &there, &[]).expect("valid").config.storage.data_dir
@@ -128,7 +128,7 @@ fn a_letter_elsewhere_says_nothing_about_a_path() {
 }
 
 #[test]
-fn the_command_line_says_what_it_means() {
+fn command_line_paths_are_used_literally() {
     let sources = Sources::new().option("dataDir", WRITTEN);
     let look = |path: &Path| Folder { holds: Holds::Database, path: path.to_owned() };
     let loaded = sources.config_on_disk(&|_| Ok(None), &look).expect("valid");
