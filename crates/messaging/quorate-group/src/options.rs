@@ -90,7 +90,7 @@ impl Options {
         let complaint = if self.members.len() > MEMBERS_MAX {
             Some("there are more than 64 members")
         } else if !(DATAGRAM_MIN..=MESSAGE_MAX).contains(&self.datagram) {
-            Some("the datagram size must be between 512 and 65000 bytes")
+            Some("the datagram size must be at least 512 bytes, and fit into a UDP datagram")
         } else if self.window < self.datagram {
             Some("the window must hold at least one datagram")
         } else if self.token < TOKEN_MIN {

@@ -35,12 +35,12 @@ pub(crate) fn start(host: &Host, options: &Options) -> Result<JoinSet<()>, Start
         ensemble.parse::<ConnectString>().map_err(failed)?;
         // The path in the connect string applies only to the agents' own znodes. The target's path
         // is absolute.
-        let (servers, folder) = ensemble.split_once('/').unwrap_or((ensemble, FOLDER));
+        let (servers, root) = servers_and_root(ensemble);
         let bridge = Bridge {
             host: host.clone(),
             target: target.clone(),
             servers: servers.to_owned(),
-            lock: format!("/{folder}/bridges/{}", target.to_string().replace('/', "%2F")),
+            lock: format!("/{root}/bridges/{}", target.to_string().replace('/', "%2F")),
             name: options.name.clone(),
             trouble: None,
             told: BTreeSet::new(),
@@ -48,6 +48,12 @@ pub(crate) fn start(host: &Host, options: &Options) -> Result<JoinSet<()>, Start
         bridges.spawn(bridge.run());
     }
     Ok(bridges)
+}
+
+/// Splits a connect string. As in ZooKeeper, the path `/` is the same as no path.
+fn servers_and_root(ensemble: &str) -> (&str, &str) {
+    let (servers, root) = ensemble.split_once('/').unwrap_or((ensemble, ""));
+    (servers, if root.is_empty() { FOLDER } else { root })
 }
 
 /// One bridge of this agent.
@@ -253,3 +259,15 @@ const PACE: Duration = Duration::from_millis(100);
 const LOOK_AGAIN: Duration = Duration::from_secs(10);
 /// Writes per transaction, far below the servers' limit.
 const TOGETHER_MAX: usize = 100;
+
+#[cfg(test)]
+mod tests {
+    use super::servers_and_root;
+
+    #[test]
+    fn a_lone_slash_is_no_path() {
+        assert_eq!(servers_and_root("a:1,b:1/"), ("a:1,b:1", "quorate"));
+        assert_eq!(servers_and_root("a:1"), ("a:1", "quorate"));
+        assert_eq!(servers_and_root("a:1/x/y"), ("a:1", "x/y"));
+    }
+}

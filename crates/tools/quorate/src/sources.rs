@@ -145,4 +145,21 @@ fn without_links(dir: &Path) -> PathBuf {
 }
 
 /// The subdirectories of `dataDir` and `dataLogDir` that are checked for a database.
-const DATABASES: [&str; 2] = ["version-2", "raft/version-2"];
+const DATABASES: [&str; 4] = ["version-2", "raft/version-2", "paxos/version-2", "totem/version-2"];
+
+#[cfg(test)]
+mod tests {
+    use super::{Holds, look_at};
+
+    #[test]
+    fn the_database_of_every_engine_is_recognized() {
+        for engine in ["", "raft", "paxos", "totem"] {
+            let dir = tempfile::tempdir().unwrap();
+            let database = dir.path().join(engine).join("version-2");
+            std::fs::create_dir_all(&database).unwrap();
+            assert_eq!(look_at(dir.path()).holds, Holds::Nothing, "{engine}");
+            std::fs::write(database.join("snapshot.0"), "").unwrap();
+            assert_eq!(look_at(dir.path()).holds, Holds::Database, "{engine}");
+        }
+    }
+}
