@@ -3,6 +3,7 @@
 //! tests.
 
 mod pages;
+mod words;
 
 use crate::{compat, ignored, layers, mutants, quotes, tree};
 use anyhow::{Context, Result, bail};
@@ -51,6 +52,9 @@ fn source(path: &Path, text: &str) -> Vec<String> {
     let stem = path.file_stem().unwrap_or_default().to_string_lossy();
     if ["util", "utils", "common", "misc", "helpers"].contains(&&*stem) {
         complaints.push("a name that says nothing".to_owned());
+    }
+    if !path.ends_with("tidy/words.rs") {
+        complaints.extend(words::in_source(text));
     }
     for (at, line) in text.lines().enumerate() {
         for word in BANNED {

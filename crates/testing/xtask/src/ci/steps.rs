@@ -221,6 +221,7 @@ fn clients() -> impl Iterator<Item = Step> {
         step("registry", format!("{} interop/registry/clients \"$QUORATE_BIN\"", python("consul"))),
         step("bridge", "interop/registry/bridges/find-each-other \"$QUORATE_BIN\""),
         step("balancers", "interop/registry/balancers \"$QUORATE_BIN\""),
+        step("tutorials", "interop/tutorials/run \"$QUORATE_BIN\""),
         step("pytest", format!("PYTHONPATH=python {pytest} python")),
     ]
     .into_iter()

@@ -29,6 +29,7 @@ fn page(path: &Path, text: &str) -> Vec<String> {
         if line.chars().count() > COLUMNS_MAX && !may_be_wide(line) {
             complaints.push(format!("line {}: wider than {COLUMNS_MAX} columns", at + 1));
         }
+        complaints.extend(super::words::complaint(at, line));
         for file in linked_files(line).filter(|file| !dir.join(file).exists()) {
             complaints.push(format!("line {}: a link to {file}, which does not exist", at + 1));
         }
