@@ -1,8 +1,7 @@
 //! The table of engines that a member can run, with the capabilities of each.
 //!
 //! Hosts and tools never branch on the kind of engine, only on what it stores and what it supports.
-//! Adding an engine therefore takes its own crate, an adapter module in `node`, and a row in this
-//! table.
+//! `ARCHITECTURE.md` lists the places that a new engine must change.
 
 use crate::view::Order;
 use std::fmt;

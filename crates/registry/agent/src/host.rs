@@ -7,7 +7,7 @@ mod saving;
 
 use crate::call::{self, Asked, Kind};
 use crate::clock::Clock;
-use crate::member::{Member, Output};
+use crate::member::{AgentCore, Output};
 use crate::options::{Options, Pool};
 use crate::peer_requests::{Delivery, Letter, Mail};
 use crate::ports;
@@ -36,7 +36,7 @@ pub struct Host(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
-    member: Mutex<Member>,
+    member: Mutex<AgentCore>,
     datagrams: UdpSocket,
     keys: Keyring,
     runtime: Handle,
@@ -217,7 +217,7 @@ impl Host {
     }
 
     /// Runs a closure on the locked state machine, then performs the resulting commands.
-    fn act<T>(&self, act: impl FnOnce(&mut Member, Time, &mut Vec<Output>) -> T) -> T {
+    fn act<T>(&self, act: impl FnOnce(&mut AgentCore, Time, &mut Vec<Output>) -> T) -> T {
         let mut out = Vec::new();
         let (result, deadline) = {
             let mut member = self.0.member();
@@ -408,7 +408,7 @@ impl Shared {
         self.foreign.fetch_add(u64::from(!is_opened), Ordering::Relaxed);
     }
 
-    fn member(&self) -> MutexGuard<'_, Member> {
+    fn member(&self) -> MutexGuard<'_, AgentCore> {
         self.member.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

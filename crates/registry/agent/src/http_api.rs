@@ -14,7 +14,7 @@ use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 use base::Time;
-use consul::{Act, Answer, Api, Cache, Member, Reply, Site, Stored};
+use consul::{Act, Answer, Api, Cache, GossipMember, Reply, Site, Stored};
 use health::{Finding, Input, Origin};
 use keyring::Order;
 use registry::Presence;
@@ -388,7 +388,7 @@ fn distances(swim: &Swim) -> BTreeMap<String, Duration> {
 }
 
 /// The members as clients see them.
-fn members(swim: &Swim) -> Vec<Member> {
+fn members(swim: &Swim) -> Vec<GossipMember> {
     let member = |seen: swim::Seen| {
         let by = seen.silence.as_ref().and_then(|(_, by)| by.first());
         let presence = match seen.state {
@@ -399,7 +399,7 @@ fn members(swim: &Swim) -> Vec<Member> {
             Health::Dead => Presence::Failed,
             Health::Left => Presence::Left,
         };
-        Member {
+        GossipMember {
             name: seen.record.name.to_string(),
             address: seen.record.address.ip().to_string(),
             port: seen.record.address.port(),

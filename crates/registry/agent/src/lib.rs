@@ -1,6 +1,6 @@
 //! An agent of the service registry. Run one on each host, or a few for all hosts.
 //!
-//! [`Member`] is the agent as a single state machine, which the simulator can also run. [`Host`]
+//! [`AgentCore`] is the agent as a single state machine, which the simulator can also run. [`Host`]
 //! gives it sockets, a clock and files. [`Agent`] adds health checks and the client interfaces:
 //! Consul's HTTP API and DNS.
 //!
@@ -41,7 +41,7 @@ pub use crate::bridge::Target as Bridge;
 pub use agent::Agent;
 pub use host::Host;
 pub use keyring::{BadKey, KEY, Keyring, NoKeys};
-pub use member::{Member, Output};
+pub use member::{AgentCore, Output};
 pub use options::{Options, Pool, Wide};
 pub use start::StartError;
 pub use why::{Because, Explained};

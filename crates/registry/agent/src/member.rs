@@ -12,7 +12,7 @@ use swim::{Call, CallId, Event, Swim};
 
 /// An agent without its sockets, files and clocks.
 #[derive(Clone, Debug)]
-pub struct Member {
+pub struct AgentCore {
     swim: Swim,
     registry: Registry,
 }
@@ -39,11 +39,11 @@ pub enum Output {
     Gone,
 }
 
-impl Member {
+impl AgentCore {
     /// Combines the two layers. They must have the same agent name.
     #[must_use]
-    pub fn new(swim: Swim, registry: Registry) -> Member {
-        Member { swim, registry }
+    pub fn new(swim: Swim, registry: Registry) -> AgentCore {
+        AgentCore { swim, registry }
     }
 
     /// The gossip layer, which tracks the membership.
@@ -151,7 +151,7 @@ fn presence(event: &Event) -> Option<registry::Input> {
     Some(registry::Input::Member { name: name.to_string(), presence })
 }
 
-impl Machine for Member {
+impl Machine for AgentCore {
     type Input = swim::Input;
     type Output = Output;
 

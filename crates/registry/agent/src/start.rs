@@ -1,7 +1,7 @@
 //! Agent startup: its identity, its advertised address, and its saved state.
 
 use crate::clock::wall_time;
-use crate::member::Member;
+use crate::member::AgentCore;
 use crate::options::{Options, Pool};
 use crate::store::{self, Store};
 use base::{Rng, Time};
@@ -58,7 +58,7 @@ pub enum StartError {
 pub(crate) fn machine(
     options: &Options,
     address: SocketAddr,
-) -> Result<(Member, Option<Store>), StartError> {
+) -> Result<(AgentCore, Option<Store>), StartError> {
     let wall = wall_time();
     let (mut generation, mut store, mut state) = (store::generation(wall), None, None);
     if let Some(folder) = &options.data {
@@ -86,7 +86,7 @@ pub(crate) fn machine(
         // No datacenter can have this name.
         Pool::Wide => swim::Config::wan("*"),
     };
-    Ok((Member::new(Swim::new(config, me, rng, Time::ZERO), registry), store))
+    Ok((AgentCore::new(Swim::new(config, me, rng, Time::ZERO), registry), store))
 }
 
 /// A random number generator with an unpredictable seed.

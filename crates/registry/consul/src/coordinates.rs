@@ -8,7 +8,7 @@
 use crate::api::{Api, Call};
 use crate::contract::Reply;
 use crate::refusal::Refusal;
-use crate::site::Member;
+use crate::site::GossipMember;
 use registry::Topic;
 use serde_json::{Value, json};
 
@@ -29,7 +29,7 @@ pub(crate) fn node(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal>
 fn answer(
     api: &mut Api<'_>,
     call: &Call<'_>,
-    wanted: impl Fn(&Member) -> bool,
+    wanted: impl Fn(&GossipMember) -> bool,
 ) -> Result<Reply, Refusal> {
     let (index, _) = api.registry.nodes();
     if let Some(wait) = api.wait(call, index, || vec![Topic::Nodes]) {
@@ -53,7 +53,7 @@ pub(crate) fn datacenters(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, R
 }
 
 /// A member's coordinate. `None` if its round-trip time has not been measured yet.
-fn place(api: &Api<'_>, member: &Member) -> Option<Value> {
+fn place(api: &Api<'_>, member: &GossipMember) -> Option<Value> {
     let distance = api.site.distances.get(&member.name)?;
     let middle = [0.0; DIMENSIONS];
     let coordinate = json!({

@@ -50,7 +50,7 @@ pub use api::Api;
 pub use cache::Cache;
 pub use contract::{Act, Answer, Reply, Request};
 pub use filter::{Filter, Wrong};
-pub use site::{Allowed, Member, Site};
+pub use site::{Allowed, GossipMember, Site};
 pub use stored::{Stored, Task, Wait, Which};
 
 #[cfg(test)]

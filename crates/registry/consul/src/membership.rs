@@ -5,7 +5,7 @@ use crate::api::{Api, Call};
 use crate::contract::{Act, Reply};
 use crate::provider::done;
 use crate::refusal::Refusal;
-use crate::site::Member;
+use crate::site::GossipMember;
 use registry::Presence;
 use serde::Serialize;
 use serde_json::json;
@@ -58,8 +58,9 @@ pub(crate) fn leader(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusa
 
 /// Lists the addresses of all agents that are alive or suspect.
 pub(crate) fn peers(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
-    let alive =
-        |member: &&Member| matches!(member.presence, Presence::Alive | Presence::Suspect { .. });
+    let alive = |member: &&GossipMember| {
+        matches!(member.presence, Presence::Alive | Presence::Suspect { .. })
+    };
     let alive = api.site.members.iter().filter(alive);
     call.plain(&alive.map(|member| address(&member.address, member.port)).collect::<Vec<_>>())
 }
@@ -132,7 +133,7 @@ struct MemberShape<'a> {
 }
 
 impl<'a> MemberShape<'a> {
-    fn new(member: &'a Member, datacenter: &'a str) -> MemberShape<'a> {
+    fn new(member: &'a GossipMember, datacenter: &'a str) -> MemberShape<'a> {
         let mut tags = BTreeMap::from([("dc", datacenter), ("role", "node")]);
         tags.extend(member.tags.iter().map(|(key, value)| (&**key, &**value)));
         MemberShape {

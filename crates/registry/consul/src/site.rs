@@ -22,9 +22,9 @@ pub struct Site {
     /// The permissions of clients.
     pub allowed: Allowed,
     /// All agents that the gossip layer knows, including this one.
-    pub members: Vec<Member>,
+    pub members: Vec<GossipMember>,
     /// The members of the WAN pool. Empty if this agent is not in that pool.
-    pub wide: Vec<Member>,
+    pub wide: Vec<GossipMember>,
     /// The names of the other datacenters.
     pub others: Vec<String>,
     /// The round-trip time to each LAN and WAN member, by name. It is zero for this agent.
@@ -53,7 +53,7 @@ impl Default for Allowed {
 
 /// An agent in a gossip pool.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Member {
+pub struct GossipMember {
     /// Its name.
     pub name: String,
     /// Its IP address.

@@ -5,7 +5,7 @@ mod stored;
 mod waiting;
 mod writing;
 
-use crate::{Act, Allowed, Answer, Api, Cache, Member, Reply, Request, Site};
+use crate::{Act, Allowed, Answer, Api, Cache, GossipMember, Reply, Request, Site};
 use base::{Machine, Rng, Time, WallTime};
 use expect_test::Expect;
 use registry::model::{Key, Node, Value};
@@ -33,7 +33,7 @@ impl Agent {
         let mut out = Vec::new();
         let node = (Key::Node("a1".into()), Value::Node(node));
         registry.register(now, &[node], &mut out).unwrap();
-        let member = |name: &str, address: &str, presence| Member {
+        let member = |name: &str, address: &str, presence| GossipMember {
             name: name.into(),
             address: address.into(),
             port: 8301,

@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 /// The table's entry for one member. A cluster of n members has n² entries in total.
 #[derive(Clone, Debug)]
-pub(crate) struct Member {
+pub(crate) struct TableEntry {
     pub(crate) record: Arc<Record>,
     pub(crate) state: State,
     /// When it entered this state, by the local clock.
@@ -25,7 +25,7 @@ pub(crate) struct Member {
     pub(crate) round_trip: RoundTrip,
 }
 
-impl Member {
+impl TableEntry {
     /// Its contribution to the digest. Suspicions are transient, so they do not count. Members that
     /// left contribute nothing, because peers remove them at different times.
     fn digest(&self) -> u64 {
@@ -40,7 +40,7 @@ impl Member {
 #[derive(Clone, Debug)]
 pub(crate) struct Members {
     me: Id,
-    all: BTreeMap<Id, Member>,
+    all: BTreeMap<Id, TableEntry>,
     digest: u64,
     /// The other live members, in shuffled probe order.
     turn: Vec<Id>,
@@ -54,7 +54,7 @@ impl Members {
         Members { me, all: BTreeMap::new(), digest: 0, turn: Vec::new(), next: 0, dead: 0 }
     }
 
-    pub(crate) fn get(&self, id: Id) -> Option<&Member> {
+    pub(crate) fn get(&self, id: Id) -> Option<&TableEntry> {
         self.all.get(&id)
     }
 
@@ -67,7 +67,7 @@ impl Members {
     }
 
     /// Inserts or updates a member.
-    pub(crate) fn put(&mut self, id: Id, member: Member, rng: &mut Rng) {
+    pub(crate) fn put(&mut self, id: Id, member: TableEntry, rng: &mut Rng) {
         let lives = member.state.is_living();
         self.digest = self.digest.wrapping_add(member.digest());
         self.dead += usize::from(member.state == State::Dead);
@@ -90,7 +90,7 @@ impl Members {
         }
     }
 
-    fn discount(&mut self, before: Option<&Member>) {
+    fn discount(&mut self, before: Option<&TableEntry>) {
         if let Some(before) = before {
             self.digest = self.digest.wrapping_sub(before.digest());
             self.dead -= usize::from(before.state == State::Dead);
@@ -139,7 +139,7 @@ impl Members {
         (self.all.len() / PART_MEMBERS).next_power_of_two().min(PARTS_MAX)
     }
 
-    pub(crate) fn all(&self) -> impl Iterator<Item = (Id, &Member)> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = (Id, &TableEntry)> {
         self.all.iter().map(|(id, member)| (*id, member))
     }
 

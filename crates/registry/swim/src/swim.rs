@@ -13,7 +13,7 @@ use crate::failure_detector::{Errand, Probe};
 use crate::health::Health;
 use crate::id::{Id, NAME_MAX, Name, hash};
 use crate::joining::{Farewell, Seeds};
-use crate::members::{Member, Members};
+use crate::members::{Members, TableEntry};
 use crate::queue::Queue;
 use crate::record::{META_MAX, Record, State};
 use crate::round_trip::RoundTrip;
@@ -213,7 +213,7 @@ impl Swim {
         self.members.get(id).map(|member| self.seen(id, member))
     }
 
-    fn seen(&self, id: Id, member: &Member) -> Seen {
+    fn seen(&self, id: Id, member: &TableEntry) -> Seen {
         let suspicion = self.suspicions.get(&id);
         let names = |suspicion: &Suspicion| {
             let by = suspicion.accusation.by.iter();
@@ -255,7 +255,7 @@ impl Swim {
 
     pub(crate) fn put_me(&mut self, now: Time, record: Record, state: State) {
         let round_trip = RoundTrip::default();
-        let member = Member { record: Arc::new(record), state, since: now, round_trip };
+        let member = TableEntry { record: Arc::new(record), state, since: now, round_trip };
         self.members.put(self.me, member, &mut self.rng);
     }
 

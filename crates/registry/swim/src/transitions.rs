@@ -2,7 +2,7 @@
 
 use crate::contract::{Event, Output, Silence};
 use crate::id::{Id, Name};
-use crate::members::Member;
+use crate::members::TableEntry;
 use crate::queue::Subject;
 use crate::record::{ACCUSERS_MAX, Accusation, Claim, State};
 use crate::round_trip::RoundTrip;
@@ -96,7 +96,7 @@ impl Swim {
         let round_trip = before.as_ref().map_or(RoundTrip::default(), |before| before.round_trip);
         let since = before.as_ref().filter(|before| before.state == state).map(|b| b.since);
         let name = record.name.clone();
-        let member = Member { record, state, since: since.unwrap_or(now), round_trip };
+        let member = TableEntry { record, state, since: since.unwrap_or(now), round_trip };
         self.stalled.remove(&id);
         let events = events(before.as_ref(), &member);
         out.extend(events.into_iter().map(|event| Output::Event(event(name.clone()))));
@@ -268,7 +268,7 @@ impl Swim {
 }
 
 /// The events to report to the host for a change.
-fn events(before: Option<&Member>, after: &Member) -> Vec<fn(Name) -> Event> {
+fn events(before: Option<&TableEntry>, after: &TableEntry) -> Vec<fn(Name) -> Event> {
     let Some(before) = before else {
         return if after.state.is_living() { vec![Event::Joined] } else { Vec::new() };
     };

@@ -22,9 +22,11 @@ async fn example(postgres: &str, mariadb: &str, servers: &str) -> Result<(), Box
 }
 
 fn blocks(page: &str, language: &str) -> Vec<String> {
-    let text =
-        std::fs::read_to_string(format!("{}/../../../docs/{page}", env!("CARGO_MANIFEST_DIR")))
-            .unwrap();
+    let text = std::fs::read_to_string(format!(
+        "{}/../../../docs/transactions/{page}",
+        env!("CARGO_MANIFEST_DIR")
+    ))
+    .unwrap();
     let blocks = text.split("```").filter_map(|block| block.strip_prefix(&format!("{language}\n")));
     blocks.map(str::to_owned).collect()
 }
@@ -32,7 +34,7 @@ fn blocks(page: &str, language: &str) -> Vec<String> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn the_examples_of_the_manual_work() {
-    let [shown] = &blocks("transactions.md", "rust")[..] else { panic!("there is one") };
+    let [shown] = &blocks("databases.md", "rust")[..] else { panic!("there is one") };
     let shown = shown
         .replace("\"host=db1 user=app dbname=bank\"", "postgres")
         .replace("\"mysql://app@db2/shop\"", "mariadb")

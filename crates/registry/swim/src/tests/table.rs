@@ -1,7 +1,7 @@
 //! Tests of the ring, the probe order and digests.
 
 use super::*;
-use crate::members::{Member, Members};
+use crate::members::{Members, TableEntry};
 use crate::round_trip::RoundTrip;
 use base::Rng;
 use proptest::prelude::{ProptestConfig, prop_assert_eq, prop_assert_ne, proptest};
@@ -11,7 +11,7 @@ use std::sync::Arc;
 fn put(members: &mut Members, number: u64, state: State, rng: &mut Rng) {
     let record = Arc::new(record(&format!("m{number}"), 1, 0));
     let id = record.id();
-    let member = Member { record, state, since: Time::ZERO, round_trip: RoundTrip::default() };
+    let member = TableEntry { record, state, since: Time::ZERO, round_trip: RoundTrip::default() };
     members.put(id, member, rng);
 }
 
