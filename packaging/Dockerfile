@@ -1,4 +1,5 @@
-# An image that takes the place of `zookeeper`: the same variables, folders, ports, user and scripts.
+# A drop-in replacement for the `zookeeper` image, with the same variables, directories, ports, user
+# and scripts.
 #
 #   cargo xtask package
 #   docker build -f packaging/Dockerfile -t quorate target/package

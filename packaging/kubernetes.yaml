@@ -1,5 +1,5 @@
-# An ensemble of three: a StatefulSet with a disk for each server, a service for clients, and one by
-# which the servers find each other. Replace the image, then `kubectl apply -f kubernetes.yaml`.
+# A three-member ensemble: a StatefulSet with a volume per server, a Service for clients, and a
+# Service for peer discovery. Replace the image, then run `kubectl apply -f kubernetes.yaml`.
 apiVersion: v1
 kind: Service
 metadata:
@@ -40,7 +40,7 @@ metadata:
 spec:
   serviceName: quorate-peers
   replicas: 3
-  # All start at once, for none is ready without a quorum. Updates still go one by one.
+  # All pods start in parallel, since none is ready without a quorum. Updates are still rolling.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {app: quorate}
@@ -48,7 +48,7 @@ spec:
     metadata:
       labels: {app: quorate}
     spec:
-      # A stop waits for a snapshot that is being written.
+      # Shutdown waits for a snapshot in progress.
       terminationGracePeriodSeconds: 120
       securityContext:
         runAsNonRoot: true
@@ -77,7 +77,7 @@ spec:
                 server.3=quorate-2.quorate-peers:2888:3888;2181
             - {name: ZOO_DATA_LOG_DIR, value: /data/log}
             - {name: ZOO_AUTOPURGE_PURGEINTERVAL, value: "24"}
-            # A pod's own name may not be known yet when it starts.
+            # A pod's own DNS name may not resolve yet when it starts.
             - {name: ZOO_CFG_EXTRA, value: quorumListenOnAllIPs=true}
           ports:
             - {name: client, containerPort: 2181}

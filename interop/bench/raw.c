@@ -1,12 +1,12 @@
-/* A second load generator, on bare sockets: what `quorate bench` says is checked against it.
+/* A second load generator, on raw sockets. The results of `quorate bench` are checked against it.
  *
  * raw HOST:PORT get|set|create|sync|ping CONNECTIONS WINDOW SECONDS [RATE [PID]]
  *
- * It shares nothing with `quorate bench` but the protocol: one thread, one epoll, level-triggered, requests built by
- * hand. RATE 0 is a closed loop: every connection keeps WINDOW requests under way. With a rate, request n is due at
- * n / RATE and its latency counts from then. After half a second of warm-up it counts for SECONDS and prints one line
- * of JSON; with the server's PID also what an operation cost there. Values have 100 bytes, keys are 1000.
- * HOST is an IPv4 address. Nodes lie under /bench-raw-<pid>. */
+ * It shares only the protocol with `quorate bench`: it has one thread, one level-triggered epoll, and its own request
+ * encoding. RATE 0 is a closed loop: every connection keeps WINDOW requests in flight. With a rate, request n is due at
+ * n / RATE, and its latency is measured from then. After half a second of warm-up it measures for SECONDS and prints
+ * one line of JSON, which includes the server's CPU time per operation if PID is given. Values have 100 bytes, and
+ * there are 1000 keys. HOST is an IPv4 address. Znodes are created under /bench-raw-<pid>. */
 #define _GNU_SOURCE
 #include <arpa/inet.h>
 #include <endian.h>
@@ -61,7 +61,7 @@ static double own_cpu_s(void) {
            (double)(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) / 1e6;
 }
 
-/* User and system time of all threads: fields 14 and 15 of its stat, after a name that may hold anything. */
+/* User and system time of all threads: fields 14 and 15 of stat. The name before them may contain any character. */
 static double cpu_s(int pid) {
     char path[64], text[1024], *at;
     long user, system;
@@ -94,15 +94,15 @@ static int32_t int_at(const char *at) {
     return (int32_t)be32toh(big);
 }
 
-/* Appends one request; returns the end of it. */
+/* Appends one request, and returns a pointer to its end. */
 static char *put_request(char *at, int32_t xid, enum op op, const char *path) {
     char *start = at;
     at = put_int(put_int(at + 4, xid), op);
     if (op != PING && op != CLOSE) at = put_bytes(at, path, (int)strlen(path));
     if (op == GET || op == LIST) *at++ = 0; /* no watch */
     if (op == SET || op == CREATE) at = put_bytes(at, value, VALUE_SIZE);
-    if (op == SET || op == DELETE) at = put_int(at, -1); /* of any version */
-    if (op == CREATE) { /* open to the world; persistent */
+    if (op == SET || op == DELETE) at = put_int(at, -1); /* any version */
+    if (op == CREATE) { /* open ACL; persistent */
         at = put_int(put_int(at, 1), 31);
         at = put_bytes(put_bytes(at, "world", 5), "anyone", 6);
         at = put_int(at, 0);
@@ -144,7 +144,7 @@ static void answered(struct lane *lane, const char *frame, int64_t now) {
     steps[us < US_MAX ? us : US_MAX - 1]++;
 }
 
-/* Takes what a socket has, and in a closed loop answers with what the window allows. */
+/* Reads the pending replies of a socket. In a closed loop, refills the window with new requests. */
 static void serve(struct lane *lane, double rate) {
     ssize_t n = recv(lane->fd, lane->in + lane->in_used, IN_SIZE - lane->in_used, 0);
     if (n < 0 && (errno == EAGAIN || errno == EINTR)) return;
@@ -183,7 +183,7 @@ static int opened(const struct sockaddr_in *host) {
     if (send(fd, out, 49, MSG_NOSIGNAL) != 49) fail("send");
     read_all(fd, in, 4);
     read_all(fd, in + 4, (size_t)int_at(in));
-    if (int_at(in + 8) <= 0) fail("the server refuses a session");
+    if (int_at(in + 8) <= 0) fail("the server refused a session");
     return fd;
 }
 
@@ -193,7 +193,7 @@ static void ask(int fd, enum op op, const char *path) {
     if (send(fd, out, (size_t)(end - out), MSG_NOSIGNAL) != end - out) fail("send");
 }
 
-/* The next reply on a blocking connection, the caller's to free; an error ends the program. */
+/* The next reply on a blocking connection. The caller frees it. An error reply terminates the program. */
 static char *reply(int fd) {
     char size[4];
     read_all(fd, size, 4);
@@ -222,7 +222,7 @@ static void remove_nodes(int fd) {
         snprintf(path, sizeof path, "%s/%.*s", root, int_at(at), at + 4);
         ask(fd, DELETE, path);
         at += 4 + int_at(at);
-        /* Now and then all replies are taken, so that both sides' buffers hold what is under way. */
+        /* Read all replies periodically, so that the requests in flight fit into the buffers of both sides. */
         for (int32_t left = i % 500 == 0 ? 500 : i == count ? i % 500 : 0; left > 0; left--) free(reply(fd));
     }
     free(names);
@@ -286,7 +286,7 @@ int main(int argc, char **argv) {
     snprintf(root, sizeof root, "/bench-raw-%d", (int)getpid());
     steps = calloc(US_MAX, sizeof *steps);
     epoll = epoll_create1(0);
-    prctl(PR_SET_TIMERSLACK, 1); /* else what is due is late by 50 us */
+    prctl(PR_SET_TIMERSLACK, 1); /* otherwise timers fire 50 us late */
     int keeper = opened(&host);
     make_nodes(keeper);
 

@@ -1,7 +1,7 @@
-"""Reads and judges the results of kazoo's test-suite, for interop/kazoo-suite/run.
+"""Reads and checks the results of kazoo's test suite, for interop/kazoo-suite/run.
 
   modules SHARD OF                    the test modules of one shard
-  deselect EXPECTED                   a pytest -k expression that leaves out all but the tests that pass
+  deselect EXPECTED                   a pytest -k expression that selects only the tests that are expected to pass
   compare [--part] EXPECTED JUNIT...  exit 1 unless every test that passes on the reference passed
   record JUNIT...                     a list of expectations from the results of the reference
 
@@ -17,7 +17,7 @@ from xml.etree import ElementTree
 sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
 from harness import Tally
 
-# Seconds that a module took on the reference. A new module costs nothing and goes to the lightest shard.
+# The seconds that each module took on the reference. An unlisted module counts as 0 and goes to the lightest shard.
 COST = {
     "test_client": 36,
     "test_eventlet_handler": 28,
@@ -49,7 +49,7 @@ def modules(shard: int, of: int) -> list[str]:
 
 
 def expectations(path: str) -> dict[str, str]:
-    """Of every test its word."""
+    """The expectation for each test."""
     rows = {}
     for line in Path(path).read_text().splitlines():
         text = line.partition("#")[0]
@@ -69,7 +69,7 @@ def deselect(path: str) -> str:
 
 
 def results(paths: Iterable[str]) -> dict[str, str]:
-    """Of every test that ran: passed, failed or skipped."""
+    """The result of each test that ran: passed, failed or skipped."""
     seen: dict[str, str] = {}
     for path in paths:
         for case in ElementTree.parse(path).getroot().iter("testcase"):

@@ -38,7 +38,7 @@ class Launcher:
 
 
 def pytest_configure() -> None:
-    # The harness refuses to start without these, and chooses the tests by the version.
+    # The harness does not start without these variables, and selects tests by the version.
     os.environ.setdefault("ZOOKEEPER_VERSION", "3.9.5")
     os.environ.setdefault("ZOOKEEPER_CLASSPATH", "unused")
     launcher = Launcher(os.environ["SERVER_CMD"], Path(os.environ["KAZOO_LOG_DIR"]))

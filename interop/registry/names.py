@@ -1,4 +1,4 @@
-"""Asks a DNS server, and makes its answer comparable."""
+"""Queries a DNS server, and normalizes its response for comparison."""
 
 import socket
 import struct
@@ -6,12 +6,12 @@ import struct
 KINDS = {"A": 1, "NS": 2, "CNAME": 5, "SOA": 6, "PTR": 12, "TXT": 16, "AAAA": 28, "SRV": 33, "ANY": 255}
 NAMES = {number: kind for kind, number in KINDS.items()}
 SECTIONS = ("answer", "authority", "additional")
-# Seconds until an answer has come.
+# The response timeout, in seconds.
 PATIENCE = 10.0
 
 
 def ask(port: int, name: str, kind: str) -> dict[str, object]:
-    """Code, flags and records of an answer."""
+    """The response code, flags and records of a response."""
     labels = b"".join(bytes([len(label)]) + label.encode() for label in name.split("."))
     query = struct.pack(">6H", 7, 0x100, 1, 0, 0, 0) + labels + b"\0" + struct.pack(">2H", KINDS[kind], 1)
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as asked:
@@ -36,7 +36,7 @@ def ask(port: int, name: str, kind: str) -> dict[str, object]:
 
 
 def _record(message: bytes, at: int) -> tuple[str, str, int]:
-    """The kind of the record that begins there, the record as text, and where it ends."""
+    """Parses the record at this offset. Returns its type, its text, and its end offset."""
     owner, at = _name(message, at)
     kind, _, ttl, length = struct.unpack_from(">2HIH", message, at)
     at += 10
@@ -53,7 +53,7 @@ def _record(message: bytes, at: int) -> tuple[str, str, int]:
             text = _name(message, at)[0]
         case "SOA":
             first, behind = _name(message, at)
-            # The first number counts changes.
+            # The first number is the serial, which counts changes.
             text = " ".join([first, _name(message, behind)[0], *map(str, struct.unpack(">4I", data[-16:]))])
         case _:
             text = repr(data)
@@ -61,7 +61,7 @@ def _record(message: bytes, at: int) -> tuple[str, str, int]:
 
 
 def _name(message: bytes, at: int) -> tuple[str, int]:
-    """The name that begins there, and where it ends."""
+    """Parses the name at this offset. Returns the name and its end offset."""
     labels, end = [], 0
     while length := message[at]:
         if length >= 0xC0:

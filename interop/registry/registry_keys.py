@@ -1,6 +1,6 @@
-"""Has python-consul and Node's `consul` use keys, sessions and locks at agents with an ensemble.
+"""Tests keys, sessions and locks with python-consul and Node's `consul`, at agents that have an ensemble.
 
-`registry` runs it with its other checks.
+The script `clients` runs it together with its other checks.
 """
 
 import contextlib
@@ -15,7 +15,7 @@ from consul import Consul, ConsulException
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from harness import Tally, free_ports, running, serving, wait_until
 
-# Takes a lock as others hold it, reads and writes, and prints what it gets.
+# Tries to acquire a lock that another client holds, reads and writes keys, and prints the results.
 NODE = """
 const Consul = require('consul');
 const consul = new Consul({host: '127.0.0.1', port: Number(process.argv[1])});
@@ -32,12 +32,12 @@ const consul = new Consul({host: '127.0.0.1', port: Number(process.argv[1])});
   console.log(JSON.stringify(answers));
 })().catch((error) => { console.log(String(error)); process.exit(1); });
 """
-# It turns Consul's `false` into nothing.
+# The Node.js client converts Consul's `false` to an empty value.
 ANSWERS = '[null,true,"größe",["from/node"],true,2,"node",true,2]'
 
 
 def agents(work: pathlib.Path, stack: contextlib.ExitStack, quorate: str) -> list[int]:
-    """Starts a server, and two agents that keep their keys there; returns the ports of their APIs."""
+    """Starts a server, and two agents that store their keys in it. Returns the agents' API ports."""
     server, *ports = free_ports(7)
     (work / "zoo.cfg").write_text(
         f"clientPort={server}\nclientPortAddress=127.0.0.1\ndataDir={work / 'data'}\ntickTime=500\n"
@@ -52,7 +52,7 @@ def agents(work: pathlib.Path, stack: contextlib.ExitStack, quorate: str) -> lis
 
 
 def answers(client: Consul) -> bool:
-    """Whether an agent has found its ensemble."""
+    """Whether an agent has connected to its ensemble."""
     try:
         return client.kv.get("ready")[1] is None
     except (OSError, ConsulException):
@@ -70,42 +70,42 @@ def try_keys(tally: Tally, here: Consul, there: Consul) -> None:
     threading.Timer(0.3, here.kv.put, ("app/a", "2")).start()
     begin = time.monotonic()
     there.kv.get("app/", index=index, wait="20s", recurse=True)
-    tally.same("a waiting client hears of a change", True, 0.2 < time.monotonic() - begin < 10)
+    tally.same("a blocking query sees a change", True, 0.2 < time.monotonic() - begin < 10)
     old = found[1]["ModifyIndex"]
     tally.same("an old index writes nothing", False, there.kv.put("app/a", "3", cas=old))
     new = there.kv.get("app/a")[1]["ModifyIndex"]
-    tally.same("the present one does", True, there.kv.put("app/a", "3", cas=new))
+    tally.same("the current index writes", True, there.kv.put("app/a", "3", cas=new))
     tally.same("a key is deleted", True, here.kv.delete("app/a"))
-    tally.same("it is gone", None, there.kv.get("app/a")[1])
+    tally.same("it no longer exists", None, there.kv.get("app/a")[1])
     read = here.txn.put([{"KV": {"Verb": "check-not-exists", "Key": "app/a"}}, {"KV": {"Verb": "get", "Key": "app/"}}])
     tally.same("a transaction reads", ["app/"], [result["KV"]["Key"] for result in read["Results"]])
 
 
 def try_locks(tally: Tally, here: Consul, there: Consul) -> str:
-    """Two sessions at two agents want one lock; returns the one that holds it."""
+    """Two sessions at two agents compete for one lock. Returns the session that holds it."""
     first = here.session.create(name="first", ttl=10, lock_delay=0)
     second = there.session.create(name="second", lock_delay=0)
-    tally.same("a lock is taken", True, here.kv.put("job", "first", acquire=first))
-    tally.same("others do not get it", False, there.kv.put("job", "second", acquire=second))
+    tally.same("a lock is acquired", True, here.kv.put("job", "first", acquire=first))
+    tally.same("another session cannot acquire it", False, there.kv.put("job", "second", acquire=second))
     index, held = there.kv.get("job")
     tally.same("it has a holder", (first, 1), (held["Session"], held["LockIndex"]))
     tally.same("a session is renewed at another agent", "first", there.session.renew(first)["Name"])
-    tally.same("both sessions are there", 2, len(here.session.list()[1]))
+    tally.same("both sessions exist", 2, len(here.session.list()[1]))
     threading.Timer(0.3, here.session.destroy, (first,)).start()
     index, held = there.kv.get("job", index=index, wait="20s")
-    tally.same("a waiting client hears that it is free", None, held.get("Session"))
-    tally.same("and gets it", True, there.kv.put("job", "second", acquire=second))
-    tally.same("the other session is over", None, here.session.info(first)[1])
+    tally.same("a blocking query sees the release", None, held.get("Session"))
+    tally.same("the waiting session acquires it", True, there.kv.put("job", "second", acquire=second))
+    tally.same("the other session has ended", None, here.session.info(first)[1])
     try:
         here.kv.put("job", "first", acquire=first)
-        tally.fail("a session that is over gets a lock")
+        tally.fail("an ended session acquired a lock")
     except ConsulException as error:
-        tally.same("it says why", True, "invalid session" in str(error))
+        tally.same("the error gives the reason", True, "invalid session" in str(error))
     return second
 
 
 def run(tally: Tally, work: pathlib.Path, quorate: str, environment: dict[str, str]) -> None:
-    """Tries everything, with servers of its own."""
+    """Starts servers and runs all checks."""
     with contextlib.ExitStack() as stack:
         api = agents(work, stack, quorate)
         here, there = Consul(port=api[0]), Consul(port=api[1])
@@ -115,4 +115,4 @@ def run(tally: Tally, work: pathlib.Path, quorate: str, environment: dict[str, s
         command = ["node", "-e", NODE, str(api[0])]
         node = subprocess.run(command, check=False, capture_output=True, text=True, env=environment, timeout=60)
         tally.same("Node's client gets the same answers", ANSWERS, node.stdout.strip())
-        tally.same("a lock is given back", True, here.kv.put("job", "", release=holder))
+        tally.same("a lock is released", True, here.kv.put("job", "", release=holder))

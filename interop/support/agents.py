@@ -1,4 +1,4 @@
-"""Agents of the registry on the hosts of a lab, and what a program on the same host sees of them."""
+"""Registry agents on the hosts of a lab network, as seen by a client on the same host."""
 
 import contextlib
 import dataclasses
@@ -14,12 +14,12 @@ from collections.abc import Iterator
 from harness import running
 from lab import Host
 
-# Seconds that a caller waits for an answer.
+# The client's response timeout, in seconds.
 PATIENCE = 10.0
 HTTP, DNS = 8500, 8600
-# The numbers of Serf, which Consul's API has.
+# Serf's member status codes, which Consul's API uses.
 ALIVE, FAILED = 1, 4
-# These count at each agent for itself.
+# These indexes are local to each agent.
 LOCAL = {"CreateIndex", "ModifyIndex"}
 
 
@@ -30,7 +30,7 @@ class Answer:
 
 
 def connect(host: Host) -> socket.socket:
-    """A connection on this host to the API of its agent."""
+    """A connection from this host to its agent's API."""
     made = host.socket()
     made.settimeout(PATIENCE)
     made.connect(("127.0.0.1", HTTP))
@@ -38,7 +38,7 @@ def connect(host: Host) -> socket.socket:
 
 
 class _Connection(http.client.HTTPConnection):
-    """A connection that begins and ends on one host."""
+    """A connection whose two ends are on the same host."""
 
     def __init__(self, host: Host) -> None:
         super().__init__("127.0.0.1", HTTP, timeout=PATIENCE)
@@ -59,13 +59,13 @@ class Agent:
         return self.host.name
 
     def ask(self, path: str, method: str = "GET", body: object = None) -> Answer:
-        """Sends one request, on a connection of its own."""
+        """Sends one request on a new connection."""
         with contextlib.closing(_Connection(self.host)) as connection:
             connection.request(method, path, json.dumps(body) if body else None)
             answer = connection.getresponse()
             text = answer.read()
             if answer.status != 200:
-                raise OSError(f"{self.name} answers {method} {path} with {answer.status}: {text.decode()}")
+                raise OSError(f"{self.name} answered {method} {path} with {answer.status}: {text.decode()}")
             return Answer(answer.headers, text)
 
     def register(self, service: str) -> None:
@@ -82,30 +82,30 @@ class Agent:
         return {str(entry["Node"]["Node"]) for entry in found}
 
     def knows(self) -> str:
-        """All that it knows of services and hosts, in an order and form that is the same at all agents."""
+        """The agent's complete view of services and hosts, normalized so that it can be compared between agents."""
         services = sorted(json.loads(self.ask("/v1/catalog/services").body))
         paths = ["/v1/catalog/nodes", *(f"/v1/health/service/{service}" for service in services)]
         answers = [json.loads(self.ask(path).body, object_hook=_shared) for path in paths]
         return json.dumps([sorted(json.dumps(entry, sort_keys=True) for entry in answer) for answer in answers])
 
     def members(self) -> dict[str, int]:
-        """How all agents are; nothing while it starts."""
+        """The status of every agent. It is empty while this agent is starting."""
         try:
             return _statuses(self.ask("/v1/agent/members").body)
         except ConnectionError:
             return {}
 
     def lists(self) -> dict[str, int]:
-        """The same by `quorate agent members`."""
+        """The same information, from `quorate agent members`."""
         return _statuses(self.command("members", "--json"))
 
     def command(self, *words: str) -> str:
-        """What a command of `quorate agent` prints on this host."""
+        """The output of a `quorate agent` subcommand on this host."""
         command = self.host.command(self.quorate, "agent", *words)
         return subprocess.run(command, capture_output=True, text=True, check=True).stdout
 
     def look_up(self, name: str) -> set[str]:
-        """The addresses of a name, over DNS."""
+        """Resolves a name over DNS."""
         with self.host.socket(socket.SOCK_DGRAM) as asked:
             asked.settimeout(PATIENCE)
             labels = b"".join(bytes([len(label)]) + label.encode() for label in name.split("."))
@@ -116,7 +116,7 @@ class Agent:
 
     @contextlib.contextmanager
     def stopped(self) -> Iterator[None]:
-        """The process stands still during the block."""
+        """Pauses the process for the duration of the block."""
         self.process.send_signal(signal.SIGSTOP)
         try:
             yield
@@ -133,7 +133,7 @@ def _shared(record: dict[str, object]) -> dict[str, object]:
 
 
 def _addresses(answer: bytes, at: int) -> set[str]:
-    """The addresses in an answer whose records begin there. Their names are pointers of two bytes."""
+    """The addresses in a response whose records start at this offset. Record names are two-byte pointers."""
     found = set()
     for _ in range(struct.unpack_from(">H", answer, 6)[0]):
         kind, _, _, length = struct.unpack_from(">2HIH", answer, at + 2)
@@ -146,7 +146,7 @@ def _addresses(answer: bytes, at: int) -> set[str]:
 
 @contextlib.contextmanager
 def agent(quorate: str, host: Host, log: pathlib.Path, *options: str) -> Iterator[Agent]:
-    """An agent that runs on a host, until the block ends or somebody ends it."""
+    """Runs an agent on a host, until the block ends or the caller stops it."""
     command = host.command(quorate, "agent", f"--name={host.name}", *options)
     with running(log, *command) as process:
         yield Agent(host, quorate, process)

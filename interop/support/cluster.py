@@ -1,4 +1,4 @@
-"""Members of one system on the hosts of a lab, and what they print of each other."""
+"""The members of one gossip system on the hosts of a lab network, and the membership events that they log."""
 
 import contextlib
 import dataclasses
@@ -15,13 +15,13 @@ from collections.abc import Callable, Iterator
 
 from lab import Host, Lab
 
-# Seconds until a loss should be known. Serf takes longer the more members there are.
+# The time limit for detecting a failure, in seconds. Serf takes longer in larger clusters.
 KNOWN_MAX = 30.0
 
 
 @dataclasses.dataclass(frozen=True)
 class System:
-    """How to start a member, and how it prints that another one is there, or failed."""
+    """How to start a member, and how it logs that a peer has joined or failed."""
 
     name: str
     command: Callable[[Host, str], tuple[str, ...]]
@@ -40,7 +40,7 @@ class Said:
 class Member:
     host: Host
     process: subprocess.Popen[bytes]
-    # The beginning of a line that is not complete.
+    # The start of an incomplete line.
     rest: bytes = b""
 
     @property
@@ -50,14 +50,14 @@ class Member:
 
 @dataclasses.dataclass(frozen=True)
 class Loss:
-    """When half of the others knew of it, and when all did, in seconds; infinite if some never said so."""
+    """Seconds until half and until all of the other members detected a failure; infinite if some never did."""
 
     half: float
     last: float
 
 
 class Cluster:
-    """Members of one system, and what they have said of each other."""
+    """The members of one system, and the events that they have logged about each other."""
 
     def __init__(self, system: System, network: Lab) -> None:
         self.system = system
@@ -75,7 +75,7 @@ class Cluster:
             self.selector.register(process.stdout, selectors.EVENT_READ, member)
 
     def listen(self, seconds: float, until: Callable[[], bool] = lambda: False) -> bool:
-        """Hears what they print, until something is true or the time is over."""
+        """Reads the members' output until a condition holds or the timeout expires."""
         end = time.monotonic() + seconds
         while not until():
             left = end - time.monotonic()
@@ -101,7 +101,7 @@ class Cluster:
         return all((a, b) in self.joined for a in names for b in names if a != b)
 
     def lose(self, end: Callable[[Member], None]) -> Loss:
-        """Loses a member in this way, and hears when each other one has said so."""
+        """Makes a member fail in the given way, and records when each other member reports it."""
         victim = self.members.pop(random.randrange(1, len(self.members)))
         del self.failed[:]
         begun = time.monotonic()
@@ -118,7 +118,7 @@ class Cluster:
         return Loss(statistics.median(times), times[-1])
 
     def stall(self, seconds: float) -> list[Said]:
-        """Has a tenth of the members stand still for 1 to 3 s, again and again. Returns who took whom for dead."""
+        """Repeatedly pauses a tenth of the members for 1 to 3 s. Returns the false failure reports."""
         del self.failed[:]
         end = time.monotonic() + seconds
         resting: dict[str, tuple[float, Member]] = {}
@@ -154,7 +154,7 @@ def cluster(system: System, network: Lab) -> Iterator[Cluster]:
 
 
 def agents(quorate: str) -> System:
-    """Agents of the registry with their defaults."""
+    """Registry agents with default settings."""
 
     def command(host: Host, seed: str) -> tuple[str, ...]:
         return (quorate, "agent", f"--name={host.name}", f"--bind={host.address}", f"--join={seed}")

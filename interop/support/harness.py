@@ -1,6 +1,6 @@
-"""What the Python programs of interop share: free ports, servers that end with their check, a count of checks.
+"""Shared helpers of the Python scripts in interop: free ports, server processes, and a counter of checks.
 
-A program in a folder below puts interop on `sys.path` first.
+A script in a subdirectory must first add interop/support to `sys.path`.
 """
 
 import contextlib
@@ -12,7 +12,7 @@ import sys
 import time
 from collections.abc import Callable, Iterator, Mapping
 
-# Seconds until a server must answer: a JVM on a busy machine takes many.
+# The startup timeout of a server, in seconds. A JVM on a busy machine starts slowly.
 START_MAX = 60.0
 # Seconds from SIGTERM to SIGKILL.
 END_MAX = 10.0
@@ -20,7 +20,7 @@ END_MAX = 10.0
 
 @dataclasses.dataclass
 class Tally:
-    """Counts checks, and prints those that fail as they do."""
+    """Counts checks, and prints each failure immediately."""
 
     passed: int = 0
     failed: int = 0
@@ -36,14 +36,14 @@ class Tally:
         print(f"FAIL {complaint}")
 
     def __str__(self) -> str:
-        """The last line of a program, which tours/all and continuous integration read."""
+        """The last output line of a script, which tours/all and CI parse."""
         return f"{self.passed} passed, {self.failed} failed"
 
 
 def free_ports(count: int) -> list[int]:
-    """Ports of loopback that nobody had a moment ago."""
+    """Loopback ports that were free a moment ago."""
     with contextlib.ExitStack() as stack:
-        # All are open at once, so that no port comes twice.
+        # Keep all sockets open together, so that no port is returned twice.
         sockets = [stack.enter_context(socket.socket()) for _ in range(count)]
         for one in sockets:
             one.bind(("127.0.0.1", 0))
@@ -54,7 +54,7 @@ def free_ports(count: int) -> list[int]:
 def running(
     log: pathlib.Path, *command: str | pathlib.Path, environment: Mapping[str, str] | None = None
 ) -> Iterator[subprocess.Popen[bytes]]:
-    """A process that writes to `log`, and is ended with the block."""
+    """Runs a process that writes to `log`, and stops it at the end of the block."""
     with log.open("wb") as output:
         process = subprocess.Popen(command, stdout=output, stderr=output, env=environment)
     try:
@@ -72,16 +72,16 @@ def running(
 def serving(
     port: int, log: pathlib.Path, *command: str | pathlib.Path, environment: Mapping[str, str] | None = None
 ) -> Iterator[subprocess.Popen[bytes]]:
-    """The same for a ZooKeeper server, once it serves on this port. Without that the program ends, with the log."""
+    """The same for a ZooKeeper server. Waits until it serves on this port, or exits and prints its log."""
     with running(log, *command, environment=environment) as process:
         if not wait_until(lambda: process.poll() is not None or serves(port)) or process.poll() is not None:
             name = pathlib.Path(sys.argv[0]).name
-            sys.exit(f"{name}: the server does not serve; its output:\n{log.read_text(errors='replace')}")
+            sys.exit(f"{name}: the server did not become ready; its output:\n{log.read_text(errors='replace')}")
         yield process
 
 
 def serves(port: int) -> bool:
-    """Whether a server answers there as one that has loaded its data; it answers `ruok` before."""
+    """Whether a server on this port has loaded its data. It already responds to `ruok` before that."""
     try:
         with socket.create_connection(("127.0.0.1", port), 1) as asked:
             asked.sendall(b"srvr")
@@ -94,7 +94,7 @@ def serves(port: int) -> bool:
 
 
 def wait_until(holds: Callable[[], bool], seconds: float = START_MAX) -> bool:
-    """Asks again and again, for another process cannot tell; false if the time is over first."""
+    """Polls a condition that depends on another process. Returns false if the timeout expires first."""
     deadline = time.monotonic() + seconds
     while not holds():
         if time.monotonic() > deadline:

@@ -1,8 +1,7 @@
-"""Hosts in a network of their own: a network namespace for each, at sites behind a router.
+"""An isolated test network: one network namespace per host, grouped into sites that a router connects.
 
-The router can cut the sites off from each other, as a broken line does: what is sent there is gone, without an error.
-It can also lose packets by chance. Nothing of that touches the machine's own interfaces. Needs root and iproute2, and
-for loss nftables.
+The router can partition the sites, so that packets between them are dropped silently. It can also drop packets at
+random. The machine's own interfaces are not affected. Needs root and iproute2, and nftables for packet loss.
 """
 
 import contextlib
@@ -17,7 +16,7 @@ import subprocess
 import sys
 from collections.abc import Iterator, Sequence
 
-# Followed by the process that has made them, so that those of a broken run can be found.
+# The creator's process id follows this prefix, so that namespaces left by a failed run can be found.
 PREFIX = "quorate-lab-"
 NAMES = pathlib.Path("/run/netns")
 # The second byte of the addresses of the first site.
@@ -32,7 +31,7 @@ _CLONE_NEWNET = 0x40000000
 
 @dataclasses.dataclass(frozen=True)
 class Host:
-    """One host, with a second address for a process that moves."""
+    """One host, with a spare address for testing an address change."""
 
     name: str
     space: str
@@ -41,11 +40,11 @@ class Host:
     spare: str
 
     def command(self, *words: str | pathlib.Path) -> tuple[str | pathlib.Path, ...]:
-        """A command that runs on this host, with the process id that its caller sees."""
+        """A command that runs on this host, under the process id that its caller sees."""
         return ("nsenter", f"--net={NAMES / self.space}", *words)
 
     def socket(self, kind: socket.SocketKind = socket.SOCK_STREAM) -> socket.socket:
-        """A socket on this host: it stays there, whoever uses it."""
+        """A socket on this host. It stays in the host's namespace, whichever thread uses it."""
         with pathlib.Path("/proc/thread-self/ns/net").open() as home, (NAMES / self.space).open() as there:
             _enter(there.fileno())
             try:
@@ -62,15 +61,15 @@ class Lab:
     hosts: list[Host]
 
     def split(self) -> None:
-        """Cuts all sites off from each other."""
+        """Partitions all sites from each other."""
         self._rules("add")
 
     def heal(self) -> None:
-        """Joins them again."""
+        """Heals the partition."""
         self._rules("del")
 
     def unplug(self, host: Host) -> None:
-        """Pulls the cable of a host for good."""
+        """Disconnects a host permanently."""
         _ip(self.router, [f"link set h{self.hosts.index(host)} down"])
 
     def _rules(self, verb: str) -> None:
@@ -79,34 +78,34 @@ class Lab:
         _ip(self.router, [f"rule {verb} from {a} to {b} blackhole" for a, b in ways])
 
     def lose(self, percent: int) -> None:
-        """Loses so many of all packets between two hosts from now on."""
+        """Drops this percentage of all packets between hosts from now on."""
         rule = f"numgen random mod 100 < {percent} drop" if percent else ""
         chain = f"chain lossy {{\ntype filter hook forward priority 0\n{rule}\n}}"
-        # The table is made before it is deleted, for it may not be there yet.
+        # Create the table before deleting it, because it may not exist yet.
         rules = f"table ip lab {{\n}}\ndelete table ip lab\ntable ip lab {{\n{chain}\n}}\n"
         command = ("nsenter", f"--net={NAMES / self.router}", NFT, "-f", "-")
         subprocess.run(command, input=rules, text=True, check=True)
 
 
 def _enter(space: int) -> None:
-    """Moves the calling thread."""
+    """Moves the calling thread into a network namespace."""
     if _libc.setns(space, _CLONE_NEWNET):
         raise OSError(ctypes.get_errno(), "cannot enter a network namespace")
 
 
 def _ip(space: str | None, commands: Sequence[str]) -> None:
-    """Has iproute2 perform all of these in a namespace."""
+    """Runs these iproute2 commands in a namespace."""
     where = ["-n", space] if space else []
     subprocess.run(["ip", *where, "-batch", "-"], input="\n".join(commands), text=True, check=True)
 
 
 @contextlib.contextmanager
 def lab(sites: Sequence[int]) -> Iterator[Lab]:
-    """A network with so many hosts at each site, which all reach each other. It is gone after the block."""
+    """A fully connected network with the given number of hosts at each site. It is removed after the block."""
     if max(sites) > HOSTS_MAX:
         raise ValueError(f"a site has at most {HOSTS_MAX} hosts")
     remove_orphans()
-    # Who ends this program wants the hosts to be removed too.
+    # Remove the hosts even if this program is terminated.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     name = f"{PREFIX}{os.getpid()}"
     places = [(site, n, f"10.{FIRST_SITE + site}.{n}") for site, count in enumerate(sites) for n in range(1, count + 1)]
@@ -126,7 +125,7 @@ def lab(sites: Sequence[int]) -> Iterator[Lab]:
 
 @contextlib.contextmanager
 def switched(count: int) -> Iterator[list[Host]]:
-    """So many hosts at one switch, which carries broadcasts and multicasts, too. They are gone after the block."""
+    """Hosts on one switch, which also carries broadcasts and multicasts. They are removed after the block."""
     remove_orphans()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     name, network = f"{PREFIX}{os.getpid()}", f"10.{FIRST_SITE}.0"
@@ -155,7 +154,7 @@ def _build(made: Lab) -> None:
     _ip(None, cables)
     gates = [host.address.rpartition(".")[0] + ".1" for host in made.hosts]
     ports = [
-        # Without addresses of IPv6 a quiet host sends nothing by itself.
+        # Without IPv6 addresses, an idle host sends no packets.
         (f"link set h{n} addrgenmode none", f"addr add {gate}/29 dev h{n}", f"link set h{n} up")
         for n, gate in enumerate(gates)
     ]
@@ -170,7 +169,7 @@ def _build(made: Lab) -> None:
 
 
 def remove_orphans() -> None:
-    """Removes the hosts of runs that were killed, with the processes that these have left on them."""
+    """Removes the hosts of killed runs, and the processes that were left on them."""
     for path in NAMES.glob(f"{PREFIX}*"):
         owner = path.name.removeprefix(PREFIX).partition("-")[0]
         if pathlib.Path("/proc", owner).exists():

@@ -1,4 +1,4 @@
-"""What processes cost: CPU, memory, and bytes on the network of their hosts."""
+"""Resource usage of processes: CPU, memory, and the network traffic of their hosts."""
 
 import dataclasses
 import pathlib
@@ -8,17 +8,17 @@ from collections.abc import Sequence
 
 @dataclasses.dataclass(frozen=True)
 class Usage:
-    """Of one process, by now or in a time."""
+    """The usage of one process, in total or over an interval."""
 
     cpu_seconds: float
-    # Sent and received by its host, with all headers.
+    # Sent and received by the process's host, including all headers.
     network_bytes: int
     packets: int
 
 
 def usage(pid: int) -> Usage:
     process = pathlib.Path("/proc", str(pid))
-    # The kernel counts these in nanoseconds, and what `stat` has only in ticks.
+    # The kernel counts these in nanoseconds, whereas `stat` has only ticks.
     spent = sum(int(file.read_text().split()[0]) for file in process.glob("task/*/schedstat"))
     (line,) = (line for line in (process / "net/dev").read_text().splitlines() if line.strip().startswith("eth0:"))
     counters = [int(number) for number in line.partition(":")[2].split()]
@@ -26,13 +26,13 @@ def usage(pid: int) -> Usage:
 
 
 def resident(pid: int) -> int:
-    """Its memory that no other process shares, in bytes."""
+    """The private memory of a process, in bytes."""
     rollup = pathlib.Path("/proc", str(pid), "smaps_rollup").read_text().splitlines()
     return sum(int(line.split()[1]) * 1024 for line in rollup if line.startswith("Private_"))
 
 
 def mean_usage(pids: Sequence[int], seconds: float) -> Usage:
-    """What each of these costs a second on average, measured for so long, without threads that end meanwhile."""
+    """Each process's mean usage per second over this interval, excluding threads that exit during it."""
     before = [usage(pid) for pid in pids]
     begun = time.monotonic()
     time.sleep(seconds)

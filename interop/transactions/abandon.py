@@ -1,7 +1,8 @@
 """Leaves transactions unfinished: abandon.py API POSTGRES MARIADB_SOCKET SERVICE_PORT WHAT
 
-WHAT is `step`, which commits a step whose service is gone; or the process of a server of the previous release, which
-is killed with transactions in doubt; or `await`, which waits for the calls that those still need.
+WHAT is one of: `step`, which commits a step whose service has stopped; the process id of a server of the previous
+release, which is killed with transactions in doubt; or `await`, which waits for the remaining calls of those
+transactions.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ def main() -> None:
         transactions = [with_step(house, url) for _ in range(1 if what == "step" else 2)]
     stores = []
     for row, transaction in enumerate(transactions if what != "step" else [], 1):
-        # The previous release cannot finish a branch of MariaDB while its connection is open.
+        # The previous release cannot finish a MariaDB branch while its connection is open.
         for store, amount in zip(house.stores(), (-10, 10), strict=True):
             sql = house.api.statements(transaction, store.name)
             work = f"UPDATE accounts SET balance = balance + {amount} WHERE id = {row}"

@@ -169,7 +169,7 @@ def manual(url: str) -> None:
 
 
 def barriers(call: Callable[[dict[str, str]], object]) -> None:
-    """Two of these calls do the work."""
+    """Only two of these calls do the work."""
     calls = ["a try", "a try", "a cancel", "a cancel", "a try", "b cancel", "b try"]
     names = ("Quorate-Transaction", "Quorate-Step", "Quorate-Action")
     statuses = [call(dict(zip(names, ["1-2", *one.split()], strict=True))) for one in calls]

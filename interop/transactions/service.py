@@ -11,7 +11,7 @@ from email.message import Message
 
 @contextlib.contextmanager
 def service(port: int, answer: Callable[[Message, str], int]) -> Iterator[str]:
-    """Answers each call with the status that `answer` gives for its headers and body. Yields its URL."""
+    """Responds to each call with the status that `answer` returns for its headers and body. Yields the URL."""
 
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_POST(self) -> None:

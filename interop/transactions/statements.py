@@ -1,7 +1,7 @@
-"""Moves money by the plain API of `quorate tx serve`: statements.py API POSTGRES MARIADB_SOCKET
+"""Transfers money through the HTTP API of `quorate tx serve`: statements.py API POSTGRES MARIADB_SOCKET
 
-It uses the API as callers of the previous release do, with the statements `commit` and `roll_back`. Both databases
-have a table `accounts`. The tests `transactions` of the crate e2e run the programs of this directory.
+It uses the API as clients of the previous release do, with the statements `commit` and `roll_back`. Both databases have
+a table `accounts`. The `transactions` tests of the crate e2e run the scripts in this directory.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ class Api:
         self.address = address
 
     def say(self, path: str, body: dict[str, object]) -> tuple[int, dict[str, object]]:
-        """Returns the status and what the answer has."""
+        """Returns the status and the body of the response."""
         request = urllib.request.Request(
             f"http://{self.address}/v1/transactions{path}", json.dumps(body).encode(), method="POST"
         )
@@ -44,13 +44,13 @@ class Api:
         return f"/{told['id']}"
 
     def statements(self, transaction: str, database: str) -> dict[str, list[str]]:
-        """What to run in a database."""
+        """The statements to run in a database."""
         status, told = self.say(f"{transaction}/branches", {"database": database})
         assert status == 200, told
         return {name: list(lines) for name, lines in told.items() if isinstance(lines, list)}
 
     def commit(self, transaction: str) -> str:
-        """Returns what has become of it."""
+        """Returns the transaction's resulting state."""
         status, told = self.say(f"{transaction}/commit", {})
         assert status == 200, told
         return str(told["state"])
@@ -110,7 +110,7 @@ class Shop:
 
 
 def work(api: Api, transaction: str, store: Store, amount: int, prepares: bool = True) -> dict[str, list[str]]:
-    """Changes the balance in one database, and prepares that."""
+    """Changes the balance in one database, and prepares the branch."""
     sql = api.statements(transaction, store.name)
     store.run([*sql["begin"], f"UPDATE accounts SET balance = balance + {amount} WHERE id = 1"])
     if prepares:
@@ -119,7 +119,7 @@ def work(api: Api, transaction: str, store: Store, amount: int, prepares: bool =
 
 
 class House:
-    """The API, and where the databases are."""
+    """The API and the addresses of the databases."""
 
     def __init__(self, api: str, parameters: str, socket: str) -> None:
         self.api = Api(api)
@@ -138,7 +138,7 @@ class House:
 
 
 def commits(house: House, tally: Tally) -> None:
-    """Money moves, whoever finishes the branches."""
+    """The transfer commits, whether the client or the server finishes the branches."""
     api, (bank, shop) = house.api, house.stores()
     transfer = api.begin()
     ends = [(store, work(api, transfer, store, amount)) for store, amount in ((bank, -10), (shop, 10))]
@@ -151,7 +151,7 @@ def commits(house: House, tally: Tally) -> None:
         time.sleep(0.05)
     tally.same("money has moved", (90, 110), house.balances())
     again = [api.commit(transfer) for _ in range(10)]
-    tally.same("the same call has the same answer", {"committed"}, set(again))
+    tally.same("the same call has the same response", {"committed"}, set(again))
 
     transfer = api.begin()
     for store, amount in ((bank, -10), (shop, 10)):
@@ -161,17 +161,17 @@ def commits(house: House, tally: Tally) -> None:
     end = time.monotonic() + SECONDS_MAX
     while house.balances() != (80, 120) and time.monotonic() < end:
         time.sleep(0.05)
-    tally.same(f"the server commits for a program that hangs up ({state})", (80, 120), house.balances())
+    tally.same(f"the server commits for a client that disconnects ({state})", (80, 120), house.balances())
 
 
 def rolls_back(house: House, tally: Tally) -> None:
-    """Nothing moves."""
+    """Aborted transactions change no balance."""
     api, (bank, shop) = house.api, house.stores()
     transfer = api.begin()
     work(api, transfer, bank, -10)
     work(api, transfer, shop, 10, prepares=False)
     status, told = api.say(f"{transfer}/commit", {})
-    tally.same("what is not prepared is not committed", (200, "aborted"), (status, told.get("state")))
+    tally.same("an unprepared branch is not committed", (200, "aborted"), (status, told.get("state")))
     shop.close()
     shop = Shop(house.socket)
     tally.same("nothing has moved", (80, 120), house.balances())
@@ -182,7 +182,7 @@ def rolls_back(house: House, tally: Tally) -> None:
     shop.run(sql["roll_back"])
     tally.same("an abort rolls back", ("aborted", (80, 120)), (told.get("state"), house.balances()))
     status, told = api.say(f"{transfer}/branches", {"database": "shop"})
-    tally.same(f"a branch that comes too late is refused: {told}", 409, status)
+    tally.same(f"a late branch is refused: {told}", 409, status)
     bank.close()
     shop.close()
 
@@ -196,7 +196,7 @@ def main() -> int:
     rolls_back(house, tally)
     with urllib.request.urlopen(f"http://{house.api.address}/metrics", timeout=60) as answer:
         metrics = answer.read().decode()
-    tally.same("metrics have each database", True, 'quorate_tx_prepared{database="shop"} 0\n' in metrics)
+    tally.same("the metrics list each database", True, 'quorate_tx_prepared{database="shop"} 0\n' in metrics)
     print(f"transactions: {tally}")
     return 1 if tally.failed else 0
 

@@ -1,4 +1,4 @@
-"""Moves money for ever, and prints the fate of each transfer: teller.py NUMBER POSTGRES MARIADB_SOCKET URL..."""
+"""Transfers money in an endless loop, and prints each outcome: teller.py NUMBER POSTGRES MARIADB_SOCKET URL..."""
 
 from __future__ import annotations
 

@@ -13,7 +13,7 @@ import urllib.parse
 
 @dataclasses.dataclass(frozen=True)
 class Answer:
-    """A status, or 0 if the server did not answer, and the fields of the body."""
+    """The HTTP status, or 0 if the server did not respond, and the fields of the body."""
 
     status: int
     fields: dict[str, object]
@@ -37,7 +37,7 @@ class _Connections(threading.local):
 
 
 class Api:
-    """Sends requests, each of which may safely arrive twice."""
+    """Sends requests. All of them are idempotent, so they can be retried."""
 
     def __init__(self, token: str | None, context: ssl.SSLContext | None) -> None:
         self._headers = {"Content-Type": "application/json"}
@@ -47,7 +47,7 @@ class Api:
         self._connections = _Connections()
 
     def ask(self, server: str, path: str, body: str | None, timeout: float) -> Answer:
-        """POSTs a body, or GETs."""
+        """Sends a POST with the body, or a GET if there is none."""
         url = urllib.parse.urlsplit(server)
         # A forked process must not share its parent's sockets.
         key = (os.getpid(), server)
@@ -64,7 +64,7 @@ class Api:
                 data = response.read()
             except (OSError, http.client.HTTPException) as error:
                 connection.close()
-                # The server closes connections that were idle for long.
+                # The server closes connections that have been idle for a long time.
                 if idle is None or not isinstance(error, (ConnectionError, ssl.SSLEOFError)):
                     return Answer(0, {"error": f"{server}: {error}"})
             else:

@@ -1,4 +1,4 @@
-"""What this package needs from psycopg 3 and PyMySQL, without importing them."""
+"""Adapters for psycopg 3 and PyMySQL that work without importing them."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ class Cursor(Protocol):
 
 
 class Connection(Protocol):
-    """A connection of psycopg 3 or PyMySQL."""
+    """A psycopg 3 or PyMySQL connection."""
 
     def cursor(self) -> Cursor: ...
     def commit(self) -> None: ...
@@ -48,7 +48,7 @@ def run(connection: Connection, statement: str) -> int:
 
 
 def check(connection: Connection) -> None:
-    """Refuses a connection whose transactions this package cannot control."""
+    """Rejects a connection whose transactions this package cannot control."""
     is_known = isinstance(connection, Psycopg) or callable(getattr(connection, "autocommit", None))
     if not is_known or inspect.iscoroutinefunction(connection.commit):
         raise TypeError(f"expected a synchronous connection of psycopg 3 or PyMySQL, not {type(connection)}")

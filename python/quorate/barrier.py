@@ -31,11 +31,11 @@ MYSQL_TABLE = """CREATE TABLE IF NOT EXISTS quorate_barrier (
 
 
 class LateTryError(Exception):
-    """The try has arrived after its cancel. Answer it with status 409."""
+    """The try has arrived after its cancel. Respond with status 409."""
 
 
 class Headers(Protocol):
-    """The headers of a request, as any web framework has them."""
+    """The headers of a request, as any web framework provides them."""
 
     def get(self, name: str, /) -> str | None: ...
 
@@ -48,13 +48,13 @@ def create_table(connection: Connection) -> None:
 
 @contextlib.contextmanager
 def barrier(connection: Connection, headers: Headers) -> Iterator[bool]:
-    """Opens a local transaction, and yields whether the work is to be done in it. Answer 200 either way.
+    """Opens a local transaction, and yields whether to do the work in it. Respond with 200 in both cases.
 
-    An exception rolls the work and the barrier back, so that the call counts as not made.
+    An exception rolls back both the work and the barrier, as if the call had not been made.
     """
     transaction, step, action = (_header(headers, name) for name in ("Transaction", "Step", "Action"))
     if action not in ("try", "confirm", "cancel"):
-        raise ValueError(f"{action!r} is no action")
+        raise ValueError(f"{action!r} is not a valid action")
     verb, or_skip = "INSERT IGNORE", ""
     if isinstance(connection, _drivers.Psycopg):
         verb, or_skip = "INSERT", "ON CONFLICT DO NOTHING"
@@ -75,7 +75,7 @@ def barrier(connection: Connection, headers: Headers) -> Iterator[bool]:
 
 def _header(headers: Headers, name: str) -> str:
     value = headers.get(f"Quorate-{name}") or headers.get(f"quorate-{name.lower()}") or ""
-    # The value goes into SQL, so it must have no quotes.
+    # The value is inserted into SQL, so it must not contain quotes.
     if not re.fullmatch(r"[A-Za-z0-9._-]{1,64}", value):
         raise ValueError(f"the header Quorate-{name} is missing or invalid")
     return value

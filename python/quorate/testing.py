@@ -1,4 +1,4 @@
-"""ZooKeeper servers for tests, with faults on demand, and fixtures for pytest. They run in the binary `quorate`."""
+"""ZooKeeper-compatible test servers with fault injection, and pytest fixtures. They run in the `quorate` binary."""
 
 from __future__ import annotations
 
@@ -21,18 +21,18 @@ class Member:
     def __init__(self, stage: Stage, number: int, address: str) -> None:
         self._stage, self._number = stage, number
         self.address = address
-        """Where clients connect to. It stays the same after a restart."""
+        """The address for clients. It stays the same after a restart."""
 
     def _do(self, command: str) -> None:
         self._stage.ask(f"{self._number} {command}")
 
     def expire(self, client: KazooClient) -> None:
-        """Ends a session, as a server does that has not heard its client in time. Its nodes are gone afterwards."""
+        """Expires a session, as if its timeout had passed. Its ephemeral nodes are deleted when this returns."""
         number, password = client.client_id or (0, b"")
         self._do(f"expire {number & (1 << 64) - 1:x} {password.hex()}")
 
     def cut(self) -> None:
-        """Cuts all connections. Clients may connect again at once."""
+        """Closes all connections. Clients may reconnect immediately."""
         self._do("cut")
 
     def refuse(self, refuses: bool = True) -> None:
@@ -40,15 +40,15 @@ class Member:
         self._do(f"refuse {'yes' if refuses else 'no'}")
 
     def hold_answers(self, holds: bool = True) -> None:
-        """Holds back everything that the server sends, or lets it go on. The server gets all requests."""
+        """Holds back everything that the server sends, or releases it. The server still receives all requests."""
         self._do(f"hold {'yes' if holds else 'no'}")
 
     def lose_next_answer(self) -> None:
-        """Cuts a connection when its next request is answered: it is done, and its client does not know."""
+        """Drops the next response and closes its connection. The request succeeds, but the client cannot know that."""
         self._do("lose")
 
     def delay(self, seconds: float) -> None:
-        """Makes everything that the server sends take so much longer."""
+        """Delays everything that the server sends by this many seconds."""
         self._do(f"delay {seconds}")
 
     def skip(self, seconds: float) -> None:
@@ -56,16 +56,16 @@ class Member:
         self._do(f"skip {seconds}")
 
     def stop(self) -> None:
-        """Ends the server. What it has acknowledged stays."""
+        """Stops the server. Acknowledged writes are kept."""
         self._do("stop")
 
     def start(self) -> None:
-        """Starts it again on its data."""
+        """Restarts the server with its data."""
         self._do("start")
 
 
 class Stage:
-    """The process in which the servers run, from `with` to its end."""
+    """The process in which the servers run, for the duration of a `with` block."""
 
     def __init__(self, *words: str) -> None:
         self._command = [os.environ.get("QUORATE_BIN", "quorate"), "test-server", *words]
@@ -73,18 +73,18 @@ class Stage:
 
     @property
     def address(self) -> str:
-        """Where clients connect to: all members."""
+        """The connect string for clients, which lists all members."""
         return ",".join(member.address for member in self.members)
 
     def ask(self, command: str) -> None:
-        """Has the process do something, and waits until it is done."""
+        """Sends a command to the process, and waits until it has completed."""
         print(command, file=self._input, flush=True)
         answer = self._output.readline().strip()
         if answer != "ok":
-            raise RuntimeError(answer or "the server has ended")
+            raise RuntimeError(answer or "the server has exited")
 
     def pause(self) -> None:
-        """All members fall silent: connections stay open, and nobody answers."""
+        """Pauses all members: connections stay open, but no member responds."""
         self._process.send_signal(signal.SIGSTOP)
 
     def go_on(self) -> None:
@@ -110,12 +110,12 @@ class Stage:
 
 
 def server(**settings: str) -> Stage:
-    """A server alone, with these settings of a `zoo.cfg`."""
+    """A standalone server with these `zoo.cfg` settings."""
     return Stage(*(word for key, value in settings.items() for word in ("--set", f"{key}={value}")))
 
 
 def ensemble() -> Stage:
-    """Three members. Two of them are a quorum: without it nobody is served."""
+    """A three-member ensemble. It serves clients only while a quorum of two members is running."""
     return Stage("--ensemble")
 
 

@@ -42,7 +42,7 @@ _C = TypeVar("_C", bound=Connection)
 
 
 class TransactionError(Exception):
-    """A server has refused a request. Except for `OutcomeUnknownError`, the block has had no effect."""
+    """A server has rejected a request. Except for `OutcomeUnknownError`, the block has had no effect."""
 
 
 class AbortedError(TransactionError):
@@ -50,11 +50,11 @@ class AbortedError(TransactionError):
 
 
 class UnavailableError(TransactionError):
-    """No server answered before the commit. The block may be run again."""
+    """No server responded before the commit. The block may be run again."""
 
 
 class StepError(TransactionError):
-    """The try of a step has failed. `status` is that of the service, or None if it did not answer."""
+    """The try of a step has failed. `status` is the service's HTTP status, or None if it did not respond."""
 
     def __init__(self, step: str, status: int | None, answer: str) -> None:
         super().__init__(step, status, answer)
@@ -66,7 +66,7 @@ class AlreadyCommittedError(TransactionError):
 
 
 class OutcomeUnknownError(TransactionError):
-    """The commit was sent, and no server has told its outcome. Ask `Coordinator.state(id)` later."""
+    """The commit was sent, but no server has reported its outcome. Call `Coordinator.state(id)` later."""
 
     def __init__(self, id: str, why: str) -> None:  # noqa: A002
         super().__init__(id, why)
@@ -75,14 +75,14 @@ class OutcomeUnknownError(TransactionError):
 
 @dataclasses.dataclass(frozen=True)
 class Secret:
-    """A header value that the servers take from their `--secrets` file."""
+    """A header value that the servers read from their `--secrets` file."""
 
     name: str
 
 
 @dataclasses.dataclass(frozen=True)
 class Call:
-    """A POST. The body is anything that JSON has, or `Decimal`; `bytes` are JSON that is sent as it is."""
+    """A POST request. The body is any JSON value or `Decimal`. `bytes` are sent unchanged, as encoded JSON."""
 
     url: str
     body: object = None
@@ -91,7 +91,7 @@ class Call:
 
 @dataclasses.dataclass(frozen=True)
 class Step:
-    """A service that takes part. Without `confirm` it is a step of a saga. Times are in seconds."""
+    """A service that takes part in a transaction. Without `confirm` it is a saga step. Times are in seconds."""
 
     name: str
     attempt: Call
@@ -105,10 +105,10 @@ class Step:
 
 
 class Coordinator:
-    """The servers of one ensemble, by their URLs. Threads may share it.
+    """The transaction servers of one ensemble, given by their URLs. It is thread-safe.
 
-    A request is repeated for `patience` seconds while no server can answer it. To learn the outcome after a server
-    has died, that must be longer than the servers' session timeout.
+    While no server can handle a request, it is retried for `patience` seconds. To learn the outcome after a server has
+    crashed, `patience` must be longer than the servers' session timeout.
     """
 
     def __init__(
@@ -126,7 +126,7 @@ class Coordinator:
     def transaction(self, *, timeout: float = 30.0, key: str | None = None) -> Iterator[Transaction]:
         """Commits everywhere at the end of the block, or nowhere if the block raises an exception.
 
-        Of all blocks with one `key`, at most one commits. While another one is open, this one waits for it.
+        At most one block with a given `key` commits. While another block with that key is open, this one waits.
         """
         transaction = Transaction(self, self._begin(timeout, key), timeout)
         try:
@@ -134,7 +134,7 @@ class Coordinator:
             transaction.prepare()
         except BaseException:
             transaction._abandon()
-            # If this is lost, the transaction's timeout has the same effect.
+            # If this request is lost, the transaction's timeout has the same effect.
             self._api.ask(transaction._server, f"/{transaction.id}/abort", "", _ABORT_MAX)
             raise
         self._commit(transaction)
@@ -165,10 +165,10 @@ class Coordinator:
         if answer.text("state") == "aborted":
             raise AbortedError(answer.text("reason"))
         if answer.text("state") not in _COMMITTED:
-            raise OutcomeUnknownError(transaction.id, answer.text("error") or "the ensemble does not answer")
+            raise OutcomeUnknownError(transaction.id, answer.text("error") or "the ensemble does not respond")
 
     def _ask(self, path: str, body: str | None, server: str, until: float | None = None) -> tuple[str, Answer]:
-        """Asks `server` first, and then each in turn. Returns the last one and its answer."""
+        """Tries `server` first, and then each server in turn. Returns the last server and its response."""
         timeout = _ANSWER_MAX if until is None else max(until - time.monotonic(), 0.0) + _ABORT_MAX
         until = until or time.monotonic() + self._patience
         others, pause = itertools.cycle(self._servers), 0.0
@@ -182,7 +182,7 @@ class Coordinator:
 
 
 class Transaction:
-    """An open transaction. `id` names it at the servers and in `quorate tx list`."""
+    """An open transaction. `id` identifies it on the servers and in `quorate tx list`."""
 
     def __init__(self, coordinator: Coordinator, begun: tuple[str, str], timeout: float) -> None:
         self._coordinator = coordinator
@@ -192,9 +192,10 @@ class Transaction:
         self._count = 0
 
     def enlist(self, database: str, connection: _C) -> _C:
-        """Begins a branch on a connection to this database of the servers, and returns the connection.
+        """Begins a branch on a connection to the named database, and returns the connection.
 
-        All that runs on it until the end of the block belongs to the transaction. It must have no open transaction.
+        The connection must have no open transaction. All statements that run on it until the end of the block belong to
+        this transaction.
         """
         if any(branch.connection is connection and branch.database == database for branch in self._open):
             return connection
@@ -207,7 +208,7 @@ class Transaction:
         return connection
 
     def step(self, step: Step) -> str:
-        """Has a server send the try, and returns the first 4 KiB of the service's answer."""
+        """Makes a server send the try, and returns the first 4 KiB of the service's response."""
         body = {("try" if name == "attempt" else name): value for name, value in _set_fields(step).items()}
         answer = self._ask("steps", body)
         if answer.status != 200 and "step" in answer.fields:
@@ -259,7 +260,7 @@ class _Branch:
             else:
                 self._run(self._sql.statements("abandon"))
         except Exception:
-            # The database rolls back what a closed connection has not prepared.
+            # The database rolls back the unprepared work of a closed connection.
             with contextlib.suppress(Exception):
                 self.connection.close()
 
@@ -284,7 +285,7 @@ def _set_fields(value: Call | Step) -> dict[str, object]:
 def _json(value: object) -> str:
     """Like `json.dumps`, but a `Decimal` keeps its digits."""
     if isinstance(value, bytes):
-        json.loads(value)  # or it could add fields to the request
+        json.loads(value)  # validate, or the bytes could inject fields into the request
         return value.decode()
     if isinstance(value, decimal.Decimal) and value.is_finite():
         return str(value)
@@ -298,6 +299,6 @@ def _json(value: object) -> str:
 
 
 _COMMITTED = ("committed", "committing")
-# A server that is silent for so many seconds is given up for another one.
+# The client fails over to another server after this many seconds without a response.
 _ANSWER_MAX = 15.0
 _ABORT_MAX = 5.0

@@ -1,4 +1,4 @@
-"""The fixtures, as users of kazoo have them."""
+"""Tests the fixtures as kazoo users would use them."""
 
 import threading
 

@@ -1,8 +1,8 @@
 /* Measures corosync's closed process groups: measure ME MEMBERS SIZE SECONDS
  *
- * It does what the example `measure` of the crate quorate-group does, at the corosync of its host, and prints the same:
- * with a size, how many messages of all members came in a second; with size 0, how old single messages were when they
- * came, in microseconds, as the median.
+ * This is the corosync equivalent of the example `measure` of the crate quorate-group. It uses the corosync of its
+ * host, and prints the same result: the messages per second received from all members or, with size 0, the median
+ * delivery latency of single messages in microseconds.
  */
 
 #include <corosync/cpg.h>
@@ -15,8 +15,7 @@
 #include <time.h>
 #include <unistd.h>
 
-/* In nanoseconds: how long a group of all may take, how long messages flow before they count, and the pause before a
- * lone message. */
+/* In nanoseconds: the time limit for all members to join, the warm-up time, and the pause before a single message. */
 #define START_MAX 30000000000
 #define WARM_UP 500000000
 #define PAUSE 15000000
@@ -28,7 +27,7 @@ static uint32_t me;
 static size_t members, there, size;
 static uint64_t count;
 static int64_t ages[AGES_MAX];
-/* Whether this member is the next to send a lone message. */
+/* Whether this member is the next to send a single message. */
 static int is_next;
 
 static int64_t now(void)
@@ -68,7 +67,7 @@ static cs_error_t say(void *message, size_t length)
 	return cpg_mcast_joined(group, CPG_TYPE_AGREED, &part, 1);
 }
 
-/* Sends as quickly as corosync takes it, and hears all that has come. A thread for each would be slower. */
+/* Sends as fast as corosync accepts, and receives all pending messages. Separate threads would be slower. */
 static void flood_until(int64_t end)
 {
 	static char message[SIZE_MAX_];
@@ -96,7 +95,7 @@ static int compare(const void *one, const void *other)
 	return (a > b) - (a < b);
 }
 
-/* Hears lone messages, and sends one when it is this member's turn. */
+/* Receives single messages, and sends one when it is this member's turn. */
 static void hear_until(int64_t end)
 {
 	struct timespec pause = {0, PAUSE};
@@ -105,7 +104,7 @@ static void hear_until(int64_t end)
 
 	cpg_fd_get(group, &waiting.fd);
 	while ((rest = end - now()) > 0) {
-		/* Without it, the last message would be waited for that nobody sends. */
+		/* Otherwise this member would wait for a last message that no member sends. */
 		if (poll(&waiting, 1, (int)(rest / 1000000) + 1) <= 0)
 			continue;
 		if (cpg_dispatch(group, CS_DISPATCH_ONE) != CS_OK)
@@ -132,9 +131,9 @@ int main(int argc, char **argv)
 	time = (int64_t)(strtod(argv[4], NULL) * 1e9);
 	if (size > SIZE_MAX_)
 		return 2;
-	/* A name for each size: corosync may still count the members of the last one. */
+	/* Each size has its own group name, because corosync may still list the members of the previous run. */
 	name.length = (uint32_t)snprintf(name.value, sizeof name.value, "measure %zu", size);
-	/* Corosync may have started a moment ago. */
+	/* Corosync may still be starting. */
 	while (cpg_initialize(&group, &callbacks) != CS_OK || cpg_join(group, &name) != CS_OK) {
 		if (now() > begin + START_MAX)
 			return 1;
@@ -160,7 +159,7 @@ int main(int argc, char **argv)
 		printf("%.0f\n", (double)(count - before) * 1e9 / (double)(now() - begin));
 	}
 	fflush(stdout);
-	/* The others may need this one to the end. */
+	/* The other members may need this one until they have finished. */
 	usleep(WARM_UP / 1000);
 	_exit(0);
 }

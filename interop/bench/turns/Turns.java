@@ -4,7 +4,7 @@ import org.apache.curator.framework.CuratorFrameworkFactory;
 import org.apache.curator.framework.recipes.locks.InterProcessMutex;
 import org.apache.curator.retry.RetryOneTime;
 
-/** What examples/turns.rs of quorate-client does, with Curator. */
+/** The Curator equivalent of examples/turns.rs in quorate-client. */
 class Turns {
     private static final AtomicLong taken = new AtomicLong();
 

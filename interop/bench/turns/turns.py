@@ -1,4 +1,4 @@
-"""What examples/turns.rs of quorate-client does, with kazoo."""
+"""The kazoo equivalent of examples/turns.rs in quorate-client."""
 
 import itertools
 import sys
@@ -7,7 +7,7 @@ import time
 
 from kazoo.client import KazooClient
 
-# A counter of which each step is one operation of the interpreter: threads need no lock for it.
+# Each increment is a single interpreter operation, so threads need no lock for this counter.
 taken = itertools.count()
 
 
@@ -20,7 +20,7 @@ def take(client: KazooClient) -> None:
 
 
 def count() -> int:
-    """How often the lock was taken; to look takes a number as well, which is one in thousands."""
+    """How often the lock was acquired. Reading also increments the counter, an error of one in thousands."""
     return next(taken)
 
 

@@ -7,8 +7,8 @@ import org.apache.curator.x.discovery.ServiceDiscoveryBuilder;
 import org.apache.curator.x.discovery.ServiceInstance;
 
 /**
- * Registers an instance of `shop` with Curator, and waits for one of `mail` that somebody else has registered: prints
- * its address, and ends when a line comes in.
+ * Registers an instance of `shop` with Curator, and waits for an instance of `mail` that another client has registered.
+ * Prints its address, and exits after reading a line of input.
  */
 public final class Discovery {
     public static void main(String[] arguments) throws Exception {

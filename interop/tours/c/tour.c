@@ -1,10 +1,10 @@
 /* A tour of the ZooKeeper client API by the C client (libzookeeper_mt).
  *
- * tour HOST:PORT [3.8|3.9]      which release to expect where they differ; 3.9 without
+ * tour HOST:PORT [3.8|3.9]      the release whose behaviour to expect; 3.9 by default
  *
- * Prints every check that fails and, last, "N passed, M failed"; exits 0 only if none failed. Everything it
- * creates lies under /tour-c-<pid>. The server under test has TTL nodes switched off (the default), so their
- * creation must be refused with ZUNIMPLEMENTED. */
+ * Prints every failed check and then "N passed, M failed". Exits 0 only if no check failed. All znodes are created
+ * under /tour-c-<pid>. The server under test has TTL nodes disabled (the default), so creating one must fail with
+ * ZUNIMPLEMENTED. */
 #define THREADED
 #include <errno.h>
 #include <pthread.h>
@@ -30,7 +30,7 @@ static void check_at(int line, int ok, const char *what, long got) {
     printf("FAIL tour.c:%d %s (got %ld: %s)\n", line, what, got, got <= 0 ? zerror((int)got) : "-");
 }
 
-/* CHECK compares nothing by itself; IS shows what came instead. */
+/* CHECK tests a condition. IS compares two values, and prints the actual one if they differ. */
 #define CHECK(ok) check_at(__LINE__, (ok), #ok, 1)
 #define IS(want, expr)                                                    \
     do {                                                                  \
@@ -38,7 +38,7 @@ static void check_at(int line, int ok, const char *what, long got) {
         check_at(__LINE__, got_ == (want), #expr " == " #want, got_);     \
     } while (0)
 
-/* What a handle's watcher has heard: session states and watch events, in order. */
+/* The session states and watch events that a handle's watcher has received, in order. */
 struct ear {
     pthread_mutex_t lock;
     pthread_cond_t heard;
@@ -88,7 +88,7 @@ static int hears(struct ear *ear, int type, const char *path) {
     while (ear->taken == ear->count && rc == 0) rc = pthread_cond_timedwait(&ear->heard, &ear->lock, &until);
     if (ear->taken < ear->count) {
         ok = ear->events[ear->taken].type == type && strcmp(ear->events[ear->taken].path, path) == 0;
-        if (!ok) printf("     heard type %d at %s\n", ear->events[ear->taken].type, ear->events[ear->taken].path);
+        if (!ok) printf("     received type %d at %s\n", ear->events[ear->taken].type, ear->events[ear->taken].path);
         ear->taken++;
     }
     pthread_mutex_unlock(&ear->lock);
@@ -153,7 +153,7 @@ static void tour_create(zhandle_t *zh) {
     CHECK(strcmp(name, at("create/es-%010d", 3)) == 0);
     IS(ZOK, zoo_create2(zh, at("create/c"), "", 0, &ZOO_OPEN_ACL_UNSAFE, ZOO_CONTAINER, name, sizeof name, &stat));
     CHECK(strcmp(name, at("create/c")) == 0);
-    IS(0, stat.ephemeralOwner); /* a container's mark is not shown */
+    IS(0, stat.ephemeralOwner); /* a container's marker is hidden */
     IS(ZUNIMPLEMENTED, zoo_create_ttl(zh, at("create/t"), "", 0, &ZOO_OPEN_ACL_UNSAFE, ZOO_PERSISTENT_WITH_TTL, 5000,
                                       name, sizeof name));
     IS(ZNONODE, zoo_exists(zh, at("create/t"), 0, &stat));
@@ -266,7 +266,7 @@ static void tour_acl(zhandle_t *zh) {
     IS(ZNOAUTH, zoo_set(other, at("acl"), "x", 1, -1));
     IS(ZNOAUTH, make(other, at("acl/child"), "", ZOO_PERSISTENT, NULL));
     IS(ZNOAUTH, zoo_set_acl(other, at("acl"), -1, &ZOO_OPEN_ACL_UNSAFE));
-    /* Until 3.8 anyone could ask for the stat of what they may not read. */
+    /* Up to 3.8, reading a stat needed no READ permission. */
     IS(before_3_9 ? ZOK : ZNOAUTH, zoo_exists(other, at("acl"), 0, &stat));
     IS(ZOK, authenticate(other, "digest", "owner:wrong"));
     IS(ZNOAUTH, zoo_set(other, at("acl"), "x", 1, -1));
@@ -277,7 +277,7 @@ static void tour_acl(zhandle_t *zh) {
     IS(ZOK, zoo_exists(zh, at("acl"), 0, &stat));
     IS(1, stat.aversion);
     IS(ZNOAUTH, zoo_set(zh, at("acl"), "y", 1, -1));
-    IS(ZOK, zoo_delete(zh, at("acl"), -1)); /* deletion is the parent's permission */
+    IS(ZOK, zoo_delete(zh, at("acl"), -1)); /* deletion depends on the parent's ACL */
     zookeeper_close(other);
 }
 
@@ -312,7 +312,7 @@ static void tour_multi(zhandle_t *zh) {
     IS(ZNONODE, zoo_exists(zh, m, 0, &stat));
 }
 
-/* The second handle makes the changes, so that events really travel. A sync behind them orders the check. */
+/* The second handle makes the changes, so that events cross the network. A sync after them orders the check. */
 static void tour_watches(zhandle_t *zh, struct ear *ear) {
     struct ear hers = EAR, local = EAR;
     struct Stat stat;
@@ -329,7 +329,7 @@ static void tour_watches(zhandle_t *zh, struct ear *ear) {
     deallocate_String_vector(&children);
     IS(ZOK, zoo_set(other, at("w"), "x", 1, -1));
     CHECK(hears(ear, ZOO_CHANGED_EVENT, at("w")));
-    IS(ZOK, zoo_set(other, at("w"), "y", 1, -1)); /* one shot: this one is not heard */
+    IS(ZOK, zoo_set(other, at("w"), "y", 1, -1)); /* watches fire once, so this change causes no event */
     IS(ZOK, make(other, at("w/k"), "", ZOO_PERSISTENT, NULL));
     CHECK(hears(ear, ZOO_CHILD_EVENT, at("w")));
     IS(ZOK, zoo_exists(zh, at("w/k"), 1, &stat));
@@ -343,7 +343,7 @@ static void tour_watches(zhandle_t *zh, struct ear *ear) {
     IS(ZOK, zoo_remove_watches(zh, at("w"), ZWATCHTYPE_DATA, listen_up, &local, 0));
     IS(ZOK, zoo_set(other, at("w"), "unheard", 7, -1));
     IS(ZOK, sync_path(zh, root));
-    IS(0, local.count); /* this client tells nobody of a removal */
+    IS(0, local.count); /* this client reports no event for a removed watch */
     IS(ZNOWATCHER, zoo_remove_watches(zh, at("w"), ZWATCHTYPE_DATA, listen_up, &local, 0));
     IS(ZOK, zoo_wget(zh, at("w"), listen_up, &local, buffer, &length, &stat));
     IS(ZOK, zoo_remove_all_watches(zh, at("w"), ZWATCHTYPE_DATA, 0));
@@ -353,7 +353,7 @@ static void tour_watches(zhandle_t *zh, struct ear *ear) {
     zookeeper_close(other);
 }
 
-/* Replies must come in the order of the requests, reads and writes mixed. */
+/* Replies must arrive in request order, with reads and writes mixed. */
 struct pipeline {
     pthread_mutex_t lock;
     pthread_cond_t done;
@@ -370,7 +370,7 @@ static void on_stat(int rc, const struct Stat *stat, const void *data) {
     const struct ticket *ticket = data;
     struct pipeline *p = ticket->pipeline;
     pthread_mutex_lock(&p->lock);
-    /* Each even request sets the data, the odd one behind it must see exactly that version. */
+    /* Each even request sets the data, and the next odd request must see exactly that version. */
     if (rc != ZOK) p->errors++;
     else if (stat->version != ticket->number / 2 + 1) p->disordered++;
     if (ticket->number != p->replies++) p->disordered++;
@@ -399,7 +399,7 @@ static void tour_pipeline(zhandle_t *zh) {
     IS(0, p.disordered);
 }
 
-/* A process that dies without closing its session leaves it for whoever knows its id and password. */
+/* If a process dies without closing its session, any client with the id and password can resume it. */
 static clientid_t orphan(void) {
     int ends[2];
     clientid_t id = {0};
@@ -473,7 +473,7 @@ int main(int argc, char **argv) {
     snprintf(root, sizeof root, "/tour-c-%d", (int)getpid());
     zoo_set_debug_level(ZOO_LOG_LEVEL_ERROR);
     setvbuf(stdout, NULL, _IOLBF, 0);
-    clientid_t left = orphan(); /* forks, so it comes before any thread */
+    clientid_t left = orphan(); /* forks, so it must run before any thread starts */
     struct ear ear = EAR;
     zhandle_t *zh = join(&ear, NULL);
     if (hears_state(&ear, ZOO_CONNECTED_STATE)) {

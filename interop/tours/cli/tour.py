@@ -1,16 +1,16 @@
-"""A tour of zkCli.sh, Debian's Java shell of ZooKeeper: its commands against a server, and what it prints.
-With CLI='quorate shell' in the environment it is a tour of that shell instead, which must print the same.
+"""A tour of zkCli.sh, Debian's build of ZooKeeper's shell: runs commands against a server and checks the output.
+With CLI='quorate shell' in the environment it tests that shell instead, which must print the same output.
 
-  tour.py HOST:PORT [3.8|3.9]            checks the file `session` beside this one, then commands given as arguments
-  tour.py --transcript HOST:PORT         prints the session as it went, for comparison with another server's
-  tour.py --record HOST:PORT             rewrites `session` with what this server, the reference, answers
+  tour.py HOST:PORT [3.8|3.9]            checks the file `session` in this directory, then commands given as arguments
+  tour.py --transcript HOST:PORT         prints the actual session, for comparison with another server's
+  tour.py --record HOST:PORT             rewrites `session` with the output from this reference server
 
-The session is one interactive run. In the file a line `> command` is typed, and the lines below it are what must
-be printed, in order, stdout and stderr together. `! TYPE PATH` waits for that watch event. `> 3.9 command` and
-`> 3.8 command` are typed for that release only, the one that the second argument names (3.9 without).
+The session is one interactive run. In the file, a line `> command` is typed, and the lines below it are the expected
+output, in order, with stdout and stderr combined. `! TYPE PATH` waits for that watch event. `> 3.9 command` and `> 3.8
+command` are typed only if the second argument names that release (3.9 by default).
 
-What differs between runs is masked: zxids and session ids as <hex>, dates as <date>; lists are sorted.
-The word /tour stands for a path of this run's own.
+Values that vary between runs are masked: zxids and session ids as <hex>, dates as <date>. Lists are sorted.
+/tour is replaced by a path that is unique to this run.
 """
 
 import difflib
@@ -30,10 +30,10 @@ from harness import Tally
 CLI = shlex.split(os.environ.get("CLI", "/usr/share/zookeeper/bin/zkCli.sh"))
 SESSION = Path(__file__).with_name("session")
 WAIT = 10
-# Of one width: some answers tell a place in the whole path.
+# The path has a fixed length, because some error messages give a position in the whole path.
 ROOT = f"/tour-cli-{os.getpid() % 100000:05}"
 
-# Typed behind each command; its answer, made by the client alone, ends that command's output.
+# Typed after each command. The client answers it locally, which marks the end of that command's output.
 MARK = "printwatches"
 MARK_ANSWER = re.compile(r"printwatches is (on|off)$")
 EVENT = re.compile(r"WatchedEvent state:(\w+) type:(\w+) path:(\S+)")
@@ -46,14 +46,14 @@ MASKS = (
 
 
 class Step(NamedTuple):
-    """A line that is typed, or an event that is awaited, and the lines that are printed."""
+    """A line to type or an event to wait for, and the resulting output."""
 
     line: str
     printed: list[str]
 
 
 class Play(NamedTuple):
-    """What a session gave, the events that nobody awaited, and the exit code."""
+    """The output of a session, its unexpected events, and the exit code."""
 
     went: list[Step]
     unheard: list[str]
@@ -63,17 +63,17 @@ class Play(NamedTuple):
 def masked(line: str) -> str:
     for pattern, instead in MASKS:
         line = pattern.sub(instead, line)
-    # Some lists come in the order of a hash table.
+    # Some lists are in hash table order.
     return "[" + ", ".join(sorted(line[1:-1].split(", "))) + "]" if re.fullmatch(r"\[.*\]", line) else line
 
 
 def is_chatter(line: str) -> bool:
-    """Lines that are the client's own: logging, its banner, the list of commands behind an error."""
+    """Whether the client itself produced a line: logging, the banner, or the command list after an error."""
     return line.startswith(("SLF4J:", "Connecting to", "Welcome to", "JLine support", "ZooKeeper -server", "\t"))
 
 
 class Shell:
-    """One interactive run: gives back what each command printed, watch events apart."""
+    """One interactive run. Returns each command's output separately from the watch events."""
 
     def __init__(self, hosts: str) -> None:
         command = [*CLI, "-server", hosts]
@@ -90,7 +90,8 @@ class Shell:
             event = EVENT.search(line)
             if event:
                 _, kind, path = event.groups()
-                # Session states come when they come; a command that needs them fails without.
+                # Session state events arrive at any time, so ignore them. A command that depends on one fails without
+                # it.
                 if kind != "None":
                     self.events.put(f"{kind} {masked(path)}")
             elif not is_chatter(line) and line not in ("", "WATCHER::"):
@@ -110,7 +111,7 @@ class Shell:
             try:
                 line = self.lines.get(timeout=WAIT)
             except queue.Empty:
-                return [*printed, "(nothing more came)"]
+                return [*printed, "(no more output)"]
             if line is None:
                 return [*printed, "(the shell ended)"]
             if MARK_ANSWER.match(line):
@@ -161,7 +162,7 @@ def play(hosts: str, wanted: list[Step]) -> Play:
             went.append(Step("! " + shell.event(), []))
         else:
             printed = shell.run(line[2:].replace("HOST:PORT", hosts))
-            if line == "> whoami":  # a heading, and a set in the order of a hash table
+            if line == "> whoami":  # a heading, then a set in hash table order
                 printed[1:] = sorted(printed[1:])
             went.append(Step(line, printed))
     code = shell.quit()
@@ -175,11 +176,11 @@ def text_of(steps: list[Step]) -> str:
     return "".join("".join(line + "\n" for line in (step.line, *step.printed)) for step in steps)
 
 
-# Debian's zkCli.sh is that of 3.8, where this usage had two flags less.
+# Debian's zkCli.sh is from 3.8, whose usage line has two fewer flags.
 OURS = {"> get": ["get [-s] [-w] [-b] [-x] path"]}
 
 
-# Commands given as arguments: what is typed, the exit code, stdout, and a line of stderr.
+# Commands given as arguments: the command, the exit code, stdout, and a line of stderr.
 ONCE = (
     ("create /tour x", 0, "", "Created /tour"),
     ("create /tour x", 1, "", "Node already exists: /tour"),
@@ -193,7 +194,7 @@ ONCE = (
     ("getAllChildrenNumber /tour", 0, "1", ""),
     ("-timeout 9000 -r get /tour", 0, "x", ""),
     ("-waitforconnection get /tour", 0, "x", ""),
-    # Within a chroot its paths are what is typed and what is printed.
+    # With a chroot, both input and output paths are relative to it.
     ("-server HOST:PORT/tour ls /", 0, "[seq0000000000]", ""),
     ("-server HOST:PORT/tour create /in y", 0, "", "Created /in"),
     ("-server HOST:PORT/tour get /none", 1, "", "Node does not exist: /none"),
@@ -202,7 +203,7 @@ ONCE = (
     ("ls /tour", 1, "", "Node does not exist: /tour"),
 )
 
-# Lines from a pipe, and the exit code that they leave: that of the last command before the end.
+# Piped input, and the expected exit code, which is that of the last command.
 PIPED = (
     ("ls /none", 1),
     ("ls /none\nls /", 0),
@@ -248,7 +249,7 @@ def check(hosts: str, release: str) -> int:
         for line in difflib.unified_diff(*sides, "want", "got", lineterm="", n=9):
             print("     " + line)
     if played.unheard or played.code != 0:
-        tally.fail(f"at the end: exit code {played.code}, events that nobody awaited: {played.unheard}")
+        tally.fail(f"at the end: exit code {played.code}, unexpected events: {played.unheard}")
     print(tally)
     return 1 if tally.failed else 0
 
@@ -274,7 +275,7 @@ def record(hosts: str) -> int:
 
 def transcript(hosts: str) -> int:
     went, unheard, code = play(hosts, steps(SESSION.read_text(), "3.9"))
-    print(text_of(went) + f"events that nobody awaited: {unheard}\nexit code: {code}")
+    print(text_of(went) + f"unexpected events: {unheard}\nexit code: {code}")
     return 0
 
 

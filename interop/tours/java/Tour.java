@@ -2,9 +2,9 @@
 //
 //   java -cp ZOOKEEPER_JARS Tour.java HOST:PORT [3.8|3.9]
 //
-// Prints every check that fails and, last, "N passed, M failed"; exits 0 only if none failed. Everything it
-// creates lies under /tour-java-<time>. It expects a server with the defaults: tickTime 2000, no TTL nodes, no
-// reconfiguration, quotas that only warn.
+// Prints every failed check and then "N passed, M failed". Exits 0 only if no check failed. All znodes are created
+// under /tour-java-<time>. The tour expects a server with default settings: tickTime 2000, no TTL nodes, no
+// reconfiguration, and quotas that only warn.
 
 import java.io.IOException;
 import java.io.InputStream;
@@ -85,9 +85,9 @@ public class Tour {
         }
     }
 
-    // ---- what is used by the stops
+    // ---- helpers
 
-    /** A watcher that keeps what it hears: session states apart from watch events. */
+    /** A watcher that records session states and watch events separately. */
     static class Ear implements Watcher {
         final BlockingQueue<String> events = new LinkedBlockingQueue<>();
         final BlockingQueue<KeeperState> states = new LinkedBlockingQueue<>();
@@ -113,14 +113,14 @@ public class Tour {
             same(want, got, "state");
         }
 
-        /** A sync behind the change, answered, means that its event would have been here. */
+        /** Once a sync after the change has completed, any event for that change must have arrived. */
         void hearsNothingMore(ZooKeeper zk) throws Exception {
             sync(zk);
             same(null, events.poll(), "event after the last");
         }
     }
 
-    /** A relay to the server whose connections the tour cuts. */
+    /** A TCP proxy to the server, whose connections the tour can cut. */
     static class Relay implements AutoCloseable {
         final ServerSocket listener = new ServerSocket(0, 16, InetAddress.getLoopbackAddress());
         final List<Socket> sockets = new ArrayList<>();
@@ -167,7 +167,7 @@ public class Tour {
                 try {
                     work.run();
                 } catch (IOException cut) {
-                    // A cut connection is what this relay is for.
+                    // Expected: this proxy exists to have its connections cut.
                 }
             });
             thread.setDaemon(true);
@@ -217,13 +217,13 @@ public class Tour {
         check(done.await(WAIT_S, TimeUnit.SECONDS), "sync answered");
     }
 
-    // ---- the stops
+    // ---- the parts of the tour
 
     static void tourNodes(ZooKeeper zk) throws Exception {
         make(zk, at("n"));
         fails(Code.NODEEXISTS, () -> make(zk, at("n")));
         fails(Code.NONODE, () -> make(zk, at("no/parent")));
-        same(null, zk.exists(at("none"), false), "exists of nothing");
+        same(null, zk.exists(at("none"), false), "exists of a missing node");
         Stat stat = new Stat();
         same(at("n/c"), zk.create(at("n/c"), null, Ids.OPEN_ACL_UNSAFE, CreateMode.CONTAINER, stat), "container");
         same(0L, stat.getEphemeralOwner(), "owner of a container");
@@ -270,15 +270,15 @@ public class Tour {
             e.getResults().forEach(r -> codes.add(((OpResult.ErrorResult) r).getErr()));
             same(List.of(0, Code.BADVERSION.intValue(), Code.RUNTIMEINCONSISTENCY.intValue()), codes, "its results");
         }
-        same("c", new String(zk.getData(at("m"), false, null), StandardCharsets.UTF_8), "nothing of it happened");
+        same("c", new String(zk.getData(at("m"), false, null), StandardCharsets.UTF_8), "the multi had no effect");
         results = zk.transaction().check(at("m"), 1).delete(at("m"), 1).commit();
         same(2, results.size(), "results of a transaction");
         same(null, zk.exists(at("m"), false), "deleted by a transaction");
         results = zk.multi(List.of(Op.getData(at("n")), Op.getData(at("none")), Op.getChildren(at("n"))));
         byte[] read = ((OpResult.GetDataResult) results.get(0)).getData();
         same("two", new String(read, StandardCharsets.UTF_8), "multi read");
-        same(Code.NONODE.intValue(), ((OpResult.ErrorResult) results.get(1)).getErr(), "a read of nothing");
-        same(2, ((OpResult.GetChildrenResult) results.get(2)).getChildren().size(), "the reads behind it go on");
+        same(Code.NONODE.intValue(), ((OpResult.ErrorResult) results.get(1)).getErr(), "a read of a missing node");
+        same(2, ((OpResult.GetChildrenResult) results.get(2)).getChildren().size(), "later reads still run");
     }
 
     static void tourPersistentWatches(ZooKeeper zk, ZooKeeper other, Ear ear) throws Exception {
@@ -330,15 +330,15 @@ public class Tour {
         ear.hears(EventType.ChildWatchRemoved, at("o"));
         zk.removeWatches(at("o"), ear, Watcher.WatcherType.Data, false);
         ear.hears(EventType.DataWatchRemoved, at("o"));
-        // The event leaves before the reply of the write that caused it, also on the writer's own connection.
+        // The event is sent before the reply to the write that caused it, even on the writer's own connection.
         zk.getData(at("o"), ear, null);
         BlockingQueue<String> before = new LinkedBlockingQueue<>();
         zk.setData(at("o"), null, -1, (rc, path, ctx, stat) -> before.add(String.valueOf(ear.events.peek())), null);
-        same("NodeDataChanged " + at("o"), before.poll(WAIT_S, TimeUnit.SECONDS), "heard before the reply");
+        same("NodeDataChanged " + at("o"), before.poll(WAIT_S, TimeUnit.SECONDS), "event before the reply");
         ear.hears(EventType.NodeDataChanged, at("o"));
     }
 
-    /** What changed while the connection was down is told on return; what did not change stays watched. */
+    /** Changes made during a disconnection are reported after the reconnect. Unchanged nodes stay watched. */
     static void tourReconnect(ZooKeeper other) throws Exception {
         Ear ear = new Ear();
         for (String name : List.of("r", "r/data", "r/gone", "r/kids", "r/kids/old", "r/kept", "r/tree")) {
@@ -367,7 +367,7 @@ public class Tour {
             TreeSet<String> heard = new TreeSet<>();
             ear.events.drainTo(heard);
             same(new TreeSet<>(List.of("NodeDataChanged " + at("r/data"), "NodeDeleted " + at("r/gone"),
-                "NodeCreated " + at("r/born"), "NodeChildrenChanged " + at("r/kids"))), heard, "told on return");
+                "NodeCreated " + at("r/born"), "NodeChildrenChanged " + at("r/kids"))), heard, "events on reconnect");
             other.setData(at("r/kept"), null, -1);
             ear.hears(EventType.NodeDataChanged, at("r/kept"));
             make(other, at("r/tree/seen"));
@@ -379,7 +379,7 @@ public class Tour {
         }
     }
 
-    /** The stat of the root, through one lost connection if need be. */
+    /** The stat of the root, retried once after a connection loss. */
     static Stat settled(ZooKeeper zk) throws Exception {
         try {
             return zk.exists("/", false);
@@ -406,12 +406,12 @@ public class Tour {
         ZooKeeper forged = new ZooKeeper(hosts, TIMEOUT_MS, forger, zk.getSessionId(), new byte[16]);
         forger.comesTo(KeeperState.Expired);
         forged.close();
-        check(settled(zk) != null, "a forged password costs the owner its connection at most");
+        check(settled(zk) != null, "a forged password at most disconnects the owner");
         for (int[] row : new int[][] {{1000, 4000}, {9000, 9000}, {3_600_000, 40_000}}) {
             Ear ear = new Ear();
             ZooKeeper timed = new ZooKeeper(hosts, row[0], ear);
             ear.comesTo(KeeperState.SyncConnected);
-            same(row[1], timed.getSessionTimeout(), "timeout asked as " + row[0]);
+            same(row[1], timed.getSessionTimeout(), "timeout requested as " + row[0]);
             timed.close();
         }
     }
@@ -438,9 +438,9 @@ public class Tour {
         fails(Code.BADVERSION, () -> zk.setACL(at("a"), ip, 0));
         same("s", new String(other.getData(at("a"), false, null), StandardCharsets.UTF_8), "read by address");
         fails(Code.NOAUTH, () -> other.setData(at("a"), null, -1));
-        // Who may read the list but neither write it nor the node sees no digests.
+        // A client that may read the ACL, but may change neither the ACL nor the node, sees no digests.
         List<ACL> seen = other.getACL(at("a"), new Stat());
-        same(new Id("digest", "owner:x"), seen.get(1).getId(), "digest as a stranger sees it");
+        same(new Id("digest", "owner:x"), seen.get(1).getId(), "digest as another user sees it");
         fails(Code.NOAUTH, () -> make(zk, at("a/k")));
         List<String> who = new ArrayList<>();
         for (ClientInfo info : zk.whoAmI()) {
@@ -479,7 +479,7 @@ public class Tour {
         same(6L, used(zk, path).getBytes(), "bytes after a delete");
         check(zk.exists(Quotas.limitPath(path), false) != null, "limits are a node");
         check(DelQuotaCommand.delQuota(zk, path, null), "quota deleted");
-        same(null, zk.exists(Quotas.limitPath(path), false), "limits are gone");
+        same(null, zk.exists(Quotas.limitPath(path), false), "limits are deleted");
     }
 
     static void tourRest(ZooKeeper zk) throws Exception {
@@ -528,7 +528,7 @@ public class Tour {
                 stop.run();
             } catch (Exception e) {
                 failed++;
-                System.out.println("FAIL a stop of the tour ended early: " + e);
+                System.out.println("FAIL a part of the tour ended early: " + e);
                 Arrays.stream(e.getStackTrace()).filter(frame -> frame.getClassName().equals("Tour"))
                     .forEach(frame -> System.out.println("     " + frame));
             }

@@ -2,8 +2,8 @@
 
   tour.py HOST:PORT [3.8|3.9]
 
-Prints every check that fails and, last, "N passed, M failed"; exits 0 only if none failed. Everything it creates
-lies under /tour-kazoo-<pid>, which is the chroot of its clients.
+Prints every failed check and then "N passed, M failed". Exits 0 only if no check failed. All znodes are created under
+/tour-kazoo-<pid>, which is the chroot of the clients.
 """
 
 import contextlib
@@ -50,13 +50,13 @@ def stat_of(client: KazooClient, path: str) -> ZnodeStat:
 
 
 def session_of(client: KazooClient) -> tuple[int, bytes]:
-    """Its id and its password."""
+    """The session's id and password."""
     assert client.client_id, "the client has no session"
     return client.client_id
 
 
 def has_children(client: KazooClient, path: str, count: int) -> threading.Event:
-    """An event that is set once the node has so many children."""
+    """An event that is set once the node has this many children."""
     reached = threading.Event()
 
     def look(names: list[str]) -> None:
@@ -74,7 +74,7 @@ def event_of(events: queue.Queue[TreeEvent]) -> tuple[int, str | None]:
 
 
 class Tour:
-    """Clients with a chroot of their own; each method tour_* checks a part of the API."""
+    """Clients with their own chroot. Each tour_* method checks one part of the API."""
 
     def __init__(self, hosts: str, release: str) -> None:
         self.hosts, self.release = hosts, release
@@ -146,7 +146,7 @@ class Tour:
         same(None, zk.exists("/n/k"), "deleted")
         same("/n", zk.sync("/n"), "sync")
         zk.delete("/a", recursive=True)
-        same(None, zk.exists("/a"), "deleted with all below")
+        same(None, zk.exists("/a"), "recursive delete")
 
     def tour_pipelining(self, zk: KazooClient, other: KazooClient) -> None:
         zk.create("/pipe")
@@ -156,7 +156,7 @@ class Tour:
 
     def tour_watches(self, zk: KazooClient, other: KazooClient) -> None:
         heard: queue.Queue[WatchedEvent] = queue.Queue()
-        same(None, zk.exists("/w", watch=heard.put), "exists of nothing")
+        same(None, zk.exists("/w", watch=heard.put), "exists of a missing node")
         other.create("/w")
         same(("CREATED", "/w"), heard.get(timeout=WAIT)[0::2], "created")
         zk.get("/w", watch=heard.put)
@@ -200,7 +200,7 @@ class Tour:
             with fails(errors.NoAuthError):
                 attempt()
         if self.release == "3.8":
-            same(1, stat_of(other, "/acl").data_length, "stat by a stranger")
+            same(1, stat_of(other, "/acl").data_length, "stat by another user")
         else:
             with fails(errors.NoAuthError):
                 other.exists("/acl")
@@ -232,9 +232,9 @@ class Tour:
         same(
             [errors.RolledBackError, errors.BadVersionError, errors.RuntimeInconsistency],
             [type(result) for result in bad.commit()],
-            "results of a failing one",
+            "results of a failed transaction",
         )
-        same(b"b", zk.get("/t")[0], "nothing of it happened")
+        same(b"b", zk.get("/t")[0], "the transaction had no effect")
 
     def tour_lock_and_election(self, zk: KazooClient, other: KazooClient) -> None:
         mine, hers = zk.Lock("/lock", "me"), other.Lock("/lock", "her")
@@ -243,10 +243,10 @@ class Tour:
         got: queue.Queue[bool] = queue.Queue()
         waiter = threading.Thread(target=lambda: got.put(hers.acquire(timeout=WAIT)))
         waiter.start()
-        same(True, has_children(zk, "/lock", 2).wait(WAIT), "a contender in line")
+        same(True, has_children(zk, "/lock", 2).wait(WAIT), "a contender is queued")
         same(["me", "her"], mine.contenders(), "contenders")
         mine.release()
-        same(True, got.get(timeout=WAIT), "passed on")
+        same(True, got.get(timeout=WAIT), "the lock is handed over")
         waiter.join()
         hers.release()
 
@@ -263,7 +263,7 @@ class Tour:
         one = threading.Thread(target=first.run, args=(lead, "1", hold, done[0]))
         one.start()
         zk.ensure_path("/election")
-        same(True, has_children(zk, "/election", 1).wait(WAIT), "one stands")
+        same(True, has_children(zk, "/election", 1).wait(WAIT), "one candidate")
         two = threading.Thread(target=second.run, args=(lead, "2", hold, done[1]))
         two.start()
         hold.set()
@@ -314,7 +314,7 @@ class Tour:
         for thread in pair:
             thread.join(WAIT)
         told = [entered.get(timeout=WAIT) for _ in range(4)]
-        same([True, True, False, False], told, "nobody leaves before both are in")
+        same([True, True, False, False], told, "neither leaves before both have entered")
 
         def count(client: KazooClient) -> None:
             counter = client.Counter("/counter")
@@ -332,7 +332,7 @@ class Tour:
         there.join()
         same(["her", "me"], sorted(here), "a party")
         there.leave()
-        same(["me"], list(here), "and who stays")
+        same(["me"], list(here), "the remaining party member")
 
     def tour_cache_and_partitioner(self, zk: KazooClient, other: KazooClient) -> None:
         zk.ensure_path("/cache/a")
@@ -345,13 +345,13 @@ class Tour:
             seen.add(event_of(events))
         same(True, {(TreeEvent.NODE_ADDED, "/cache"), (TreeEvent.NODE_ADDED, "/cache/a")} <= seen, "cached")
         other.set("/cache/a", b"x")
-        same((TreeEvent.NODE_UPDATED, "/cache/a"), event_of(events), "cache heard a set")
+        same((TreeEvent.NODE_UPDATED, "/cache/a"), event_of(events), "cache saw a set")
         other.delete("/cache/a")
-        same((TreeEvent.NODE_REMOVED, "/cache/a"), event_of(events), "cache heard a delete")
+        same((TreeEvent.NODE_REMOVED, "/cache/a"), event_of(events), "cache saw a delete")
         cache.close()
         partitioner = zk.SetPartitioner("/parts", set=("1", "2", "3"), time_boundary=0.1)
         partitioner.wait_for_acquire(WAIT)
-        same(["1", "2", "3"], sorted(partitioner), "all partitions for the only one")
+        same(["1", "2", "3"], sorted(partitioner), "all partitions for the only member")
         partitioner.finish()
 
     def tour_sessions(self, zk: KazooClient, other: KazooClient) -> None:
@@ -365,7 +365,7 @@ class Tour:
         gone = threading.Event()
         zk.exists("/mine", watch=lambda _: gone.set())
         heir.stop()
-        same(True, gone.wait(WAIT), "its ephemeral goes with it")
+        same(True, gone.wait(WAIT), "its ephemeral is deleted with it")
         seen: list[str] = []
         while KazooState.LOST not in seen:
             seen.append(states.get(timeout=WAIT))
@@ -380,7 +380,7 @@ class Tour:
 def main(arguments: list[str]) -> int:
     if len(arguments) not in (1, 2):
         sys.exit("usage: tour.py HOST:PORT [3.8|3.9]")
-    logging.disable()  # the client warns of the connection that a stop of the tour takes from it
+    logging.disable()  # the client warns when the tour takes over its session
     Tour(arguments[0], arguments[1] if len(arguments) == 2 else "3.9").run()
     print(tally)
     return 1 if tally.failed else 0

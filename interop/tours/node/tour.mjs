@@ -2,8 +2,8 @@
 //
 //   tour.mjs HOST:PORT [3.8|3.9]
 //
-// Prints every check that fails and, last, "N passed, M failed"; exits 0 only if none failed. Everything it
-// creates lies under /tour-node-<pid>. The client is found by `run` beside this file.
+// Prints every failed check and then "N passed, M failed". Exits 0 only if no check failed. All znodes are created
+// under /tour-node-<pid>. The script `run` in this directory locates the client.
 
 import { createRequire } from 'node:module';
 import { isDeepStrictEqual, promisify } from 'node:util';
@@ -37,7 +37,7 @@ async function fails(code, work, what) {
   }
 }
 
-/** The next of what a callback is given; it fails after a while. */
+/** The next value passed to a callback. Fails after a timeout. */
 class Heard {
   #queue = [];
   #waiting = [];
@@ -64,7 +64,7 @@ class Heard {
   }
 }
 
-/** The client's calls as promises; those that give data and stat give both. */
+/** The client's methods as promises. Methods that return data and a stat resolve to both. */
 class Session {
   static async open(options) {
     const client = zookeeper.createClient(hosts, options);
@@ -133,7 +133,7 @@ async function tourWatches(zk, other) {
     const got = await heard.next();
     return got && [got.getType(), got.getPath()];
   };
-  same(null, (await zk.exists(path, heard.tell)) ?? null, 'exists of nothing');
+  same(null, (await zk.exists(path, heard.tell)) ?? null, 'exists of a missing node');
   await other.create(path);
   same([Event.NODE_CREATED, path], await event(), 'created');
   await zk.getData(path, heard.tell);
@@ -147,7 +147,7 @@ async function tourWatches(zk, other) {
   await other.remove(path + '/k');
   same([Event.NODE_DELETED, path + '/k'], await event(), 'deleted');
   await zk.exists(path);
-  same(0, heard.count, 'nothing more heard');
+  same(0, heard.count, 'no further events');
 }
 
 async function tourAcl(other) {
@@ -158,15 +158,15 @@ async function tourAcl(other) {
   const [acls] = await zk.getACL(path);
   same([[Permission.ALL, 'digest', 'owner:Vj++wdU3sMAbt+g9TyKj1BT+usI=']],
     acls.map((acl) => [acl.permission, acl.id.scheme, acl.id.id]), 'auth became digest');
-  await fails(Exception.NO_AUTH, other.getData(path), 'read by a stranger');
-  await fails(Exception.NO_AUTH, other.getChildren(path), 'list by a stranger');
-  await fails(Exception.NO_AUTH, other.setData(path, Buffer.from('y')), 'set by a stranger');
-  if (release === '3.8') same(1, (await other.exists(path)).dataLength, 'stat by a stranger');
-  else await fails(Exception.NO_AUTH, other.exists(path), 'stat by a stranger');
+  await fails(Exception.NO_AUTH, other.getData(path), 'read by another user');
+  await fails(Exception.NO_AUTH, other.getChildren(path), 'list by another user');
+  await fails(Exception.NO_AUTH, other.setData(path, Buffer.from('y')), 'set by another user');
+  if (release === '3.8') same(1, (await other.exists(path)).dataLength, 'stat by another user');
+  else await fails(Exception.NO_AUTH, other.exists(path), 'stat by another user');
   const readable = [new ACL(Permission.READ, new Id('world', 'anyone'))];
   same(1, (await zk.setACL(path, readable, 0)).aversion, 'aversion');
   same('x', (await other.getData(path))[0].toString(), 'read by anyone');
-  await fails(Exception.NO_AUTH, zk.setData(path, Buffer.from('y')), 'set by nobody');
+  await fails(Exception.NO_AUTH, zk.setData(path, Buffer.from('y')), 'set without permission');
   const unknown = [new ACL(Permission.ALL, new Id('nosuch', 'x'))];
   await fails(Exception.INVALID_ACL, zk.create(root + '/bad', undefined, unknown), 'unknown scheme');
   await zk.close();
@@ -183,7 +183,7 @@ async function tourTransactions(zk) {
   same('b', (await zk.getData(path))[0].toString(), 'its data');
   const bad = zk.client.transaction().setData(path, Buffer.from('lost')).check(path, 9).remove(path);
   await fails(Exception.BAD_VERSION, commit(bad), 'a failing transaction');
-  same('b', (await zk.getData(path))[0].toString(), 'nothing of it happened');
+  same('b', (await zk.getData(path))[0].toString(), 'the transaction had no effect');
 }
 
 async function tourSessions(zk) {
@@ -194,8 +194,8 @@ async function tourSessions(zk) {
   const heard = new Heard();
   await zk.exists(path, heard.tell);
   await short.close();
-  same(Event.NODE_DELETED, (await heard.next())?.getType(), 'an ephemeral goes with its session');
-  // Replies come in the order of the requests.
+  same(Event.NODE_DELETED, (await heard.next())?.getType(), 'an ephemeral is deleted with its session');
+  // Replies arrive in request order.
   const request = async (i) => {
     const stat = await (i % 2 ? zk.exists(root) : zk.setData(root, Buffer.from('y'), i / 2));
     return stat.version;
@@ -219,7 +219,7 @@ for (const stop of [tourNodes, tourWatches, (_, other) => tourAcl(other), tourTr
     await stop(zk, other);
   } catch (error) {
     failed++;
-    console.log('FAIL a stop of the tour ended early:', error);
+    console.log('FAIL a part of the tour ended early:', error);
   }
 }
 await sweep(zk, root);

@@ -1,9 +1,9 @@
-"""quorate shell at a server that has lost its quorum: with -r it reads there, without it does not.
+"""Tests `quorate shell` against a server that has lost its quorum: reads succeed with -r, and fail without it.
 
   CLI='target/debug/quorate shell' readonly.py
 
-Starts a Java server of its own, one of three that are not there, in read-only mode. Its sessions must be local: 3.8.0
-refuses all others in that mode.
+Starts one ZooKeeper server of a three-member ensemble, in read-only mode. It must use local sessions, because 3.8.0
+rejects all other sessions in that mode.
 """
 
 import os

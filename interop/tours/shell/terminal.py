@@ -2,7 +2,7 @@
 
   CLI='target/debug/quorate shell' terminal.py HOST:PORT
 
-Plays a person at a pseudo-terminal: types, and waits for what must appear. Exits 0 only if all of it did.
+Simulates a user on a pseudo-terminal: types, and waits for the expected output. Exits 0 only if all of it appeared.
 """
 
 import os
@@ -27,7 +27,7 @@ ESCAPES = re.compile(r"\x1b\[[0-9;?]*[a-zA-Z]")
 
 
 class Terminal:
-    """The shell, and a person in front of it."""
+    """The shell on a pseudo-terminal."""
 
     def __init__(self, hosts: str, home: Path, **environment: str) -> None:
         self.hosts, self.home = hosts, home
@@ -36,14 +36,14 @@ class Terminal:
             os.environ.pop("NO_COLOR", None)
             os.environ.update(HOME=str(home), TERM="xterm", **environment)
             os.execvp(CLI[0], [*CLI, "-server", hosts])
-        # What is not waited for yet, and all that came.
+        # The output that has not been matched yet, and all output.
         self.raw = self.seen = ""
 
     def type(self, text: str) -> None:
         os.write(self.fd, text.encode())
 
     def wait_for(self, pattern: str) -> None:
-        """Takes the screen's text up to the pattern's end; escapes do not count."""
+        """Consumes the output up to the end of the pattern, ignoring escape sequences."""
         deadline = time.monotonic() + WAIT
         while True:
             plain = ESCAPES.sub("", self.raw)
@@ -58,7 +58,7 @@ class Terminal:
                 raise AssertionError(f"ended before {pattern!r}, the screen has {plain!r}")
 
     def read(self) -> bool:
-        """False at the end."""
+        """Returns False at the end of the output."""
         try:
             came = os.read(self.fd, 65536).decode(errors="replace")
         except OSError:
@@ -82,7 +82,7 @@ def once(hosts: str, *words: str) -> None:
 
 
 def connected(terminal: Terminal) -> None:
-    """The first prompt may come before the session does; an empty line asks for another."""
+    """The first prompt may appear before the session is established. An empty line requests another prompt."""
     terminal.wait_for("Welcome to ZooKeeper!")
     terminal.wait_for(r"state:SyncConnected type:None")
     terminal.type("\r")
@@ -178,7 +178,7 @@ def another_run_has_the_history_and_no_colours_if_none_are_wanted(former: Termin
     terminal.type("get /none\r")
     terminal.wait_for("Node does not exist: /none")
     terminal.prompt()
-    # The line before it is of the run before: what follows `addauth` there.
+    # The previous history entry is from the earlier run: the command after `addauth`.
     terminal.type(UP + UP + "\r")
     terminal.wait_for(rf"deleteall {ROOT}\r")
     terminal.wait_for(rf"Node does not exist: {ROOT}")
@@ -215,7 +215,7 @@ def main(arguments: list[str]) -> int:
                 tally.passed += 1
             except AssertionError as error:
                 tally.fail(f"{check.__name__}: {error}")
-                break  # each check goes on where the one before it ended
+                break  # each check depends on the state that the previous one left
     print(tally)
     return 1 if tally.failed else 0
 

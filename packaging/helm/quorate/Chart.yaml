@@ -1,6 +1,6 @@
 apiVersion: v2
 name: quorate
-description: An ensemble of Quorate servers, for ZooKeeper's clients
+description: A ZooKeeper-compatible ensemble of Quorate servers
 type: application
 version: 0.1.0
 appVersion: 0.1.0

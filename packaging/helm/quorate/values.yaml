@@ -8,11 +8,11 @@ imagePullSecrets: []
 
 # The number of pods.
 replicas: 3
-# The number of server lines in zoo.cfg; 0 for as many as there are pods.
+# The number of server lines in zoo.cfg; 0 means one per pod.
 servers: 0
 # zab, raft, paxos or totem. Existing data needs `quorate migrate` before this can change.
 engine: zab
-# Further keys of zoo.cfg. They override the chart's.
+# Additional zoo.cfg keys. They override the chart's.
 config: {}
 
 # Names of Secrets with tls.crt, tls.key and ca.crt, as cert-manager writes them.
@@ -21,13 +21,13 @@ tls:
   clientSecret: ""
   # need, want or none
   clientAuth: need
-  # Whether port 2181 stays open beside it.
+  # Whether the plaintext port 2181 also stays open.
   keepPlainPort: false
-  # Any certificate of this CA can join the ensemble, so it should not be the CA of the clients.
+  # Any certificate from this CA can join the ensemble, so do not use the clients' CA.
   memberSecret: ""
 
-# The name of a Secret whose key `token` is required at the admin and metrics ports. The admin
-# commands `snapshot` and `restore` are off without it.
+# The name of a Secret whose key `token` is required on the admin and metrics ports. Without it, the
+# admin commands `snapshot` and `restore` are disabled.
 tokenSecret: ""
 
 storage:

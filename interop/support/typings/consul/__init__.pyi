@@ -53,7 +53,7 @@ class _Key(TypedDict):
     ModifyIndex: int
 
 class _KV:
-    # None in place of the key if there is no such one.
+    # Returns None instead of the entry if the key does not exist.
     @overload
     def get(self, key: str, index: str | None = None, wait: str | None = None) -> tuple[str, _Key]: ...
     @overload

@@ -1,1 +1,1 @@
-"""Types of kazoo, which has none of its own: the part that interop/tours/kazoo uses."""
+"""Type stubs for the parts of kazoo that interop/tours/kazoo uses. kazoo has none of its own."""

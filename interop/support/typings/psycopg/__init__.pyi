@@ -1,4 +1,4 @@
-"""Types of psycopg: the part that interop/transactions uses."""
+"""Type stubs for the parts of psycopg that interop/transactions uses."""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,4 @@
-"""Types of PyMySQL, which has none of its own: the part that interop/transactions uses."""
+"""Type stubs for the parts of PyMySQL that interop/transactions uses. PyMySQL has none of its own."""
 
 from collections.abc import Sequence
 from types import TracebackType

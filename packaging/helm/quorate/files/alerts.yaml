@@ -7,19 +7,19 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} is unreachable"
       - alert: QuorateNoLeader
         expr: count by (job) (quorum_size{job=~".*quorate.*"}) unless on (job) synced_followers
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.job }} has no leader, and takes no writes"
+          summary: "{{ $labels.job }} has no leader, and accepts no writes"
       - alert: QuorateVoterNotSynced
         expr: synced_followers{job=~".*quorate.*"} < quorum_size - 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "A voter of {{ $labels.job }} is down or behind: do not restart another one"
+          summary: "A voter of {{ $labels.job }} is down or lagging: do not restart another one"
       - alert: QuorateDataDiffers
         expr: digest_mismatches_count{job=~".*quorate.*"} > 0
         labels: {severity: critical}
@@ -30,7 +30,7 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has other settings than its peers: mntr names them"
+          summary: "{{ $labels.instance }} has different settings from its peers: mntr lists them"
       - alert: QuorateSlowDisk
         expr: rate(fsynctime_sum{job=~".*quorate.*"}[5m]) / rate(fsynctime_count[5m]) > 100
         for: 10m

@@ -1,4 +1,4 @@
-{{/* Short enough for the label that Kubernetes makes of a StatefulSet's name and revision. */}}
+{{/* Short enough for the label that Kubernetes derives from a StatefulSet's name and revision. */}}
 {{- define "quorate.name" -}}
 {{- $name := .Release.Name }}
 {{- if not (contains .Chart.Name $name) }}{{ $name = printf "%s-%s" $name .Chart.Name }}{{ end }}

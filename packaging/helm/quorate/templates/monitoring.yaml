@@ -11,7 +11,7 @@ spec:
   endpoints:
     - port: metrics
       interval: {{ .Values.serviceMonitor.interval }}
-      # The alerts tell ensembles apart by their job, and find them by this word in it.
+      # The alerts distinguish ensembles by job, and select the jobs whose name contains this word.
       relabelings:
         - targetLabel: job
           replacement: quorate/{{ .Release.Namespace }}/{{ .Release.Name }}

@@ -8,9 +8,9 @@ metadata:
 spec:
   serviceName: {{ $name }}-peers
   replicas: {{ .Values.replicas }}
-  # All pods start at once, since none is ready without a quorum. Updates still go one by one.
+  # All pods start in parallel, since none is ready without a quorum. Updates are still rolling.
   podManagementPolicy: Parallel
-  # A member serves a moment before it has its vote back.
+  # A restarted member serves clients shortly before it may vote again.
   minReadySeconds: 10
   selector:
     matchLabels: {{- include "quorate.selector" . | nindent 6 }}
@@ -23,7 +23,7 @@ spec:
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
       automountServiceAccountToken: false
-      # A stop waits for a snapshot that is being written.
+      # Shutdown waits for a snapshot in progress.
       terminationGracePeriodSeconds: 120
       imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
       nodeSelector: {{ toJson .Values.nodeSelector }}
