@@ -6,14 +6,14 @@ mod admission;
 mod bad_input;
 mod chaos;
 mod connectivity;
+#[expect(clippy::wildcard_enum_match_arm, reason = "only a few message kinds matter here")]
+mod harness;
 mod histories;
 mod leaders;
 mod members;
 mod order;
 mod priorities;
 mod reads;
-#[expect(clippy::wildcard_enum_match_arm, reason = "only a few message kinds matter here")]
-mod room;
 mod scripts;
 mod states;
 mod storage;
@@ -25,7 +25,7 @@ use crate::run::Run;
 use crate::value::{Payload, Value};
 use base::{NodeId, Zxid};
 use broadcast::LinkId;
-use room::{Room, item};
+use harness::{Cluster, item};
 
 const fn ballot(round: u64, node: u64) -> Ballot {
     Ballot { round, node: NodeId(node) }
@@ -45,23 +45,20 @@ fn accept(chosen: u64, ballot: Ballot, first: u64, values: Vec<Value>) -> Messag
 }
 
 /// Member 1 of three; the test plays the others.
-fn alone() -> Room {
-    let mut room = Room::empty(&[1, 2, 3], &[]);
-    [2, 3].into_iter().for_each(|id| room.play(id));
-    room.start(1);
-    room
+fn alone() -> Cluster {
+    sim_kit::cluster::scenarios::alone()
 }
 
 /// Member 2, which the test plays, leads in this ballot and has member 1 take over.
-fn hand_over(room: &mut Room, ballot: Ballot) -> LinkId {
-    let link = room.dial_as(2, 1);
-    room.say(2, link, &Message::HandOver { ballot });
+fn hand_over(cluster: &mut Cluster, ballot: Ballot) -> LinkId {
+    let link = cluster.dial_as(2, 1);
+    cluster.send(2, link, &Message::HandOver { ballot });
     link
 }
 
 /// The values that member 1 sends to one that the test plays, each with its slot.
-fn proposed(room: &mut Room, id: u64) -> Vec<(u64, Value)> {
-    let runs = room.asked_of(id, 1).into_iter().filter_map(|message| {
+fn proposed(cluster: &mut Cluster, id: u64) -> Vec<(u64, Value)> {
+    let runs = cluster.requests_from(id, 1).into_iter().filter_map(|message| {
         let Message::Accept { run, .. } = message else { return None };
         Some(run)
     });

@@ -9,6 +9,8 @@ mod crashes;
 mod defects;
 mod discovery;
 mod election;
+#[expect(clippy::wildcard_enum_match_arm, reason = "it looks at a few of many events")]
+mod harness;
 mod identity;
 mod masters;
 mod observers;
@@ -17,12 +19,11 @@ mod oracle;
 mod pending;
 mod reads;
 mod reconfiguration;
-#[expect(clippy::wildcard_enum_match_arm, reason = "it looks at a few of many events")]
-mod room;
 mod scripts;
 mod synchronization;
 
 use base::Zxid;
+use sim_kit::cluster::ms;
 
 /// A zxid as a number.
 const fn z(epoch: i64, counter: i64) -> i64 {
@@ -32,9 +33,4 @@ const fn z(epoch: i64, counter: i64) -> i64 {
 /// A zxid.
 const fn at(epoch: i64, counter: i64) -> Zxid {
     Zxid(z(epoch, counter))
-}
-
-/// Milliseconds.
-const fn ms(ms: u64) -> std::time::Duration {
-    std::time::Duration::from_millis(ms)
 }

@@ -53,6 +53,13 @@ impl<R> WriteBuffer<R> {
         self.pending.drain(..count).map(|(_, record)| record).collect()
     }
 
+    /// Syncs the oldest `count` pending records, or all if there are fewer. Returns them.
+    pub fn sync_oldest(&mut self, count: usize) -> Vec<(Lsn, R)> {
+        let synced: Vec<_> = self.pending.drain(..count.min(self.pending.len())).collect();
+        self.durable = synced.last().map_or(self.durable, |(lsn, _)| *lsn);
+        synced
+    }
+
     /// Cuts the power. Returns the first `kept` pending records, which reached the disk anyway.
     pub fn crash(&mut self, kept: usize) -> Vec<R> {
         std::mem::take(self).pending.into_iter().take(kept).map(|(_, record)| record).collect()

@@ -12,6 +12,7 @@
 //! | [`Simulation`] | stepping a simulator from outside, and reading its state |
 //! | [`Trace`] | typed events, and their text form |
 //! | [`Run`], [`Report`], [`Campaign`] | running seeds, replaying and minimizing them |
+//! | `cluster` (a cargo feature) | a scripted cluster for the unit tests of engines |
 //!
 //! # Invariants
 //!
@@ -21,6 +22,8 @@
 mod campaign;
 pub mod chance;
 pub mod clock;
+#[cfg(feature = "cluster")]
+pub mod cluster;
 mod command;
 pub mod damage;
 pub mod disk;

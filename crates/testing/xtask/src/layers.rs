@@ -51,12 +51,11 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("tx-service", "web quorate-client probes quorate-tx"),
     ("checker", "base trace"),
     ("counts", "base jute wire broadcast raft totem zab tree keeper storage node"),
-    ("sim-kit", "base trace broadcast checker"),
+    ("sim-kit", "base trace broadcast replication checker"),
     ("test-env", ""),
     ("e2e", "base jute wire broadcast storage quorate-client quorate-tx checker sim-kit test-env"),
     ("protocol-sim", "base jute wire broadcast replication paxos raft totem zab swim \
         atomic-commit sim-kit"),
-    ("room", "base trace broadcast"),
     ("sim", "base jute trace wire broadcast replication paxos raft totem zab auth \
         tree keeper storage node client-core atomic-commit checker sim-kit \
         protocol-sim"),

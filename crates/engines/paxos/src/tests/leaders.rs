@@ -1,6 +1,6 @@
 //! Leaders: choosing values, adopting earlier votes and stepping down.
 
-use super::room::{Room, ms};
+use super::harness::{Cluster, Harness, ms};
 use super::{accept, alone, ballot, hand_over, no_op, proposed, value};
 use crate::message::Message;
 use crate::run::Run;
@@ -9,12 +9,12 @@ use broadcast::{Decision, Refusal};
 
 #[test]
 fn scenario_17_a_leader_has_a_value_chosen_with_one_round() {
-    let mut room = Room::of(3);
-    room.elect_one(1);
-    let began = room.now;
-    room.transcript.take();
-    room.propose(1, &["a"]);
-    let lines = room.transcript.take();
+    let mut cluster = Cluster::of(3);
+    cluster.elect_one(1);
+    let began = cluster.now;
+    cluster.transcript.take();
+    cluster.propose(1, &["a"]);
+    let lines = cluster.transcript.take();
     let mut sent: Vec<&str> =
         lines.iter().filter(|line| line.contains("->")).map(|s| &**s).collect();
     sent.sort_unstable();
@@ -27,172 +27,177 @@ fn scenario_17_a_leader_has_a_value_chosen_with_one_round() {
         "3 -> 1  Accepted 2.1 up to 3",
     ];
     assert_eq!(sent, expected);
-    assert_eq!(room.now, began, "no timer was needed");
-    room.assert_all(&["a"]);
+    assert_eq!(cluster.now, began, "no timer was needed");
+    cluster.assert_all(&["a"]);
 }
 
 /// Three members of which 3 alone has accepted the first of three items of leader 1.
-fn one_of_three_is_accepted() -> Room {
-    let mut room = Room::empty(&[1, 2, 3], &[]);
-    (room.setup.limits.append_size_max, room.setup.limits.inflight_max) = (1, 1);
-    (1..=3).for_each(|id| room.start(id));
-    room.elect_one(1);
-    room.hold_disk(1);
-    room.net.block(1, 2);
-    room.net.block(3, 1);
-    room.propose(1, &["a", "b", "c"]);
-    room
+fn one_of_three_is_accepted() -> Cluster {
+    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
+    (cluster.setup.limits.append_size_max, cluster.setup.limits.inflight_max) = (1, 1);
+    (1..=3).for_each(|id| cluster.start(id));
+    cluster.elect_one(1);
+    cluster.hold_disk(1);
+    cluster.net.block(1, 2);
+    cluster.net.block(3, 1);
+    cluster.propose(1, &["a", "b", "c"]);
+    cluster
 }
 
 #[test]
 fn scenarios_18_31_a_new_leader_completes_the_surviving_part_of_a_batch() {
-    let mut room = one_of_three_is_accepted();
-    room.crash(1);
-    room.heal_anew();
-    let leader = room.elect();
-    room.run(ms(500));
-    room.assert_all(&["a"]);
-    room.propose(leader, &["d"]);
-    room.start(1);
-    room.run(ms(1_000));
-    room.assert_all(&["a", "d"]);
+    let mut cluster = one_of_three_is_accepted();
+    cluster.crash(1);
+    cluster.heal_anew();
+    let leader = cluster.elect();
+    cluster.run(ms(500));
+    cluster.assert_all(&["a"]);
+    cluster.propose(leader, &["d"]);
+    cluster.start(1);
+    cluster.run(ms(1_000));
+    cluster.assert_all(&["a", "d"]);
 }
 
 #[test]
 fn scenario_23_a_replaced_leader_reports_no_outcome() {
-    let mut room = Room::of(3);
-    room.elect_one(1);
-    room.hold_disk(1);
-    room.net.block(1, 2);
-    room.net.block(3, 1);
-    let accepted = room.propose(1, &["a"])[0];
-    room.isolate(1);
-    let lost = room.propose(1, &["b"])[0];
-    room.until("another one leads", |room| room.primary().is_some_and(|id| id != 1));
-    room.release_disk(1);
-    room.heal_anew();
-    room.elect();
-    room.run(ms(500));
-    room.assert_all(&["a"]);
-    assert_eq!((room.outcome(1, accepted), room.outcome(1, lost)), (None, None));
+    let mut cluster = Cluster::of(3);
+    cluster.elect_one(1);
+    cluster.hold_disk(1);
+    cluster.net.block(1, 2);
+    cluster.net.block(3, 1);
+    let accepted = cluster.propose(1, &["a"])[0];
+    cluster.isolate(1);
+    let lost = cluster.propose(1, &["b"])[0];
+    cluster.until("another one leads", |cluster| cluster.primary().is_some_and(|id| id != 1));
+    cluster.release_disk(1);
+    cluster.heal_anew();
+    cluster.elect();
+    cluster.run(ms(500));
+    cluster.assert_all(&["a"]);
+    assert_eq!((cluster.outcome(1, accepted), cluster.outcome(1, lost)), (None, None));
 }
 
 /// No log has a gap, so a vote after a gap cannot be chosen, and those slots are free.
 #[test]
 fn scenario_18_a_leader_takes_over_what_is_reported_up_to_the_first_gap() {
-    let mut room = alone();
-    hand_over(&mut room, ballot(4, 2));
+    let mut cluster = alone();
+    hand_over(&mut cluster, ballot(4, 2));
     let (own, first) = (ballot(5, 1), ballot(3, 3));
     for (slot, at) in [(1, 1), (3, 3), (1 << 60, 9)] {
         let run = Run::of(first, slot, vec![value(first, at, "a")]);
-        room.answer_as(2, 1, &Message::Report { ballot: own, run });
+        cluster.answer_as(2, 1, &Message::Report { ballot: own, run });
     }
-    assert_eq!(room.status(1).role, Role::Proposer, "a report is no promise");
-    room.answer_as(2, 1, &Message::Promise { ballot: own, chosen: 0 });
-    assert_eq!(room.status(1).role, Role::Leader);
-    room.answer_as(2, 1, &Message::Follow { ballot: own, upto: 0, votes: true });
-    assert_eq!(proposed(&mut room, 2), [(1, value(first, 1, "a"))]);
-    room.answer_as(2, 1, &Message::Accepted { ballot: own, upto: 1 });
-    assert_eq!(proposed(&mut room, 2), [(2, no_op(own))], "once all before it is chosen");
+    assert_eq!(cluster.status(1).role, Role::Proposer, "a report is no promise");
+    cluster.answer_as(2, 1, &Message::Promise { ballot: own, chosen: 0 });
+    assert_eq!(cluster.status(1).role, Role::Leader);
+    cluster.answer_as(2, 1, &Message::Follow { ballot: own, upto: 0, votes: true });
+    assert_eq!(proposed(&mut cluster, 2), [(1, value(first, 1, "a"))]);
+    cluster.answer_as(2, 1, &Message::Accepted { ballot: own, upto: 1 });
+    assert_eq!(proposed(&mut cluster, 2), [(2, no_op(own))], "once all before it is chosen");
 }
 
 #[test]
 fn scenario_9_the_highest_vote_of_each_slot_is_proposed_again() {
-    let mut room = alone();
-    let link = room.dial_as(3, 1);
+    let mut cluster = alone();
+    let link = cluster.dial_as(3, 1);
     let (first, second) = (ballot(2, 3), ballot(3, 2));
     let own = vec![no_op(first), value(first, 1, "a")];
-    room.say(3, link, &accept(0, first, 1, own.clone()));
-    hand_over(&mut room, ballot(4, 2));
+    cluster.send(3, link, &accept(0, first, 1, own.clone()));
+    hand_over(&mut cluster, ballot(4, 2));
     let (next, later) = (ballot(5, 1), no_op(second));
     let run = Run::of(second, 1, vec![later.clone()]);
-    room.answer_as(2, 1, &Message::Report { ballot: next, run });
-    room.answer_as(2, 1, &Message::Promise { ballot: next, chosen: 0 });
-    room.answer_as(2, 1, &Message::Follow { ballot: next, upto: 0, votes: true });
-    assert_eq!(proposed(&mut room, 2)[..2], [(1, later), (2, own[1].clone())]);
+    cluster.answer_as(2, 1, &Message::Report { ballot: next, run });
+    cluster.answer_as(2, 1, &Message::Promise { ballot: next, chosen: 0 });
+    cluster.answer_as(2, 1, &Message::Follow { ballot: next, upto: 0, votes: true });
+    assert_eq!(proposed(&mut cluster, 2)[..2], [(1, later), (2, own[1].clone())]);
 }
 
 #[test]
 fn scenario_22_a_leader_that_was_replaced_is_refused_and_learns_the_ballot() {
-    let mut room = alone();
-    let (old, new) = (room.dial_as(2, 1), room.dial_as(3, 1));
-    room.say(3, new, &Message::Prepare { ballot: ballot(7, 3), founds: false, wanted: false });
-    room.say(2, old, &accept(0, ballot(6, 2), 1, vec![no_op(ballot(6, 2))]));
+    let mut cluster = alone();
+    let (old, new) = (cluster.dial_as(2, 1), cluster.dial_as(3, 1));
+    cluster.send(3, new, &Message::Prepare { ballot: ballot(7, 3), founds: false, wanted: false });
+    cluster.send(2, old, &accept(0, ballot(6, 2), 1, vec![no_op(ballot(6, 2))]));
     let nack = Message::Nack { ballot: ballot(6, 2), promised: ballot(7, 3) };
-    assert!(room.heard(2, old).is_some_and(|heard| heard.contains(&nack)));
-    assert_eq!(room.status(1).last_slot, 0, "it has not voted");
+    assert!(cluster.received(2, old).is_some_and(|heard| heard.contains(&nack)));
+    assert_eq!(cluster.status(1).last_slot, 0, "it has not voted");
     // The opposite direction: member 1 leads and receives the refusal.
-    let mut room = alone();
-    hand_over(&mut room, ballot(4, 2));
+    let mut cluster = alone();
+    hand_over(&mut cluster, ballot(4, 2));
     let own = ballot(5, 1);
-    room.answer_as(2, 1, &Message::Promise { ballot: own, chosen: 0 });
-    assert_eq!(room.status(1).role, Role::Leader);
-    room.answer_as(3, 1, &Message::Nack { ballot: own, promised: ballot(9, 3) });
-    assert_eq!(room.status(1).role, Role::Follower);
-    let link = room.dial_as(2, 1);
-    room.say(2, link, &Message::HandOver { ballot: ballot(6, 2) });
-    assert_eq!(room.status(1).promised, ballot(10, 1), "the next ballot is above all");
+    cluster.answer_as(2, 1, &Message::Promise { ballot: own, chosen: 0 });
+    assert_eq!(cluster.status(1).role, Role::Leader);
+    cluster.answer_as(3, 1, &Message::Nack { ballot: own, promised: ballot(9, 3) });
+    assert_eq!(cluster.status(1).role, Role::Follower);
+    let link = cluster.dial_as(2, 1);
+    cluster.send(2, link, &Message::HandOver { ballot: ballot(6, 2) });
+    assert_eq!(cluster.status(1).promised, ballot(10, 1), "the next ballot is above all");
 }
 
 #[test]
 fn a_paused_leader_gets_nothing_chosen() {
-    let mut room = Room::of(3);
-    room.elect_one(1);
-    room.pause(1);
-    room.until("another one leads", |room| room.primary().is_some_and(|id| id != 1));
-    let leader = room.primary().expect("it was seen");
-    room.propose(leader, &["b"]);
-    room.resume(1);
-    let late = room.propose(1, &["late"])[0];
-    room.elect();
-    room.run(ms(500));
-    assert_eq!(room.outcome(1, late), None);
-    room.assert_all(&["b"]);
+    let mut cluster = Cluster::of(3);
+    cluster.elect_one(1);
+    cluster.pause(1);
+    cluster.until("another one leads", |cluster| cluster.primary().is_some_and(|id| id != 1));
+    let leader = cluster.primary().expect("it was seen");
+    cluster.propose(leader, &["b"]);
+    cluster.resume(1);
+    let late = cluster.propose(1, &["late"])[0];
+    cluster.elect();
+    cluster.run(ms(500));
+    assert_eq!(cluster.outcome(1, late), None);
+    cluster.assert_all(&["b"]);
 }
 
 #[test]
 fn scenario_24_a_leader_without_a_quorum_steps_down_and_refuses() {
-    let mut room = Room::of(3);
-    room.elect_one(1);
-    room.isolate(1);
-    room.propose(1, &["a"]);
-    room.run(ms(900));
-    assert_eq!(room.status(1).role, Role::Leader);
-    room.run(ms(300));
-    assert_eq!(room.status(1).role, Role::Follower);
-    assert!(room.told(1).iter().any(|line| line.contains("no response from a quorum for 1000 ms")));
-    let refused = room.propose(1, &["b"])[0];
-    assert_eq!(room.outcome(1, refused), Some(Some(Decision::Rejected(Refusal::NotPrimary))));
+    let mut cluster = Cluster::of(3);
+    cluster.elect_one(1);
+    cluster.isolate(1);
+    cluster.propose(1, &["a"]);
+    cluster.run(ms(900));
+    assert_eq!(cluster.status(1).role, Role::Leader);
+    cluster.run(ms(300));
+    assert_eq!(cluster.status(1).role, Role::Follower);
+    assert!(
+        cluster
+            .take_events(1)
+            .iter()
+            .any(|line| line.contains("no response from a quorum for 1000 ms"))
+    );
+    let refused = cluster.propose(1, &["b"])[0];
+    assert_eq!(cluster.outcome(1, refused), Some(Some(Decision::Rejected(Refusal::NotPrimary))));
 }
 
 #[test]
 fn scenario_25_proposals_in_flight_stay_within_the_limits() {
-    let mut room = Room::empty(&[1, 2, 3], &[]);
-    (room.setup.limits.append_size_max, room.setup.limits.inflight_max) = (1, 2);
-    room.setup.limits.uncommitted_bytes_max = 5;
-    (1..=3).for_each(|id| room.start(id));
-    room.elect_one(1);
-    (2..=3).for_each(|id| room.hold_disk(id));
-    room.transcript.take();
-    let contexts = room.propose(1, &["a", "b", "c", "d", "e", "f"]);
-    let lines = room.transcript.take();
+    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
+    (cluster.setup.limits.append_size_max, cluster.setup.limits.inflight_max) = (1, 2);
+    cluster.setup.limits.uncommitted_bytes_max = 5;
+    (1..=3).for_each(|id| cluster.start(id));
+    cluster.elect_one(1);
+    (2..=3).for_each(|id| cluster.hold_disk(id));
+    cluster.transcript.take();
+    let contexts = cluster.propose(1, &["a", "b", "c", "d", "e", "f"]);
+    let lines = cluster.transcript.take();
     let frames = lines.iter().filter(|line| line.starts_with("1 -> 2  Accept")).count();
     assert_eq!(frames, 2, "{lines:?}");
     let full = Some(Some(Decision::Rejected(Refusal::Full)));
-    assert_eq!(room.outcome(1, contexts[5]), full, "its service must wait");
-    (2..=3).for_each(|id| room.release_disk(id));
-    room.assert_all(&["a", "b", "c", "d", "e"]);
+    assert_eq!(cluster.outcome(1, contexts[5]), full, "its service must wait");
+    (2..=3).for_each(|id| cluster.release_disk(id));
+    cluster.assert_all(&["a", "b", "c", "d", "e"]);
 }
 
 #[test]
 fn an_oversized_item_is_refused_and_a_single_item_passes_the_byte_limit() {
-    let mut room = Room::empty(&[1], &[]);
-    room.setup.limits.uncommitted_bytes_max = 5;
-    room.setup.limits.frame_size_max = 1000;
-    room.start(1);
-    room.elect();
-    let fits = room.propose(1, &[&"x".repeat(900)])[0];
-    assert_eq!(room.outcome(1, fits), Some(None));
-    let too_long = room.propose(1, &[&"x".repeat(1000)])[0];
-    assert_eq!(room.outcome(1, too_long), Some(Some(Decision::Rejected(Refusal::Full))));
+    let mut cluster = Cluster::empty(&[1], &[]);
+    cluster.setup.limits.uncommitted_bytes_max = 5;
+    cluster.setup.limits.frame_size_max = 1000;
+    cluster.start(1);
+    cluster.elect();
+    let fits = cluster.propose(1, &[&"x".repeat(900)])[0];
+    assert_eq!(cluster.outcome(1, fits), Some(None));
+    let too_long = cluster.propose(1, &[&"x".repeat(1000)])[0];
+    assert_eq!(cluster.outcome(1, too_long), Some(Some(Decision::Rejected(Refusal::Full))));
 }

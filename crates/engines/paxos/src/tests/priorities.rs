@@ -1,59 +1,59 @@
 //! A voter with a higher priority takes over only if it can lead.
 
-use super::room::{Room, ms};
+use super::harness::{Cluster, Harness, ms};
 use super::{alone, ballot, hand_over};
 use crate::election::Reach;
 use crate::message::Message;
 use base::NodeId;
 
 /// Voter 1 leads. The last voter has the highest priority and is not started yet.
-fn without_the_preferred_voter(voters: u64, accept: u16) -> Room {
+fn without_the_preferred_voter(voters: u64, accept: u16) -> Cluster {
     let ids: Vec<u64> = (1..=voters).collect();
-    let mut room = Room::empty(&ids, &[]);
-    room.setup.accept = accept;
-    room.setup.priorities = [(1, 5)].into();
-    ids.iter().for_each(|id| room.start(*id));
-    room.elect_one(1);
-    room.crash(voters);
-    room.setup.priorities.insert(voters, 10);
-    room
+    let mut cluster = Cluster::empty(&ids, &[]);
+    cluster.setup.accept = accept;
+    cluster.setup.priorities = [(1, 5)].into();
+    ids.iter().for_each(|id| cluster.start(*id));
+    cluster.elect_one(1);
+    cluster.crash(voters);
+    cluster.setup.priorities.insert(voters, 10);
+    cluster
 }
 
 #[test]
 fn a_preferred_voter_that_cannot_dial_a_quorum_does_not_disturb_the_leader() {
     // With `accept` 1 a new leader needs the promises of all voters.
     for (voters, accept) in [(5, 0), (4, 0), (3, 1)] {
-        let mut room = without_the_preferred_voter(voters, accept);
-        let before = room.status(1).promised;
-        (2..voters).for_each(|other| room.net.refuse_dials(voters, other));
-        room.start(voters);
-        room.run(ms(20_000));
-        assert_eq!((room.primary(), room.status(1).promised), (Some(1), before));
-        room.propose(1, &["a"]);
-        room.assert_all(&["a"]);
+        let mut cluster = without_the_preferred_voter(voters, accept);
+        let before = cluster.status(1).promised;
+        (2..voters).for_each(|other| cluster.net.refuse_dials(voters, other));
+        cluster.start(voters);
+        cluster.run(ms(20_000));
+        assert_eq!((cluster.primary(), cluster.status(1).promised), (Some(1), before));
+        cluster.propose(1, &["a"]);
+        cluster.assert_all(&["a"]);
 
-        room.net.unblock_all();
-        room.until("the preferred voter leads", |room| room.primary() == Some(voters));
+        cluster.net.unblock_all();
+        cluster.until("the preferred voter leads", |cluster| cluster.primary() == Some(voters));
     }
 }
 
 /// Member 1 is real. Member 2 follows it, has a higher priority and ignores every hand-over.
 #[test]
 fn failed_hand_overs_are_retried_less_and_less_often() {
-    let mut room = alone();
-    let link = hand_over(&mut room, ballot(1, 2));
+    let mut cluster = alone();
+    let link = hand_over(&mut cluster, ballot(1, 2));
     let mut attempts = Vec::new();
-    let began = room.now;
-    while room.now.since(began) < ms(100_000) {
-        let is_free = room.primary().is_none();
+    let began = cluster.now;
+    while cluster.now.since(began) < ms(100_000) {
+        let is_free = cluster.primary().is_none();
         let receives_from = vec![NodeId(1)];
         let reach = Reach { round: 0, chosen: 0, priority: 9, is_free, receives_from };
-        room.say(2, link, &Message::Reach(reach));
-        for message in room.asked_of(2, 1) {
-            attempts.extend(matches!(message, Message::HandOver { .. }).then_some(room.now));
-            answers(&message).iter().for_each(|answer| room.answer_as(2, 1, answer));
+        cluster.send(2, link, &Message::Reach(reach));
+        for message in cluster.requests_from(2, 1) {
+            attempts.extend(matches!(message, Message::HandOver { .. }).then_some(cluster.now));
+            answers(&message).iter().for_each(|answer| cluster.answer_as(2, 1, answer));
         }
-        room.run(ms(50));
+        cluster.run(ms(50));
     }
     let waits: Vec<u64> = attempts.windows(2).map(|at| at[1].since(at[0]).as_secs()).collect();
     assert_eq!(waits, [4, 8, 16, 32, 32]);
@@ -77,14 +77,14 @@ fn answers(message: &Message) -> Vec<Message> {
 
 #[test]
 fn a_preferred_voter_that_has_led_takes_over_again_without_a_wait() {
-    let mut room = without_the_preferred_voter(3, 0);
+    let mut cluster = without_the_preferred_voter(3, 0);
     for _ in 0..5 {
-        let began = room.now;
-        room.start(3);
-        room.until("the preferred voter leads", |room| room.primary() == Some(3));
-        assert!(room.now.since(began) < ms(2_000), "{:?}", room.now.since(began));
-        room.elect();
-        room.crash(3);
-        room.until("the next voter leads", |room| room.primary() == Some(1));
+        let began = cluster.now;
+        cluster.start(3);
+        cluster.until("the preferred voter leads", |cluster| cluster.primary() == Some(3));
+        assert!(cluster.now.since(began) < ms(2_000), "{:?}", cluster.now.since(began));
+        cluster.elect();
+        cluster.crash(3);
+        cluster.until("the next voter leads", |cluster| cluster.primary() == Some(1));
     }
 }

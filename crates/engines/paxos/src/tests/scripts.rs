@@ -1,10 +1,10 @@
 //! Golden transcripts. `docs/protocols/paxos.md` explains their format.
 
-use super::room::Setup;
+use super::harness::Setup;
 use std::path::Path;
 
 #[test]
 fn transcripts_match() {
     let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts");
-    ::room::scripts::check::<Setup>(&scripts);
+    sim_kit::cluster::scripts::check::<Setup>(&scripts);
 }

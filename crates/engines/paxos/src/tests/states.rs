@@ -1,6 +1,6 @@
 //! Snapshot transfer.
 
-use super::room::{Room, item, members, ms};
+use super::harness::{Cluster, Harness, item, members, ms};
 use super::{accept, alone, ballot, no_op, value};
 use crate::Replication;
 use crate::log::{Mark, Place};
@@ -12,66 +12,66 @@ use broadcast::View;
 use replication::ReadIndex;
 
 /// Three members that keep one delivered entry, and 3 has missed nine.
-fn behind() -> Room {
-    let mut room = Room::empty(&[1, 2, 3], &[]);
-    room.setup.limits.recent_entries = 1;
-    (1..=3).for_each(|id| room.start(id));
-    room.elect_one(1);
-    room.propose(1, &["a"]);
-    room.crash(3);
-    (0..9).for_each(|n| drop(room.propose(1, &[&n.to_string()])));
-    room
+fn behind() -> Cluster {
+    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
+    cluster.setup.limits.recent_entries = 1;
+    (1..=3).for_each(|id| cluster.start(id));
+    cluster.elect_one(1);
+    cluster.propose(1, &["a"]);
+    cluster.crash(3);
+    (0..9).for_each(|n| drop(cluster.propose(1, &[&n.to_string()])));
+    cluster
 }
 
 #[test]
 fn scenario_26_a_lagging_member_gets_a_snapshot_and_then_the_tail() {
-    let mut room = behind();
-    room.start(3);
-    room.run(ms(1_000));
-    assert_eq!((room.installed(), room.state(3).len()), (1, 10));
-    room.propose(1, &["z"]);
-    assert_eq!(room.state(3).len(), 11);
-    assert_eq!(room.status(1).followers[&NodeId(3)].1, Replication::Streaming);
+    let mut cluster = behind();
+    cluster.start(3);
+    cluster.run(ms(1_000));
+    assert_eq!((cluster.installed(), cluster.state(3).len()), (1, 10));
+    cluster.propose(1, &["z"]);
+    assert_eq!(cluster.state(3).len(), 11);
+    assert_eq!(cluster.status(1).followers[&NodeId(3)].1, Replication::Streaming);
 }
 
 #[test]
 fn nothing_is_sent_or_delivered_during_a_snapshot_transfer() {
-    let mut room = behind();
-    room.start(3);
-    room.hold_disk(3);
-    room.run(ms(300));
-    room.crash(2);
-    room.run(ms(5_000));
-    assert_eq!(room.status(1).role, Role::Leader, "3 sends keepalives");
-    let state = room.status(1).followers[&NodeId(3)].1;
+    let mut cluster = behind();
+    cluster.start(3);
+    cluster.hold_disk(3);
+    cluster.run(ms(300));
+    cluster.crash(2);
+    cluster.run(ms(5_000));
+    assert_eq!(cluster.status(1).role, Role::Leader, "3 sends keepalives");
+    let state = cluster.status(1).followers[&NodeId(3)].1;
     assert!(matches!(state, Replication::State(_)), "{state:?}");
-    room.propose(1, &["z"]);
-    assert_eq!((room.state(1).len(), room.state(3).len()), (10, 0), "3 cannot vote yet");
-    room.release_disk(3);
-    room.run(ms(300));
-    assert_eq!((room.state(1).len(), room.state(3).len()), (11, 11));
+    cluster.propose(1, &["z"]);
+    assert_eq!((cluster.state(1).len(), cluster.state(3).len()), (10, 0), "3 cannot vote yet");
+    cluster.release_disk(3);
+    cluster.run(ms(300));
+    assert_eq!((cluster.state(1).len(), cluster.state(3).len()), (11, 11));
 }
 
 /// Crashes after each record that is written for an incoming snapshot in turn.
 #[test]
 fn scenarios_27_68_a_crash_during_a_transfer_leaves_the_old_log_or_the_snapshot() {
     for kept in 0.. {
-        let mut room = behind();
-        room.start(3);
-        room.hold_disk(3);
-        room.run(ms(500));
-        let pending = room.disks[&3].pending();
-        room.crash_keeping(3, kept);
-        room.start(3);
-        room.run(ms(1_000));
-        assert_eq!(room.state(3).len(), 10, "{kept} records were left");
-        room.checkpoint(3);
-        room.checkpoint(3); // scenario 67: a checkpoint is idempotent
-        room.restart(3);
-        assert_eq!(room.state(3).len(), 10, "from its own state alone");
-        room.propose(1, &["z"]);
-        room.run(ms(1_000));
-        assert_eq!(room.state(3).len(), 11);
+        let mut cluster = behind();
+        cluster.start(3);
+        cluster.hold_disk(3);
+        cluster.run(ms(500));
+        let pending = cluster.disks[&3].pending();
+        cluster.crash_keeping(3, kept);
+        cluster.start(3);
+        cluster.run(ms(1_000));
+        assert_eq!(cluster.state(3).len(), 10, "{kept} records were left");
+        cluster.checkpoint(3);
+        cluster.checkpoint(3); // scenario 67: a checkpoint is idempotent
+        cluster.restart(3);
+        assert_eq!(cluster.state(3).len(), 10, "from its own state alone");
+        cluster.propose(1, &["z"]);
+        cluster.run(ms(1_000));
+        assert_eq!(cluster.state(3).len(), 11);
         if kept == pending {
             return;
         }
@@ -92,152 +92,161 @@ fn items(count: i64) -> Vec<(Zxid, broadcast::Item)> {
 
 #[test]
 fn scenario_28_a_snapshot_keeps_the_promise_and_later_votes() {
-    let mut room = alone();
-    let (link, leader) = (room.dial_as(2, 1), ballot(3, 2));
+    let mut cluster = alone();
+    let (link, leader) = (cluster.dial_as(2, 1), ballot(3, 2));
     let tail = (1..=11).map(|at| value(leader, at, "x"));
     let values = [no_op(leader)].into_iter().chain(tail).collect();
-    room.say(2, link, &accept(0, leader, 1, values));
-    room.say(2, link, &state(leader, 10));
-    let (other, later) = (room.dial_as(3, 1), ballot(9, 3));
-    room.say(3, other, &Message::Prepare { ballot: later, founds: false, wanted: true });
-    room.say_state(2, link, items(9));
-    let status = room.status(1);
+    cluster.send(2, link, &accept(0, leader, 1, values));
+    cluster.send(2, link, &state(leader, 10));
+    let (other, later) = (cluster.dial_as(3, 1), ballot(9, 3));
+    cluster.send(3, other, &Message::Prepare { ballot: later, founds: false, wanted: true });
+    cluster.send_snapshot(2, link, items(9));
+    let status = cluster.status(1);
     assert_eq!((status.promised, status.chosen, status.last_slot), (later, 10, 12));
-    assert_eq!(room.state(1).len(), 9);
-    room.restart(1);
-    let status = room.status(1);
+    assert_eq!(cluster.state(1).len(), 9);
+    cluster.restart(1);
+    let status = cluster.status(1);
     assert_eq!((status.promised, status.chosen, status.last_slot), (later, 10, 12));
 }
 
 #[test]
 fn an_unneeded_or_late_snapshot_closes_the_connection() {
-    let mut room = alone();
-    let (link, leader) = (room.dial_as(2, 1), ballot(3, 2));
-    room.say(2, link, &accept(2, leader, 1, vec![no_op(leader), value(leader, 1, "a")]));
-    room.say(2, link, &state(leader, 2));
-    assert_eq!(room.heard(2, link), None, "it does not need the snapshot");
-    let (other, link) = (room.dial_as(3, 1), room.dial_as(2, 1));
-    room.say(3, other, &Message::Prepare { ballot: ballot(4, 3), founds: false, wanted: true });
-    room.say(2, link, &state(leader, 9));
-    assert_eq!(room.heard(2, link), None, "that ballot is over");
-    assert_eq!((room.status(1).chosen, room.state(1).len()), (2, 1));
+    let mut cluster = alone();
+    let (link, leader) = (cluster.dial_as(2, 1), ballot(3, 2));
+    cluster.send(2, link, &accept(2, leader, 1, vec![no_op(leader), value(leader, 1, "a")]));
+    cluster.send(2, link, &state(leader, 2));
+    assert_eq!(cluster.received(2, link), None, "it does not need the snapshot");
+    let (other, link) = (cluster.dial_as(3, 1), cluster.dial_as(2, 1));
+    cluster.send(3, other, &Message::Prepare { ballot: ballot(4, 3), founds: false, wanted: true });
+    cluster.send(2, link, &state(leader, 9));
+    assert_eq!(cluster.received(2, link), None, "that ballot is over");
+    assert_eq!((cluster.status(1).chosen, cluster.state(1).len()), (2, 1));
 }
 
 #[test]
 fn a_leader_elected_during_a_transfer_gets_the_position_afterwards() {
     for is_lost in [false, true] {
-        let mut room = alone();
-        let (link, first) = (room.dial_as(2, 1), ballot(3, 2));
-        room.say(2, link, &state(first, 10));
-        let (other, second) = (room.dial_as(3, 1), ballot(4, 3));
-        room.say(3, other, &Message::Lead { ballot: second, chosen: 12, round: 1, beat: false });
-        let follows = |room: &mut Room| {
-            let heard = room.heard(3, other).expect("the connection exists");
+        let mut cluster = alone();
+        let (link, first) = (cluster.dial_as(2, 1), ballot(3, 2));
+        cluster.send(2, link, &state(first, 10));
+        let (other, second) = (cluster.dial_as(3, 1), ballot(4, 3));
+        cluster.send(
+            3,
+            other,
+            &Message::Lead { ballot: second, chosen: 12, round: 1, beat: false },
+        );
+        let follows = |cluster: &mut Cluster| {
+            let heard = cluster.received(3, other).expect("the connection exists");
             heard.iter().find_map(|message| {
                 let Message::Follow { upto, .. } = message else { return None };
                 Some(*upto)
             })
         };
-        assert_eq!(follows(&mut room), None);
+        assert_eq!(follows(&mut cluster), None);
         if is_lost {
-            room.dial_as(2, 1); // the earlier connection ends
+            cluster.dial_as(2, 1); // the earlier connection ends
         } else {
-            room.say_state(2, link, items(9));
+            cluster.send_snapshot(2, link, items(9));
         }
-        assert_eq!(follows(&mut room), Some(if is_lost { 0 } else { 10 }));
+        assert_eq!(follows(&mut cluster), Some(if is_lost { 0 } else { 10 }));
     }
 }
 
 #[test]
 fn a_leader_refuses_a_snapshot_that_it_requested_as_a_proposer() {
-    let mut room = alone();
-    super::hand_over(&mut room, ballot(4, 2));
+    let mut cluster = alone();
+    super::hand_over(&mut cluster, ballot(4, 2));
     let own = ballot(5, 1);
-    room.answer_as(2, 1, &Message::Promise { ballot: own, chosen: 0 });
-    assert_eq!(room.status(1).role, Role::Leader);
+    cluster.answer_as(2, 1, &Message::Promise { ballot: own, chosen: 0 });
+    assert_eq!(cluster.status(1).role, Role::Leader);
     let Message::State { begin, .. } = state(ballot(3, 2), 10) else { unreachable!() };
-    room.answer_as(3, 1, &Message::LearnedState(begin));
-    let told = room.told(1);
+    cluster.answer_as(3, 1, &Message::LearnedState(begin));
+    let told = cluster.take_events(1);
     assert!(
         told.iter().any(|line| line.contains("the snapshot at 10 is no longer expected")),
         "{told:?}"
     );
-    room.answer_as(2, 1, &Message::Follow { ballot: own, upto: 0, votes: true });
-    room.answer_as(2, 1, &Message::Accepted { ballot: own, upto: 1 });
-    assert!(room.status(1).serving);
+    cluster.answer_as(2, 1, &Message::Follow { ballot: own, upto: 0, votes: true });
+    cluster.answer_as(2, 1, &Message::Accepted { ballot: own, upto: 1 });
+    assert!(cluster.status(1).serving);
 }
 
 /// A snapshot is fuzzy: it may contain some of the values after its base.
 #[test]
 fn a_snapshot_is_served_once_all_that_it_may_contain_is_chosen() {
-    let mut room = alone();
-    let (link, leader) = (room.dial_as(2, 1), ballot(3, 2));
-    room.say(2, link, &state(leader, 10));
-    room.say_state(2, link, items(11));
-    let asked = |room: &mut Room| {
-        let heard = room.heard(2, link).expect("the connection exists");
+    let mut cluster = alone();
+    let (link, leader) = (cluster.dial_as(2, 1), ballot(3, 2));
+    cluster.send(2, link, &state(leader, 10));
+    cluster.send_snapshot(2, link, items(11));
+    let asked = |cluster: &mut Cluster| {
+        let heard = cluster.received(2, link).expect("the connection exists");
         heard.iter().find_map(|message| {
             let Message::Read(ReadIndex::Request { number, .. }) = message else { return None };
             Some(*number)
         })
     };
-    let number = asked(&mut room).expect("it requests the current chosen position");
-    room.say(2, link, &Message::Read(ReadIndex::Response { number, at: None }));
-    assert_eq!(asked(&mut room), None);
+    let number = asked(&mut cluster).expect("it requests the current chosen position");
+    cluster.send(2, link, &Message::Read(ReadIndex::Response { number, at: None }));
+    assert_eq!(asked(&mut cluster), None);
     let beat = Message::Lead { ballot: leader, chosen: 10, round: 1, beat: true };
-    room.say(2, link, &beat);
-    let number = asked(&mut room).expect("it asks again");
-    room.say(2, link, &Message::Read(ReadIndex::Response { number, at: Some(Zxid(11)) }));
-    room.say(2, link, &accept(11, leader, 11, vec![value(leader, 10, "x")]));
-    assert_eq!(room.members[&1].view, View::WithoutQuorum, "the snapshot may contain part of 11");
-    room.say(2, link, &accept(12, leader, 12, vec![value(leader, 11, "x")]));
-    assert_eq!(room.members[&1].view, View::Replica { primary: NodeId(2) });
+    cluster.send(2, link, &beat);
+    let number = asked(&mut cluster).expect("it asks again");
+    cluster.send(2, link, &Message::Read(ReadIndex::Response { number, at: Some(Zxid(11)) }));
+    cluster.send(2, link, &accept(11, leader, 11, vec![value(leader, 10, "x")]));
+    assert_eq!(
+        cluster.members[&1].view,
+        View::WithoutQuorum,
+        "the snapshot may contain part of 11"
+    );
+    cluster.send(2, link, &accept(12, leader, 12, vec![value(leader, 11, "x")]));
+    assert_eq!(cluster.members[&1].view, View::Replica { primary: NodeId(2) });
 }
 
 #[test]
 fn scenario_20_a_proposer_that_is_behind_learns_what_is_chosen_before_it_leads() {
     for (recent_entries, states) in [(1, 1), (1000, 0)] {
-        let mut room = Room::empty(&[1, 2, 3], &[]);
-        (room.setup.limits.recent_entries, room.setup.limits.append_size_max) = (recent_entries, 1);
-        room.setup.priorities = [(3, 9)].into();
-        [1, 2].into_iter().for_each(|id| room.start(id));
-        room.elect_one(1);
-        (0..9).for_each(|n| drop(room.propose(1, &[&n.to_string()])));
-        room.crash(1);
-        room.start(3);
-        room.until("3 leads", |room| room.primary() == Some(3));
-        assert_eq!((room.state(3).len(), room.installed()), (9, states));
-        room.propose(3, &["z"]);
-        room.run(ms(500));
-        assert_eq!(room.state(2).len(), 10);
+        let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
+        (cluster.setup.limits.recent_entries, cluster.setup.limits.append_size_max) =
+            (recent_entries, 1);
+        cluster.setup.priorities = [(3, 9)].into();
+        [1, 2].into_iter().for_each(|id| cluster.start(id));
+        cluster.elect_one(1);
+        (0..9).for_each(|n| drop(cluster.propose(1, &[&n.to_string()])));
+        cluster.crash(1);
+        cluster.start(3);
+        cluster.until("3 leads", |cluster| cluster.primary() == Some(3));
+        assert_eq!((cluster.state(3).len(), cluster.installed()), (9, states));
+        cluster.propose(3, &["z"]);
+        cluster.run(ms(500));
+        assert_eq!(cluster.state(2).len(), 10);
     }
 }
 
 #[test]
 fn scenarios_29_67_the_log_on_disk_is_compacted_after_a_checkpoint_or_kept() {
     for kept in [0, 1] {
-        let mut room = Room::empty(&[1], &[]);
-        room.setup.limits.recent_entries = 10;
-        room.start(1);
-        room.elect();
-        (0..100).for_each(|n| drop(room.propose(1, &[&n.to_string()])));
-        assert_eq!(room.disks[&1].slots().len(), 101);
-        room.hold_disk(1);
-        room.checkpoint(1);
-        room.crash_keeping(1, kept);
-        let left = room.disks[&1].slots().len();
+        let mut cluster = Cluster::empty(&[1], &[]);
+        cluster.setup.limits.recent_entries = 10;
+        cluster.start(1);
+        cluster.elect();
+        (0..100).for_each(|n| drop(cluster.propose(1, &[&n.to_string()])));
+        assert_eq!(cluster.disks[&1].slots().len(), 101);
+        cluster.hold_disk(1);
+        cluster.checkpoint(1);
+        cluster.crash_keeping(1, kept);
+        let left = cluster.disks[&1].slots().len();
         assert!(if kept == 0 { left == 101 } else { left < 40 }, "{left} records are left");
-        room.start(1);
-        room.elect();
-        assert_eq!(room.state(1).len(), 100);
-        room.propose(1, &["z"]);
-        assert_eq!(room.state(1).len(), 101);
+        cluster.start(1);
+        cluster.elect();
+        assert_eq!(cluster.state(1).len(), 100);
+        cluster.propose(1, &["z"]);
+        assert_eq!(cluster.state(1).len(), 101);
     }
 }
 
 #[test]
 fn one_snapshot_is_enough_under_write_load() {
-    let mut room = Room::empty(&[1, 2, 3], &[]);
-    (room.setup.limits.recent_entries, room.setup.limits.append_size_max) = (1, 100);
-    ::room::scenarios::one_state_is_enough_beside_writes(room);
+    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
+    (cluster.setup.limits.recent_entries, cluster.setup.limits.append_size_max) = (1, 100);
+    sim_kit::cluster::scenarios::one_state_is_enough_beside_writes(cluster);
 }

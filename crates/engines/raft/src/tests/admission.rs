@@ -1,50 +1,50 @@
 //! Empty, wiped and restored disks, and members of other ensembles.
 
-use super::room::{Room, members, ms};
+use super::harness::{Cluster, Harness, members, ms};
 use crate::candidate::Claim;
 use crate::frames::Message;
 use crate::{Config, Durable, PEERS, Raft};
-use ::room::Disk;
 use base::{Machine, NodeId, Rng, Time};
 use broadcast::{Input, LinkId, Output, ReadLevel, View};
 use replication::{Greeting, Message as _};
+use sim_kit::cluster::Disk;
 
 /// Members that store their identity; none is started.
-pub(super) fn prepared(voters: &[u64]) -> Room {
-    let mut room = Room::empty(voters, &[]);
-    room.setup.stores_identity = true;
-    room
+pub(super) fn prepared(voters: &[u64]) -> Cluster {
+    let mut cluster = Cluster::empty(voters, &[]);
+    cluster.setup.stores_identity = true;
+    cluster
 }
 
 /// These members, led by the first, with one item.
-pub(super) fn founded(voters: &[u64]) -> Room {
-    let mut room = prepared(voters);
-    voters.iter().for_each(|id| room.start(*id));
-    room.elect_one(voters[0]);
-    room.propose(voters[0], &["a"]);
-    room
+pub(super) fn founded(voters: &[u64]) -> Cluster {
+    let mut cluster = prepared(voters);
+    voters.iter().for_each(|id| cluster.start(*id));
+    cluster.elect_one(voters[0]);
+    cluster.propose(voters[0], &["a"]);
+    cluster
 }
 
 /// Empties a data directory, so that the member has no record of its past.
-fn wipe(room: &mut Room, id: u64) {
-    room.lose_disk(id);
-    room.disks.insert(id, Disk::default());
+fn wipe(cluster: &mut Cluster, id: u64) {
+    cluster.lose_disk(id);
+    cluster.disks.insert(id, Disk::default());
 }
 
-fn votes(room: &Room, id: u64) -> bool {
-    room.members[&id].engine.relations().votes
+fn votes(cluster: &Cluster, id: u64) -> bool {
+    cluster.members[&id].engine.relations().votes
 }
 
-fn identity(room: &Room, id: u64) -> Option<u64> {
-    room.members[&id].engine.relations().identity
+fn identity(cluster: &Cluster, id: u64) -> Option<u64> {
+    cluster.members[&id].engine.relations().identity
 }
 
 #[test]
 fn founders_share_a_random_identity_and_keep_it() {
-    let mut room = founded(&[1, 2, 3]);
-    let first = identity(&room, 1).expect("it is founded");
-    (1..=3).for_each(|id| room.restart(id));
-    assert!((1..=3).all(|id| identity(&room, id) == Some(first) && votes(&room, id)));
+    let mut cluster = founded(&[1, 2, 3]);
+    let first = identity(&cluster, 1).expect("it is founded");
+    (1..=3).for_each(|id| cluster.restart(id));
+    assert!((1..=3).all(|id| identity(&cluster, id) == Some(first) && votes(&cluster, id)));
     let mut other = prepared(&[1]).seeded(99);
     other.start(1);
     assert!(identity(&other, 1).is_some_and(|second| second != first));
@@ -52,162 +52,162 @@ fn founders_share_a_random_identity_and_keep_it() {
 
 #[test]
 fn a_quorum_of_empty_members_waits_for_the_others_before_it_founds() {
-    let mut room = prepared(&[1, 2, 3]);
-    [1, 2].into_iter().for_each(|id| room.start(id));
-    room.run(ms(1_500));
-    assert_eq!(identity(&room, 1), None, "member 3 may have data");
-    room.elect();
-    room.start(3);
-    room.run(ms(1_000));
-    assert!(votes(&room, 3) && identity(&room, 3) == identity(&room, 1));
+    let mut cluster = prepared(&[1, 2, 3]);
+    [1, 2].into_iter().for_each(|id| cluster.start(id));
+    cluster.run(ms(1_500));
+    assert_eq!(identity(&cluster, 1), None, "member 3 may have data");
+    cluster.elect();
+    cluster.start(3);
+    cluster.run(ms(1_000));
+    assert!(votes(&cluster, 3) && identity(&cluster, 3) == identity(&cluster, 1));
 }
 
 #[test]
 fn a_half_open_connection_to_a_wiped_disk_founds_nothing() {
-    let mut room = prepared(&[1, 2, 3]);
-    [1, 2].into_iter().for_each(|id| room.start(id));
-    room.run(ms(1_000));
-    room.net.leave_half_open(2);
-    wipe(&mut room, 2);
-    room.start(2);
-    room.elect();
-    assert!(votes(&room, 2) && identity(&room, 2) == identity(&room, 1));
+    let mut cluster = prepared(&[1, 2, 3]);
+    [1, 2].into_iter().for_each(|id| cluster.start(id));
+    cluster.run(ms(1_000));
+    cluster.net.leave_half_open(2);
+    wipe(&mut cluster, 2);
+    cluster.start(2);
+    cluster.elect();
+    assert!(votes(&cluster, 2) && identity(&cluster, 2) == identity(&cluster, 1));
 }
 
 #[test]
 fn founders_that_saw_different_quorums_elect_a_leader() {
-    let mut room = prepared(&[1, 2, 3, 4]);
-    [(1, 2), (3, 4), (2, 4)].into_iter().for_each(|(one, other)| room.cut(one, other));
-    (1..=4).for_each(|id| room.start(id));
-    room.run(ms(500));
+    let mut cluster = prepared(&[1, 2, 3, 4]);
+    [(1, 2), (3, 4), (2, 4)].into_iter().for_each(|(one, other)| cluster.cut(one, other));
+    (1..=4).for_each(|id| cluster.start(id));
+    cluster.run(ms(500));
     // Member 1 founds with 3 and 4, and member 3 with 1 and 2, but none of their messages arrive.
-    (1..=4).for_each(|id| room.isolate(id));
-    room.run(ms(3_000));
-    [2, 4].into_iter().for_each(|id| room.restart(id));
+    (1..=4).for_each(|id| cluster.isolate(id));
+    cluster.run(ms(3_000));
+    [2, 4].into_iter().for_each(|id| cluster.restart(id));
     for (one, other) in [(1, 2), (3, 4)] {
-        room.net.unblock(one, other);
-        room.net.unblock(other, one);
+        cluster.net.unblock(one, other);
+        cluster.net.unblock(other, one);
     }
-    room.run(ms(3_000));
-    assert!([2, 4].into_iter().all(|id| identity(&room, id).is_some() && !votes(&room, id)));
-    room.restart(2);
-    room.heal_anew();
-    room.elect();
+    cluster.run(ms(3_000));
+    assert!([2, 4].into_iter().all(|id| identity(&cluster, id).is_some() && !votes(&cluster, id)));
+    cluster.restart(2);
+    cluster.heal_anew();
+    cluster.elect();
 }
 
 #[test]
 fn an_empty_member_that_cannot_dial_joins_its_callers_after_a_while() {
-    let mut room = founded(&[1, 2, 3]);
-    wipe(&mut room, 3);
-    [1, 2].into_iter().for_each(|id| room.net.refuse_dials(3, id));
-    room.start(3);
-    room.run(ms(2_000));
-    assert_eq!(identity(&room, 3), None, "the callers may be of another ensemble");
-    room.until("it votes", |room| votes(room, 3));
-    assert_eq!(identity(&room, 3), identity(&room, 1));
+    let mut cluster = founded(&[1, 2, 3]);
+    wipe(&mut cluster, 3);
+    [1, 2].into_iter().for_each(|id| cluster.net.refuse_dials(3, id));
+    cluster.start(3);
+    cluster.run(ms(2_000));
+    assert_eq!(identity(&cluster, 3), None, "the callers may be of another ensemble");
+    cluster.until("it votes", |cluster| votes(cluster, 3));
+    assert_eq!(identity(&cluster, 3), identity(&cluster, 1));
 }
 
 #[test]
 fn a_wiped_member_and_a_lagging_one_are_no_quorum() {
-    let mut room = founded(&[1, 2, 3]);
-    room.crash(2);
-    room.propose(1, &["b"]);
-    room.crash(1);
-    wipe(&mut room, 3);
-    [2, 3].into_iter().for_each(|id| room.start(id));
-    room.run(ms(10_000));
-    assert_eq!(room.primary(), None);
-    room.start(1);
-    room.elect();
-    room.run(ms(500));
-    room.assert_all(&["a", "b"]);
-    assert!(votes(&room, 3));
+    let mut cluster = founded(&[1, 2, 3]);
+    cluster.crash(2);
+    cluster.propose(1, &["b"]);
+    cluster.crash(1);
+    wipe(&mut cluster, 3);
+    [2, 3].into_iter().for_each(|id| cluster.start(id));
+    cluster.run(ms(10_000));
+    assert_eq!(cluster.primary(), None);
+    cluster.start(1);
+    cluster.elect();
+    cluster.run(ms(500));
+    cluster.assert_all(&["a", "b"]);
+    assert!(votes(&cluster, 3));
 }
 
 #[test]
 fn a_wiped_member_counts_for_no_commit_and_no_read() {
-    let mut room = founded(&[1, 2, 3]);
-    room.pause(2);
-    wipe(&mut room, 3);
-    room.start(3);
-    room.run(ms(400));
-    room.propose(1, &["b"]);
-    let read = room.read(1, ReadLevel::Linearizable);
-    room.run(ms(200));
-    assert_eq!(room.status(3).last_index, room.status(1).last_index, "it follows");
-    assert_eq!((room.state(1), room.read_at(1, read)), (vec!["a".to_owned()], None));
-    assert!(!votes(&room, 3) && room.members[&3].view == View::WithoutQuorum);
-    assert!(!room.members[&1].engine.is_synced(NodeId(3)));
+    let mut cluster = founded(&[1, 2, 3]);
+    cluster.pause(2);
+    wipe(&mut cluster, 3);
+    cluster.start(3);
+    cluster.run(ms(400));
+    cluster.propose(1, &["b"]);
+    let read = cluster.read(1, ReadLevel::Linearizable);
+    cluster.run(ms(200));
+    assert_eq!(cluster.status(3).last_index, cluster.status(1).last_index, "it follows");
+    assert_eq!((cluster.state(1), cluster.read_at(1, read)), (vec!["a".to_owned()], None));
+    assert!(!votes(&cluster, 3) && cluster.members[&3].view == View::WithoutQuorum);
+    assert!(!cluster.members[&1].engine.is_synced(NodeId(3)));
 }
 
 #[test]
 fn wiped_members_get_their_votes_back_one_after_the_other() {
     for voters in [&[1, 2][..], &[1, 2, 3]] {
-        let mut room = founded(voters);
+        let mut cluster = founded(voters);
         for id in voters {
-            wipe(&mut room, *id);
-            room.start(*id);
-            room.until("it votes again", |room| votes(room, *id));
-            room.run(ms(100));
+            wipe(&mut cluster, *id);
+            cluster.start(*id);
+            cluster.until("it votes again", |cluster| votes(cluster, *id));
+            cluster.run(ms(100));
         }
-        voters.iter().for_each(|id| room.restart(*id));
-        room.elect();
-        room.run(ms(500));
-        room.assert_all(&["a"]);
+        voters.iter().for_each(|id| cluster.restart(*id));
+        cluster.elect();
+        cluster.run(ms(500));
+        cluster.assert_all(&["a"]);
     }
 }
 
 #[test]
 fn an_old_copy_of_a_disk_counts_as_lost() {
-    let mut room = founded(&[1, 2, 3]);
-    room.crash(3);
-    let copy = room.disks[&3].clone();
-    room.start(3);
-    room.run(ms(500));
-    room.crash(2);
-    room.propose(1, &["b"]);
-    room.crash(1);
-    room.lose_disk(3);
-    room.disks.insert(3, copy);
+    let mut cluster = founded(&[1, 2, 3]);
+    cluster.crash(3);
+    let copy = cluster.disks[&3].clone();
+    cluster.start(3);
+    cluster.run(ms(500));
+    cluster.crash(2);
+    cluster.propose(1, &["b"]);
+    cluster.crash(1);
+    cluster.lose_disk(3);
+    cluster.disks.insert(3, copy);
     for _ in 0..3 {
-        room.start(3); // restarts in isolation must not hide it
-        room.run(ms(100));
-        room.crash(3);
+        cluster.start(3); // restarts in isolation must not hide it
+        cluster.run(ms(100));
+        cluster.crash(3);
     }
-    [2, 3].into_iter().for_each(|id| room.start(id));
-    room.run(ms(10_000));
-    assert_eq!(room.primary(), None);
-    room.start(1);
-    room.elect();
-    room.run(ms(500));
-    room.assert_all(&["a", "b"]);
+    [2, 3].into_iter().for_each(|id| cluster.start(id));
+    cluster.run(ms(10_000));
+    assert_eq!(cluster.primary(), None);
+    cluster.start(1);
+    cluster.elect();
+    cluster.run(ms(500));
+    cluster.assert_all(&["a", "b"]);
 }
 
 /// Member 2 has seen starts of member 3 that the others have not.
 #[test]
 fn a_readmitted_member_keeps_its_vote_when_it_meets_another_witness() {
-    let mut room = founded(&[1, 2, 3, 4, 5]);
-    room.crash(3);
-    let copy = room.disks[&3].clone();
-    room.start(3);
-    room.run(ms(500));
-    [1, 3, 4, 5].into_iter().for_each(|id| room.crash(id));
+    let mut cluster = founded(&[1, 2, 3, 4, 5]);
+    cluster.crash(3);
+    let copy = cluster.disks[&3].clone();
+    cluster.start(3);
+    cluster.run(ms(500));
+    [1, 3, 4, 5].into_iter().for_each(|id| cluster.crash(id));
     for _ in 0..5 {
-        room.start(3);
-        room.run(ms(500));
-        room.crash(3);
+        cluster.start(3);
+        cluster.run(ms(500));
+        cluster.crash(3);
     }
-    room.start(3);
-    room.crash(2);
-    room.lose_disk(3);
-    room.disks.insert(3, copy);
-    [1, 3, 4, 5].into_iter().for_each(|id| room.start(id));
-    room.elect();
-    room.run(ms(2000));
-    [3, 4, 5].into_iter().for_each(|id| room.crash(id));
-    [2, 3].into_iter().for_each(|id| room.start(id));
-    room.run(ms(10_000));
-    assert!(room.primary().is_some());
+    cluster.start(3);
+    cluster.crash(2);
+    cluster.lose_disk(3);
+    cluster.disks.insert(3, copy);
+    [1, 3, 4, 5].into_iter().for_each(|id| cluster.start(id));
+    cluster.elect();
+    cluster.run(ms(2000));
+    [3, 4, 5].into_iter().for_each(|id| cluster.crash(id));
+    [2, 3].into_iter().for_each(|id| cluster.start(id));
+    cluster.run(ms(10_000));
+    assert!(cluster.primary().is_some());
 }
 
 #[test]
@@ -216,44 +216,46 @@ fn a_member_of_another_ensemble_is_refused_and_both_sides_say_why() {
     (1..=3).for_each(|id| other.start(id));
     other.elect();
     other.crash(3);
-    let mut room = founded(&[1, 2, 3]);
-    room.lose_disk(3);
-    room.disks.insert(3, other.disks[&3].clone());
-    room.start(3);
-    room.run(ms(1_000));
+    let mut cluster = founded(&[1, 2, 3]);
+    cluster.lose_disk(3);
+    cluster.disks.insert(3, other.disks[&3].clone());
+    cluster.start(3);
+    cluster.run(ms(1_000));
     for id in [1, 3] {
-        let told = room.told(id).join("\n");
+        let told = cluster.take_events(id).join("\n");
         assert!(told.contains("to another one, ensemble"), "{told}");
     }
-    assert_eq!((room.primary(), room.members[&3].view), (Some(1), View::WithoutQuorum));
+    assert_eq!((cluster.primary(), cluster.members[&3].view), (Some(1), View::WithoutQuorum));
 }
 
 #[test]
 fn data_without_an_identity_gets_one_when_all_members_are_upgraded() {
-    let mut room = Room::of(3);
-    room.elect_one(1);
-    room.propose(1, &["a"]);
-    room.setup.stores_identity = true;
+    let mut cluster = Cluster::of(3);
+    cluster.elect_one(1);
+    cluster.propose(1, &["a"]);
+    cluster.setup.stores_identity = true;
     for id in 1..=3 {
-        assert!((1..=3).all(|id| identity(&room, id).is_none()));
-        room.restart(id);
-        room.run(ms(3_000));
-        room.assert_all(&["a"]);
+        assert!((1..=3).all(|id| identity(&cluster, id).is_none()));
+        cluster.restart(id);
+        cluster.run(ms(3_000));
+        cluster.assert_all(&["a"]);
     }
-    assert!(identity(&room, 1).is_some());
-    assert!((2..=3).all(|id| identity(&room, id) == identity(&room, 1) && votes(&room, id)));
+    assert!(identity(&cluster, 1).is_some());
+    assert!(
+        (2..=3).all(|id| identity(&cluster, id) == identity(&cluster, 1) && votes(&cluster, id))
+    );
 }
 
 #[test]
 fn a_paused_follower_is_not_synced() {
-    let mut room = founded(&[1, 2, 3]);
-    let is_synced = |room: &Room| room.members[&1].engine.is_synced(NodeId(3));
-    assert!(is_synced(&room));
-    room.pause(3);
-    room.run(ms(1_200));
-    assert!(!is_synced(&room));
-    room.resume(3);
-    room.until("it is synced again", is_synced);
+    let mut cluster = founded(&[1, 2, 3]);
+    let is_synced = |cluster: &Cluster| cluster.members[&1].engine.is_synced(NodeId(3));
+    assert!(is_synced(&cluster));
+    cluster.pause(3);
+    cluster.run(ms(1_200));
+    assert!(!is_synced(&cluster));
+    cluster.resume(3);
+    cluster.until("it is synced again", is_synced);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Elections: safety and liveness.
 
-use super::room::{Room, ms};
+use super::harness::{Cluster, Harness, ms};
 use crate::Role;
 use crate::frames::Message;
 use crate::log::{Entry, Payload};
@@ -13,57 +13,57 @@ fn scenarios_1_2_10_a_group_elects_one_with_and_without_prevote() {
     for (size, dead, pre_vote) in
         [(1, 0, true), (1, 0, false), (3, 0, true), (3, 1, false), (5, 2, true), (5, 0, false)]
     {
-        let mut room = Room::empty(&(1..=size).collect::<Vec<_>>(), &[]);
-        room.setup.pre_vote = pre_vote;
-        (1..=size - dead).for_each(|id| room.start(id));
-        let leader = room.elect();
-        room.propose(leader, &["a", "b"]);
-        room.run(ms(500));
-        room.assert_all(&["a", "b"]);
+        let mut cluster = Cluster::empty(&(1..=size).collect::<Vec<_>>(), &[]);
+        cluster.setup.pre_vote = pre_vote;
+        (1..=size - dead).for_each(|id| cluster.start(id));
+        let leader = cluster.elect();
+        cluster.propose(leader, &["a", "b"]);
+        cluster.run(ms(500));
+        cluster.assert_all(&["a", "b"]);
     }
 }
 
 #[test]
 fn scenario_1_no_leader_is_elected_without_a_quorum() {
-    let mut room = Room::empty(&[1, 2, 3, 4, 5], &[]);
-    [1, 2].into_iter().for_each(|id| room.start(id));
-    room.run(ms(20_000));
-    assert_eq!(room.primary(), None);
-    assert_eq!(room.status(1).term, 0, "a pre-candidate raises no term");
+    let mut cluster = Cluster::empty(&[1, 2, 3, 4, 5], &[]);
+    [1, 2].into_iter().for_each(|id| cluster.start(id));
+    cluster.run(ms(20_000));
+    assert_eq!(cluster.primary(), None);
+    assert_eq!(cluster.status(1).term, 0, "a pre-candidate raises no term");
 }
 
 #[test]
 fn scenario_3_every_member_can_lead() {
-    let mut room = Room::of(3);
+    let mut cluster = Cluster::of(3);
     for id in [1, 2, 3, 1] {
-        room.elect_one(id);
-        room.propose(id, &["x"]);
+        cluster.elect_one(id);
+        cluster.propose(id, &["x"]);
     }
-    room.run(ms(500));
-    room.assert_all(&["x"; 4]);
+    cluster.run(ms(500));
+    cluster.assert_all(&["x"; 4]);
 }
 
 #[test]
 fn scenario_4_a_candidate_without_committed_entries_is_not_elected() {
-    let mut room = Room::of(3);
-    room.elect_one(1);
-    room.isolate(3);
-    room.propose(1, &["a"]);
-    room.run(ms(300));
-    room.crash(1);
-    room.heal_anew();
-    let leader = room.elect();
+    let mut cluster = Cluster::of(3);
+    cluster.elect_one(1);
+    cluster.isolate(3);
+    cluster.propose(1, &["a"]);
+    cluster.run(ms(300));
+    cluster.crash(1);
+    cluster.heal_anew();
+    let leader = cluster.elect();
     assert_eq!(leader, 2, "3 lacks what 1 and 2 committed");
-    room.assert_all(&["a"]);
+    cluster.assert_all(&["a"]);
 }
 
 /// The test plays the peers of one follower.
-fn voter() -> (Room, broadcast::LinkId) {
-    let mut room = Room::empty(&[1, 2, 3], &[]);
-    [2, 3].into_iter().for_each(|id| room.play(id));
-    room.start(1);
-    let link = room.dial_as(2, 1);
-    (room, link)
+fn voter() -> (Cluster, broadcast::LinkId) {
+    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
+    [2, 3].into_iter().for_each(|id| cluster.play(id));
+    cluster.start(1);
+    let link = cluster.dial_as(2, 1);
+    (cluster, link)
 }
 
 fn vote(term: u64, last: (u64, u64), pre: bool) -> Message {
@@ -78,96 +78,103 @@ fn append(term: u64, prev: (u64, u64), commit: u64) -> Message {
 
 #[test]
 fn scenario_5_a_vote_is_given_once_in_a_term() {
-    let (mut room, link) = voter();
-    room.say(2, link, &vote(5, (0, 0), false));
+    let (mut cluster, link) = voter();
+    cluster.send(2, link, &vote(5, (0, 0), false));
     let granted = |term, granted| vec![Message::VoteResponse { term, pre: false, granted }];
-    assert_eq!(room.heard(2, link), Some(granted(5, true)));
-    let other = room.dial_as(3, 1);
-    room.say(3, other, &vote(5, (9, 4), false));
-    assert_eq!(room.heard(3, other), Some(granted(5, false)), "the vote is already cast");
-    room.say(2, link, &vote(5, (0, 0), false));
-    assert_eq!(room.heard(2, link), Some(granted(5, true)), "the same one asks again");
-    room.restart(1);
-    let other = room.dial_as(3, 1);
-    room.say(3, other, &vote(5, (9, 4), false));
-    assert_eq!(room.heard(3, other), Some(granted(5, false)), "also after a restart");
-    room.say(3, other, &vote(6, (9, 4), false));
-    assert_eq!(room.heard(3, other), Some(granted(6, true)));
+    assert_eq!(cluster.received(2, link), Some(granted(5, true)));
+    let other = cluster.dial_as(3, 1);
+    cluster.send(3, other, &vote(5, (9, 4), false));
+    assert_eq!(cluster.received(3, other), Some(granted(5, false)), "the vote is already cast");
+    cluster.send(2, link, &vote(5, (0, 0), false));
+    assert_eq!(cluster.received(2, link), Some(granted(5, true)), "the same one asks again");
+    cluster.restart(1);
+    let other = cluster.dial_as(3, 1);
+    cluster.send(3, other, &vote(5, (9, 4), false));
+    assert_eq!(cluster.received(3, other), Some(granted(5, false)), "also after a restart");
+    cluster.send(3, other, &vote(6, (9, 4), false));
+    assert_eq!(cluster.received(3, other), Some(granted(6, true)));
 }
 
 #[test]
 fn scenario_6_a_prevote_changes_nothing() {
-    let (mut room, link) = voter();
-    room.say(2, link, &vote(5, (0, 0), true));
+    let (mut cluster, link) = voter();
+    cluster.send(2, link, &vote(5, (0, 0), true));
     let answer = |term, granted| vec![Message::VoteResponse { term, pre: true, granted }];
-    assert_eq!(room.heard(2, link), Some(answer(5, true)), "with the term that was asked for");
-    assert_eq!((room.status(1).term, room.status(1).vote), (0, None));
-    room.say(2, link, &vote(7, (0, 0), false));
-    room.heard(2, link);
-    room.say(2, link, &vote(7, (0, 0), true));
-    assert_eq!(room.heard(2, link), Some(answer(7, false)), "with its own");
+    assert_eq!(
+        cluster.received(2, link),
+        Some(answer(5, true)),
+        "with the term that was asked for"
+    );
+    assert_eq!((cluster.status(1).term, cluster.status(1).vote), (0, None));
+    cluster.send(2, link, &vote(7, (0, 0), false));
+    cluster.received(2, link);
+    cluster.send(2, link, &vote(7, (0, 0), true));
+    assert_eq!(cluster.received(2, link), Some(answer(7, false)), "with its own");
 }
 
 #[test]
 fn scenario_111_a_vote_is_sent_when_it_is_durable() {
-    let (mut room, link) = voter();
-    room.hold_disk(1);
-    room.say(2, link, &vote(5, (0, 0), false));
-    assert_eq!(room.heard(2, link), Some(vec![]));
-    room.sync(1, 2); // term and vote, but not the term of the vote
-    room.flow();
-    assert_eq!(room.heard(2, link), Some(vec![]));
-    room.release_disk(1);
-    assert_eq!(room.heard(2, link).map(|heard| heard.len()), Some(1));
+    let (mut cluster, link) = voter();
+    cluster.hold_disk(1);
+    cluster.send(2, link, &vote(5, (0, 0), false));
+    assert_eq!(cluster.received(2, link), Some(vec![]));
+    cluster.sync(1, 2); // term and vote, but not the term of the vote
+    cluster.flow();
+    assert_eq!(cluster.received(2, link), Some(vec![]));
+    cluster.release_disk(1);
+    assert_eq!(cluster.received(2, link).map(|heard| heard.len()), Some(1));
 }
 
 #[test]
 fn scenario_12_its_own_vote_counts_when_it_is_durable() {
-    let mut room = Room::of(1);
-    room.hold_disk(1);
-    room.run(ms(5_000));
-    assert_eq!(room.status(1).role, Role::Candidate);
-    room.release_disk(1);
-    assert_eq!(room.status(1).role, Role::Leader);
+    let mut cluster = Cluster::of(1);
+    cluster.hold_disk(1);
+    cluster.run(ms(5_000));
+    assert_eq!(cluster.status(1).role, Role::Candidate);
+    cluster.release_disk(1);
+    assert_eq!(cluster.status(1).role, Role::Leader);
 }
 
 #[test]
 fn a_candidate_does_not_lead_before_its_term_is_durable() {
-    let mut room = Room::empty(&[1, 2, 3, 4, 5], &[]);
-    room.setup.pre_vote = false;
-    (1..=5).for_each(|id| room.start(id));
-    room.flow();
-    room.hold_disk(1);
-    room.time_out(1);
-    room.flow();
-    assert_eq!(room.status(1).role, Role::Candidate, "a quorum has voted for it");
-    room.release_disk(1);
-    assert_eq!(room.status(1).role, Role::Leader);
+    let mut cluster = Cluster::empty(&[1, 2, 3, 4, 5], &[]);
+    cluster.setup.pre_vote = false;
+    (1..=5).for_each(|id| cluster.start(id));
+    cluster.flow();
+    cluster.hold_disk(1);
+    cluster.time_out(1);
+    cluster.flow();
+    assert_eq!(cluster.status(1).role, Role::Candidate, "a quorum has voted for it");
+    cluster.release_disk(1);
+    assert_eq!(cluster.status(1).role, Role::Leader);
 }
 
 #[test]
 fn scenario_9_a_candidate_concedes_to_the_leader_of_its_term() {
-    let (mut room, link) = voter();
-    room.setup.pre_vote = false;
-    room.restart(1);
-    room.run(ms(2_500));
-    assert_eq!(room.status(1).role, Role::Candidate);
-    let term = room.status(1).term;
-    assert_eq!(room.heard(2, link), None, "of the run before");
-    let link = room.dial_as(2, 1);
-    room.say(2, link, &append(term, (0, 0), 0));
-    assert_eq!((room.status(1).role, room.status(1).leader), (Role::Follower, Some(NodeId(2))));
+    let (mut cluster, link) = voter();
+    cluster.setup.pre_vote = false;
+    cluster.restart(1);
+    cluster.run(ms(2_500));
+    assert_eq!(cluster.status(1).role, Role::Candidate);
+    let term = cluster.status(1).term;
+    assert_eq!(cluster.received(2, link), None, "of the run before");
+    let link = cluster.dial_as(2, 1);
+    cluster.send(2, link, &append(term, (0, 0), 0));
+    assert_eq!(
+        (cluster.status(1).role, cluster.status(1).leader),
+        (Role::Follower, Some(NodeId(2)))
+    );
 }
 
 #[test]
 fn scenario_11_timeouts_are_random_and_within_their_bounds() {
     let first_asks = |pre_vote: bool, role: Role| -> Vec<u128> {
         let first = |seed| {
-            let mut room = Room::empty(&[1, 2, 3], &[]).seeded(seed);
-            room.setup.pre_vote = pre_vote;
-            room.start(1);
-            room.until("it asks", |room| room.status(1).role == role);
-            room.now.as_millis().into()
+            let mut cluster = Cluster::empty(&[1, 2, 3], &[]).seeded(seed);
+            cluster.setup.pre_vote = pre_vote;
+            cluster.start(1);
+            cluster.until("it asks", |cluster| cluster.status(1).role == role);
+            cluster.now.as_millis().into()
         };
         (0..40).map(first).collect()
     };
@@ -186,15 +193,15 @@ fn scenario_11_timeouts_are_random_and_within_their_bounds() {
 
 /// The member that replaces leader 3 of five, and how long that took.
 fn replacement(seed: u64, gone: Option<u64>) -> (Option<u64>, Duration) {
-    let mut room = Room::empty(&[1, 2, 3, 4, 5], &[]).seeded(seed);
-    (1..=5).for_each(|id| room.start(id));
-    room.elect_one(3);
-    room.run(ms(500)); // all members are up to date
-    gone.into_iter().for_each(|id| room.crash(id));
-    let start = room.now;
-    room.crash(3);
-    room.until("another leads", |room| room.primary().is_some());
-    (room.primary(), room.now.since(start))
+    let mut cluster = Cluster::empty(&[1, 2, 3, 4, 5], &[]).seeded(seed);
+    (1..=5).for_each(|id| cluster.start(id));
+    cluster.elect_one(3);
+    cluster.run(ms(500)); // all members are up to date
+    gone.into_iter().for_each(|id| cluster.crash(id));
+    let start = cluster.now;
+    cluster.crash(3);
+    cluster.until("another leads", |cluster| cluster.primary().is_some());
+    (cluster.primary(), cluster.now.since(start))
 }
 
 #[test]
@@ -210,217 +217,220 @@ fn voters_take_turns_by_their_ids_when_the_leaders_connection_breaks() {
 
 #[test]
 fn scenarios_15_18_a_learner_never_campaigns_but_votes_on_request() {
-    let mut room = Room::empty(&[2, 3], &[1]);
-    [2, 3].into_iter().for_each(|id| room.play(id));
-    room.start(1);
-    room.run(ms(10_000));
-    assert_eq!((room.status(1).role, room.status(1).term), (Role::Follower, 0));
-    let link = room.dial_as(2, 1);
-    room.say(2, link, &vote(2, (0, 0), false));
+    let mut cluster = Cluster::empty(&[2, 3], &[1]);
+    [2, 3].into_iter().for_each(|id| cluster.play(id));
+    cluster.start(1);
+    cluster.run(ms(10_000));
+    assert_eq!((cluster.status(1).role, cluster.status(1).term), (Role::Follower, 0));
+    let link = cluster.dial_as(2, 1);
+    cluster.send(2, link, &vote(2, (0, 0), false));
     let granted = Message::VoteResponse { term: 2, pre: false, granted: true };
-    assert_eq!(room.heard(2, link), Some(vec![granted]));
-    room.say(2, link, &Message::TimeoutNow { term: 2 });
-    assert_eq!(room.status(1).role, Role::Follower, "scenario 17");
+    assert_eq!(cluster.received(2, link), Some(vec![granted]));
+    cluster.send(2, link, &Message::TimeoutNow { term: 2 });
+    assert_eq!(cluster.status(1).role, Role::Follower, "scenario 17");
 }
 
 #[test]
 fn scenarios_27_28_a_leader_without_a_quorum_steps_down() {
-    let mut room = Room::of(3);
-    let leader = room.elect();
+    let mut cluster = Cluster::of(3);
+    let leader = cluster.elect();
     let followers: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
-    room.cut(leader, followers[0]);
-    room.run(ms(5_000));
-    assert_eq!(room.status(leader).role, Role::Leader, "two of three are connected");
-    room.cut(leader, followers[1]);
-    room.run(ms(1_200));
-    assert_eq!(room.status(leader).role, Role::Follower);
-    assert_eq!(room.status(leader).leader, None);
+    cluster.cut(leader, followers[0]);
+    cluster.run(ms(5_000));
+    assert_eq!(cluster.status(leader).role, Role::Leader, "two of three are connected");
+    cluster.cut(leader, followers[1]);
+    cluster.run(ms(1_200));
+    assert_eq!(cluster.status(leader).role, Role::Follower);
+    assert_eq!(cluster.status(leader).leader, None);
 }
 
 #[test]
 fn scenario_33_a_partitioned_member_causes_no_disruption() {
-    let mut room = Room::of(3);
-    room.elect_one(1);
-    let term = room.status(1).term;
-    room.isolate(3);
-    room.run(ms(20_000));
-    room.heal_anew();
-    room.elect();
-    assert_eq!((room.primary(), room.status(1).term), (Some(1), term));
+    let mut cluster = Cluster::of(3);
+    cluster.elect_one(1);
+    let term = cluster.status(1).term;
+    cluster.isolate(3);
+    cluster.run(ms(20_000));
+    cluster.heal_anew();
+    cluster.elect();
+    assert_eq!((cluster.primary(), cluster.status(1).term), (Some(1), term));
 }
 
 #[test]
 fn scenarios_32_30_without_prevote_a_higher_term_forces_a_new_election() {
-    let mut room = Room::empty(&[1, 2, 3], &[]);
-    room.setup.pre_vote = false;
-    (1..=3).for_each(|id| room.start(id));
-    room.elect_one(1);
-    room.isolate(3);
-    room.run(ms(20_000));
-    let term = room.status(3).term;
-    assert!(term > room.status(1).term, "it stood for election all the time");
-    room.heal_anew();
-    room.elect();
-    assert!(room.status(1).term >= term, "the stuck candidate is freed by its answer");
+    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
+    cluster.setup.pre_vote = false;
+    (1..=3).for_each(|id| cluster.start(id));
+    cluster.elect_one(1);
+    cluster.isolate(3);
+    cluster.run(ms(20_000));
+    let term = cluster.status(3).term;
+    assert!(term > cluster.status(1).term, "it stood for election all the time");
+    cluster.heal_anew();
+    cluster.elect();
+    assert!(cluster.status(1).term >= term, "the stuck candidate is freed by its answer");
 }
 
 #[test]
 fn scenarios_24_29_a_follower_with_a_live_leader_refuses_votes() {
-    let (mut room, link) = voter();
-    room.say(2, link, &append(3, (0, 0), 0));
-    room.heard(2, link);
-    let other = room.dial_as(3, 1);
-    room.say(3, other, &vote(9, (9, 9), false));
-    assert_eq!(room.heard(3, other), Some(vec![]), "not even the term is taken");
-    assert_eq!(room.status(1).term, 3);
-    room.say(3, other, &vote(9, (9, 9), true));
+    let (mut cluster, link) = voter();
+    cluster.send(2, link, &append(3, (0, 0), 0));
+    cluster.received(2, link);
+    let other = cluster.dial_as(3, 1);
+    cluster.send(3, other, &vote(9, (9, 9), false));
+    assert_eq!(cluster.received(3, other), Some(vec![]), "not even the term is taken");
+    assert_eq!(cluster.status(1).term, 3);
+    cluster.send(3, other, &vote(9, (9, 9), true));
     let refused = Message::VoteResponse { term: 3, pre: true, granted: false };
-    assert_eq!(room.heard(3, other), Some(vec![refused]));
+    assert_eq!(cluster.received(3, other), Some(vec![refused]));
     let transfer =
         Message::Vote { term: 9, last_index: 9, last_term: 9, pre: false, transfer: true };
-    room.say(3, other, &transfer);
+    cluster.send(3, other, &transfer);
     let granted = Message::VoteResponse { term: 9, pre: false, granted: true };
-    assert_eq!(room.heard(3, other), Some(vec![granted]), "the leader itself wants it");
+    assert_eq!(cluster.received(3, other), Some(vec![granted]), "the leader itself wants it");
 }
 
 #[test]
 fn scenario_20_a_member_that_missed_terms_rejoins() {
-    let mut room = Room::of(3);
-    room.elect_one(1);
-    room.isolate(3);
+    let mut cluster = Cluster::of(3);
+    cluster.elect_one(1);
+    cluster.isolate(3);
     for id in [2, 1, 2] {
-        room.give(room.primary().expect("one leads"), Input::TransferRequested { to: NodeId(id) });
-        room.until("it leads", |room| room.primary() == Some(id));
+        cluster.give(
+            cluster.primary().expect("one leads"),
+            Input::TransferRequested { to: NodeId(id) },
+        );
+        cluster.until("it leads", |cluster| cluster.primary() == Some(id));
     }
-    assert!(room.status(3).term < room.status(2).term);
-    room.heal_anew();
-    room.crash(1);
-    let leader = room.elect();
-    room.propose(leader, &["a"]);
-    room.run(ms(500));
-    room.assert_all(&["a"]);
+    assert!(cluster.status(3).term < cluster.status(2).term);
+    cluster.heal_anew();
+    cluster.crash(1);
+    let leader = cluster.elect();
+    cluster.propose(leader, &["a"]);
+    cluster.run(ms(500));
+    cluster.assert_all(&["a"]);
 }
 
 #[test]
 fn scenarios_21_38_members_with_different_settings_make_progress() {
-    let mut room = Room::empty(&[1, 2, 3], &[]);
-    (room.setup.pre_vote, room.setup.check_quorum) = (false, false);
-    (1..=3).for_each(|id| room.start(id));
+    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
+    (cluster.setup.pre_vote, cluster.setup.check_quorum) = (false, false);
+    (1..=3).for_each(|id| cluster.start(id));
     let mut texts = Vec::new();
     for (id, pre_vote, check_quorum) in
         [(1, true, false), (2, false, true), (3, true, true), (1, true, true), (2, true, true)]
     {
-        let leader = room.elect();
+        let leader = cluster.elect();
         texts.push(format!("{}", texts.len()));
-        room.propose(leader, &[texts.last().expect("one was pushed")]);
-        (room.setup.pre_vote, room.setup.check_quorum) = (pre_vote, check_quorum);
-        room.run(ms(300));
-        room.restart(id);
+        cluster.propose(leader, &[texts.last().expect("one was pushed")]);
+        (cluster.setup.pre_vote, cluster.setup.check_quorum) = (pre_vote, check_quorum);
+        cluster.run(ms(300));
+        cluster.restart(id);
     }
-    room.elect();
-    room.run(ms(1_000));
-    assert_eq!(room.state(3), texts, "the cluster made progress in every combination");
+    cluster.elect();
+    cluster.run(ms(1_000));
+    assert_eq!(cluster.state(3), texts, "the cluster made progress in every combination");
 }
 
 #[test]
 fn scenario_22_a_pre_candidate_of_a_later_term_is_freed() {
-    let mut room = Room::empty(&[1, 2, 3], &[]);
-    [1, 2].into_iter().for_each(|id| room.start(id));
-    room.setup.pre_vote = false;
-    room.start(3);
-    room.elect_one(1);
-    room.isolate(3);
-    room.run(ms(10_000));
-    room.restart(3);
-    let ahead = room.status(3).term;
-    assert!(ahead > room.status(1).term + 2, "it stood for election again and again");
-    room.crash(3);
-    room.setup.pre_vote = true;
-    room.start(3);
-    room.heal_anew();
-    let leader = room.elect();
-    assert!(room.status(leader).term > ahead, "the members continue in a common term");
+    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
+    [1, 2].into_iter().for_each(|id| cluster.start(id));
+    cluster.setup.pre_vote = false;
+    cluster.start(3);
+    cluster.elect_one(1);
+    cluster.isolate(3);
+    cluster.run(ms(10_000));
+    cluster.restart(3);
+    let ahead = cluster.status(3).term;
+    assert!(ahead > cluster.status(1).term + 2, "it stood for election again and again");
+    cluster.crash(3);
+    cluster.setup.pre_vote = true;
+    cluster.start(3);
+    cluster.heal_anew();
+    let leader = cluster.elect();
+    assert!(cluster.status(leader).term > ahead, "the members continue in a common term");
 }
 
 #[test]
 fn scenario_23_concurrent_prevotes_end_in_an_election() {
-    let mut room = Room::of(4);
-    let leader = room.elect();
-    room.crash(leader);
-    room.flow();
+    let mut cluster = Cluster::of(4);
+    let leader = cluster.elect();
+    cluster.crash(leader);
+    cluster.flow();
     let others: Vec<u64> = (1..=4).filter(|id| *id != leader).collect();
-    room.cut(others[0], others[1]);
-    [others[0], others[1]].into_iter().for_each(|id| room.time_out(id));
-    room.heal();
-    let leader = room.elect();
-    room.propose(leader, &["a"]);
-    room.run(ms(500));
-    room.assert_all(&["a"]);
+    cluster.cut(others[0], others[1]);
+    [others[0], others[1]].into_iter().for_each(|id| cluster.time_out(id));
+    cluster.heal();
+    let leader = cluster.elect();
+    cluster.propose(leader, &["a"]);
+    cluster.run(ms(500));
+    cluster.assert_all(&["a"]);
 }
 
 /// A configuration takes effect once it is in the log, so a candidate needs both majorities of an
 /// uncommitted joint configuration.
 #[test]
 fn scenario_19_a_candidate_with_a_joint_configuration_needs_both_majorities() {
-    let mut room = Room::empty(&[1, 2, 3], &[]);
-    [2, 3, 4, 5].into_iter().for_each(|id| room.play(id));
-    room.start(1);
-    let link = room.dial_as(2, 1);
-    let change = Payload::Item(super::room::item("members 1,4,5 "));
+    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
+    [2, 3, 4, 5].into_iter().for_each(|id| cluster.play(id));
+    cluster.start(1);
+    let link = cluster.dial_as(2, 1);
+    let change = Payload::Item(super::harness::item("members 1,4,5 "));
     let entries = vec![Entry::new(1, base::Zxid(1), change)];
     let (prev_index, prev_term, commit) = (0, 0, 0);
-    room.say(2, link, &Message::Append { term: 1, prev_index, prev_term, commit, entries });
-    room.say(2, link, &Message::TimeoutNow { term: 1 });
+    cluster.send(2, link, &Message::Append { term: 1, prev_index, prev_term, commit, entries });
+    cluster.send(2, link, &Message::TimeoutNow { term: 1 });
     let granted = Message::VoteResponse { term: 2, pre: false, granted: true };
-    [2, 3].into_iter().for_each(|id| room.answer_as(id, 1, &granted));
-    assert_eq!(room.status(1).role, Role::Candidate, "all of the old half are not enough");
-    room.answer_as(4, 1, &granted);
-    assert_eq!(room.status(1).role, Role::Leader);
+    [2, 3].into_iter().for_each(|id| cluster.answer_as(id, 1, &granted));
+    assert_eq!(cluster.status(1).role, Role::Candidate, "all of the old half are not enough");
+    cluster.answer_as(4, 1, &granted);
+    assert_eq!(cluster.status(1).role, Role::Leader);
 }
 
 #[test]
 fn scenario_7_two_candidates_and_one_of_them_wins() {
-    let mut room = Room::empty(&[1, 2, 3], &[]);
-    room.setup.pre_vote = false;
-    (1..=3).for_each(|id| room.start(id));
-    room.flow();
-    room.cut(1, 3);
-    [1, 3].into_iter().for_each(|id| room.time_out(id));
-    room.heal();
-    let leader = room.elect();
-    room.propose(leader, &["a"]);
-    room.run(ms(500));
-    room.assert_all(&["a"]);
+    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
+    cluster.setup.pre_vote = false;
+    (1..=3).for_each(|id| cluster.start(id));
+    cluster.flow();
+    cluster.cut(1, 3);
+    [1, 3].into_iter().for_each(|id| cluster.time_out(id));
+    cluster.heal();
+    let leader = cluster.elect();
+    cluster.propose(leader, &["a"]);
+    cluster.run(ms(500));
+    cluster.assert_all(&["a"]);
 }
 
 #[test]
 fn a_stalled_election_reports_missing_voters_with_back_off() {
-    let mut room = Room::of(3);
-    room.elect_one(1);
-    room.crash(1);
-    room.crash(2);
-    room.told(3);
-    room.run(ms(60_000));
-    let told = room.told(3);
+    let mut cluster = Cluster::of(3);
+    cluster.elect_one(1);
+    cluster.crash(1);
+    cluster.crash(2);
+    cluster.take_events(3);
+    cluster.run(ms(60_000));
+    let told = cluster.take_events(3);
     let stalled = told.iter().filter(|line| line.starts_with("there is no leader yet"));
     let stalled: Vec<&String> = stalled.collect();
     assert!((2..=4).contains(&stalled.len()), "{told:?}");
     assert!(stalled.iter().all(|line| line.contains("voted=3 missing=1,2")), "{told:?}");
-    room.start(2);
-    room.elect();
-    room.told(3);
-    room.run(ms(60_000));
-    assert!(room.told(3).is_empty(), "with a leader nothing is missing");
+    cluster.start(2);
+    cluster.elect();
+    cluster.take_events(3);
+    cluster.run(ms(60_000));
+    assert!(cluster.take_events(3).is_empty(), "with a leader nothing is missing");
 }
 
 #[test]
 fn a_follower_reports_a_silent_leader() {
-    let mut room = Room::of(3);
-    room.elect_one(1);
-    room.told(3);
-    room.pause(1);
-    room.run(ms(3_000));
-    let told = room.told(3);
+    let mut cluster = Cluster::of(3);
+    cluster.elect_one(1);
+    cluster.take_events(3);
+    cluster.pause(1);
+    cluster.run(ms(3_000));
+    let told = cluster.take_events(3);
     let is_lost = |line: &String| line.starts_with("following no more leader=1");
     assert_eq!(told.iter().filter(|line| is_lost(line)).count(), 1, "{told:?}");
 }

@@ -1,51 +1,51 @@
 //! Recovery from durable state.
 
-use super::room::{Room, ms};
+use super::harness::{Cluster, Harness, ms};
 use crate::{Config, Durable, Raft};
 use base::{Lsn, Machine, NodeId, Rng, Time, Zxid};
 use broadcast::{Input, LinkId, Output, SlotKind};
 
 #[test]
 fn a_whole_ensemble_that_is_restarted_has_all_that_was_acknowledged() {
-    let mut room = Room::of(3);
-    let leader = room.elect();
-    room.propose(leader, &["a", "b"]);
-    (1..=3).for_each(|id| room.restart(id));
-    assert!(room.state(1).is_empty(), "the commit index is not known yet");
-    let leader = room.elect();
-    room.run(ms(500));
-    room.assert_all(&["a", "b"]);
-    room.propose(leader, &["c"]);
-    room.assert_all(&["a", "b", "c"]);
+    let mut cluster = Cluster::of(3);
+    let leader = cluster.elect();
+    cluster.propose(leader, &["a", "b"]);
+    (1..=3).for_each(|id| cluster.restart(id));
+    assert!(cluster.state(1).is_empty(), "the commit index is not known yet");
+    let leader = cluster.elect();
+    cluster.run(ms(500));
+    cluster.assert_all(&["a", "b"]);
+    cluster.propose(leader, &["c"]);
+    cluster.assert_all(&["a", "b", "c"]);
 }
 
 #[test]
 fn an_unsynced_tail_is_lost_and_retransmitted() {
-    let mut room = Room::of(3);
-    room.elect_one(1);
-    room.hold_disk(3);
-    room.propose(1, &["a", "b"]);
-    room.crash_keeping(3, 1);
-    room.start(3);
-    assert_eq!(room.status(3).last, Zxid(1));
-    room.run(ms(1_000));
-    room.assert_all(&["a", "b"]);
+    let mut cluster = Cluster::of(3);
+    cluster.elect_one(1);
+    cluster.hold_disk(3);
+    cluster.propose(1, &["a", "b"]);
+    cluster.crash_keeping(3, 1);
+    cluster.start(3);
+    assert_eq!(cluster.status(3).last, Zxid(1));
+    cluster.run(ms(1_000));
+    cluster.assert_all(&["a", "b"]);
 }
 
 #[test]
 fn scenario_114_completions_of_an_earlier_run_mean_nothing() {
-    let mut room = Room::of(1);
-    room.elect();
-    room.restart(1);
-    room.hold_disk(1);
-    room.give(1, Input::Durable { upto: Lsn(0) });
-    room.run(ms(5_000));
-    assert_eq!(room.primary(), None, "its own vote is not durable in this run");
+    let mut cluster = Cluster::of(1);
+    cluster.elect();
+    cluster.restart(1);
+    cluster.hold_disk(1);
+    cluster.give(1, Input::Durable { upto: Lsn(0) });
+    cluster.run(ms(5_000));
+    assert_eq!(cluster.primary(), None, "its own vote is not durable in this run");
 }
 
 #[test]
 fn a_lost_member_does_not_stand_for_election() {
-    let config = Config::new(NodeId(1), 1, super::room::members(&[1], &[]));
+    let config = Config::new(NodeId(1), 1, super::harness::members(&[1], &[]));
     let durable = Durable { is_lost: true, ..Durable::default() };
     let mut out = Vec::new();
     let raft = Raft::recover(config, durable, Rng::new(1), Time::ZERO, &mut out);
@@ -55,7 +55,7 @@ fn a_lost_member_does_not_stand_for_election() {
 
 #[test]
 fn an_unrecoverable_log_is_refused_with_its_reason() {
-    let config = || Config::new(NodeId(1), 1, super::room::members(&[1], &[]));
+    let config = || Config::new(NodeId(1), 1, super::harness::members(&[1], &[]));
     let recover = |durable| {
         let mut out = Vec::new();
         let raft = Raft::recover(config(), durable, Rng::new(1), Time::ZERO, &mut out);
@@ -75,17 +75,17 @@ fn an_unrecoverable_log_is_refused_with_its_reason() {
 
 #[test]
 fn a_pause_and_late_messages_break_nothing() {
-    let mut room = Room::of(3);
-    room.elect_one(1);
-    room.propose(1, &["a"]);
-    room.pause(1);
-    room.until("another one leads", |room| room.primary().is_some_and(|id| id != 1));
-    let leader = room.primary().expect("it was seen");
-    room.propose(leader, &["b"]);
-    room.resume(1);
-    room.elect();
-    room.run(ms(1_000));
-    room.assert_all(&["a", "b"]);
+    let mut cluster = Cluster::of(3);
+    cluster.elect_one(1);
+    cluster.propose(1, &["a"]);
+    cluster.pause(1);
+    cluster.until("another one leads", |cluster| cluster.primary().is_some_and(|id| id != 1));
+    let leader = cluster.primary().expect("it was seen");
+    cluster.propose(leader, &["b"]);
+    cluster.resume(1);
+    cluster.elect();
+    cluster.run(ms(1_000));
+    cluster.assert_all(&["a", "b"]);
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn members_that_have_moved_are_dialled_where_the_host_says() {
         };
         out.iter().filter_map(dial).collect()
     };
-    let config = || Config::new(NodeId(1), 1, super::room::members(&[1, 2, 3], &[]));
+    let config = || Config::new(NodeId(1), 1, super::harness::members(&[1, 2, 3], &[]));
     let (rng, mut out) = (Rng::new(1), Vec::new());
     let moved = [(NodeId(2), ["elsewhere:1".to_owned()].into())].into();
     let raft = Raft::recover_at(config(), Durable::default(), moved, rng, Time::ZERO, &mut out);

@@ -3,9 +3,9 @@
 use crate::message::{Kind, Message, Packet};
 use crate::packing::Assembly;
 use crate::replica::message::{LinkMessage, Report, RingMessage};
-use ::room::quoted;
 use base::{NodeId, Zxid};
 use broadcast::{Record, Slot, SlotKind};
+use sim_kit::cluster::quoted;
 use std::collections::BTreeSet;
 
 pub(crate) fn recorded(record: &Record) -> String {

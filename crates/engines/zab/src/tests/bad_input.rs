@@ -1,6 +1,6 @@
 //! Invalid input from a peer: its link is closed with one event, and other members are unaffected.
 
-use super::room::{Room, ensemble_text, packet};
+use super::harness::{Cluster, Harness, ensemble_text, packet};
 use super::{at, ms, z};
 use crate::{ELECTION, QUORUM};
 use broadcast::LinkId;
@@ -9,24 +9,24 @@ use wire::quorum::PeerState;
 use wire::quorum::{LearnerInfo, PacketKind};
 
 /// Members 2 and 3 are serving. The test scripts member 1.
-fn serving() -> Room {
-    let mut room = Room::empty(&ensemble_text(3, 0));
-    room.play(1);
-    room.start_all();
-    room.elect();
-    room.propose(3, &["a"]);
-    room
+fn serving() -> Cluster {
+    let mut cluster = Cluster::empty(&ensemble_text(3, 0));
+    cluster.play(1);
+    cluster.start_all();
+    cluster.elect();
+    cluster.propose(3, &["a"]);
+    cluster
 }
 
 /// Asserts that the link was closed, that this reason was reported once, and that the other members
 /// keep serving.
-fn refused(room: &mut Room, link: LinkId, reason: &str) {
-    assert!(!room.connected(1, link), "the link is closed: {reason}");
-    let told: Vec<String> = room.refusals(3).into_iter().chain(room.lost(3)).collect();
+fn refused(cluster: &mut Cluster, link: LinkId, reason: &str) {
+    assert!(!cluster.connected(1, link), "the link is closed: {reason}");
+    let told: Vec<String> = cluster.refusals(3).into_iter().chain(cluster.lost(3)).collect();
     assert_eq!(told.len(), 1, "{told:?}");
     assert!(told[0].contains(reason), "{} instead of {reason}", told[0]);
-    room.propose(3, &["b"]);
-    assert_eq!([2, 3].map(|id| room.state(id)), [["a", "b"], ["a", "b"]]);
+    cluster.propose(3, &["b"]);
+    assert_eq!([2, 3].map(|id| cluster.state(id)), [["a", "b"], ["a", "b"]]);
 }
 
 #[test]
@@ -65,11 +65,11 @@ fn invalid_first_packets_are_rejected() {
         (b"GET / HTTP/1.1\r\nHost: m3\r\n\r\n".to_vec(), "malformed packet: "),
     ];
     for (bytes, reason) in cases {
-        let mut room = serving();
-        let link = room.call(1, 3, QUORUM);
-        room.say(1, link, &bytes);
+        let mut cluster = serving();
+        let link = cluster.call(1, 3, QUORUM);
+        cluster.send(1, link, &bytes);
         let reason = if reason == "trunc" { "" } else { reason };
-        refused(&mut room, link, reason);
+        refused(&mut cluster, link, reason);
     }
 }
 
@@ -82,57 +82,57 @@ fn unexpected_handshake_packets_are_rejected() {
         (&[(PacketKind::FollowerInfo, 0)], "expected ACKEPOCH, got packet 11"),
     ];
     for (packets, reason) in cases {
-        let mut room = serving();
-        let link = room.learner(1, 3, PacketKind::FollowerInfo);
+        let mut cluster = serving();
+        let link = cluster.learner(1, 3, PacketKind::FollowerInfo);
         for (kind, zxid) in packets {
-            room.say(1, link, &packet(*kind, *zxid, None));
+            cluster.send(1, link, &packet(*kind, *zxid, None));
         }
-        refused(&mut room, link, reason);
+        refused(&mut cluster, link, reason);
     }
 }
 
 #[test]
 fn wrong_zxid_in_newleader_ack_is_rejected() {
     for zxid in [z(1, 1), z(2, 0), 0] {
-        let mut room = serving();
-        let link = room.learner(1, 3, PacketKind::FollowerInfo);
-        room.promised_before(1, link, 0);
-        room.ack(1, link, zxid);
-        refused(&mut room, link, "expected ACK of 0x100000000, got packet");
+        let mut cluster = serving();
+        let link = cluster.learner(1, 3, PacketKind::FollowerInfo);
+        cluster.promised_before(1, link, 0);
+        cluster.ack(1, link, zxid);
+        refused(&mut cluster, link, "expected ACK of 0x100000000, got packet");
     }
 }
 
 /// Joins the scripted member 1 as a follower of 3.
-fn follower(room: &mut Room) -> LinkId {
-    let link = room.learner(1, 3, PacketKind::FollowerInfo);
-    room.promised_before(1, link, z(1, 1));
-    room.ack(1, link, z(1, 0));
-    assert_eq!(room.heard(1, link).last(), Some(&(PacketKind::UpToDate, base::Zxid(-1))));
+fn follower(cluster: &mut Cluster) -> LinkId {
+    let link = cluster.learner(1, 3, PacketKind::FollowerInfo);
+    cluster.promised_before(1, link, z(1, 1));
+    cluster.ack(1, link, z(1, 0));
+    assert_eq!(cluster.received(1, link).last(), Some(&(PacketKind::UpToDate, base::Zxid(-1))));
     link
 }
 
 #[test]
 fn ack_of_an_unknown_zxid_is_ignored() {
-    let mut room = serving();
-    let link = follower(&mut room);
-    room.hold_disk(2);
-    room.ack(1, link, z(1, 9));
-    room.ack(1, link, i64::MAX);
-    room.ack(1, link, -1);
-    room.propose(3, &["b"]);
-    assert_eq!(room.state(3), ["a"], "nobody but 3 has it");
-    room.ack(1, link, z(1, 2));
-    assert_eq!(room.state(3), ["a", "b"]);
+    let mut cluster = serving();
+    let link = follower(&mut cluster);
+    cluster.hold_disk(2);
+    cluster.ack(1, link, z(1, 9));
+    cluster.ack(1, link, i64::MAX);
+    cluster.ack(1, link, -1);
+    cluster.propose(3, &["b"]);
+    assert_eq!(cluster.state(3), ["a"], "nobody but 3 has it");
+    cluster.ack(1, link, z(1, 2));
+    assert_eq!(cluster.state(3), ["a", "b"]);
 }
 
 #[test]
 fn packets_of_types_from_a_later_release_are_ignored() {
-    let mut room = serving();
-    let link = follower(&mut room);
+    let mut cluster = serving();
+    let link = follower(&mut cluster);
     let mut strange = packet(PacketKind::Ack, 0, None);
     strange[..4].copy_from_slice(&99_i32.to_be_bytes());
-    room.say(1, link, &strange);
-    assert!(room.connected(1, link));
+    cluster.send(1, link, &strange);
+    assert!(cluster.connected(1, link));
 }
 
 #[test]
@@ -158,45 +158,45 @@ fn garbage_on_the_election_port() {
         (same, "another server has the same id 3"),
     ];
     for (bytes, reason) in cases {
-        let mut room = serving();
-        let link = room.call(1, 3, ELECTION);
-        room.say(1, link, &bytes);
-        refused(&mut room, link, reason);
+        let mut cluster = serving();
+        let link = cluster.call(1, 3, ELECTION);
+        cluster.send(1, link, &bytes);
+        refused(&mut cluster, link, reason);
     }
 }
 
 #[test]
 fn unreadable_notification_is_skipped_but_bad_length_closes_the_link() {
-    let mut room = Room::empty(&ensemble_text(3, 0));
-    room.play(3);
-    room.restart(1);
-    room.restart(2);
-    room.elect();
-    let link = room.open(3, 2);
-    room.say(3, link, &8_i32.to_be_bytes());
-    room.say(3, link, b"unknown!");
-    assert!(room.connected(3, link), "what cannot be read is not heard");
-    room.say(3, link, &(-1_i32).to_be_bytes());
-    assert!(!room.connected(3, link));
-    assert_eq!(room.refusals(2).len(), 1, "{:?}", room.refusals(2));
+    let mut cluster = Cluster::empty(&ensemble_text(3, 0));
+    cluster.play(3);
+    cluster.restart(1);
+    cluster.restart(2);
+    cluster.elect();
+    let link = cluster.open(3, 2);
+    cluster.send(3, link, &8_i32.to_be_bytes());
+    cluster.send(3, link, b"unknown!");
+    assert!(cluster.connected(3, link), "what cannot be read is not heard");
+    cluster.send(3, link, &(-1_i32).to_be_bytes());
+    assert!(!cluster.connected(3, link));
+    assert_eq!(cluster.refusals(2).len(), 1, "{:?}", cluster.refusals(2));
 }
 
 /// A real member 1 that follows the scripted leader 3.
-fn under_peer() -> (Room, LinkId) {
-    let mut room = Room::empty(&ensemble_text(3, 0));
-    room.play(2);
-    room.play(3);
-    room.restart(1);
-    room.flow();
-    let link = room.lead(3, 1, 0, 0);
-    room.offer(3, link, 1);
+fn under_peer() -> (Cluster, LinkId) {
+    let mut cluster = Cluster::empty(&ensemble_text(3, 0));
+    cluster.play(2);
+    cluster.play(3);
+    cluster.restart(1);
+    cluster.flow();
+    let link = cluster.lead(3, 1, 0, 0);
+    cluster.offer(3, link, 1);
     for (kind, zxid) in
         [(PacketKind::Diff, 0), (PacketKind::NewLeader, z(1, 0)), (PacketKind::UpToDate, -1)]
     {
-        room.say(3, link, &packet(kind, zxid, None));
+        cluster.send(3, link, &packet(kind, zxid, None));
     }
-    assert!(room.status(1).serving);
-    (room, link)
+    assert!(cluster.status(1).serving);
+    (cluster, link)
 }
 
 #[test]
@@ -216,13 +216,13 @@ fn follower_leaves_a_leader_that_sends_invalid_packets() {
         ),
     ];
     for (packets, reason) in cases {
-        let (mut room, link) = under_peer();
-        packets.iter().for_each(|bytes| room.say(3, link, bytes));
-        assert!(!room.connected(3, link), "{reason}");
-        let told = room.refusals(1);
+        let (mut cluster, link) = under_peer();
+        packets.iter().for_each(|bytes| cluster.send(3, link, bytes));
+        assert!(!cluster.connected(3, link), "{reason}");
+        let told = cluster.refusals(1);
         assert_eq!(told.len(), 1);
         assert!(told[0].contains(reason), "{} instead of {reason}", told[0]);
-        assert_eq!(room.status(1).role, PeerState::Looking);
+        assert_eq!(cluster.status(1).role, PeerState::Looking);
     }
 }
 
@@ -237,32 +237,32 @@ fn follower_leaves_a_leader_that_sends_unexpected_handshake_packets() {
         ),
     ];
     for (bytes, reason) in cases {
-        let mut room = Room::empty(&ensemble_text(3, 0));
-        room.play(2);
-        room.play(3);
-        room.restart(1);
-        room.flow();
-        let link = room.lead(3, 1, 0, 0);
-        room.say(3, link, &bytes);
-        assert!(room.refusals(1)[0].contains(reason), "{:?}", room.refusals(1));
-        assert!(!room.connected(3, link));
+        let mut cluster = Cluster::empty(&ensemble_text(3, 0));
+        cluster.play(2);
+        cluster.play(3);
+        cluster.restart(1);
+        cluster.flow();
+        let link = cluster.lead(3, 1, 0, 0);
+        cluster.send(3, link, &bytes);
+        assert!(cluster.refusals(1)[0].contains(reason), "{:?}", cluster.refusals(1));
+        assert!(!cluster.connected(3, link));
     }
-    let (mut room, link) = under_peer();
-    room.say(3, link, &packet(PacketKind::UpToDate, -1, None));
-    room.say(3, link, &packet(PacketKind::Trunc, 0, None));
-    assert!(room.connected(3, link), "what means nothing in broadcast is ignored");
+    let (mut cluster, link) = under_peer();
+    cluster.send(3, link, &packet(PacketKind::UpToDate, -1, None));
+    cluster.send(3, link, &packet(PacketKind::Trunc, 0, None));
+    assert!(cluster.connected(3, link), "what means nothing in broadcast is ignored");
 }
 
 #[test]
 fn a_second_server_with_the_same_id_does_not_disturb_the_first() {
-    let mut room = serving();
-    let first = follower(&mut room);
-    room.ack(1, first, z(1, 1));
-    let second = room.learner(1, 3, PacketKind::FollowerInfo);
-    assert!(room.connected(1, first) && !room.connected(1, second));
-    room.run(ms(3_000));
-    let third = room.learner(1, 3, PacketKind::FollowerInfo);
-    assert!(room.connected(1, third), "the first one was silent for a tick");
-    assert!(!room.connected(1, first));
-    assert_eq!(room.heard(1, third), [(PacketKind::LeaderInfo, at(1, 0))]);
+    let mut cluster = serving();
+    let first = follower(&mut cluster);
+    cluster.ack(1, first, z(1, 1));
+    let second = cluster.learner(1, 3, PacketKind::FollowerInfo);
+    assert!(cluster.connected(1, first) && !cluster.connected(1, second));
+    cluster.run(ms(3_000));
+    let third = cluster.learner(1, 3, PacketKind::FollowerInfo);
+    assert!(cluster.connected(1, third), "the first one was silent for a tick");
+    assert!(!cluster.connected(1, first));
+    assert_eq!(cluster.received(1, third), [(PacketKind::LeaderInfo, at(1, 0))]);
 }

@@ -1,58 +1,58 @@
 //! Basic operation of the engine.
 
-use super::room::Room;
+use super::harness::{Cluster, Harness};
 
 #[test]
 fn three_members_elect_the_largest_id_and_take_proposals() {
-    let mut room = Room::of(3);
-    assert_eq!(room.elect(), 3, "same histories: the id decides");
-    room.propose(3, &["a", "b", "c"]);
-    room.all_have(&["a", "b", "c"]);
+    let mut cluster = Cluster::of(3);
+    assert_eq!(cluster.elect(), 3, "same histories: the id decides");
+    cluster.propose(3, &["a", "b", "c"]);
+    cluster.assert_all(&["a", "b", "c"]);
 }
 
 #[test]
 fn ensemble_continues_after_the_leader_crashes() {
-    let mut room = Room::of(3);
-    room.elect();
-    room.propose(3, &["a", "b"]);
-    room.crash(3);
-    assert_eq!(room.elect(), 2);
-    room.propose(2, &["c", "d"]);
-    room.restart(3);
-    assert_eq!(room.elect(), 2, "the leader stays");
-    room.propose(2, &["e"]);
-    room.all_have(&["a", "b", "c", "d", "e"]);
+    let mut cluster = Cluster::of(3);
+    cluster.elect();
+    cluster.propose(3, &["a", "b"]);
+    cluster.crash(3);
+    assert_eq!(cluster.elect(), 2);
+    cluster.propose(2, &["c", "d"]);
+    cluster.restart(3);
+    assert_eq!(cluster.elect(), 2, "the leader stays");
+    cluster.propose(2, &["e"]);
+    cluster.assert_all(&["a", "b", "c", "d", "e"]);
 }
 
 #[test]
 fn a_minority_has_no_leader() {
-    let mut room = Room::of(3);
-    room.settle();
-    room.crash(1);
-    room.crash(2);
-    room.settle();
-    assert_eq!(room.leader(), None);
-    room.restart(1);
-    assert_eq!(room.elect(), 3);
+    let mut cluster = Cluster::of(3);
+    cluster.settle();
+    cluster.crash(1);
+    cluster.crash(2);
+    cluster.settle();
+    assert_eq!(cluster.leader(), None);
+    cluster.restart(1);
+    assert_eq!(cluster.elect(), 3);
 }
 
 #[test]
 fn one_member_alone_is_a_quorum_of_itself() {
-    let mut room = Room::of(1);
-    room.elect();
-    room.propose(1, &["a", "b"]);
-    room.all_have(&["a", "b"]);
+    let mut cluster = Cluster::of(1);
+    cluster.elect();
+    cluster.propose(1, &["a", "b"]);
+    cluster.assert_all(&["a", "b"]);
 }
 
 #[test]
 fn frames_may_arrive_byte_by_byte() {
-    let mut room = Room::of(3);
-    room.cut_into(1);
-    room.elect();
-    room.propose(3, &["a", "b"]);
-    room.crash(1);
-    room.setup.limits.force_snapshot = true;
-    room.restart(1);
-    room.elect();
-    room.all_have(&["a", "b"]);
+    let mut cluster = Cluster::of(3);
+    cluster.cut_into(1);
+    cluster.elect();
+    cluster.propose(3, &["a", "b"]);
+    cluster.crash(1);
+    cluster.setup.limits.force_snapshot = true;
+    cluster.restart(1);
+    cluster.elect();
+    cluster.assert_all(&["a", "b"]);
 }

@@ -11,7 +11,8 @@ use replication::{Configuration, Message};
 fn bodies(rng: &mut Rng) -> Vec<Vec<u8>> {
     let [epoch, index, history] = [(); 3].map(|()| rng.next_u64() >> rng.between(1, 63));
     let item: Bytes = (0..rng.below(20)).map(|_| rng.next_u64() as u8).collect();
-    let voters = (1..=rng.between(1, 4)).map(|id| (NodeId(id), [::room::address(id)].into()));
+    let voters =
+        (1..=rng.between(1, 4)).map(|id| (NodeId(id), [sim_kit::cluster::address(id)].into()));
     let known = Configuration::new(voters, []).unwrap();
     let (at, flag, members) = (Zxid(index.cast_signed()), rng.one_in(2), || known.clone());
     let mut items = Vec::new();

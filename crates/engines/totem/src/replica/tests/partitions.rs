@@ -1,6 +1,6 @@
 //! Network partitions and healing: only a quorum commits, and committed entries are never lost.
 
-use super::room::{Room, ms};
+use super::harness::{Cluster, Harness, ms};
 use super::steps::{at_each_step, decide, with_items};
 use crate::replica::Role;
 use crate::replica::message::RingMessage;
@@ -8,67 +8,67 @@ use broadcast::{Input, ReadLevel, View};
 
 #[test]
 fn minority_ring_commits_nothing() {
-    let mut room = with_items(5, &["a"]);
+    let mut cluster = with_items(5, &["a"]);
     for one in 1..=2 {
-        (3..=5).for_each(|other| room.cut(one, other));
+        (3..=5).for_each(|other| cluster.cut(one, other));
     }
-    room.run(ms(3000));
-    let status = room.status(1);
+    cluster.run(ms(3000));
+    let status = cluster.status(1);
     assert_eq!((status.role, status.members.len()), (Role::Minority, 2));
-    assert_eq!(room.members[&1].view, View::WithoutQuorum);
-    room.propose(1, &["void"]);
-    room.propose(4, &["b"]);
-    room.heal();
-    decide(&mut room, 1, "c");
-    room.assert_all(&["a", "b", "c"]);
+    assert_eq!(cluster.members[&1].view, View::WithoutQuorum);
+    cluster.propose(1, &["void"]);
+    cluster.propose(4, &["b"]);
+    cluster.heal();
+    decide(&mut cluster, 1, "c");
+    cluster.assert_all(&["a", "b", "c"]);
 }
 
 #[test]
 fn a_member_that_finds_no_ring_stops_serving() {
-    let mut room = Room::empty(&[1, 2, 3], &[]);
-    room.setup.timing.consensus = ms(10_000);
-    (1..=3).for_each(|id| room.start(id));
-    room.elect();
-    let ring = room.status(3).ring;
-    room.isolate(3);
-    room.run(room.setup.timing.token * 2);
-    assert_eq!(room.status(3).role, Role::Primary, "its clients need not notice a short pause");
-    room.run(room.setup.limits.election_timeout);
-    assert_eq!((room.status(3).ring, room.status(3).role), (ring, Role::Looking));
-    assert_eq!(room.members[&3].view, View::WithoutQuorum);
-    room.heal();
-    decide(&mut room, 3, "a");
+    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
+    cluster.setup.timing.consensus = ms(10_000);
+    (1..=3).for_each(|id| cluster.start(id));
+    cluster.elect();
+    let ring = cluster.status(3).ring;
+    cluster.isolate(3);
+    cluster.run(cluster.setup.timing.token * 2);
+    assert_eq!(cluster.status(3).role, Role::Primary, "its clients need not notice a short pause");
+    cluster.run(cluster.setup.limits.election_timeout);
+    assert_eq!((cluster.status(3).ring, cluster.status(3).role), (ring, Role::Looking));
+    assert_eq!(cluster.members[&3].view, View::WithoutQuorum);
+    cluster.heal();
+    decide(&mut cluster, 3, "a");
 }
 
 /// Member 1 holds the token when it is isolated, and logs three entries. The others commit one.
-fn with_void_tail() -> (Room, Vec<broadcast::Context>) {
-    let mut room = with_items(3, &["a"]);
-    room.isolate(1);
-    let contexts = ["x", "y", "z"].map(|text| room.propose(1, &[text])).concat();
-    room.run(ms(3000));
-    room.propose(2, &["b"]);
-    assert_eq!([1, 3].map(|id| room.disks[&id].last()), [4, 2]);
-    (room, contexts)
+fn with_void_tail() -> (Cluster, Vec<broadcast::Context>) {
+    let mut cluster = with_items(3, &["a"]);
+    cluster.isolate(1);
+    let contexts = ["x", "y", "z"].map(|text| cluster.propose(1, &[text])).concat();
+    cluster.run(ms(3000));
+    cluster.propose(2, &["b"]);
+    assert_eq!([1, 3].map(|id| cluster.disks[&id].last()), [4, 2]);
+    (cluster, contexts)
 }
 
 #[test]
 fn tail_of_a_minority_is_truncated_and_never_acknowledged() {
-    let (mut room, contexts) = with_void_tail();
-    room.heal();
-    decide(&mut room, 1, "c");
-    room.assert_all(&["a", "b", "c"]);
-    assert_eq!(room.disks[&1].last(), 3);
-    assert!(contexts.iter().all(|context| room.outcome(1, *context).is_none()));
+    let (mut cluster, contexts) = with_void_tail();
+    cluster.heal();
+    decide(&mut cluster, 1, "c");
+    cluster.assert_all(&["a", "b", "c"]);
+    assert_eq!(cluster.disks[&1].last(), 3);
+    assert!(contexts.iter().all(|context| cluster.outcome(1, *context).is_none()));
 }
 
 #[test]
 fn history_of_the_later_epoch_wins_over_a_longer_one() {
-    let (mut room, _) = with_void_tail();
-    room.crash(2);
-    room.restart(3); // it forgets its commit index
-    room.heal_anew();
-    decide(&mut room, 1, "c");
-    room.assert_all(&["a", "b", "c"]);
+    let (mut cluster, _) = with_void_tail();
+    cluster.crash(2);
+    cluster.restart(3); // it forgets its commit index
+    cluster.heal_anew();
+    decide(&mut cluster, 1, "c");
+    cluster.assert_all(&["a", "b", "c"]);
 }
 
 /// Members 1 and 2 are a quorum of the three voters, and the other members are a quorum of the
@@ -79,24 +79,24 @@ fn partition_during_reconfiguration_lets_at_most_one_side_commit() {
         ((&[1, 2, 3], &[4, 5]), (&[1, 2, 3, 4, 5][..], &[][..]));
     for (from, to) in [(three, five), (five, three)] {
         let change = || {
-            let mut room = Room::empty(from.0, from.1);
-            (1..=5).for_each(|id| room.start(id));
-            room.elect();
-            room.propose_only(3, &[&::room::members_item(to.0, to.1)]);
-            room
+            let mut cluster = Cluster::empty(from.0, from.1);
+            (1..=5).for_each(|id| cluster.start(id));
+            cluster.elect();
+            cluster.propose_only(3, &[&sim_kit::cluster::members_item(to.0, to.1)]);
+            cluster
         };
         let mut sides = Vec::new();
-        at_each_step(change, |mut room| {
+        at_each_step(change, |mut cluster| {
             for one in 1..=2 {
-                (3..=5).for_each(|other| room.cut(one, other));
+                (3..=5).for_each(|other| cluster.cut(one, other));
             }
-            room.run(ms(1500));
+            cluster.run(ms(1500));
             sides.push([1, 5].map(|id| {
-                let context = room.propose(id, &["apart"])[0];
-                room.outcome(id, context).is_some()
+                let context = cluster.propose(id, &["apart"])[0];
+                cluster.outcome(id, context).is_some()
             }));
-            room.heal_anew();
-            decide(&mut room, 2, "together");
+            cluster.heal_anew();
+            decide(&mut cluster, 2, "together");
         });
         sides.dedup();
         let is_growing = from == three;
@@ -107,16 +107,16 @@ fn partition_during_reconfiguration_lets_at_most_one_side_commit() {
 #[test]
 fn member_unaware_of_its_exclusion_serves_no_read() {
     for id in 1..=3 {
-        let mut room = with_items(3, &["a"]);
-        room.pause(id);
-        room.isolate(id);
-        room.run(ms(3000));
-        room.propose(id % 3 + 1, &["b"]);
-        assert_eq!((room.order().len(), room.status(id).role), (2, Role::Primary));
-        room.resume(id);
-        let read = room.read(id, ReadLevel::Linearizable);
-        room.run(ms(3000));
-        assert_eq!(room.read_at(id, read), None);
+        let mut cluster = with_items(3, &["a"]);
+        cluster.pause(id);
+        cluster.isolate(id);
+        cluster.run(ms(3000));
+        cluster.propose(id % 3 + 1, &["b"]);
+        assert_eq!((cluster.order().len(), cluster.status(id).role), (2, Role::Primary));
+        cluster.resume(id);
+        let read = cluster.read(id, ReadLevel::Linearizable);
+        cluster.run(ms(3000));
+        assert_eq!(cluster.read_at(id, read), None);
     }
 }
 
@@ -127,21 +127,22 @@ fn a_read_between_two_epochs_of_one_ring_sees_all_that_is_decided() {
     for (writer, reader) in [(1, 2), (1, 3), (2, 1), (2, 3), (3, 1), (3, 2)] {
         for (before, after) in (0..16).flat_map(|before| (0..16).map(move |after| (before, after)))
         {
-            let mut room = with_items(3, &["a"]);
-            room.propose_only(writer, &["b"]);
-            (0..before).for_each(|_| _ = room.step());
-            let (now, third) = (room.now, 6 - writer - reader);
-            room.members
+            let mut cluster = with_items(3, &["a"]);
+            cluster.propose_only(writer, &["b"]);
+            (0..before).for_each(|_| _ = cluster.step());
+            let (now, third) = (cluster.now, 6 - writer - reader);
+            cluster
+                .members
                 .get_mut(&third)
                 .expect("it runs")
                 .engine
                 .submit_to_ring(now, &RingMessage::Again);
-            room.give(third, Input::TimerExpired);
-            (0..after).for_each(|_| _ = room.step());
-            let decided = room.order().last().map(|(at, _)| at.0);
-            let read = room.read(reader, ReadLevel::Linearizable);
-            room.run(ms(100));
-            assert!(room.read_at(reader, read) >= decided, "{writer} {reader} {before} {after}");
+            cluster.give(third, Input::TimerExpired);
+            (0..after).for_each(|_| _ = cluster.step());
+            let decided = cluster.order().last().map(|(at, _)| at.0);
+            let read = cluster.read(reader, ReadLevel::Linearizable);
+            cluster.run(ms(100));
+            assert!(cluster.read_at(reader, read) >= decided, "{writer} {reader} {before} {after}");
         }
     }
 }
@@ -150,22 +151,22 @@ fn a_read_between_two_epochs_of_one_ring_sees_all_that_is_decided() {
 #[test]
 fn item_is_applied_once_at_whichever_step_the_ring_breaks() {
     let write = || {
-        let mut room = with_items(3, &["a"]);
-        room.propose_only(2, &["b"]);
-        room
+        let mut cluster = with_items(3, &["a"]);
+        cluster.propose_only(2, &["b"]);
+        cluster
     };
     let mut again = 0;
     for lost in [1, 3] {
-        at_each_step(write, |mut room| {
-            room.isolate(lost);
-            room.run(ms(1000));
-            if room.members[&2].outcomes.is_empty() {
+        at_each_step(write, |mut cluster| {
+            cluster.isolate(lost);
+            cluster.run(ms(1000));
+            if cluster.members[&2].outcomes.is_empty() {
                 again += 1;
-                room.propose(2, &["b"]);
+                cluster.propose(2, &["b"]);
             }
-            room.heal();
-            decide(&mut room, lost, "c");
-            room.assert_all(&["a", "b", "c"]);
+            cluster.heal();
+            decide(&mut cluster, lost, "c");
+            cluster.assert_all(&["a", "b", "c"]);
         });
     }
     assert!(again > 0);

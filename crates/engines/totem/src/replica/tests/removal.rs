@@ -1,43 +1,43 @@
 //! What a member knows when it is removed. Its service may have a client that is waiting for the
 //! reconfiguration.
 
-use super::room::Room;
+use super::harness::{Cluster, Harness};
 use super::steps::with_items;
 use crate::message::Message;
 use crate::replica::message::{LinkMessage, Members};
-use ::room::members_item;
 use base::{NodeId, Rng};
 use broadcast::View;
 use replication::{Configuration, Message as _};
+use sim_kit::cluster::members_item;
 
 /// Executes one randomly chosen pending event. Returns whether there was one.
-fn step(room: &mut Room, rng: &mut Rng) -> bool {
-    let mut arrivals = room.net.deliverable();
+fn step(cluster: &mut Cluster, rng: &mut Rng) -> bool {
+    let mut arrivals = cluster.net.deliverable();
     if arrivals.is_empty() || rng.one_in(4) {
-        return room.step();
+        return cluster.step();
     }
     // The test is about delayed connections, so it prefers the same few for long periods.
     arrivals.truncate(if rng.one_in(8) { arrivals.len() } else { 1 });
     let (conn, side) = *rng.pick(&arrivals);
-    room.arrive(conn, side)
+    cluster.arrive(conn, side)
 }
 
 #[test]
 fn a_member_that_removes_itself_knows_the_outcome_before_it_stops_serving() {
     for seed in 0..300 {
         let mut rng = Rng::new(seed);
-        let mut room = with_items(4, &["a"]);
+        let mut cluster = with_items(4, &["a"]);
         let leaves = rng.between(1, 4);
         let stay: Vec<u64> = (1..=4).filter(|id| *id != leaves).collect();
         let change = members_item(&stay, &[]);
-        room.propose_only(leaves, &[&change]);
-        while room.members[&leaves].view != View::WithoutQuorum {
-            if !step(&mut room, &mut rng) {
-                room.run(super::ms(1));
+        cluster.propose_only(leaves, &[&change]);
+        while cluster.members[&leaves].view != View::WithoutQuorum {
+            if !step(&mut cluster, &mut rng) {
+                cluster.run(super::ms(1));
             }
         }
-        assert_eq!(room.state(leaves), ["a", &change], "seed {seed}");
-        let engine = &room.members[&leaves].engine;
+        assert_eq!(cluster.state(leaves), ["a", &change], "seed {seed}");
+        let engine = &cluster.members[&leaves].engine;
         assert_eq!(engine.log.committed(), engine.log.last_index(), "seed {seed}");
         assert!(engine.has_members(engine.wanted.as_ref().unwrap()), "seed {seed}");
     }
@@ -46,17 +46,17 @@ fn a_member_that_removes_itself_knows_the_outcome_before_it_stops_serving() {
 /// TCP can coalesce separate writes, so both messages may arrive in one read.
 #[test]
 fn commit_and_removal_in_one_read_are_handled_in_order() {
-    let mut room = with_items(4, &["a"]);
-    room.propose_only(4, &[&members_item(&[1, 2, 3], &[])]);
-    let has_stored_the_end = |room: &Room| {
-        let engine = &room.members[&4].engine;
+    let mut cluster = with_items(4, &["a"]);
+    cluster.propose_only(4, &[&members_item(&[1, 2, 3], &[])]);
+    let has_stored_the_end = |cluster: &Cluster| {
+        let engine = &cluster.members[&4].engine;
         !engine.log.configuration().1.is_member(NodeId(4))
             && engine.journal.durable == engine.journal.lsn
     };
-    while !has_stored_the_end(&room) {
-        assert!(room.step());
+    while !has_stored_the_end(&cluster) {
+        assert!(cluster.step());
     }
-    let engine = &room.members[&4].engine;
+    let engine = &cluster.members[&4].engine;
     let (index, decided) = engine.log.configuration();
     assert!(engine.log.committed() < index);
     let datagram = Message::Safe(engine.ring.id(), engine.ring.circle.delivered).encode();
@@ -66,6 +66,6 @@ fn commit_and_removal_in_one_read_are_handled_in_order() {
     LinkMessage::Datagram { datagram, is_back: true }.put(&mut bytes);
     LinkMessage::Members { members, is_back: true }.put(&mut bytes);
     let (link, mut engine) = (engine.links.to(NodeId(1)).unwrap(), engine.clone());
-    engine.received(link, bytes.into(), room.now, &mut Vec::new());
+    engine.received(link, bytes.into(), cluster.now, &mut Vec::new());
     assert_eq!((engine.view, engine.log.committed()), (View::WithoutQuorum, index));
 }

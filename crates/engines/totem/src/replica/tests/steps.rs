@@ -1,39 +1,39 @@
 //! Helpers shared by the replica tests.
 
-use super::room::{Room, ms};
+use super::harness::{Cluster, Harness, ms};
 
 /// An ensemble that has applied these items from member 1, which holds the token.
-pub(super) fn with_items(size: u64, texts: &[&str]) -> Room {
-    let mut room = Room::of(size);
-    room.elect();
-    room.propose(1, texts);
-    room.assert_all(texts);
-    room
+pub(super) fn with_items(size: u64, texts: &[&str]) -> Cluster {
+    let mut cluster = Cluster::of(size);
+    cluster.elect();
+    cluster.propose(1, texts);
+    cluster.assert_all(texts);
+    cluster
 }
 
 /// Waits until all running members are in one epoch, proposes an item on member `id`, and asserts
 /// that all apply it.
-pub(super) fn decide(room: &mut Room, id: u64, text: &str) {
-    room.until("all are in one ring", |room| {
-        room.members.keys().all(|id| room.status(*id).members.len() == room.members.len())
+pub(super) fn decide(cluster: &mut Cluster, id: u64, text: &str) {
+    cluster.until("all are in one ring", |cluster| {
+        cluster.members.keys().all(|id| cluster.status(*id).members.len() == cluster.members.len())
     });
-    room.elect();
-    room.propose(id, &[text]);
-    room.run(ms(100));
-    for id in room.members.keys() {
-        assert_eq!(room.state(*id).last().map(String::as_str), Some(text), "member {id}");
+    cluster.elect();
+    cluster.propose(id, &[text]);
+    cluster.run(ms(100));
+    for id in cluster.members.keys() {
+        assert_eq!(cluster.state(*id).last().map(String::as_str), Some(text), "member {id}");
     }
 }
 
 /// Calls `strike` with the ensemble that `begin` returns, then with that ensemble one step later,
 /// and so on until it is idle.
-pub(super) fn at_each_step(begin: impl Fn() -> Room, mut strike: impl FnMut(Room)) {
+pub(super) fn at_each_step(begin: impl Fn() -> Cluster, mut strike: impl FnMut(Cluster)) {
     for steps in 0.. {
-        let mut room = begin();
-        if !(0..steps).all(|_| room.step()) {
+        let mut cluster = begin();
+        if !(0..steps).all(|_| cluster.step()) {
             return;
         }
         println!("after {steps} steps"); // shown if the test fails
-        strike(room);
+        strike(cluster);
     }
 }

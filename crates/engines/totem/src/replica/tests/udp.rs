@@ -1,7 +1,7 @@
 //! Which UDP datagrams a member accepts. The test acts as the UDP port of member 1; the simulator
 //! tests whole rings over UDP.
 
-use super::room::ms;
+use super::harness::ms;
 use super::steps::with_items;
 use crate::message::Message;
 use crate::replica::DATAGRAMS;
@@ -13,9 +13,9 @@ const INLET: LinkId = LinkId::accepted(1000);
 /// Whether member 1 accepts a Leave datagram from member 2 that arrives `later_ms` after member 2's
 /// offer.
 fn note_received_from(offer: &str, later_ms: u64) -> bool {
-    let mut room = with_items(3, &["a"]);
-    let engine = &mut room.members.get_mut(&1).unwrap().engine;
-    let (mut now, out) = (room.now, &mut Vec::new());
+    let mut cluster = with_items(3, &["a"]);
+    let engine = &mut cluster.members.get_mut(&1).unwrap().engine;
+    let (mut now, out) = (cluster.now, &mut Vec::new());
     engine.config.use_udp(None);
     engine.handle(now, Input::LinkUp { link: INLET, channel: DATAGRAMS }, out);
     engine.take_offer(NodeId(2), &[offer.to_owned()], now, out);

@@ -1,0 +1,169 @@
+//! Adapts Multi-Paxos to the cluster harness.
+
+mod check;
+mod transcript;
+
+use crate::message::Message;
+use crate::{
+    Ballot, CHOSEN, Config, Configuration, Durable, HISTORY, Lease, Limits, NODE, Paxos, ROUND,
+    Status,
+};
+use base::{NodeId, Rng, Time};
+use broadcast::{Output, Record};
+use bytes::Bytes;
+use check::Checker;
+use sim_kit::cluster::{CLUSTER, Disk, Protocol, address, named_configuration, random_limits};
+pub(super) use sim_kit::cluster::{Harness, configuration as members, item, ms};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+pub(super) type Cluster = sim_kit::cluster::Cluster<Setup>;
+
+/// The configuration that all members start with.
+#[derive(Clone, Debug)]
+pub(super) struct Setup {
+    pub(super) initial: Configuration,
+    /// How many must accept a value; 0 for a majority.
+    pub(super) accept: u16,
+    /// The priorities of members that have one.
+    pub(super) priorities: BTreeMap<u64, u32>,
+    pub(super) lease: Option<Lease>,
+    pub(super) limits: Limits,
+}
+
+impl Protocol for Setup {
+    type Engine = Paxos;
+    type Status = Status;
+    type Message = Message;
+    type Checker = Checker;
+
+    const GROWING: &'static [&'static str] = &[ROUND, CHOSEN];
+
+    fn new(voters: &[u64], learners: &[u64]) -> Setup {
+        let limits = Limits { recent_entries: 1000, ..Limits::default() };
+        let (initial, priorities) = (members(voters, learners), BTreeMap::new());
+        Setup { initial, accept: 0, priorities, lease: None, limits }
+    }
+
+    fn recover(
+        &self,
+        node: NodeId,
+        disk: &Disk,
+        rng: Rng,
+        now: Time,
+        out: &mut Vec<Output>,
+    ) -> Paxos {
+        let mut config = Config::new(node, CLUSTER, self.initial.clone());
+        if self.accept > 0 {
+            config = config.with_accept(self.accept).expect("a good size");
+        }
+        config.listen = [address(node.0)].into();
+        config.names = named_configuration;
+        config.priority = self.priorities.get(&node.0).copied().unwrap_or(0);
+        (config.lease, config.limits) = (self.lease, self.limits);
+        Paxos::recover(config, durable(disk), rng, now, out).unwrap_or_else(|e| {
+            panic!(
+                "{e} {node:?} {:?} {:?} {:?}",
+                disk.bases(),
+                disk.applied(),
+                disk.slots().iter().map(|s| (s.index, s.period, s.at)).collect::<Vec<_>>()
+            )
+        })
+    }
+
+    fn election_timeout(&self) -> Duration {
+        self.limits.election_timeout
+    }
+
+    fn vary(&mut self, rng: &mut Rng) {
+        self.limits = random_limits(rng);
+        // All members of the harness share one clock.
+        self.lease = rng.one_in(4).then_some(Lease { drift_percent: 10 });
+        let voters = self.initial.voters().count() as u64;
+        self.accept = if rng.one_in(3) { rng.between(1, voters) as u16 } else { 0 };
+        if rng.one_in(4) {
+            self.priorities = (1..=voters).map(|id| (id, rng.below(3) as u32)).collect();
+        }
+    }
+
+    fn status(engine: &Paxos) -> Status {
+        engine.status()
+    }
+
+    fn describe(Paxos { core, role }: &Paxos) -> String {
+        let (promised, last, chosen) = (core.promised, core.log.last(), core.log.chosen());
+        let (fetching, now) = (&core.fetching, core.log.members());
+        format!("{promised} {last} {chosen} {:?} {fetching:?} {role:?} {now:?}", core.service)
+    }
+
+    fn period(engine: &Paxos) -> u64 {
+        engine.core.promised.round << 8 | engine.core.promised.node.0
+    }
+
+    fn is_serving(engine: &Paxos) -> bool {
+        engine.status().serving
+    }
+
+    fn members(engine: &Paxos) -> Option<Vec<u64>> {
+        let members = engine.core.members();
+        let ids = members.configuration.members().map(|id| id.0);
+        engine.core.is_settled().then(|| ids.collect())
+    }
+
+    fn may_reconfigure(engine: &Paxos) -> bool {
+        engine.may_reconfigure()
+    }
+
+    fn started(cluster: &Cluster, checker: &mut Checker, id: u64) {
+        check::started(cluster, checker, id);
+    }
+
+    fn check(cluster: &Cluster, checker: &mut Checker, id: u64) {
+        check::check(cluster, checker, id);
+    }
+
+    fn check_sent(
+        cluster: &Cluster,
+        checker: &mut Checker,
+        way: (u64, Option<u64>),
+        message: &Message,
+    ) {
+        check::check_sent(cluster, checker, way.0, message);
+    }
+
+    fn led(checker: &Checker) -> usize {
+        checker.led.len()
+    }
+
+    fn show(frames: &Bytes) -> String {
+        crate::show(frames)
+    }
+
+    fn message_text(message: &Message) -> Option<String> {
+        transcript::said(message)
+    }
+
+    fn record_text(record: &Record) -> String {
+        transcript::recorded(record)
+    }
+}
+
+/// The durable state that a member recovers from this disk.
+pub(super) fn durable(disk: &Disk) -> Durable {
+    Durable {
+        round: disk.register(ROUND),
+        node: disk.register(NODE),
+        chosen: disk.register(CHOSEN),
+        history: disk.register(HISTORY).cast_unsigned(),
+        bases: disk.bases(),
+        slots: disk.slots().to_vec(),
+        applied: disk.applied(),
+        is_lost: disk.is_lost(),
+    }
+}
+
+/// The ballot whose promise is on this disk.
+fn promised(disk: &Disk) -> Ballot {
+    let [round, node] = [ROUND, NODE].map(|name| disk.register(name).cast_unsigned());
+    Ballot { round, node: NodeId(node) }
+}

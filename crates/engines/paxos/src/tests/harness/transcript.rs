@@ -1,0 +1,76 @@
+//! Formats Paxos's records and messages for transcripts.
+
+use crate::message::Message;
+use crate::run::Run;
+use crate::value::{Payload, Seen};
+use broadcast::{Record, Slot, SlotKind};
+use replication::ReadIndex;
+use sim_kit::cluster::quoted;
+
+pub(super) fn recorded(record: &Record) -> String {
+    match record {
+        Record::Register { name, value } => format!("{name} = {value}"),
+        Record::Slot(Slot { kind: SlotKind::Control, body, .. }) => {
+            format!("votes in {}", shown(&Run::read(body).expect("it was just written")))
+        }
+        Record::Slot(_) => "nothing".to_owned(),
+        Record::Announced(base) => {
+            format!("with the state the log begins behind record {} at {}", base.index, base.at)
+        }
+        Record::Base(base) => format!("the log begins behind record {} at {}", base.index, base.at),
+        other => panic!("Paxos does not write {other:?}"),
+    }
+}
+
+/// The transcript line of a message; `None` if it is omitted.
+pub(super) fn said(message: &Message) -> Option<String> {
+    Some(match message {
+        Message::Greeting(..)
+        | Message::ReachBack(_)
+        | Message::Led { .. }
+        | Message::Touch { .. } => return None,
+        // The first `Lead` is shown; periodic heartbeats only repeat it.
+        Message::Lead { beat: true, .. } => return None,
+        Message::Reach(reach) if !reach.is_free => return None,
+        Message::Reach(reach) => {
+            let receives_from: Vec<String> =
+                reach.receives_from.iter().map(|node| node.0.to_string()).collect();
+            format!("Reach: it is free, and hears [{}]", receives_from.join(" "))
+        }
+        Message::Prepare { ballot, wanted, .. } => {
+            format!("Prepare {ballot}{}", if *wanted { ", the leader wants it" } else { "" })
+        }
+        Message::Report { ballot, run } => format!("Report to {ballot}: ballot {}", shown(run)),
+        Message::Promise { ballot, chosen } => format!("Promise {ballot}, chosen={chosen}"),
+        Message::Nack { ballot, promised } => format!("Nack {ballot}, promised {promised}"),
+        Message::Learn { chosen, .. } => format!("Learn what is behind {chosen}"),
+        Message::Learned { run } => format!("Learned {}", shown(run)),
+        Message::LearnedState(begin) => format!("LearnedState of slot {}", begin.mark.slot),
+        Message::Lead { ballot, chosen, .. } => format!("Lead {ballot}, chosen={chosen}"),
+        Message::Follow { ballot, upto, .. } => format!("Follow {ballot}, has all up to {upto}"),
+        Message::Accept { chosen, run } => format!("Accept {}; chosen={chosen}", shown(run)),
+        Message::Accepted { ballot, upto } => format!("Accepted {ballot} up to {upto}"),
+        Message::Chosen { chosen, .. } => format!("Chosen {chosen}"),
+        Message::State { begin, .. } => format!("State of slot {}", begin.mark.slot),
+        Message::HandOver { ballot } => format!("HandOver {ballot}"),
+        Message::Read(ReadIndex::Request { number, .. }) => format!("Read {number}"),
+        Message::Read(ReadIndex::Response { number, at: Some(at) }) => {
+            format!("ReadAnswer {number} at {at}")
+        }
+        Message::Read(ReadIndex::Response { number, at: None }) => {
+            format!("ReadAnswer {number} not here")
+        }
+        Message::Forward { .. } => "Forward".to_owned(),
+        Message::Answer { .. } => "Answer".to_owned(),
+    })
+}
+
+fn shown(run: &Run) -> String {
+    let value = |(slot, value): (u64, Seen<'_>)| match value.payload {
+        Payload::NoOp => format!("{slot} no-op"),
+        Payload::Quorum(size) => format!("{slot} quorums of {size}"),
+        Payload::Item(item) => format!("{slot} {} {}", value.at, quoted(item)),
+    };
+    let values: Vec<String> = run.seen().map(value).collect();
+    format!("{}: {}", run.ballot, values.join(", "))
+}

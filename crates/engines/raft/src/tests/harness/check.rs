@@ -1,0 +1,106 @@
+//! The invariants, named (R3 and so on) as in `docs/protocols/raft.md`.
+//!
+//! The harness checks R5 for applied items and R13 for reads, since they hold for every engine.
+
+use super::{Cluster, term, vote};
+use crate::Role;
+use crate::frames::Message;
+use crate::log::Payload;
+use base::{NodeId, Zxid};
+use std::collections::BTreeMap;
+
+/// Everything observed during the run.
+#[derive(Default)]
+pub(in crate::tests) struct Checker {
+    /// The leader of each term.
+    pub(super) leaders: BTreeMap<u64, u64>,
+    /// The content of the entry with each index and term, and the term of the previous entry.
+    entries: BTreeMap<(u64, u64), (u64, Zxid, Payload)>,
+    /// The term of every committed entry, and in which term that was seen first.
+    committed: BTreeMap<u64, (u64, u64)>,
+    /// Each leader's term, and its commit index at the last check.
+    decided: BTreeMap<u64, (u64, u64)>,
+    /// The term of each member; after a restart at least the durable one.
+    terms: BTreeMap<u64, u64>,
+}
+
+/// A member has restarted from its durable state.
+pub(super) fn started(cluster: &Cluster, checker: &mut Checker, id: u64) {
+    checker.terms.insert(id, term(&cluster.disks[&id]));
+}
+
+/// Checks the invariants after a step of this member.
+pub(super) fn check(cluster: &Cluster, checker: &mut Checker, id: u64) {
+    let engine = &cluster.members[&id].engine;
+    let (status, core) = (engine.status(), &engine.core);
+    assert!(status.committed <= status.last_index, "R6: {status:?}");
+    let before = checker.terms.insert(id, status.term);
+    assert!(before <= Some(status.term), "R10: the term of {id} went back");
+    // R3: the same index and term, the same entry and the same term before it.
+    let (base, base_term) = core.log.base();
+    let mut before = base_term;
+    for (index, entry) in (base + 1..).zip(core.log.entries_from(base + 1)) {
+        let known = (before, entry.at, entry.payload.clone());
+        let key = (index, entry.term);
+        let first = checker.entries.entry(key).or_insert_with(|| known.clone());
+        assert_eq!(*first, known, "R3: entry {key:?} at {id}");
+        before = entry.term;
+    }
+    // R5, by index: committed entries are the same on all members.
+    for index in base.max(1)..=status.committed {
+        let term = core.log.term(index).expect("it is in memory, or the base");
+        let seen = checker.committed.entry(index).or_insert((term, status.term));
+        assert_eq!(seen.0, term, "R5: entry {index} is committed at {id}");
+    }
+    if status.role == Role::Leader {
+        check_leader(cluster, checker, id, status.term);
+    }
+}
+
+fn check_leader(cluster: &Cluster, checker: &mut Checker, id: u64, led: u64) {
+    let first = *checker.leaders.entry(led).or_insert(id);
+    assert_eq!(first, id, "R1: two members lead term {led}");
+    let durable = term(&cluster.disks[&id]);
+    assert!(durable >= led, "R14: {id} leads term {led}, which it could forget");
+    let core = &cluster.members[&id].engine.core;
+    let (base, _) = core.log.base();
+    for (index, (of, seen)) in checker.committed.range(base + 1..) {
+        if *seen < led {
+            let has = core.log.term(*index);
+            assert_eq!(has, Some(*of), "R4: {id} leads term {led} without entry {index}");
+        }
+    }
+    // R9: the entry is durable on a quorum.
+    let committed = core.log.committed();
+    let Some(of) = core.log.term(committed).filter(|of| *of == led) else { return };
+    // At the moment of the decision, by the configuration that is in force then.
+    if checker.decided.insert(id, (led, committed)) == Some((led, committed)) {
+        return;
+    }
+    let configuration = core.log.configuration().1;
+    let has = |node: NodeId| cluster.disks.get(&node.0).is_some_and(|d| d.holds(committed, of));
+    let is_durable = configuration.is_quorum(|node| has(node) || cluster.is_played(node.0));
+    assert!(is_durable, "R9: {committed} of term {of} is committed at {id}, not durable");
+}
+
+/// R14: a message's claims about its sender's disk are true.
+pub(super) fn check_sent(cluster: &Cluster, (from, to): (u64, Option<u64>), message: &Message) {
+    let disk = &cluster.disks[&from];
+    let durable = term(disk);
+    match message {
+        Message::VoteResponse { term, pre: false, granted: true } => {
+            assert!(durable >= *term, "{from} votes in {term}, durable is {durable}");
+            let is_vote = durable > *term || to.is_none() || vote(disk) == to;
+            assert!(is_vote, "{from} votes for {to:?}, durable is {:?}", vote(disk));
+        }
+        Message::AppendResponse { term, index, hint: None } => {
+            assert!(durable >= *term, "{from} acknowledges in {term}, it could forget");
+            let last = disk.last();
+            assert!(last >= *index, "{from} acknowledges {index}, durable is {last}");
+        }
+        Message::HeartbeatResponse { term, .. } => {
+            assert!(durable >= *term, "{from} confirms {term}, which it could forget");
+        }
+        _ => {}
+    }
+}

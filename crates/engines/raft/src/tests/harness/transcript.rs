@@ -1,0 +1,83 @@
+//! Formats Raft's records and messages for transcripts.
+
+use crate::frames::Message;
+use crate::log::{Entry, Payload};
+use broadcast::{Record, Slot, SlotKind};
+use replication::ReadIndex;
+use sim_kit::cluster::quoted;
+
+pub(super) fn recorded(record: &Record) -> String {
+    match record {
+        Record::Register { name, value } => format!("{name} = {value}"),
+        Record::Slot(Slot { index, period, at, kind, body }) => {
+            let held = match kind {
+                SlotKind::Item => format!("{at} {}", quoted(body)),
+                SlotKind::Items => panic!("Raft has an entry for each item"),
+                SlotKind::Empty => "no-op".to_owned(),
+                SlotKind::Control => "configuration".to_owned(),
+            };
+            format!("entry {index} of term {period}: {held}")
+        }
+        Record::Cut { from } => format!("cut from entry {from} on"),
+        Record::Announced(base) => {
+            format!("with the state the log begins behind entry {} at {}", base.index, base.at)
+        }
+        Record::Base(base) => format!("the log begins behind entry {} at {}", base.index, base.at),
+        Record::Entry { .. } | Record::Truncate { .. } | Record::Text { .. } => {
+            panic!("Raft has slots")
+        }
+    }
+}
+
+/// The transcript line of a message; `None` if it is omitted.
+pub(super) fn said(message: &Message) -> Option<String> {
+    Some(match message {
+        Message::Greeting(..)
+        | Message::Heartbeat { .. }
+        | Message::HeartbeatResponse { .. }
+        | Message::Touch { .. } => return None,
+        Message::Vote { term, last_index, last_term, pre, transfer } => {
+            let kind = if *pre { "PreVote" } else { "Vote" };
+            let why = if *transfer { ", the leader wants it" } else { "" };
+            format!("{kind} term={term} last={last_index} of term {last_term}{why}")
+        }
+        Message::VoteResponse { term, pre, granted } => {
+            let kind = if *pre { "PreVoteResponse" } else { "VoteResponse" };
+            format!("{kind} term={term} {}", if *granted { "granted" } else { "refused" })
+        }
+        Message::Append { term, prev_index, commit, entries, .. } => {
+            let shown: Vec<String> = entries.iter().map(shown).collect();
+            let held = if shown.is_empty() { "nothing".to_owned() } else { shown.join(", ") };
+            format!("Append term={term} behind {prev_index}: {held}; commit={commit}")
+        }
+        Message::AppendResponse { term, index, hint: None } => {
+            format!("AppendResponse term={term} has all up to {index}")
+        }
+        Message::AppendResponse { term, index, hint: Some((hint, _)) } => {
+            format!("AppendResponse term={term} has not {index}, perhaps {hint}")
+        }
+        Message::Commit { commit, .. } => format!("Commit {commit}"),
+        Message::Snapshot { term, index, at, .. } => {
+            format!("Snapshot term={term} of entry {index} at {at}")
+        }
+        Message::TimeoutNow { term } => format!("TimeoutNow term={term}"),
+        Message::Read(ReadIndex::Request { number, .. }) => format!("Read {number}"),
+        Message::Read(ReadIndex::Response { number, at: Some(at) }) => {
+            format!("ReadResponse {number} at {at}")
+        }
+        Message::Read(ReadIndex::Response { number, at: None }) => {
+            format!("ReadResponse {number} not here")
+        }
+        Message::Forward { .. } => "Forward".to_owned(),
+        Message::Answer { .. } => "Answer".to_owned(),
+    })
+}
+
+fn shown(entry: &Entry) -> String {
+    match &entry.payload {
+        Payload::Items(_) => panic!("Raft has an entry for each item"),
+        Payload::NoOp => "no-op".to_owned(),
+        Payload::Configuration(_) => "configuration".to_owned(),
+        Payload::Item(item) => format!("{} {}", entry.at, quoted(item)),
+    }
+}

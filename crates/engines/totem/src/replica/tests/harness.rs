@@ -1,0 +1,175 @@
+//! Adapts Totem's replica to the cluster harness.
+
+use crate::replica::message::LinkMessage;
+use crate::replica::{Config, Durable, EPOCH, Evidence, HISTORY, RING, Replica, Role, Status};
+use crate::{RingId, Timing};
+use base::{NodeId, Rng, Time, Zxid};
+use broadcast::{Item, Output, Record};
+use bytes::Bytes;
+use replication::{Configuration, Limits, Message as _};
+use sim_kit::cluster::{CLUSTER, Disk, Protocol, address, configuration, named_configuration};
+pub(super) use sim_kit::cluster::{Harness, ms};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+pub(super) type Cluster = sim_kit::cluster::Cluster<Setup>;
+
+/// The settings with which all members start.
+#[derive(Clone, Debug)]
+pub(super) struct Setup {
+    pub(super) initial: Configuration,
+    pub(super) limits: Limits,
+    pub(super) timing: Timing,
+    /// A member whose settings differ from the others'.
+    pub(super) odd: Option<u64>,
+    /// The setting in a member's file, and the origin that its service finds at its start.
+    pub(super) files: BTreeMap<u64, &'static str>,
+    pub(super) origins: BTreeMap<u64, (&'static str, Evidence)>,
+    /// Whether the members are started with all their registers, as a server does.
+    pub(super) stores_identity: bool,
+}
+
+/// The observations collected over the whole run.
+#[derive(Default)]
+pub(super) struct Checker {
+    /// The ring of each epoch that has begun.
+    epochs: BTreeMap<u64, RingId>,
+}
+
+impl Protocol for Setup {
+    type Engine = Replica;
+    type Status = Status;
+    type Message = LinkMessage;
+    type Checker = Checker;
+
+    const GROWING: &'static [&'static str] = &[RING, EPOCH];
+
+    const PROPOSES_AGAIN: bool = true;
+
+    fn new(voters: &[u64], learners: &[u64]) -> Setup {
+        let limits = Limits { recent_entries: 1000, ..Limits::default() };
+        Setup {
+            initial: configuration(voters, learners),
+            limits,
+            timing: Timing::default(),
+            odd: None,
+            files: BTreeMap::new(),
+            origins: BTreeMap::new(),
+            stores_identity: false,
+        }
+    }
+
+    fn recover(
+        &self,
+        node: NodeId,
+        disk: &Disk,
+        rng: Rng,
+        now: Time,
+        out: &mut Vec<Output>,
+    ) -> Replica {
+        let mut config = Config::new(node, CLUSTER, self.initial.clone());
+        config.listen = [address(node.0)].into();
+        (config.limits, config.timing) = (self.limits, self.timing);
+        config.alike = vec!["a=1".to_owned(), format!("b={}", self.odd == Some(node.0))];
+        let durable = Durable {
+            ring: disk.register(RING),
+            epoch: disk.register(EPOCH),
+            history: disk.register(HISTORY).cast_unsigned(),
+            bases: disk.bases(),
+            slots: disk.slots().to_vec(),
+            applied: disk.applied(),
+            is_lost: disk.is_lost(),
+        };
+        let replica = match self.stores_identity {
+            true => Replica::open(config, disk.log(), BTreeMap::new(), rng, now, out),
+            false => Replica::recover(config, durable, BTreeMap::new(), rng, now, out),
+        };
+        let mut replica = replica.expect("a good disk");
+        replica.set_file_settings(self.files.get(&node.0).iter().map(|s| s.to_string()).collect());
+        if let Some((origin, evidence)) = self.origins.get(&node.0) {
+            replica.set_origin(now, &[origin.to_string()], *evidence, out);
+        }
+        replica
+    }
+
+    fn election_timeout(&self) -> Duration {
+        self.timing.token
+    }
+
+    fn vary(&mut self, rng: &mut Rng) {
+        self.limits = Limits {
+            append_size_max: *rng.pick(&[1, 100, 1 << 20]),
+            recent_entries: *rng.pick(&[1, 4, 1000]),
+            ..Limits::default()
+        };
+    }
+
+    fn status(engine: &Replica) -> Status {
+        engine.status()
+    }
+
+    fn describe(engine: &Replica) -> String {
+        format!("{:?} {:?}", engine.status(), engine.phase)
+    }
+
+    fn period(engine: &Replica) -> u64 {
+        engine.status().epoch
+    }
+
+    fn is_serving(engine: &Replica) -> bool {
+        engine.status().role == Role::Primary
+    }
+
+    fn members(engine: &Replica) -> Option<Vec<u64>> {
+        let configuration = engine.status().configuration;
+        (!configuration.is_joint()).then(|| configuration.members().map(|id| id.0).collect())
+    }
+
+    fn may_reconfigure(engine: &Replica) -> bool {
+        !engine.status().configuration.is_joint()
+    }
+
+    fn applied(engine: &mut Replica, now: Time, at: Zxid, item: &Item, out: &mut Vec<Output>) {
+        if let Some(configuration) = named_configuration(item) {
+            engine.reconfigure(configuration);
+        }
+        engine.applied(now, at, out);
+    }
+
+    fn started(_: &Cluster, _: &mut Checker, _: u64) {}
+
+    fn check(cluster: &Cluster, checker: &mut Checker, id: u64) {
+        let engine = &cluster.members[&id].engine;
+        let [durable, reserved] =
+            [EPOCH, RING].map(|name| cluster.disks[&id].register(name).cast_unsigned());
+        assert!(durable >> 16 <= reserved, "{id} has an epoch of a ring that it could make again");
+        if engine.status().role == Role::Primary {
+            let ring = *checker.epochs.entry(engine.epoch).or_insert(engine.here.0);
+            assert_eq!(ring, engine.here.0, "two rings decide in epoch {}", engine.epoch);
+            assert!(durable >= engine.epoch, "{id} takes part in an epoch that it could forget");
+        }
+    }
+
+    fn check_sent(_: &Cluster, _: &mut Checker, _: (u64, Option<u64>), _: &LinkMessage) {}
+
+    fn led(checker: &Checker) -> usize {
+        checker.epochs.len()
+    }
+
+    fn show(frames: &Bytes) -> String {
+        let show = |message: &LinkMessage| {
+            crate::replica::transcript::said(message).unwrap_or_else(|| format!("{message:?}"))
+        };
+        let mut text: String = LinkMessage::decode_all(frames).iter().map(show).collect();
+        text.truncate(text.floor_char_boundary(300));
+        text
+    }
+
+    fn message_text(message: &LinkMessage) -> Option<String> {
+        crate::replica::transcript::said(message)
+    }
+
+    fn record_text(record: &Record) -> String {
+        crate::replica::transcript::recorded(record)
+    }
+}

@@ -1,0 +1,382 @@
+//! ZAB's implementation of `sim_kit::cluster::Harness`.
+//!
+//! ZAB has its own disk and network model: its log holds entries instead of slots, it listens on
+//! three ports, and it streams snapshots as bytes. All events run in one FIFO order, unless a test
+//! holds a direction or a disk. The harness checks that all members apply the same order, and that
+//! no packet is sent before the records that it claims are durable.
+
+mod control;
+mod decode;
+mod disk;
+mod host;
+mod net;
+mod peer;
+mod transcript;
+
+pub(super) use peer::packet;
+pub(super) use sim_kit::cluster::{Harness, item};
+
+use crate::{Config, Limits, Marks, Zab};
+use base::{Lsn, Machine, NodeId, Time, Zxid};
+use broadcast::{Channel, Context, Input, Item, LinkId, Output};
+use disk::Disk;
+use net::Net;
+use peer::Peer;
+use sim_kit::cluster::Node;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+use transcript::Transcript;
+use wire::quorum::{Membership, Rules, Status, put_touch};
+
+/// The settings that members start with.
+#[derive(Clone)]
+pub(super) struct Setup {
+    pub(super) membership: Membership,
+    pub(super) reconfig: bool,
+    /// Whether members have the safeguards against operators' mistakes.
+    pub(super) guarded: bool,
+    pub(super) observer_port: Option<u16>,
+    pub(super) limits: Limits,
+}
+
+pub(super) struct Cluster {
+    pub(super) now: Time,
+    pub(super) setup: Setup,
+    pub(super) transcript: Transcript,
+    members: BTreeMap<u64, Node<Zab, HostState>>,
+    disks: BTreeMap<u64, Disk>,
+    peers: BTreeMap<u64, Peer>,
+    events: VecDeque<(u64, Input)>,
+    /// The queued inputs of each paused member.
+    paused: BTreeMap<u64, Vec<Input>>,
+    net: Net,
+    /// All items that any member has applied.
+    order: Vec<(Zxid, Item)>,
+    contexts: u64,
+}
+
+/// The state that the harness keeps for each running member.
+#[derive(Default)]
+pub(super) struct HostState {
+    listening: BTreeSet<Channel>,
+    fetching: Option<Fetching>,
+    /// Whether the test answers requests to read the log, and the link of the last such request.
+    log_by_hand: bool,
+    asked_for_log: Option<LinkId>,
+}
+
+/// A snapshot that is being received.
+struct Fetching {
+    link: LinkId,
+    at: Zxid,
+    bytes: Vec<u8>,
+}
+
+/// The text of an ensemble: participants 1 to `voters`, then as many observers.
+pub(super) fn ensemble_text(voters: u64, observers: u64) -> String {
+    let line = |id: u64| {
+        let role = if id > voters { "observer" } else { "participant" };
+        format!("server.{id}=m{id}:2888:3888:{role}\n")
+    };
+    (1..=voters + observers).map(line).collect()
+}
+
+/// The text of an ensemble of these participants.
+pub(super) fn members_text(ids: &[u64]) -> String {
+    ids.iter().map(|id| format!("server.{id}=m{id}:2888:3888:participant\n")).collect()
+}
+
+impl Cluster {
+    /// Participants 1 to `size`, all running.
+    pub(super) fn of(size: u64) -> Cluster {
+        let mut cluster = Cluster::empty(&ensemble_text(size, 0));
+        cluster.start_all();
+        cluster
+    }
+
+    /// An ensemble in which no member is running yet.
+    pub(super) fn empty(text: &str) -> Cluster {
+        let membership =
+            Membership::parse(text, &Rules::DEFAULT).expect("the text is a valid membership");
+        Cluster {
+            now: Time::ZERO,
+            setup: Setup {
+                membership,
+                reconfig: false,
+                guarded: false,
+                observer_port: None,
+                limits: Limits::default(),
+            },
+            transcript: Transcript::default(),
+            members: BTreeMap::new(),
+            disks: BTreeMap::new(),
+            peers: BTreeMap::new(),
+            events: VecDeque::new(),
+            paused: BTreeMap::new(),
+            net: Net::default(),
+            order: Vec::new(),
+            contexts: 0,
+        }
+    }
+
+    /// Starts every member that does not run.
+    pub(super) fn start_all(&mut self) {
+        let ids: Vec<u64> = self.setup.membership.servers().map(|s| s.id() as u64).collect();
+        for id in ids {
+            if !self.members.contains_key(&id) && !self.peers.contains_key(&id) {
+                self.restart(id);
+            }
+        }
+    }
+
+    /// Starts a member from its disk.
+    pub(super) fn restart(&mut self, id: u64) {
+        assert!(!self.members.contains_key(&id), "member {id} runs");
+        let disk = self.disks.entry(id).or_default();
+        let durable = disk.recover();
+        let state = disk.entries.clone();
+        let safeguards = disk.safeguards(self.setup.guarded.then_some(id * 1000 + self.now.0));
+        let config = Config {
+            me: NodeId(id),
+            committed: disk.committed(&self.setup.membership),
+            last_seen: disk.last_seen(),
+            reconfig: self.setup.reconfig,
+            multi_address: false,
+            listen_on_all: false,
+            observer_port: self.setup.observer_port,
+            limits: self.setup.limits,
+        };
+        self.transcript.note(self.now, &format!("{id} starts"));
+        let mut out = Vec::new();
+        let engine = Zab::recover_with(config, durable, safeguards, self.now, &mut out);
+        let mut member = Node::new(engine, state);
+        member.paused = self.paused.contains_key(&id);
+        self.members.insert(id, member);
+        self.perform(id, out);
+    }
+
+    /// Starts a joining member, whose configuration lists the ensemble and itself.
+    pub(super) fn join(&mut self, id: u64, ensemble: &[u64]) {
+        self.restart_with_members(id, &members_text(&[ensemble, &[id]].concat()));
+        self.run(Duration::from_secs(2));
+    }
+
+    /// Starts a member with a configuration file that its operator has written. `shown` is the
+    /// version of the configuration in its state.
+    pub(super) fn restart_with_file(&mut self, id: u64, text: &str, shown: i64) {
+        let disk = self.disks.entry(id).or_default();
+        disk.forget_configurations();
+        disk.shown_configuration = shown;
+        self.restart_with_members(id, text);
+    }
+
+    /// Starts a member with a different configuration than the others.
+    pub(super) fn restart_with_members(&mut self, id: u64, text: &str) {
+        let given =
+            Membership::parse(text, &Rules::DEFAULT).expect("the text is a valid membership");
+        let known = std::mem::replace(&mut self.setup.membership, given);
+        self.restart(id);
+        self.setup.membership = known;
+    }
+
+    /// Crashes a member: its unsynced writes are lost, and its links break.
+    pub(super) fn crash(&mut self, id: u64) {
+        self.transcript.note(self.now, &format!("{id} crashes"));
+        assert!(self.members.remove(&id).is_some(), "member {id} does not run");
+        self.disks.entry(id).or_default().lose_written();
+        self.break_links(|from, _| from == id);
+    }
+
+    /// Crashes a member and gives it an empty disk that is marked as lost.
+    pub(super) fn lose_disk(&mut self, id: u64) {
+        self.crash(id);
+        let mut disk = Disk::default();
+        disk.lost = true;
+        self.disks.insert(id, disk);
+    }
+
+    /// Crashes a member and gives it an empty disk that looks new.
+    pub(super) fn replace_disk(&mut self, id: u64) {
+        self.crash(id);
+        self.disks.insert(id, Disk::default());
+    }
+
+    /// The disk fails: nothing more becomes durable.
+    pub(super) fn fail_disk(&mut self, id: u64) {
+        self.transcript.note(self.now, &format!("the disk of {id} fails"));
+        self.disks.entry(id).or_default().held = true;
+        self.events.push_back((id, Input::DiskFailed { at: Lsn::ZERO }));
+        self.flow();
+    }
+
+    /// Stops the automatic syncs of a disk.
+    pub(super) fn hold_disk(&mut self, id: u64) {
+        self.transcript.note(self.now, &format!("the disk of {id} is slow"));
+        self.disks.entry(id).or_default().held = true;
+    }
+
+    /// Syncs a disk and resumes its automatic syncs.
+    pub(super) fn release_disk(&mut self, id: u64) {
+        self.transcript.note(self.now, &format!("the disk of {id} is quick"));
+        self.disks.entry(id).or_default().held = false;
+        self.sync_disk(id, usize::MAX);
+    }
+
+    /// The next `count` records become durable.
+    pub(super) fn sync_disk(&mut self, id: u64, count: usize) {
+        self.flush(id, count);
+        self.flow();
+    }
+
+    /// Runs for 30 seconds, which is enough for any ensemble that can converge.
+    pub(super) fn settle(&mut self) {
+        self.run(Self::WAIT_MAX);
+    }
+
+    /// Pauses a member: it receives nothing, and its timers do not expire.
+    pub(super) fn pause(&mut self, id: u64) {
+        self.transcript.note(self.now, &format!("{id} pauses"));
+        self.paused.insert(id, Vec::new());
+        self.members.entry(id).and_modify(|member| member.paused = true);
+    }
+
+    pub(super) fn resume(&mut self, id: u64) {
+        self.transcript.note(self.now, &format!("{id} resumes"));
+        self.members.entry(id).and_modify(|member| member.paused = false);
+        for input in self.paused.remove(&id).unwrap_or_default() {
+            self.give(id, input);
+        }
+        self.flow();
+    }
+
+    fn perform(&mut self, id: u64, out: Vec<Output>) {
+        for output in out {
+            self.act(id, output);
+        }
+        if !self.disks.entry(id).or_default().held {
+            self.flush(id, usize::MAX);
+        }
+        self.pump(id);
+    }
+
+    fn act(&mut self, id: u64, output: Output) {
+        self.transcript.output(self.now, id, &output);
+        let member = self.members.get_mut(&id).expect("the member is running");
+        match output {
+            Output::Persist { lsn, record } => {
+                self.disks.entry(id).or_default().write(lsn, record);
+            }
+            Output::ResetTo { at } => self.disks.entry(id).or_default().reset(at),
+            Output::Listen { channel, .. } => {
+                member.host.listening.insert(channel);
+            }
+            Output::Unlisten { channel } => {
+                member.host.listening.remove(&channel);
+            }
+            Output::Dial { link, channel, addresses } => {
+                self.dial((id, link), channel, &addresses[0]);
+            }
+            Output::HeartbeatDue { link } => {
+                let mut touches = Vec::new();
+                put_touch(&mut touches, id as i64, BEAT_MS);
+                self.events.push_back((id, Input::Heartbeat { link, letter: touches.into() }));
+            }
+            Output::ReadLog { link, .. } if member.host.log_by_hand => {
+                member.host.asked_for_log = Some(link);
+            }
+            Output::ReadLog { link, from } => {
+                let entries = self.disks[&id].read_log(from);
+                self.events.push_back((id, Input::LogRead { link, entries }));
+            }
+            Output::FetchSnapshot { link, at, rest } => {
+                member.host.fetching = Some(Fetching { link, at, bytes: Vec::new() });
+                self.fetched(id, &rest);
+            }
+            Output::Answered { letter: message } => member.messages.push(message),
+            other => member.accept(other),
+        }
+    }
+
+    /// Checks the member's whole state against the order, and extends the order.
+    fn applied(&mut self, id: u64) {
+        let state = &self.members[&id].state;
+        let both = state.len().min(self.order.len());
+        assert_eq!(state[..both], self.order[..both], "member {id} has another order");
+        self.order.extend_from_slice(&state[both..]);
+        let grows = self.order.is_sorted_by(|(before, _), (after, _)| before < after);
+        assert!(grows, "the order goes back at member {id}");
+    }
+
+    pub(super) fn status(&self, id: u64) -> Status {
+        self.members[&id].engine.status()
+    }
+
+    pub(super) fn marks(&self, id: u64) -> Marks {
+        self.members[&id].engine.marks()
+    }
+}
+
+impl Harness for Cluster {
+    type Engine = Zab;
+    type Host = HostState;
+
+    const WAIT_MAX: Duration = Duration::from_secs(30);
+    const STEPS_MAX: usize = 100_000;
+
+    fn nodes(&self) -> &BTreeMap<u64, Node<Zab, HostState>> {
+        &self.members
+    }
+
+    fn node_mut(&mut self, id: u64) -> &mut Node<Zab, HostState> {
+        self.members.get_mut(&id).expect("the member is running")
+    }
+
+    fn clock(&mut self) -> &mut Time {
+        &mut self.now
+    }
+
+    fn new_context(&mut self) -> Context {
+        self.contexts += 1;
+        Context(self.contexts)
+    }
+
+    fn order(&self) -> &[(Zxid, Item)] {
+        &self.order
+    }
+
+    fn give(&mut self, id: u64, input: Input) {
+        if let Some(waiting) = self.paused.get_mut(&id) {
+            return waiting.push(input);
+        }
+        let Some(input) = self.arrive(id, input) else { return };
+        let Some(member) = self.members.get_mut(&id) else { return };
+        let mut out = Vec::new();
+        member.engine.handle(self.now, input, &mut out);
+        self.perform(id, out);
+    }
+
+    fn flow(&mut self) {
+        let mut steps = 0;
+        while let Some((id, input)) = self.events.pop_front() {
+            self.give(id, input);
+            steps += 1;
+            assert!(steps < Self::STEPS_MAX, "the members never become idle");
+        }
+    }
+
+    fn describe(engine: &Zab) -> String {
+        format!("{:?}", engine.status())
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            let lines = self.transcript.take();
+            eprintln!("{}", lines[lines.len().saturating_sub(120)..].join("\n"));
+        }
+    }
+}
+
+/// The timeout of the one session that each member reports in its heartbeats, in ms.
+pub(super) const BEAT_MS: i32 = 4000;

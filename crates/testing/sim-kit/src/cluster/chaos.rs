@@ -1,0 +1,272 @@
+//! Seeded random runs: steps and faults happen in any order; then all faults are healed, and the
+//! members must converge. The cluster checks its invariants after every step.
+
+use super::{Cluster, Harness, Protocol, members_item, ms};
+use crate::hash::hash_bytes;
+use crate::{Campaign, Counts, Report, Run, Violation, add_fields};
+use base::{NodeId, Rng, Time};
+use broadcast::{Input, ReadLevel};
+use std::fmt;
+
+/// The activity of random runs. A run without a failure proves little if these counts are low.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Reached {
+    /// Items in the order.
+    pub applied: usize,
+    /// Leadership periods that had a leader.
+    pub led: usize,
+    /// Reads that were answered.
+    pub reads: usize,
+    /// Snapshots that were received and installed.
+    pub states: usize,
+    /// Reconfigurations that were proposed.
+    pub changes: usize,
+}
+
+impl Counts for Reached {
+    fn add(&mut self, other: &Reached) {
+        add_fields!(self, other: applied led reads states changes);
+    }
+}
+
+impl fmt::Display for Reached {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{self:?}")
+    }
+}
+
+/// Runs the first `seeds` seeds, and returns their total activity.
+///
+/// The environment variable `NAME_SEED` selects a single seed, and the result is `None`.
+/// `NAME_SEEDS` overrides the number of seeds.
+///
+/// # Panics
+/// If an invariant is violated, or the members do not converge.
+#[must_use]
+pub fn run<P: Protocol>(name: &str, seeds: u64) -> Option<Reached> {
+    let env = |what: &str| std::env::var(format!("{name}_{what}")).ok()?.parse::<u64>().ok();
+    let one = env("SEED");
+    let (from, seeds) = one.map_or((0, env("SEEDS").unwrap_or(seeds)), |seed| (seed, 1));
+    let campaign = Campaign { from, seeds, threads: 1, twice: 100, failures_max: 1 };
+    let (all, failed) = campaign.run(simulate::<P>);
+    if let Some(report) = failed.first() {
+        panic!("{}; replay with {name}_SEED={}", report.verdict(), report.seed);
+    }
+    println!("{all}");
+    one.is_none().then_some(all)
+}
+
+fn simulate<P: Protocol>(seed: u64) -> Report<Reached> {
+    let report = std::panic::catch_unwind(|| {
+        let mut run = RandomRun::<P>::new(seed);
+        (0..STEPS).for_each(|_| run.step());
+        let reached = run.heal();
+        let hash = hash_bytes(run.cluster.transcript.take().concat().as_bytes());
+        Run::new(seed).report(run.cluster.now, hash, None, reached)
+    });
+    report.unwrap_or_else(|_| {
+        let violation = Violation::new("assertion", "see the panic and the events above");
+        Run::new(seed).report(Time::ZERO, 0, Some(violation), Reached::default())
+    })
+}
+
+/// One random run.
+pub struct RandomRun<P: Protocol> {
+    /// The cluster under test.
+    pub cluster: Cluster<P>,
+    rng: Rng,
+    ids: Vec<u64>,
+    down: Vec<u64>,
+    changes: usize,
+}
+
+impl<P: Protocol> RandomRun<P> {
+    /// A run whose members, settings and steps all follow from the seed.
+    #[must_use]
+    pub fn new(seed: u64) -> RandomRun<P> {
+        let mut rng = Rng::new(seed);
+        let voters: Vec<u64> = (1..=rng.between(2, 5)).collect();
+        let learners: Vec<u64> = (6..6 + rng.below(3)).collect();
+        let mut cluster = Cluster::<P>::empty(&voters, &learners).seeded(seed);
+        cluster.setup.vary(&mut rng);
+        let ids = [voters, learners].concat();
+        for id in &ids {
+            cluster.start(*id);
+            cluster.hold_disk(*id);
+        }
+        RandomRun { cluster, rng, ids, down: Vec::new(), changes: 0 }
+    }
+
+    fn one(&mut self) -> u64 {
+        *self.rng.pick(&self.ids)
+    }
+
+    fn running(&mut self) -> Option<u64> {
+        let id = self.one();
+        self.cluster.members.contains_key(&id).then_some(id)
+    }
+
+    /// Runs one random step.
+    pub fn step(&mut self) {
+        match self.rng.below(100) {
+            0..45 => {
+                let all = self.cluster.net.deliverable();
+                if !all.is_empty() {
+                    let (conn, side) = *self.rng.pick(&all);
+                    self.cluster.arrive(conn, side);
+                }
+            }
+            45..70 => {
+                let Some(id) = self.running() else { return };
+                let pending = self.cluster.disks[&id].pending() as u64;
+                if pending > 0 {
+                    let count = self.rng.between(1, pending) as usize;
+                    self.cluster.sync(id, count);
+                }
+            }
+            70..78 => {
+                if let Some((at, id)) = self.cluster.next_deadline() {
+                    self.cluster.now = self.cluster.now.max(at);
+                    self.cluster.give(id, Input::TimerExpired);
+                }
+            }
+            78..84 => {
+                if let Some(id) = self.cluster.primary() {
+                    let texts = ["a", "bb", "a longer one that takes a frame of its own"];
+                    let count = self.rng.between(1, 3) as usize;
+                    self.cluster.propose_only(id, &texts[..count]);
+                }
+            }
+            84..88 => {
+                if let Some(id) = self.running() {
+                    let level = *self.rng.pick(&[ReadLevel::Linearizable, ReadLevel::Proposed]);
+                    self.cluster.read_only(id, level);
+                }
+            }
+            _ => self.fault(),
+        }
+    }
+
+    fn fault(&mut self) {
+        match self.rng.below(40) {
+            0..2 => {
+                let Some(id) = self.running() else { return };
+                let kept = self.rng.below(5) as usize;
+                self.cluster.crash_keeping(id, kept);
+                self.down.push(id);
+            }
+            2..10 => {
+                if let Some(id) = self.down.pop() {
+                    self.cluster.start(id);
+                    self.cluster.hold_disk(id);
+                }
+            }
+            10..13 => {
+                let (one, other) = (self.one(), self.one());
+                self.cluster.net.block(one, other);
+                if self.rng.one_in(2) {
+                    self.cluster.net.block(other, one);
+                }
+            }
+            13..20 => self.cluster.net.unblock_all(),
+            20..22 => {
+                let all = self.cluster.net.all();
+                if !all.is_empty() {
+                    let conn = *self.rng.pick(&all);
+                    self.cluster.net.reset(conn);
+                }
+            }
+            22..24 => {
+                if let Some(id) = self.running() {
+                    self.cluster.pause(id);
+                }
+            }
+            24..30 => {
+                let ids: Vec<u64> = self.cluster.members.keys().copied().collect();
+                ids.into_iter().for_each(|id| self.cluster.resume(id));
+            }
+            30..36 => {
+                if let Some(id) = self.running() {
+                    self.cluster.checkpoint(id);
+                }
+            }
+            36..38 => {
+                let to = NodeId(self.one());
+                if let Some(id) = self.cluster.primary() {
+                    self.cluster.give(id, Input::TransferRequested { to });
+                }
+            }
+            _ => self.change(),
+        }
+    }
+
+    /// Proposes a random membership, if the primary accepts a reconfiguration now.
+    fn change(&mut self) {
+        let Some(id) = self.cluster.primary() else { return };
+        if !P::may_reconfigure(&self.cluster.members[&id].engine) {
+            return;
+        }
+        let (mut voters, mut learners) = (Vec::new(), Vec::new());
+        for id in self.ids.clone() {
+            match self.rng.below(4) {
+                0 => learners.push(id),
+                1 if !voters.is_empty() => {}
+                _ => voters.push(id),
+            }
+        }
+        if voters.is_empty() {
+            return;
+        }
+        self.cluster.propose_only(id, &[&members_item(&voters, &learners)]);
+        self.changes += 1;
+    }
+
+    /// Heals all faults, and checks that the members converge.
+    ///
+    /// # Panics
+    /// If they do not.
+    pub fn heal(&mut self) -> Reached {
+        for id in std::mem::take(&mut self.down) {
+            self.cluster.start(id);
+        }
+        for id in self.ids.clone() {
+            self.cluster.resume(id);
+            self.cluster.disks.get_mut(&id).expect("the member has a disk").held = false;
+        }
+        self.cluster.heal_anew();
+        let cluster = &mut self.cluster;
+        let members = |cluster: &Cluster<P>| {
+            let primary = &cluster.members[&cluster.primary()?];
+            P::members(&primary.engine)
+        };
+        cluster.until("the members converge", |cluster| {
+            let serves = |id: &u64| P::is_serving(&cluster.members[id].engine);
+            members(cluster).is_some_and(|members| members.iter().all(serves))
+        });
+        let primary = cluster.primary().expect("there is a primary");
+        let mut context = cluster.propose(primary, &["the end"])[0];
+        let mut read = cluster.read(primary, ReadLevel::Linearizable);
+        cluster.run(ms(2_000));
+        if P::PROPOSES_AGAIN && cluster.outcome(primary, context).is_none() {
+            context = cluster.propose(primary, &["the end"])[0];
+            read = cluster.read(primary, ReadLevel::Linearizable);
+            cluster.run(ms(2_000));
+        }
+        assert_eq!(cluster.outcome(primary, context), Some(None), "the last proposal is delivered");
+        assert!(cluster.read_at(primary, read).is_some(), "the last read is answered");
+        let order = cluster.order().len();
+        for id in members(cluster).expect("no reconfiguration is in progress") {
+            assert_eq!(cluster.members[&id].state.len(), order, "{id} has applied all items");
+        }
+        Reached {
+            applied: order,
+            led: cluster.led(),
+            reads: cluster.members.values().map(|member| member.ready.len()).sum(),
+            states: cluster.installed(),
+            changes: self.changes,
+        }
+    }
+}
+
+/// The number of steps before the faults are healed.
+const STEPS: usize = 1500;

@@ -1,0 +1,132 @@
+//! The actions and queries of tests.
+
+use super::{Cluster, Harness, Protocol};
+use base::NodeId;
+use broadcast::{Context, Decision, Input, View};
+use std::time::Duration;
+
+impl<P: Protocol> Cluster<P> {
+    /// The status that a member reports.
+    #[must_use]
+    pub fn status(&self, id: u64) -> P::Status {
+        P::status(&self.members[&id].engine)
+    }
+
+    /// The member that claims to be primary in the latest period.
+    pub fn primary(&self) -> Option<u64> {
+        let primaries = self.members.iter().filter(|(_, m)| matches!(m.view, View::Primary { .. }));
+        primaries.max_by_key(|(_, member)| P::period(&member.engine)).map(|(id, _)| *id)
+    }
+
+    /// Waits for a primary that all running members follow.
+    pub fn elect(&mut self) -> u64 {
+        self.until("all serve", |cluster| {
+            cluster.primary().is_some()
+                && cluster.members.values().all(|m| P::is_serving(&m.engine))
+        });
+        self.primary().expect("there is a primary")
+    }
+
+    /// Waits for a primary.
+    pub fn lead(&mut self) -> u64 {
+        self.until("a member is primary", |cluster| cluster.primary().is_some());
+        self.primary().expect("there is a primary")
+    }
+
+    /// Waits for a primary, and transfers leadership to this member.
+    pub fn elect_one(&mut self, id: u64) {
+        let leader = self.elect();
+        if leader != id {
+            self.give(leader, Input::TransferRequested { to: NodeId(id) });
+            self.until("it leads", |cluster| cluster.primary() == Some(id));
+            self.elect();
+        }
+    }
+
+    /// The outcome of a proposal: `Some(None)` if it was delivered at the proposing member.
+    pub fn outcome(&self, id: u64, context: Context) -> Option<Option<Decision>> {
+        self.members[&id].outcomes.get(&context).copied()
+    }
+
+    /// The position that a read must wait for; `None` while the read is unanswered.
+    pub fn read_at(&self, id: u64, context: Context) -> Option<i64> {
+        self.members[&id].ready.get(&context).map(|at| at.0)
+    }
+
+    /// The outcome of a refused read.
+    pub fn refused_read(&self, id: u64, context: Context) -> Option<Option<Decision>> {
+        self.members[&id].refused.get(&context).map(|decision| Some(*decision))
+    }
+
+    /// Removes and returns the events that a member has reported, as text.
+    pub fn take_events(&mut self, id: u64) -> Vec<String> {
+        let events = std::mem::take(&mut self.node_mut(id).events);
+        events.into_iter().map(|event| trace::Event::Ensemble(event).to_string()).collect()
+    }
+
+    /// The reasons for which a member has refused connections.
+    pub fn refusals(&self, id: u64) -> Vec<&str> {
+        let reasons = self.members[&id].events.iter().filter_map(|event| {
+            let trace::Ensemble::LinkRefused { reason, .. } = event else { return None };
+            Some(reason.as_str())
+        });
+        reasons.collect()
+    }
+
+    /// Stops the automatic syncs of a disk.
+    pub fn hold_disk(&mut self, id: u64) {
+        self.disks.entry(id).or_default().held = true;
+    }
+
+    /// Syncs a disk and resumes its automatic syncs.
+    pub fn release_disk(&mut self, id: u64) {
+        self.disks.entry(id).or_default().held = false;
+        self.flow();
+    }
+
+    /// Blocks both directions between two members. Packets are delayed, not lost.
+    pub fn cut(&mut self, one: u64, other: u64) {
+        self.net.block(one, other);
+        self.net.block(other, one);
+    }
+
+    /// Cuts a member off from all others.
+    pub fn isolate(&mut self, id: u64) {
+        let others: Vec<u64> = self.disks.keys().copied().filter(|other| *other != id).collect();
+        others.into_iter().for_each(|other| self.cut(id, other));
+    }
+
+    /// Removes all blocks and delivers the delayed packets.
+    pub fn heal(&mut self) {
+        self.net.unblock_all();
+        self.flow();
+    }
+
+    /// Removes all blocks and resets all connections, so the delayed packets are lost.
+    pub fn heal_anew(&mut self) {
+        self.net.all().into_iter().for_each(|conn| self.net.reset(conn));
+        self.heal();
+    }
+
+    /// Pauses a member: its timers do not expire, and it receives nothing.
+    pub fn pause(&mut self, id: u64) {
+        self.node_mut(id).paused = true;
+    }
+
+    /// Resumes a paused member.
+    pub fn resume(&mut self, id: u64) {
+        self.node_mut(id).paused = false;
+    }
+
+    /// Expires the election timeout of this member only.
+    pub fn time_out(&mut self, id: u64) {
+        let timeout = self.setup.election_timeout() * 2;
+        self.pass(id, timeout);
+    }
+
+    /// Advances time, and runs the timers of this member only.
+    pub fn pass(&mut self, id: u64, time: Duration) {
+        self.now += time;
+        self.give(id, Input::TimerExpired);
+    }
+}

@@ -1,0 +1,231 @@
+//! The disk of an engine that stores slots. Writes become durable in order when they are synced.
+//!
+//! A log can begin after a snapshot from another member. That base is announced before the snapshot
+//! arrives, and takes effect when the snapshot is installed. After a crash in between, the next
+//! start decides whether the base is valid.
+
+use crate::disk::WriteBuffer;
+use base::{Lsn, Zxid};
+use broadcast::{Base, Item, LinkId, Log, Record, Slot};
+use std::collections::BTreeMap;
+
+/// The disk of one member: a journal of records, and one snapshot.
+#[derive(Clone, Default)]
+pub struct Disk {
+    /// Whether automatic syncs are off, so that only [`Cluster::sync`](super::Cluster::sync) syncs.
+    pub held: bool,
+    written: WriteBuffer<Written>,
+    registers: BTreeMap<&'static str, i64>,
+    /// Where the log begins.
+    base: Option<Base>,
+    /// Where the log will begin once the pending snapshot is installed.
+    announced: Option<Base>,
+    slots: Vec<Slot>,
+    /// The last durable snapshot of the state.
+    pub(super) state: Vec<(Zxid, Item)>,
+    at: Zxid,
+    is_lost: bool,
+}
+
+#[derive(Clone)]
+enum Written {
+    Record(Record),
+    State { state: Vec<(Zxid, Item)>, link: LinkId, at: Zxid },
+}
+
+/// The result of a sync.
+#[derive(Default)]
+pub struct Synced {
+    pub(super) upto: Option<Lsn>,
+    pub(super) installed: Vec<(LinkId, Zxid)>,
+}
+
+impl Disk {
+    /// The durable value of a register; 0 if it was never written.
+    #[must_use]
+    pub fn register(&self, name: &str) -> i64 {
+        self.registers.get(name).copied().unwrap_or(0)
+    }
+
+    /// The current base and the announced one. A starting engine decides which of them matches the
+    /// snapshot at [`Disk::applied`].
+    #[must_use]
+    pub fn bases(&self) -> Vec<Base> {
+        self.base.iter().chain(&self.announced).cloned().collect()
+    }
+
+    /// The durable slots of the log.
+    #[must_use]
+    pub fn slots(&self) -> &[Slot] {
+        &self.slots
+    }
+
+    /// The position of the durable state.
+    #[must_use]
+    pub const fn applied(&self) -> Zxid {
+        self.at
+    }
+
+    /// Whether the member had another disk before, lost it ([`Cluster::lose_disk`]), and is not readmitted.
+    ///
+    /// [`Cluster::lose_disk`]: super::Cluster::lose_disk
+    #[must_use]
+    pub fn is_lost(&self) -> bool {
+        self.registers.get("lost").map_or(self.is_lost, |lost| *lost != 0)
+    }
+
+    /// The durable state, in the form in which a server passes it to its engine.
+    #[must_use]
+    pub fn log(&self) -> Log {
+        let registers = self.registers.iter().map(|(name, value)| ((*name).to_owned(), *value));
+        let (base, slots) = (self.base.clone(), self.slots.clone());
+        Log {
+            registers: registers.collect(),
+            base,
+            slots,
+            applied: self.at,
+            is_lost: self.is_lost(),
+        }
+    }
+
+    /// The index of the last durable slot, or of the base if the log is empty.
+    #[must_use]
+    pub fn last(&self) -> u64 {
+        let slot = self.slots.last().map(|slot| slot.index);
+        slot.or(self.base.as_ref().map(|base| base.index)).unwrap_or(0)
+    }
+
+    /// Whether the durable log, or the state, holds this slot.
+    #[must_use]
+    pub fn holds(&self, index: u64, period: u64) -> bool {
+        self.base.as_ref().is_some_and(|base| index <= base.index) || self.has_slot(index, period)
+    }
+
+    fn has_slot(&self, index: u64, period: u64) -> bool {
+        self.slots.iter().any(|slot| slot.index == index && slot.period == period)
+    }
+
+    /// How many writes are not durable yet.
+    #[must_use]
+    pub fn pending(&self) -> usize {
+        self.written.pending().len()
+    }
+
+    /// Initializes the disk with an imported snapshot and these registers.
+    pub fn begin(
+        &mut self,
+        base: Base,
+        registers: impl IntoIterator<Item = (&'static str, i64)>,
+        state: Vec<(Zxid, Item)>,
+    ) {
+        self.registers = registers.into_iter().collect();
+        (self.at, self.state) = (base.at, state);
+        self.base = Some(base);
+    }
+
+    /// Writes a record without syncing it.
+    pub fn write(&mut self, lsn: Lsn, record: Record) {
+        self.written.append(lsn, Written::Record(record));
+    }
+
+    /// Writes a received snapshot without syncing it.
+    pub fn store(&mut self, state: Vec<(Zxid, Item)>, link: LinkId, at: Zxid) {
+        self.written.append(self.written.appended(), Written::State { state, link, at });
+    }
+
+    pub(super) fn has_state(&self, of: LinkId) -> bool {
+        let is_state =
+            |(_, w): &(Lsn, Written)| matches!(w, Written::State { link, .. } if *link == of);
+        self.written.pending().iter().any(is_state)
+    }
+
+    /// Makes the next writes durable. The registers of these names must only grow.
+    pub fn sync(&mut self, count: usize, growing: &[&str]) -> Synced {
+        let mut synced = Synced::default();
+        for (lsn, written) in self.written.sync_oldest(count) {
+            match written {
+                Written::Record(record) => {
+                    assert!(Some(lsn) > synced.upto, "an lsn is never used twice");
+                    synced.upto = Some(lsn);
+                    self.take(record, growing);
+                }
+                Written::State { state, link, at } => {
+                    self.install(state, at);
+                    synced.installed.push((link, at));
+                }
+            }
+        }
+        synced
+    }
+
+    /// Discards the unsynced writes, except for the first `kept` records.
+    pub(super) fn crash(&mut self, kept: usize, growing: &[&str]) {
+        // A snapshot is atomic, and survives only if it was synced.
+        for written in self.written.crash(kept) {
+            let Written::Record(record) = written else { break };
+            self.take(record, growing);
+        }
+        self.held = false;
+    }
+
+    /// Erases the disk and marks it as lost.
+    pub(super) fn lose(&mut self) {
+        *self = Disk { is_lost: true, ..Disk::default() };
+    }
+
+    /// Stores a snapshot of the member's own state. Returns its position.
+    pub fn checkpoint(&mut self, state: &[(Zxid, Item)]) -> Zxid {
+        self.state = state.to_vec();
+        self.at = state.last().map_or(self.at, |(at, _)| *at);
+        self.at
+    }
+
+    /// Called when a member starts: adopts the announced base if it is valid, or discards it.
+    pub fn started(&mut self) {
+        let index = self.base.as_ref().map(|base| base.index);
+        let announced = self.announced.take();
+        if let Some(base) = announced.filter(|base| base.at <= self.at && Some(base.index) > index)
+        {
+            self.begin_after(base);
+        }
+    }
+
+    /// Replaces the snapshot with a received one.
+    fn install(&mut self, state: Vec<(Zxid, Item)>, at: Zxid) {
+        (self.state, self.at) = (state, at);
+        let announced = self.announced.take().filter(|base| base.at == at);
+        self.begin_after(announced.expect("a snapshot is announced before it arrives"));
+    }
+
+    /// Makes the log begin after a snapshot. Later slots are kept only if the log holds the
+    /// snapshot's last slot; otherwise they belong to another history.
+    fn begin_after(&mut self, base: Base) {
+        let stay = self.has_slot(base.index, base.period);
+        self.slots.retain(|slot| stay && slot.index > base.index);
+        self.base = Some(base);
+    }
+
+    fn take(&mut self, record: Record, growing: &[&str]) {
+        match record {
+            Record::Register { name, value } => {
+                let old = self.registers.insert(name, value).unwrap_or(0);
+                assert!(!growing.contains(&name) || old < value, "{name} only grows");
+            }
+            Record::Slot(slot) => {
+                let last = self.last();
+                assert!(slot.index == last + 1, "{slot:?} after {last}");
+                self.slots.push(slot);
+            }
+            Record::Cut { from } => self.slots.retain(|slot| slot.index < from),
+            Record::Base(base) => {
+                assert!(base.at <= self.at, "{base:?} without a state: that is at {}", self.at);
+                self.slots.retain(|slot| slot.index > base.index);
+                self.base = Some(base);
+            }
+            Record::Announced(base) => self.announced = Some(base),
+            Record::Entry { .. } | Record::Truncate { .. } | Record::Text { .. } => {
+                panic!("engines in the cluster keep slots")
+            }
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! Fake peers: members that the test plays by sending and receiving their messages.
+
+use super::net::Packet;
+use super::{CLUSTER, Cluster, Harness, Protocol};
+use base::{NodeId, Zxid};
+use broadcast::{Item, LinkId};
+use replication::{Greeting, Message};
+
+impl<P: Protocol> Cluster<P> {
+    /// Makes this member a fake peer, which accepts all connections.
+    pub fn play(&mut self, id: u64) {
+        self.played.insert(id);
+    }
+
+    /// Whether the test plays this member.
+    #[must_use]
+    pub fn is_played(&self, id: u64) -> bool {
+        self.played.contains(&id)
+    }
+
+    /// The greeting of a compatible member.
+    #[must_use]
+    pub fn greeting(id: u64) -> Greeting {
+        Greeting { version: P::Message::VERSION, cluster: CLUSTER, history: 0, from: NodeId(id) }
+    }
+
+    /// Sends the greeting of a fake peer that was dialled.
+    pub(super) fn welcome(&mut self, conn: u64, id: u64) {
+        let welcome = P::Message::welcome(Self::greeting(id));
+        let dialler = &mut self.net.conns.get_mut(&conn).expect("the connection exists")[0];
+        dialler.queue.push_back(Packet::Bytes(welcome.to_frame()));
+    }
+
+    /// Connects a fake peer to a real member, and exchanges greetings.
+    pub fn dial_as(&mut self, id: u64, to: u64) -> LinkId {
+        let link = self.dial_silently(id, to);
+        self.send(id, link, &P::Message::hello(Self::greeting(id), NodeId(to)));
+        self.received(id, link);
+        link
+    }
+
+    /// Connects a fake peer to a real member without a greeting.
+    pub fn dial_silently(&mut self, id: u64, to: u64) -> LinkId {
+        self.play(id);
+        let link = LinkId(1000 + self.new_context().0);
+        self.net.dial((id, link), Some(to));
+        self.flow();
+        link
+    }
+
+    /// Sends a message from a fake peer.
+    pub fn send(&mut self, id: u64, link: LinkId, message: &P::Message) {
+        self.send_bytes(id, link, message.to_frame());
+    }
+
+    /// Sends arbitrary bytes from a fake peer.
+    pub fn send_bytes(&mut self, id: u64, link: LinkId, bytes: Item) {
+        self.transmit(id, link, Packet::Bytes(bytes));
+        self.flow();
+    }
+
+    /// Takes the messages that a fake peer has received on a link; `None` if the link is closed.
+    pub fn received(&mut self, id: u64, link: LinkId) -> Option<Vec<P::Message>> {
+        let (conn, side) = self.net.find(id, link)?;
+        let queue = std::mem::take(&mut self.net.conns.get_mut(&conn)?[side].queue);
+        let mut received = Vec::new();
+        for wire in queue {
+            match wire {
+                Packet::Bytes(bytes) => received.extend(P::Message::decode_all(&bytes)),
+                Packet::Up | Packet::State(_) => {}
+                Packet::Down(_) => return None,
+            }
+        }
+        Some(received)
+    }
+
+    /// Takes the messages that a fake peer has received on the connections that `from` dialled.
+    pub fn requests_from(&mut self, id: u64, from: u64) -> Vec<P::Message> {
+        let links = self
+            .net
+            .conns
+            .values()
+            .filter(|sides| sides[1].node == id && sides[0].node == from && !sides[0].gone);
+        let links: Vec<LinkId> = links.map(|sides| sides[1].link).collect();
+        let received = links.into_iter().filter_map(|link| self.received(id, link));
+        received.collect::<Vec<_>>().concat()
+    }
+
+    /// Sends a message from a fake peer on the connection that `to` dialled.
+    pub fn answer_as(&mut self, id: u64, to: u64, message: &P::Message) {
+        let found = self
+            .net
+            .conns
+            .values()
+            .find(|sides| sides[1].node == id && sides[0].node == to && !sides[0].gone);
+        let link = found.expect("the member has dialled")[1].link;
+        self.send(id, link, message);
+    }
+
+    /// Sends a snapshot from a fake peer, after its earlier messages on the link.
+    pub fn send_snapshot(&mut self, id: u64, link: LinkId, state: Vec<(Zxid, Item)>) {
+        self.transmit(id, link, Packet::State(state));
+        self.flow();
+    }
+}

@@ -1,0 +1,140 @@
+//! The operations that do not depend on the model of the disk or the network: advancing time,
+//! proposing, reading, and inspecting the applied state.
+
+use super::{Node, item};
+use base::{Machine, Time, Zxid};
+use broadcast::{Context, Input, Item, Proposal, ReadLevel};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// A scripted cluster. The implementor owns the disks and the network, and orders their events.
+pub trait Harness: Sized {
+    /// The engine under test.
+    type Engine: Machine;
+    /// The implementor's own state for each running member.
+    type Host;
+
+    /// The longest time that [`Harness::until`] waits.
+    const WAIT_MAX: Duration;
+    /// The number of steps after which a loop counts as endless.
+    const STEPS_MAX: usize;
+
+    /// The running members.
+    fn nodes(&self) -> &BTreeMap<u64, Node<Self::Engine, Self::Host>>;
+
+    /// A running member.
+    fn node_mut(&mut self, id: u64) -> &mut Node<Self::Engine, Self::Host>;
+
+    /// The clock that all members share.
+    fn clock(&mut self) -> &mut Time;
+
+    /// Returns a context that was not used before.
+    fn new_context(&mut self) -> Context;
+
+    /// All items that any member has applied, in order.
+    fn order(&self) -> &[(Zxid, Item)];
+
+    /// Passes one input to a member and performs its outputs. Does nothing if the member is down.
+    fn give(&mut self, id: u64, input: Input);
+
+    /// Runs all steps that are possible without advancing time.
+    fn flow(&mut self);
+
+    /// The engine's state in one line, for the message of a failed wait.
+    fn describe(engine: &Self::Engine) -> String;
+
+    /// Advances time.
+    fn run(&mut self, time: Duration) {
+        let until = *self.clock() + time;
+        run_while(self, until, |_| true);
+        *self.clock() = until;
+    }
+
+    /// Advances time until the condition holds. Panics after [`Harness::WAIT_MAX`].
+    fn until(&mut self, what: &str, done: impl Fn(&Self) -> bool) {
+        let until = *self.clock() + Self::WAIT_MAX;
+        run_while(self, until, |cluster| !done(cluster));
+        let states = || -> Vec<String> {
+            let nodes = self.nodes().iter();
+            nodes.map(|(id, node)| format!("{id}: {}", Self::describe(&node.engine))).collect()
+        };
+        assert!(done(self), "timed out waiting until {what}: {:#?}", states());
+    }
+
+    /// The earliest deadline among the members that are not paused, and its member.
+    fn next_deadline(&self) -> Option<(Time, u64)> {
+        let active = self.nodes().iter().filter(|(_, node)| !node.paused);
+        active.filter_map(|(id, node)| Some((node.engine.deadline()?, *id))).min()
+    }
+
+    /// Proposes texts as one batch, then calls [`Harness::flow`].
+    fn propose(&mut self, id: u64, texts: &[&str]) -> Vec<Context> {
+        let contexts = self.propose_only(id, texts);
+        self.flow();
+        contexts
+    }
+
+    /// Proposes texts as one batch.
+    fn propose_only(&mut self, id: u64, texts: &[&str]) -> Vec<Context> {
+        self.propose_items_only(id, texts.iter().map(|text| item(text)).collect())
+    }
+
+    /// Proposes items as one batch, at the positions after the member's last proposal.
+    fn propose_items_only(&mut self, id: u64, items: Vec<Item>) -> Vec<Context> {
+        let mut proposals = Vec::new();
+        for item in items {
+            let (context, node) = (self.new_context(), self.node_mut(id));
+            node.next = node.next.next();
+            proposals.push(Proposal { context, at: node.next, item });
+        }
+        let contexts = proposals.iter().map(|proposal| proposal.context).collect();
+        self.give(id, Input::Proposed(proposals));
+        contexts
+    }
+
+    /// Requests a read, then calls [`Harness::flow`].
+    fn read(&mut self, id: u64, level: ReadLevel) -> Context {
+        let context = self.read_only(id, level);
+        self.flow();
+        context
+    }
+
+    /// Requests a read. A linearizable read must see all items that any member has applied so far.
+    fn read_only(&mut self, id: u64, level: ReadLevel) -> Context {
+        let context = self.new_context();
+        let bound = match level {
+            ReadLevel::Linearizable => self.order().last().map_or(Zxid::ZERO, |(at, _)| *at),
+            ReadLevel::Proposed => Zxid::ZERO,
+        };
+        self.node_mut(id).read_bounds.insert(context, bound);
+        self.give(id, Input::ReadRequested { context, level });
+        context
+    }
+
+    /// The items that a member has applied, as text.
+    fn state(&self, id: u64) -> Vec<String> {
+        let state = self.nodes()[&id].state.iter();
+        state.map(|(_, item)| String::from_utf8_lossy(item).into_owned()).collect()
+    }
+
+    /// Asserts that every running member has applied exactly these items.
+    fn assert_all(&self, texts: &[&str]) {
+        for id in self.nodes().keys() {
+            assert_eq!(self.state(*id), texts, "member {id}");
+        }
+    }
+}
+
+fn run_while<H: Harness>(cluster: &mut H, until: Time, more: impl Fn(&H) -> bool) {
+    cluster.flow();
+    let mut steps = 0;
+    while more(cluster) {
+        let Some((at, id)) = cluster.next_deadline().filter(|(at, _)| *at <= until) else { return };
+        let now = cluster.clock();
+        *now = at.max(*now);
+        cluster.give(id, Input::TimerExpired);
+        cluster.flow();
+        steps += 1;
+        assert!(steps < H::STEPS_MAX, "time does not advance");
+    }
+}

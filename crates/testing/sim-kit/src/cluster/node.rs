@@ -1,0 +1,141 @@
+//! A running member: its engine, the outputs that wait for its disk, and the state of its service.
+
+use base::{Lsn, Zxid};
+use broadcast::{Context, Decision, Item, LinkId, Output, View};
+use std::collections::{BTreeMap, VecDeque};
+
+/// A running member with the engine `E`.
+pub struct Node<E, H> {
+    /// The engine.
+    pub engine: E,
+    /// The harness's own state for this member.
+    pub host: H,
+    /// The last view that the engine reported.
+    pub view: View,
+    /// The applied items.
+    pub state: Vec<(Zxid, Item)>,
+    /// The last position that the service assigned to a proposal.
+    pub next: Zxid,
+    /// The last durable record. Outputs that are gated on a later record wait.
+    pub durable: Lsn,
+    /// Whether the process is paused: its timers do not expire, and it receives nothing.
+    pub paused: bool,
+    /// Whether outgoing snapshots, and all later outputs on their links, are held back.
+    pub holds_snapshots: bool,
+    /// The outcomes of its proposals; `None` if the proposal was delivered at this member.
+    pub outcomes: BTreeMap<Context, Option<Decision>>,
+    /// The reads that may run, each with the position that it must wait for.
+    pub ready: BTreeMap<Context, Zxid>,
+    /// The reads that were refused.
+    pub refused: BTreeMap<Context, Decision>,
+    /// The forwarded requests, responses and heartbeats that the service has received.
+    pub messages: Vec<Item>,
+    /// The connection of the last forwarded request.
+    pub forwarder: Option<LinkId>,
+    /// The events that the engine has reported.
+    pub events: Vec<trace::Ensemble>,
+    /// The fatal error that the engine has reported.
+    pub fatal: Option<String>,
+    /// The earliest position at which each requested read may run.
+    pub(super) read_bounds: BTreeMap<Context, Zxid>,
+    /// The outputs that wait for their gates: a queue for each link, and one for the service.
+    pub(super) links: BTreeMap<LinkId, VecDeque<Output>>,
+    pub(super) stream: VecDeque<Output>,
+}
+
+impl<E, H: Default> Node<E, H> {
+    /// A member that has just started with this state.
+    pub fn new(engine: E, state: Vec<(Zxid, Item)>) -> Node<E, H> {
+        Node {
+            engine,
+            host: H::default(),
+            view: View::WithoutQuorum,
+            state,
+            next: Zxid::ZERO,
+            durable: Lsn::ZERO,
+            paused: false,
+            holds_snapshots: false,
+            outcomes: BTreeMap::new(),
+            ready: BTreeMap::new(),
+            refused: BTreeMap::new(),
+            messages: Vec::new(),
+            forwarder: None,
+            events: Vec::new(),
+            fatal: None,
+            read_bounds: BTreeMap::new(),
+            links: BTreeMap::new(),
+            stream: VecDeque::new(),
+        }
+    }
+
+    /// Queues an output for its gate, or records it for the service.
+    ///
+    /// # Panics
+    /// If a read is stale or answered twice, or the harness must perform the output itself.
+    pub fn accept(&mut self, output: Output) {
+        match output {
+            Output::Send { link, .. } | Output::SendSnapshot { link } | Output::Close { link } => {
+                self.links.entry(link).or_default().push_back(output);
+            }
+            Output::Deliver { .. } | Output::View(_) | Output::Answered { .. } => {
+                self.stream.push_back(output);
+            }
+            Output::Outcome { context, decision } => self.decided(context, Some(decision)),
+            Output::ReadReady { context, at_least } => {
+                let bound = self.read_bounds.get(&context).expect("the read was requested");
+                assert!(at_least >= *bound, "a read at {at_least}, decided was {bound}");
+                assert!(self.ready.insert(context, at_least).is_none(), "a read is ready once");
+            }
+            Output::Forwarded { from, letter: message, .. } => {
+                self.forwarder = Some(from);
+                self.messages.push(message);
+            }
+            Output::HeartbeatHeard { letter: message, .. } => self.messages.push(message),
+            Output::Fatal { reason } => self.fatal = Some(reason),
+            Output::Trace(trace::Event::Ensemble(event)) => self.events.push(event),
+            Output::Trace(_) => {}
+            other => panic!("the harness does not support {other:?}"),
+        }
+    }
+
+    /// Removes and returns the outputs whose gates are open: those of links, then the service's.
+    pub fn release(&mut self) -> Vec<Output> {
+        let is_open = |output: &Output| match output {
+            Output::Send { after, .. } | Output::Deliver { after, .. } => *after <= self.durable,
+            Output::SendSnapshot { .. } => !self.holds_snapshots,
+            _ => true,
+        };
+        let mut open = Vec::new();
+        for queue in self.links.values_mut().chain([&mut self.stream]) {
+            let count = queue.iter().take_while(|output| is_open(output)).count();
+            open.extend(queue.drain(..count));
+        }
+        self.links.retain(|_, queue| !queue.is_empty());
+        open
+    }
+
+    /// Applies a delivered item. Returns `false` if an installed snapshot contained it already.
+    ///
+    /// # Panics
+    /// If the state is past that position without the item.
+    pub fn apply(&mut self, at: Zxid, context: Option<Context>, item: &Item) -> bool {
+        if let Some(context) = context {
+            self.decided(context, None);
+        }
+        let entry = (at, item.clone());
+        if self.state.last().is_some_and(|(last, _)| *last >= at) {
+            assert!(self.state.contains(&entry), "{at} is missing from the state");
+            return false;
+        }
+        self.state.push(entry);
+        true
+    }
+
+    fn decided(&mut self, context: Context, decision: Option<Decision>) {
+        if self.read_bounds.contains_key(&context) {
+            self.refused.extend(decision.map(|decision| (context, decision)));
+            return;
+        }
+        assert!(self.outcomes.insert(context, decision).is_none(), "one outcome per proposal");
+    }
+}

@@ -1,0 +1,232 @@
+//! Tests that several engines must pass in the same way. Each function panics if its test fails.
+
+use super::chaos::{self, RandomRun};
+use super::{Cluster, Harness, Protocol, item, ms};
+use base::{NodeId, Zxid};
+use broadcast::{Base, Input, LinkId, ReadLevel};
+use bytes::Bytes;
+use replication::{Greeting, Message};
+
+/// Two members keep writing while the third stores a snapshot, and it needs no second snapshot.
+/// The cluster has three voters that are not running yet, and that keep few entries in memory.
+pub fn one_state_is_enough_beside_writes<P: Protocol>(mut cluster: Cluster<P>) {
+    (1..=2).for_each(|id| cluster.start(id));
+    let write = |cluster: &mut Cluster<P>| {
+        let primary = cluster.lead();
+        (0..20).for_each(|_| drop(cluster.propose(primary, &["a"])));
+    };
+    cluster.elect();
+    write(&mut cluster);
+    cluster.start(3);
+    cluster.hold_disk(3);
+    while cluster.members[&3].host.fetching.is_none() {
+        assert!(cluster.now.as_millis() < 60_000, "no snapshot arrives");
+        cluster.sync(3, 1);
+        cluster.run(ms(1));
+    }
+    write(&mut cluster);
+    assert_eq!((cluster.order().len(), cluster.installed()), (40, 0));
+    cluster.release_disk(3);
+    cluster.elect();
+    cluster.run(ms(500));
+    cluster.assert_all(&["a"; 40]);
+    assert_eq!(cluster.installed(), 1);
+}
+
+/// Random runs keep all invariants, converge, and have enough activity to prove something.
+pub fn random_runs<P: Protocol>(name: &str) {
+    if let Some(reached) = chaos::run::<P>(name, 150) {
+        assert!(reached.applied > 1000 && reached.led > 300, "the run has too little activity");
+        assert!(reached.reads > 300 && reached.states > 25, "the run has too little activity");
+        assert!(reached.changes > 50, "the run has too little activity");
+    }
+}
+
+/// The same seed gives the same run.
+pub fn determinism<P: Protocol>() {
+    let run = || {
+        let mut run = RandomRun::<P>::new(5);
+        (0..800).for_each(|_| run.step());
+        (run.cluster.now, run.cluster.order().to_vec(), run.cluster.led())
+    };
+    assert_eq!(run(), run());
+}
+
+/// Three voters: member 1 is real, and members 2 and 3 are fake peers.
+#[must_use]
+pub fn alone<P: Protocol>() -> Cluster<P> {
+    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
+    [2, 3].into_iter().for_each(|id| cluster.play(id));
+    cluster.start(1);
+    cluster
+}
+
+/// Asserts that member 1 has closed this link of member 2, and has reported exactly one reason.
+#[track_caller]
+pub fn assert_refused<P: Protocol>(cluster: &mut Cluster<P>, link: LinkId, reason: &str) {
+    assert!(cluster.received(2, link).is_none(), "the connection is closed");
+    let reasons = cluster.refusals(1);
+    assert!(reasons.len() == 1 && reasons[0].contains(reason), "{reasons:?}");
+}
+
+/// A member refuses incompatible greetings, and a `request` without a greeting. `check` verifies
+/// that the member's status is unchanged.
+pub fn incompatible_peers<P: Protocol>(request: P::Message, check: impl Fn(P::Status)) {
+    let hello = |greeting, to| P::Message::hello(greeting, NodeId(to));
+    let good = Cluster::<P>::greeting(2);
+    for (message, reason) in [
+        (hello(Greeting { cluster: 9, ..good }, 1), "cluster 0x9"),
+        (hello(Greeting { version: good.version + 1, ..good }, 1), "version 2"),
+        (hello(good, 3), "looks for 3"),
+        (hello(Cluster::<P>::greeting(1), 1), "member 1 looks for 1"),
+        (request, "did not send a greeting"),
+    ] {
+        let mut cluster = alone::<P>();
+        let link = cluster.dial_silently(2, 1);
+        cluster.send(2, link, &message);
+        assert_refused(&mut cluster, link, reason);
+        check(cluster.status(1));
+    }
+}
+
+/// Unreadable bytes, among them a corrupted `request`, close only their own connection.
+pub fn unreadable_bytes<P: Protocol>(request: &P::Message) {
+    let mut corrupted = request.to_frame().to_vec();
+    corrupted[9] ^= 1;
+    for (bytes, reason) in [
+        (corrupted, "checksum"),
+        (b"GET / HTTP/1.1\r\n\r\n".to_vec(), "exceeds the size limit"),
+        (vec![0; 20], "empty"),
+    ] {
+        let mut cluster = alone::<P>();
+        let (other, link) = (cluster.dial_as(3, 1), cluster.dial_as(2, 1));
+        cluster.send_bytes(2, link, Bytes::new());
+        cluster.send_bytes(2, link, bytes.into());
+        assert_refused(&mut cluster, link, reason);
+        assert!(cluster.received(3, other).is_some(), "the other connection stays open");
+    }
+}
+
+/// A connection without a greeting times out.
+pub fn silent_connection<P: Protocol>() {
+    let mut cluster = alone::<P>();
+    let link = cluster.dial_silently(2, 1);
+    cluster.run(ms(6_000));
+    assert_refused(&mut cluster, link, "handshake timed out");
+}
+
+/// Reads of both levels see the last commit at the leader, the followers and a learner.
+pub fn reads_at_all_members<P: Protocol>() {
+    let mut cluster = Cluster::<P>::empty(&[1, 2, 3], &[4]);
+    (1..=4).for_each(|id| cluster.start(id));
+    cluster.elect_one(1);
+    cluster.propose(1, &["a"]);
+    for id in 1..=4 {
+        for level in [ReadLevel::Linearizable, ReadLevel::Proposed] {
+            let read = cluster.read(id, level);
+            assert_eq!(cluster.read_at(id, read), Some(1), "at {id}");
+        }
+    }
+}
+
+/// A read of the level `Proposed` waits until earlier proposals are committed.
+pub fn read_waits_for_proposals<P: Protocol>() {
+    let mut cluster = Cluster::<P>::of(3);
+    cluster.elect_one(1);
+    [2, 3].into_iter().for_each(|id| cluster.hold_disk(id));
+    cluster.propose(1, &["a"]);
+    let read = cluster.read(1, ReadLevel::Proposed);
+    assert_eq!(cluster.read_at(1, read), None);
+    cluster.release_disk(3);
+    assert_eq!(cluster.read_at(1, read), Some(1));
+    cluster.give(1, Input::TimerExpired);
+}
+
+/// Describes how an engine stores a state that was imported from another engine.
+pub struct Import<P: Protocol> {
+    /// The encoded configuration of voters 1 to 3.
+    pub configuration: Bytes,
+    /// The names of the registers for the leadership period and for the history.
+    pub registers: [&'static str; 2],
+    /// The id of the imported history.
+    pub history: u64,
+    /// Returns the term or round of a member.
+    pub period_of: fn(&P::Engine) -> u64,
+    /// Returns the id of a member's history.
+    pub history_of: fn(&P::Engine) -> u64,
+}
+
+impl<P: Protocol> Import<P> {
+    /// Three running voters. Members 1 and 2 begin with the imported state, and member 3 with a
+    /// state of the given zxid and history, or empty.
+    #[must_use]
+    pub fn cluster(&self, third: Option<(Zxid, u64)>) -> Cluster<P> {
+        let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
+        for (id, (at, history)) in (1..).zip([(IMPORTED, self.history); 2].into_iter().chain(third))
+        {
+            let configuration = self.configuration.clone();
+            let base = Base { index: at.0.cast_unsigned(), period: 3, at, configuration };
+            let registers = self.registers.into_iter().zip([3, history.cast_signed()]);
+            cluster.disks.entry(id).or_default().begin(base, registers, vec![(at, item("moved"))]);
+            cluster.foreign.extend((history != self.history).then_some(id));
+        }
+        (1..=3).for_each(|id| cluster.start(id));
+        cluster
+    }
+
+    /// The order continues after the imported state, also across a restart.
+    pub fn order_continues(&self) {
+        let mut cluster = self.cluster(Some((IMPORTED, self.history)));
+        let leader = cluster.elect();
+        assert!((self.period_of)(&cluster.members[&leader].engine) > 3);
+        for text in ["a", "b", "c"] {
+            cluster.propose(leader, &[text]);
+        }
+        cluster.assert_all(&["moved", "a", "b", "c"]);
+        assert_eq!(cluster.order().last().map(|(at, _)| *at), Some(Zxid(IMPORTED.0 + 3)));
+        (1..=3).for_each(|id| cluster.restart(id));
+        let leader = cluster.elect();
+        cluster.propose(leader, &["d"]);
+        cluster.assert_all(&["moved", "a", "b", "c", "d"]);
+    }
+
+    /// A member with another history completes no quorum, however new its log is.
+    pub fn other_histories_do_not_count(&self) {
+        for (at, offset) in [(Zxid(IMPORTED.0 + 2), 1), (IMPORTED, 1), (Zxid(9), 2)] {
+            let mut cluster = self.cluster(Some((at, self.history + offset)));
+            let leader = cluster.lead();
+            assert!(leader != 3, "a quorum has one history");
+            cluster.propose(leader, &["a", "b", "c"]);
+            for time in [3_000, 2_000] {
+                cluster.run(ms(time));
+                assert_eq!(cluster.state(3 - leader), ["moved", "a", "b", "c"]);
+                assert_eq!(cluster.state(3), ["moved"], "nothing of another history is applied");
+                for reasons in (1..=3).map(|id| cluster.refusals(id)) {
+                    let is_reported = |reason: &&str| reason.contains("began with another state");
+                    assert!(reasons.iter().any(is_reported), "{reasons:?}");
+                }
+            }
+            cluster.crash(leader);
+            cluster.run(ms(5_000));
+            assert_eq!(cluster.primary(), None);
+        }
+    }
+
+    /// An empty member adopts the history of its leader's snapshot, and keeps it across a restart.
+    pub fn empty_member_adopts_history(&self) {
+        let mut cluster = self.cluster(None);
+        cluster.elect_one(1);
+        cluster.propose(1, &["a"]);
+        cluster.run(ms(1_000));
+        assert_eq!(cluster.state(3), ["moved", "a"]);
+        assert_eq!((self.history_of)(&cluster.members[&3].engine), self.history);
+        cluster.restart(3);
+        assert_eq!((self.history_of)(&cluster.members[&3].engine), self.history);
+        cluster.propose(1, &["b"]);
+        cluster.run(ms(1_000));
+        cluster.assert_all(&["moved", "a", "b"]);
+    }
+}
+
+/// The last zxid of an imported state: the fifth entry of epoch 3.
+pub const IMPORTED: Zxid = Zxid(3 << 32 | 5);

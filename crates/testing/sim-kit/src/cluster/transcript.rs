@@ -1,0 +1,94 @@
+//! The events of a cluster as text, one per line.
+
+use super::Protocol;
+use base::{Lsn, Time, Zxid};
+use broadcast::{Output, View};
+use bytes::Bytes;
+use replication::Message as _;
+use trace::Event;
+
+/// The events of a cluster as text.
+#[derive(Default)]
+pub struct Transcript {
+    lines: Vec<String>,
+    /// When the last line was written.
+    at: Time,
+}
+
+impl Transcript {
+    /// Adds a line, preceded by the time that has passed since the last one.
+    pub fn line(&mut self, now: Time, line: String) {
+        if now != self.at {
+            let ms = now.since(self.at).as_millis();
+            self.lines.push(format!("  ... {ms} ms"));
+            self.at = now;
+        }
+        self.lines.push(line);
+    }
+
+    /// Takes all lines.
+    pub fn take(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.lines)
+    }
+
+    /// Records frames that have passed their gate, except for greetings and heartbeats.
+    pub(super) fn sent<P: Protocol>(&mut self, now: Time, (from, to): (u64, u64), frames: &Bytes) {
+        for message in P::Message::decode_all(frames) {
+            if let Some(words) = P::message_text(&message) {
+                self.line(now, format!("{from} -> {to}  {words}"));
+            }
+        }
+    }
+
+    pub(super) fn state_sent(&mut self, now: Time, (from, to): (u64, u64), entries: usize) {
+        self.line(now, format!("{from} -> {to}  its state of {entries} entries"));
+    }
+
+    /// Records a sync.
+    pub fn durable(&mut self, now: Time, id: u64, upto: Lsn) {
+        self.line(now, format!("{id} disk: durable up to #{}", upto.0));
+    }
+
+    /// Records the installation of a snapshot.
+    pub fn installed(&mut self, now: Time, id: u64, at: Zxid) {
+        self.line(now, format!("{id} disk: the state at {at} is installed"));
+    }
+
+    /// Records a delivery.
+    pub fn delivered(&mut self, now: Time, id: u64, at: Zxid, item: &str) {
+        self.line(now, format!("{id} delivers {at} {item}"));
+    }
+
+    pub(super) fn engine_output<P: Protocol>(&mut self, now: Time, id: u64, output: &Output) {
+        let words = match output {
+            Output::Persist { lsn, record } => {
+                format!("disk: #{} {}", lsn.0, P::record_text(record))
+            }
+            Output::Outcome { context, decision } => format!("answers {}: {decision:?}", context.0),
+            _ => return self.output(now, id, output),
+        };
+        self.line(now, format!("{id} {words}"));
+    }
+
+    /// Records an output if it is one that all engines show alike: a view, an event or a read.
+    pub fn output(&mut self, now: Time, id: u64, output: &Output) {
+        let words = match output {
+            Output::View(View::Primary { last }) => format!("is primary after {last}"),
+            Output::View(View::Replica { primary }) => format!("is replica of {}", primary.0),
+            Output::View(View::WithoutQuorum) => "has no quorum".to_owned(),
+            Output::View(View::Silent) => "is silent for ever".to_owned(),
+            Output::Trace(event @ Event::Ensemble(_)) => format!("says: {event}"),
+            Output::ReadReady { context, at_least } => {
+                format!("answers read {}: at {at_least} or later", context.0)
+            }
+            _ => return,
+        };
+        self.line(now, format!("{id} {words}"));
+    }
+}
+
+/// An item as text, in quotes.
+#[must_use]
+pub fn quoted(item: &[u8]) -> String {
+    format!("\"{}\"", String::from_utf8_lossy(item))
+}
