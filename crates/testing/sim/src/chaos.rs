@@ -1,4 +1,4 @@
-//! Faults of one member and of the clients: draws the next one, and makes it happen.
+//! Draws and injects the faults of a single member and of clients.
 
 use crate::client::Phase;
 use crate::events::{Event, Step, World};
@@ -7,7 +7,7 @@ use std::time::Duration;
 use storage::simulated::Operation;
 
 impl World {
-    /// Lets one fault happen to a server alone, and plans the next one.
+    /// Injects one fault into a standalone server and schedules the next.
     pub(crate) fn fault(&mut self) -> Step {
         if self.healed || self.options.faults.is_empty() {
             return Ok(());
@@ -21,7 +21,7 @@ impl World {
         Ok(())
     }
 
-    /// Lets the fault happen, if it is possible now.
+    /// Injects the fault if it is possible now.
     pub(crate) fn strike(&mut self, member: usize, fault: Fault) {
         self.note("fault", fault as u64, member as u64, &[]);
         self.run.trace.record(self.now, || sim_kit::Event::Fault { fault, member });
@@ -39,7 +39,7 @@ impl World {
         let site = &mut self.sites[member];
         match fault {
             Fault::PowerLoss if lasts.is_none() && self.rng.one_in(2) => {
-                // The power goes off between two of the member's next steps.
+                // The power fails between two of the member's next steps.
                 site.boundary = Some(self.rng.below(12));
             }
             Fault::PowerLoss => self.crash(member, true),
@@ -49,7 +49,7 @@ impl World {
             Fault::PowerLossInWrite => site.disk.set_fuse(Some(self.rng.below(20))),
             Fault::Kill => self.crash(member, false),
             Fault::Wipe => return self.wipe(member),
-            // The rest of both faults happens while the member is down.
+            // The rest of these two faults is injected while the member is down.
             Fault::RecoveryCrash | Fault::BitFlip => self.crash(member, true),
             Fault::ClientDisconnect => return self.lose_a_link(),
             Fault::SlowClient => return self.slow_a_client(),
@@ -85,7 +85,7 @@ impl World {
             }
             _ => return self.hit_ensemble(member, fault, lasts),
         }
-        // A member does not restart by itself after an error of its disk: an operator has to do it.
+        // A member does not restart by itself after a disk error: an operator has to restart it.
         let host = self.sites[member].host.as_ref();
         if host.is_some_and(|host| host.disk_failed) && self.rng.percent(60) {
             let power = self.rng.percent(50);

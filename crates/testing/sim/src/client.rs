@@ -1,5 +1,5 @@
-//! A client: keeps a session over changing connections, and records everything that it sends and
-//! receives for `check`.
+//! A simulated client. It keeps a session across reconnects and records everything that it sends
+//! and receives for `checker`.
 
 use crate::codec;
 use crate::workload::Workload;
@@ -10,7 +10,8 @@ use std::collections::VecDeque;
 use std::time::Duration;
 use wire::{ConnectRequest, ConnectResponse, ReplyHeader, xid};
 
-/// Whether the client has a connection, given by its link, and whether a session is open on it.
+/// Whether the client has a connection, identified by its link, and whether a session is open on
+/// it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
     Away,
@@ -18,18 +19,18 @@ pub(crate) enum Phase {
     Open(u32),
 }
 
-/// What a frame from the server tells the client.
+/// What the client learns from one frame of the server.
 pub(crate) enum Seen {
     Opened {
         renewed: bool,
-        /// Whether the server has no quorum, and so accepts reads only.
+        /// Whether the server is read-only because it has no quorum.
         reads_alone: bool,
     },
     Refused,
     /// The server has applied everything up to this zxid, as a reply or an event shows.
     State {
         zxid: i64,
-        /// Whether the frame answers a linearizable read.
+        /// Whether the frame is the reply to a linearizable read.
         linearizable: bool,
     },
     /// The server has closed the session, as the client requested.
@@ -55,7 +56,7 @@ pub(crate) struct Client {
     pub(crate) last_heard: Time,
     pub(crate) silent_until: Time,
     pub(crate) workload: Workload,
-    /// User and password, and the id that access lists have for them.
+    /// The credentials (`user:password`) and their digest id in ACLs.
     pub(crate) user: Option<(String, String)>,
     /// Requests that the client sends before it draws any from its workload.
     pub(crate) script: VecDeque<Op>,
@@ -63,9 +64,9 @@ pub(crate) struct Client {
     pub(crate) history: Vec<Connection>,
     /// Whether the server has closed the session, as the client requested.
     pub(crate) closed: bool,
-    /// Whether the client has closed its session for good, at the end of a run.
+    /// Whether the client has closed its last session at the end of a run.
     pub(crate) retired: bool,
-    /// Whether this is the operator, who only changes the members.
+    /// Whether this client is the operator, which sends only reconfigurations.
     pub(crate) operates: bool,
     /// Whether the client's reads must show everything that any client has seen.
     pub(crate) linearizable: bool,
@@ -116,8 +117,8 @@ impl Client {
         }
     }
 
-    /// Begins a connection, and returns the first bytes for the server. Replies must have at least
-    /// the zxid `at_least`; `logged` is the last zxid that any member has logged.
+    /// Starts a connection and returns the first bytes to send. Replies must have a zxid of at
+    /// least `at_least`; `logged` is the last zxid that any member has logged.
     pub(crate) fn connect(
         &mut self,
         link: u32,
@@ -166,7 +167,7 @@ impl Client {
         bytes
     }
 
-    /// Records the next request, and returns its bytes. Its reply must have at least the zxid
+    /// Records the next request and returns its bytes. The reply must have a zxid of at least
     /// `at_least`.
     pub(crate) fn send(&mut self, op: Op, now: Time, at_least: i64) -> Vec<u8> {
         self.was_silent = now.since(self.last_sent);
@@ -189,7 +190,7 @@ impl Client {
         bytes
     }
 
-    /// Takes bytes from the server, and returns what each whole frame in them tells.
+    /// Consumes bytes from the server and returns one result for each complete frame.
     pub(crate) fn receive(&mut self, bytes: &[u8], now: Time) -> Result<Vec<Seen>, Violation> {
         self.last_heard = now;
         self.input.extend_from_slice(bytes);
@@ -294,12 +295,12 @@ impl Client {
         }
     }
 
-    /// Ends the record of the connection, which is gone.
+    /// Closes the record of the connection after it has ended.
     pub(crate) fn disconnected(&mut self, fate: Fate) {
         self.phase = Phase::Away;
         self.outstanding.clear();
         self.input.clear();
-        // Only the read-only server itself knows a session that it has opened.
+        // A session opened by a read-only server is known only to that server.
         if std::mem::take(&mut self.closed) || self.reads_alone() {
             self.forget_session();
         }
@@ -326,7 +327,7 @@ impl Client {
     }
 }
 
-/// An auth request. It proves who the client is, or chooses how its reads are served.
+/// Encodes an auth request, which either authenticates the client or selects its read consistency.
 fn auth_frame(scheme: &str, auth: &[u8]) -> Vec<u8> {
     codec::frame(|out| {
         wire::RequestHeader { xid: xid::AUTH, op: 100 }.encode(out);

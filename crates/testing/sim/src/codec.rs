@@ -4,7 +4,7 @@ use checker::{Acl, Body, Op, Part, Reconfiguration, Stat, WatchLists};
 use jute::{Decode, Error, Reader, Writer, put_buffer, put_int, put_long, put_string};
 use wire::{MULTI_END, MultiHeader, OpCode, RequestHeader};
 
-/// The number of the operation in the protocol.
+/// The opcode of the operation.
 pub(crate) fn opcode(op: &Op) -> OpCode {
     match op {
         Op::Create { mode, .. } if mode.ttl_ms.is_some() => OpCode::CreateTtl,
@@ -35,7 +35,7 @@ pub(crate) fn opcode(op: &Op) -> OpCode {
     }
 }
 
-/// A frame: the length of the payload, and the payload.
+/// Encodes a frame: the length of the payload, followed by the payload.
 pub(crate) fn frame(payload: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     let mut bytes = vec![0; 4];
     payload(&mut bytes);
@@ -44,7 +44,7 @@ pub(crate) fn frame(payload: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     bytes
 }
 
-/// The frame of a request.
+/// Encodes a request as a frame.
 pub(crate) fn request(xid: i32, op: &Op) -> Vec<u8> {
     frame(|out| {
         let number = opcode(op).number();
@@ -198,7 +198,7 @@ fn part(op: &Op, r: &mut Reader<'_>) -> Result<Part, Error> {
         let err = r.int()?;
         return Ok(if err == header.err { Part::Failed(err) } else { Part::Done(Body::Malformed) });
     }
-    // The reply to a create of a container or of a node with a time to live is that of create2.
+    // Creating a container or TTL znode gets a create2 reply.
     let special = matches!(op, Op::Create { mode, .. } if mode.container || mode.ttl_ms.is_some());
     let answered = if special { OpCode::Create2 } else { opcode(op) };
     if header.op != answered.number() {
@@ -222,7 +222,7 @@ fn stat(r: &mut Reader<'_>) -> Result<Stat, Error> {
     wire::Stat::decode(r).map(plain_stat)
 }
 
-/// Translates a stat into a record of `check`.
+/// Converts a stat to the type that `checker` uses.
 pub(crate) fn plain_stat(stat: wire::Stat) -> Stat {
     Stat {
         czxid: stat.czxid,

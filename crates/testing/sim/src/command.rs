@@ -12,7 +12,7 @@ use sim_kit::{Campaign, Counts, Report, Run, Trace, minimize};
 use std::io::{BufWriter, Write};
 use std::process::ExitCode;
 
-/// Run seeds of a simulated world, replay one, make it smaller, write a trace.
+/// Run deterministic simulations by seed; replay, minimize or trace a seed.
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "Exit code 1 if a seed violated an invariant, 2 for a wrong command line.")]
 pub struct Arguments {
@@ -30,19 +30,19 @@ pub struct Arguments {
     /// Run this seed and print what happens
     #[arg(long, value_name = "SEED")]
     replay: Option<u64>,
-    /// With --replay: if the seed fails, find the fewest faults that still make it fail
+    /// With --replay: if the seed fails, find a minimal set of faults that still makes it fail
     #[arg(long)]
     minimize: bool,
-    /// With --replay: inject only these of the seed's faults, as numbers with commas, or `none`
+    /// With --replay: inject only these of the seed's faults (comma-separated numbers, or `none`)
     #[arg(long, value_name = "LIST", value_parser = indices)]
     strikes: Option<Indices>,
-    /// With --replay: write every event to this file; without a name, to the terminal
+    /// With --replay: write every event to this file, or to standard output if no file is given
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-")]
     trace: Option<String>,
-    /// With --replay: print this many of the last events
+    /// With --replay: print the last N events
     #[arg(long, value_name = "N", default_value_t = 0)]
     lines: usize,
-    /// Seeds to run at the same time [default: the number of processors]
+    /// Number of seeds to run in parallel [default: the number of processors]
     #[arg(long, value_name = "N")]
     threads: Option<usize>,
     /// Stop after this many seeds have failed
@@ -51,14 +51,14 @@ pub struct Arguments {
     /// Engine to simulate
     #[arg(long, default_value = EngineKind::NAMES[0], value_parser = PossibleValuesParser::new(EngineKind::NAMES))]
     engine: String,
-    /// With members over ZAB: also lose and damage disks, but never those of a quorum. About half
-    /// of the seeds end early, because a member refuses to start on its damaged data
+    /// With members over ZAB: also wipe and corrupt disks, while a quorum stays intact. About half
+    /// of the seeds end early, because a member refuses to start on corrupt data
     #[arg(long)]
     damage: bool,
-    /// With recipes: run only this one, and not any
+    /// With recipes: run only this recipe instead of a random one
     #[arg(long, value_name = "NAME", value_parser = crate::recipe_names())]
     recipe: Option<String>,
-    /// With commit: how the databases agree
+    /// With commit: the atomic commit protocol
     #[arg(long, value_enum, default_value = "replicated")]
     protocol: commits::Name,
     /// Print failures only, without the summary of what the seeds covered
@@ -70,26 +70,26 @@ pub struct Arguments {
     cluster: gossip::Cluster,
 }
 
-/// What is simulated.
+/// The simulation to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum What {
-    /// Ensembles of whole servers, with clients
+    /// Ensembles of complete servers, with clients
     Members,
-    /// Engines without the service on top of them
+    /// Consensus engines alone, without the service on top
     Engines,
-    /// Clients that run locks and other recipes, on ensembles of whole servers
+    /// Clients that run locks and other recipes against ensembles of complete servers
     Recipes,
-    /// One server alone, with clients
+    /// A standalone server, with clients
     Standalone,
-    /// Engines in every possible order of events; this uses no seeds
+    /// Engines under every possible order of events; uses no seeds
     Explore,
-    /// How long writes stop over each engine when members reach each other only in part
+    /// How long each engine is unavailable for writes under partial network partitions
     Outages,
-    /// A transaction over several databases whose coordinator dies, or whose network is cut
+    /// A transaction across several databases, with coordinator crashes and network partitions
     Commit,
     /// Clusters of agents that detect failures by gossip (SWIM)
     Gossip,
-    /// How fast gossip spreads a change in a large cluster, and what it costs
+    /// How fast gossip spreads an update in a large cluster, and at what cost
     GossipLatency,
 }
 
@@ -175,8 +175,8 @@ impl Arguments {
         })
     }
 
-    /// Runs many seeds of a simulator, or replays one. `last_line` gets the sum of all runs and the
-    /// number of failures.
+    /// Runs many seeds of a simulator, or replays one. `last_line` formats the summary from the
+    /// totals of all runs and the number of failures.
     fn seeded<C: Counts>(
         &self,
         what: What,
@@ -214,7 +214,7 @@ impl Arguments {
     ) -> Result<bool, String> {
         let trace = match self.trace.as_deref() {
             Some(path) => Trace::written(trace_to(path)?),
-            // These runs are short, so their whole trace is the default.
+            // These runs are short, so print the whole trace by default.
             None if what == What::Commit && self.lines == 0 => Trace::last(usize::MAX),
             None => Trace::last(self.lines),
         };
@@ -234,7 +234,7 @@ impl Arguments {
         Ok(report.violation.is_none())
     }
 
-    /// The command that repeats a seed of this run.
+    /// The command that replays a seed with the current options.
     fn replay_command(&self, what: What, seed: u64) -> String {
         let mut words = vec!["quorate sim".to_owned(), name_of(&what)];
         if what == What::Commit {
@@ -253,7 +253,7 @@ fn name_of(value: &impl ValueEnum) -> String {
     value.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
 }
 
-#[allow(clippy::disallowed_types)] // nothing that is simulated writes there
+#[allow(clippy::disallowed_types)] // the trace file is outside the simulation
 fn trace_to(path: &str) -> Result<Box<dyn Write>, String> {
     if path == "-" {
         return Ok(Box::new(std::io::stdout()));

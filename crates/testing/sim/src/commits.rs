@@ -1,27 +1,27 @@
-//! `sim commit`: a transaction over several databases, over each protocol.
+//! `sim commit`: simulates a transaction across several databases with each commit protocol.
 
 use atomic_commit::Protocol;
 use clap::ValueEnum;
 use protocol_sim::commit::{Report, run_fleet, run_seed, tell};
 use sim_kit::Run;
 
-/// The protocols, as the command line names them.
+/// The commit protocols that the command line accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Name {
-    /// Two-phase commit: it blocks without its coordinator
+    /// Two-phase commit; blocks while its coordinator is down
     #[value(name = "2pc")]
     TwoPhase,
-    /// Three-phase commit: a divided network can have it split
+    /// Three-phase commit; a network partition can cause inconsistent outcomes
     #[value(name = "3pc")]
     ThreePhase,
-    /// Two-phase commit whose decision an ensemble keeps
+    /// Two-phase commit with the decision stored in an ensemble
     Replicated,
-    /// The same over databases that only vote and obey, as `quorate tx` has it
+    /// The same with passive databases that only vote and apply the decision, as in `quorate tx`
     Databases,
 }
 
 impl Name {
-    /// `None` for what has no machines for the databases.
+    /// Returns `None` if the databases run no participant state machine.
     const fn protocol(self) -> Option<Protocol> {
         match self {
             Name::TwoPhase => Some(Protocol::TwoPhase),
@@ -38,7 +38,8 @@ impl Name {
         }
     }
 
-    /// What happens if the coordinator dies, or the network splits, at the worst moment.
+    /// Describes what happens if the coordinator crashes, or the network partitions, at the worst
+    /// moment.
     pub(crate) fn worst_cases(self) -> String {
         self.protocol().map(tell).unwrap_or_default()
     }

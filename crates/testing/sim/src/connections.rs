@@ -1,5 +1,5 @@
-//! The server's ends of the clients' connections, and the work that a real server does for each in
-//! a task.
+//! The server side of client connections, including the work that a real server does in one task
+//! per connection.
 
 use crate::events::{Event, Step, World};
 use base::{ConnectionId, SessionId};
@@ -16,7 +16,7 @@ pub(crate) struct Wire {
     pub(crate) opened: bool,
 }
 
-/// What happened in one turn of a connection's task.
+/// The result of one iteration of a connection's task.
 struct Turn {
     link: u32,
     output: Vec<u8>,
@@ -64,7 +64,7 @@ impl World {
         self.serve(member, connection)
     }
 
-    /// Does the work of a connection's task: sends replies, continues reads, and takes frames.
+    /// Runs a connection's task: sends replies, resumes reads and processes incoming frames.
     pub(crate) fn serve(&mut self, member: usize, id: ConnectionId) -> Step {
         while let Some(turn) = self.turn(member, id) {
             self.check_gate(member)?;
@@ -125,7 +125,7 @@ impl World {
         Some(Turn { link: wire.link, output, ends, again, heard })
     }
 
-    /// Closes the server's end of a connection. The member learns of it now, and the client later.
+    /// Closes the server's end of a connection. The member notices immediately, the client later.
     pub(crate) fn close_connection(&mut self, member: usize, id: ConnectionId) {
         let Some(link) = self.forget_connection(member, id) else { return };
         self.note("close", u64::from(link), 0, &[]);
@@ -166,6 +166,6 @@ impl World {
     }
 }
 
-/// The number of bytes on their way to a client above which the server has to wait, as with a full
-/// socket.
+/// The number of bytes in flight to a client at which the server must wait, as with a full socket
+/// buffer.
 const SOCKET_BYTES: usize = 16 * 1024;

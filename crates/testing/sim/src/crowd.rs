@@ -1,5 +1,5 @@
-//! The clients' side of the world, and their links to servers, on which bytes arrive in pieces,
-//! late, or never.
+//! Drives the simulated clients and their connections to servers, on which bytes can be fragmented,
+//! delayed or lost.
 
 use crate::client::{Phase, Seen};
 use crate::events::{Event, Link, Owner, Step, World};
@@ -9,8 +9,8 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 impl World {
-    /// Lets a client take its next step: connect, send requests or a ping, or give up a silent
-    /// server.
+    /// Runs a client's next step: connect, send requests or a ping, or disconnect from an
+    /// unresponsive server.
     pub(crate) fn client_wakes(&mut self, index: usize) -> Step {
         let (now, settling) = (self.now, self.is_settling());
         let client = &mut self.clients[index];
@@ -55,11 +55,11 @@ impl World {
         let (now, window) = (self.now, self.options.window as usize);
         let client = &mut self.clients[index];
         if client.closed || client.outstanding.back().is_some_and(|(_, op)| *op == Op::Close) {
-            return; // nothing more is read on this connection
+            return; // the server reads nothing after a close
         }
         let wants = !client.operates || !client.script.is_empty();
         if client.outstanding.len() < window && !settling && wants {
-            // Some requests come in a burst, so that the server gets batches.
+            // Send some requests in bursts, so that the server sees batches.
             let burst = if self.rng.one_in(4) { self.rng.between(1, window as u64) } else { 1 };
             let mut bytes = Vec::new();
             for _ in 0..burst {
@@ -83,7 +83,7 @@ impl World {
         }
     }
 
-    /// Begins a connection to a member, which hears of it soon. Returns its number.
+    /// Opens a connection to a member, which accepts it shortly after. Returns the link id.
     pub(crate) fn new_link(&mut self, owner: Owner, member: usize) -> u32 {
         let (id, now) = (self.next_link, self.now);
         self.next_link += 1;
@@ -132,7 +132,7 @@ impl World {
         if members.len() == 1 { members[0] } else { *self.rng.pick(&members) }
     }
 
-    /// Whether the run is in its last part, in which clients send no new requests.
+    /// Whether the run is in its final phase, in which clients send no new requests.
     pub(crate) fn is_settling(&self) -> bool {
         self.settle_by != Time(u64::MAX)
     }
@@ -166,7 +166,7 @@ impl World {
         self.between(Duration::from_micros(10), Duration::from_micros(high))
     }
 
-    /// Leaves most data whole, and cuts some into pieces of any size.
+    /// Usually returns the bytes whole, and sometimes splits them in two at a random offset.
     fn pieces(&mut self, bytes: Vec<u8>) -> Vec<Vec<u8>> {
         if bytes.len() < 2 || !self.rng.one_in(4) {
             return vec![bytes];
@@ -197,7 +197,7 @@ impl World {
             }
             Owner::App(_) | Owner::Client(_) => {}
         }
-        // The socket has room again for what the server wants to send.
+        // The socket buffer has space again, so the server can send more.
         match connection {
             Some(connection) => self.serve(member, connection),
             None => Ok(()),
@@ -217,8 +217,8 @@ impl World {
                 let session = client.session;
                 client.forget_session();
                 self.reached.refusals += 1;
-                // Over Paxos a leader logs nothing behind a change of the members that is not decided,
-                // the ends of sessions included.
+                // With Paxos, a leader logs nothing after an undecided reconfiguration, not even
+                // the end of a session.
                 let may_change = self.options.reconfig() || !self.edited().is_empty();
                 let is_known = !(self.options.votes() && may_change);
                 if is_known
@@ -247,7 +247,7 @@ impl World {
         Ok(())
     }
 
-    /// Whether the member has applied the beginning of the session, which is decided.
+    /// Whether the entry that opened the session is decided and the member has applied it.
     fn knows(&self, member: usize, session: i64) -> bool {
         let host = self.sites[member].host.as_ref();
         let opened = self.ledger.opened(session).filter(|opened| self.ledger.is_known(*opened));
@@ -263,7 +263,7 @@ impl World {
         }
     }
 
-    /// A client learns that its connection is gone.
+    /// Notifies a client that its connection is lost.
     pub(crate) fn client_lost(&mut self, id: u32) -> Step {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         if link.held_until > self.now && link.client_up {
@@ -282,8 +282,7 @@ impl World {
         Ok(())
     }
 
-    /// Closes the client's end of a connection. The server learns of it later, sometimes much
-    /// later.
+    /// Closes the client's end of a connection. The server notices later, sometimes much later.
     pub(crate) fn drop_link(&mut self, id: u32) {
         self.close_client_end(id);
         if let Some(Owner::Client(index)) = self.links.get(&id).map(|link| link.owner)
@@ -300,7 +299,7 @@ impl World {
         let sent = link.to_server_at.max(self.now);
         let delay = if self.rng.one_in(4) { 800 } else { 1 };
         let delay = self.around(Duration::from_millis(delay));
-        // Bytes on their way arrive before the end of the connection does.
+        // Bytes in flight arrive before the server sees the close.
         self.schedule_at(sent + delay, Event::ServerLost { link: id });
     }
 }

@@ -1,8 +1,8 @@
-//! Disks that are damaged or lost, trees that differ, and what an operator does about them.
+//! Corrupt or lost disks, diverged trees, and how an operator repairs them.
 //!
-//! A member that finds damage refuses to start, and names the file. The operator then replaces its
-//! disk. What remains is only a mark that the member had a database, so that it does not vote like
-//! a new one.
+//! A member that detects corruption refuses to start and names the file. The operator then replaces
+//! its disk and keeps only a marker that the member had a database, so that it does not vote like a
+//! new member.
 
 use crate::events::{Step, World};
 use crate::power::PoweredDisk;
@@ -21,7 +21,7 @@ impl World {
         if self.options.ensemble.is_none() {
             return true;
         }
-        // Over Raft a member that has lost its disk never comes back.
+        // With Raft, a member that has lost its disk never rejoins.
         if self.is_changing() || self.options.has_journal() {
             return false;
         }
@@ -40,8 +40,8 @@ impl World {
         (0..self.sites.len()).filter(is_whole).collect()
     }
 
-    /// Replaces a member's disk by an empty one. If the member has no vote in any configuration, it
-    /// sometimes loses the mark as well, and comes back like a new one.
+    /// Replaces a member's disk with an empty one. A member that votes in no configuration
+    /// sometimes loses the database marker too, and rejoins like a new member.
     pub(crate) fn wipe(&mut self, member: usize) -> bool {
         if !self.bears_loss_of(member) {
             return false;
@@ -55,8 +55,8 @@ impl World {
         true
     }
 
-    /// Replaces the member's disk as an operator would: with the files that lie outside of the lost
-    /// data.
+    /// Replaces the member's disk as an operator would, keeping the files that are stored outside
+    /// the lost data.
     pub(crate) fn replace_disk(&mut self, member: usize, is_marked: bool) {
         self.note("replace", member as u64, u64::from(is_marked), &[]);
         self.reached.replaced_disks += 1;
@@ -75,8 +75,8 @@ impl World {
         site.forget();
     }
 
-    /// Checks why a member has refused to start on its damaged disk, and replaces the disk. The
-    /// reason must name a file on it.
+    /// Checks the reason why a member refused to start on its corrupt disk, then replaces the disk.
+    /// The reason must name a file on that disk.
     pub(crate) fn refused(&mut self, member: usize, reason: &str) -> Step {
         let logs = self.sites[member].dirs.logs();
         if !reason.contains(&*logs.to_string_lossy()) {
@@ -88,7 +88,7 @@ impl World {
         Ok(())
     }
 
-    /// Changes a node that no client reads in the tree of a follower.
+    /// Makes a follower's tree diverge by changing a znode that no client reads.
     pub(crate) fn diverge(&mut self, member: usize) -> bool {
         let site = &self.sites[member];
         let is_possible = site.serves() && !site.leads() && self.bears_loss_of(member);
@@ -108,8 +108,8 @@ impl World {
         true
     }
 
-    /// A member has seen a digest that is not that of its tree. It must have a reason, and must have
-    /// stopped serving. The operator then restarts it, which moves its data aside.
+    /// Handles a digest mismatch that a member detected. Its tree must have been made to diverge,
+    /// and it must have stopped serving. The operator then restarts it, which moves its data aside.
     pub(crate) fn saw_wrong_digest(&mut self, member: usize, zxid: Zxid) -> Step {
         let site = &mut self.sites[member];
         if !std::mem::take(&mut site.is_diverged) {
@@ -124,15 +124,15 @@ impl World {
         Ok(())
     }
 
-    /// Restores the flipped bit. The member has started in spite of it, so it did not need that
-    /// file and will not read it again.
+    /// Restores the flipped bit. The member started despite it, so it did not need that file and
+    /// will not read it again.
     pub(crate) fn undo_the_flip(&mut self, member: usize) {
         if let Some((path, bit)) = self.sites[member].flipped.take() {
             self.sites[member].disk.inner().flip_bit(&path, bit);
         }
     }
 
-    /// Flips a bit in durable data, which the next start must notice if it needs that data.
+    /// Flips a bit in durable data. Recovery must detect this if it needs that data.
     pub(crate) fn flip_a_bit(&mut self, member: usize) {
         if self.healed || !self.options.has(Fault::BitFlip) || !self.rng.one_in(3) {
             return;
@@ -150,8 +150,8 @@ impl World {
         }
     }
 
-    /// A file, and a range of it that any reader can know to have been durable. In the last log
-    /// that is all before its durable mark; in earlier logs and in snapshots it is everything.
+    /// Picks a file and a byte range that recovery can recognize as having been durable: everything
+    /// before the durable mark in the last log, and all of an earlier log or a snapshot.
     fn sealed_bytes(&mut self, member: usize) -> Option<(PathBuf, (u64, u64))> {
         let site = &self.sites[member];
         let disk = site.disk.inner().clone();
@@ -174,6 +174,6 @@ impl World {
 }
 
 const HEADER_BYTES: u64 = 16;
-/// The file that says that the member had a database. It lies outside of the data that is lost with
-/// a disk. A member with the mark and without a database does not vote.
+/// The marker file that records that the member had a database. It is stored outside the data that
+/// is lost with a disk. A member that has the marker but no database does not vote.
 const DATABASE_MARK: &str = "quorate.database";

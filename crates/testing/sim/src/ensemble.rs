@@ -1,5 +1,4 @@
-//! The parameters of an ensemble that a seed draws, and the settings of each member that follow
-//! from them.
+//! Draws the parameters of an ensemble from a seed, and derives each member's settings from them.
 
 mod engine;
 
@@ -22,49 +21,50 @@ use zab::Limits;
 /// The parameters of an ensemble.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ensemble {
-    /// The members and their roles at the beginning.
+    /// The initial members and their roles.
     pub setup: Setup,
-    /// The times and sizes of the engine.
+    /// The engine's timeouts and size limits.
     pub limits: Limits,
-    /// The engine that puts the transactions into one order.
+    /// The engine that orders transactions.
     pub engine: Engine,
-    /// The planned faults, by time.
+    /// The planned faults, sorted by time.
     pub strikes: Vec<Strike>,
-    /// The mean time from one member to another.
+    /// The mean one-way latency between members.
     pub latency: Duration,
-    /// How often only a part of what has arrived is read at once, in percent.
+    /// The percentage of reads that return only part of the data that has arrived.
     pub cuts: u64,
-    /// The size in bytes of the pieces in which a member sends a state to another.
+    /// The chunk size of a state transfer, in bytes.
     pub piece: usize,
-    /// Whether the faults end only for a quorum at the end of a run.
+    /// Whether only a quorum is healed at the end of a run.
     pub core_only: bool,
-    /// Nodes that may join later, each with an empty disk. The flag says whether it joins as a
-    /// voter, and not as an observer.
+    /// Nodes that may join later, each with an empty disk. The flag is true for a voter and false
+    /// for an observer.
     pub joiners: Vec<(NodeId, bool)>,
-    /// Whether the members can change.
+    /// Whether reconfiguration is enabled.
     pub reconfig: bool,
-    /// Whether a new session is local, which means known to one member only.
+    /// Whether new sessions are local, that is, known to only one member.
     pub local_sessions: LocalSessions,
-    /// After how long without a quorum a member serves reads; `None` for never.
+    /// How long a member must be without a quorum before it becomes read-only; `None` disables
+    /// read-only mode.
     pub read_only_after: Option<Duration>,
-    /// The percentage of clients that ask for linearizable reads.
+    /// The percentage of clients that request linearizable reads.
     pub linearizable: u64,
-    /// Whether observers keep no log, and fetch the whole state at each start.
+    /// Whether observers keep no log and fetch the whole state on every start.
     pub observers_forget: bool,
-    /// `None` if members use connections only.
+    /// The UDP settings; `None` if members use only TCP.
     pub udp: Option<Udp>,
-    /// Over Paxos, the member that has a higher priority than the others.
+    /// With Paxos, the member that has a higher priority than the others.
     pub preferred: Option<NodeId>,
 }
 
 /// How the members of a ring use UDP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Udp {
-    /// Whether a packet goes to all at once.
+    /// Whether packets are sent to a multicast group.
     pub has_group: bool,
-    /// A member without UDP, as while an operator changes the transport.
+    /// A member without UDP, as during a rolling change of the transport.
     pub except: Option<NodeId>,
-    /// What happens to datagrams until the faults end.
+    /// The faults that affect datagrams until the network heals.
     pub faults: DatagramFaults,
 }
 
@@ -84,26 +84,26 @@ impl Udp {
 pub enum Engine {
     /// ZooKeeper's atomic broadcast.
     Zab,
-    /// Raft, with its times and sizes.
+    /// Raft, with its timeouts and size limits.
     Raft(raft::Limits),
-    /// Paxos, with its times and sizes.
+    /// Paxos, with its timeouts and size limits.
     Paxos(paxos::Limits),
-    /// Totem, with its times and sizes.
+    /// Totem, with its timeouts and size limits.
     Totem(paxos::Limits),
-    /// An engine that is no part of the product.
+    /// An engine that is not part of the product.
     Other(OtherEngine),
 }
 
-/// An engine that a test defines, to show that members run over any.
+/// An engine defined by a test, to show that members can run on any engine.
 #[derive(Clone, Copy, Debug)]
 pub struct OtherEngine {
     /// The name of the engine in messages.
     pub name: &'static str,
-    /// Where the engine keeps its entries: in ZooKeeper's logs, or in a journal.
+    /// Where the engine stores its entries: in ZooKeeper's logs or in a journal.
     pub store: Store,
-    /// What it puts into its order.
+    /// Whether the engine orders transactions or requests.
     pub order: Order,
-    /// Makes the configuration of one member out of all members.
+    /// Builds one member's engine configuration from the membership.
     pub config: fn(NodeId, &Membership) -> EngineConfig,
 }
 
@@ -170,7 +170,7 @@ impl Ensemble {
         (ensemble, Duration::from_nanos(duration))
     }
 
-    /// Adds faults that damage disks, or lose them.
+    /// Adds faults that corrupt or wipe disks.
     fn draw_damage(&mut self, rng: &mut Rng, duration: Duration) {
         let unit = self.limits.sync_time().as_nanos() as u64;
         let duration = duration.as_nanos() as u64;
@@ -178,7 +178,8 @@ impl Ensemble {
         self.strikes.sort_by_key(|strike| strike.at);
     }
 
-    /// Adds the faults of [`crate::faults::OPERATIONS`]. They last, so they are rarer than the others.
+    /// Adds the faults of [`crate::faults::OPERATIONS`]. They are long-lasting, so they are drawn
+    /// less often than the others.
     fn draw_operations(&mut self, rng: &Rng, duration: Duration) {
         let unit = self.limits.sync_time().as_nanos() as u64 * 3;
         let (rng, duration) = (&mut rng.clone().fork(), duration.as_nanos() as u64);
@@ -186,7 +187,8 @@ impl Ensemble {
         self.strikes.sort_by_key(|strike| strike.at);
     }
 
-    /// Lets the operator of some ensembles without `reconfigEnabled` scale them by edited files.
+    /// For some ensembles without `reconfigEnabled`, plans membership changes that the operator
+    /// makes by editing the configuration files.
     fn draw_scaling(&mut self, rng: &Rng, duration: Duration) {
         let rng = &mut rng.clone().fork().fork();
         if self.reconfig || !rng.one_in(2) {
@@ -194,17 +196,17 @@ impl Ensemble {
         }
         let first = self.setup.members().len() as u64 + 1;
         self.setup.spares = (first..first + rng.between(0, 2)).map(NodeId).collect();
-        // Many come while a member is down, and are left out.
+        // Many of these are skipped because a member is down at the time.
         for _ in 0..rng.between(2, 12) {
             let at = Time(rng.below(duration.as_nanos() as u64));
             self.strikes.push(Strike { at, fault: Fault::EditMembers, seed: rng.next_u64() });
         }
         self.strikes.sort_by_key(|strike| strike.at);
-        self.core_only = false; // new members get their votes only when all of them are running
+        self.core_only = false; // new members become voters only when all of them are running
     }
 
-    /// Draws the kinds of sessions and reads. Ensembles over ZAB and Totem vary in them: the service
-    /// has code of its own for each of the two kinds of order.
+    /// Draws the session and read modes. They are varied with ZAB and Totem, because the service
+    /// has separate code for ordering transactions and for ordering requests.
     fn draw_more(&mut self, rng: &mut Rng) {
         let unit = self.limits.sync_time().as_nanos() as u64;
         self.local_sessions = match rng.below(7) {
@@ -216,21 +218,22 @@ impl Ensemble {
         let after = Duration::from_nanos(log_uniform(rng, unit / 10, unit * 2));
         self.read_only_after = reads_alone.then_some(after);
         self.linearizable = *rng.pick(&[0, 40, 100]);
-        // An observer that becomes a voter would have to start again with a disk. This follows from
-        // other draws, so that the runs of all other seeds stay as they were.
+        // An observer that becomes a voter would have to restart with a disk. The value is derived
+        // from other draws so that it consumes no random number, which would change the runs of all
+        // seeds.
         self.observers_forget = self.engine == Engine::Zab && !self.reconfig && self.piece == 200;
     }
 
-    /// All nodes that may ever be members: those at the beginning, voters first, then those that
-    /// may join.
+    /// All nodes that may ever be members: the initial ones, voters first, then the ones that may
+    /// join.
     #[must_use]
     pub fn everyone(&self) -> Vec<NodeId> {
         let joiners = self.joiners.iter().map(|(node, _)| *node);
         self.setup.everybody().into_iter().chain(joiners).collect()
     }
 
-    /// The server lines of a member when the files list `setup`. A node that may join has a line for
-    /// itself as well.
+    /// The server lines in a member's configuration file when the files list `setup`. A node that
+    /// may join also has a line for itself.
     pub(crate) fn file(&self, setup: &Setup, node: NodeId) -> Membership {
         let mut setup = setup.clone();
         let joiner = self.joiners.iter().find(|(joiner, _)| *joiner == node);
@@ -241,7 +244,7 @@ impl Ensemble {
         membership(&setup)
     }
 
-    /// The first configuration as a member knows it, as a record of `check`.
+    /// The initial configuration as a member knows it, in the form that `checker` uses.
     pub(crate) fn configuration(&self, node: NodeId) -> Option<Configuration> {
         Configuration::parse(&self.file(&self.setup, node).to_string())
     }
@@ -264,8 +267,8 @@ impl Options {
         options
     }
 
-    /// Draws the options of an ensemble over ZAB whose disks are lost and damaged, while a quorum
-    /// keeps its own.
+    /// Draws the options of a ZAB ensemble whose disks are wiped and corrupted, while a quorum
+    /// stays intact.
     #[must_use]
     pub fn draw_damaged(rng: &mut Rng) -> Options {
         let mut options = Options::draw_ensemble(rng);
@@ -315,14 +318,14 @@ impl Options {
         options
     }
 
-    /// Whether the engine keeps its entries in a journal, where each is known by its period and its
+    /// Whether the engine stores its entries in a journal, which identifies each by period and
     /// index.
     pub(crate) fn has_journal(&self) -> bool {
         let engine = self.ensemble.as_ref().map(|ensemble| &ensemble.engine);
         engine.is_some_and(|engine| engine.store() == Store::Journal)
     }
 
-    /// Whether the engine orders requests, so that every member works out their transactions.
+    /// Whether the engine orders requests, so that every member computes the transactions itself.
     pub(crate) fn orders_requests(&self) -> bool {
         let engine = self.ensemble.as_ref().map(|ensemble| &ensemble.engine);
         matches!(
@@ -335,7 +338,7 @@ impl Options {
         self.ensemble.as_ref().is_some_and(|ensemble| matches!(ensemble.engine, Engine::Totem(_)))
     }
 
-    /// Whether members vote slot by slot, so that another entry can get into a slot.
+    /// Whether members vote slot by slot, so that the entry in a slot can be replaced.
     pub(crate) fn votes(&self) -> bool {
         self.ensemble.as_ref().is_some_and(|ensemble| matches!(ensemble.engine, Engine::Paxos(_)))
     }
@@ -365,22 +368,23 @@ impl Options {
         ensemble.is_some_and(|ensemble| ensemble.setup.observers.contains(&node))
     }
 
-    /// The first configuration of the ensemble as a record of `check`; `None` for a server alone.
+    /// The initial configuration of the ensemble in the form that `checker` uses; `None` for a
+    /// standalone server.
     pub(crate) fn configuration(&self) -> Option<Configuration> {
         Configuration::parse(&membership(&self.ensemble.as_ref()?.setup).to_string())
     }
 
-    /// Whether a new session is local, which means known to one member only.
+    /// Whether new sessions are local, that is, known to only one member.
     pub(crate) fn local_sessions(&self) -> LocalSessions {
         self.ensemble.as_ref().map_or(LocalSessions::Off, |ensemble| ensemble.local_sessions)
     }
 
-    /// Whether the members can change.
+    /// Whether reconfiguration is enabled.
     pub(crate) fn reconfig(&self) -> bool {
         self.ensemble.as_ref().is_some_and(|ensemble| ensemble.reconfig)
     }
 
-    /// How much of its log a member keeps in memory for others.
+    /// How much of its log a member keeps in memory to synchronize other members.
     pub(crate) fn recent(&self) -> RecentLimits {
         match &self.ensemble {
             None => RecentLimits::NONE,
@@ -390,7 +394,7 @@ impl Options {
         }
     }
 
-    /// How slow the net is, and how it cuts the data.
+    /// The network's latency, timeout and fragmentation settings.
     pub(crate) fn manners(&self) -> Manners {
         let (latency, patience, cuts) = match &self.ensemble {
             None => (Duration::ZERO, Duration::ZERO, 0),
@@ -399,7 +403,7 @@ impl Options {
         Manners { latency, patience, cuts }
     }
 
-    /// The net between so many members.
+    /// Creates the network for this number of members.
     pub(crate) fn net(&self, members: usize) -> Net {
         let mut net = Net::new(members, self.manners());
         if let Some(Ensemble { udp: Some(udp), .. }) = &self.ensemble {
@@ -408,7 +412,7 @@ impl Options {
         net
     }
 
-    /// How long a leader may take to notice that a follower is silent.
+    /// The longest time that a leader may take to detect a silent follower.
     pub(crate) fn notices_silence_within(&self) -> Duration {
         match self.ensemble.as_ref().map(|ensemble| (&ensemble.engine, &ensemble.limits)) {
             Some((Engine::Zab, limits)) => (limits.init_time() + limits.sync_time()) * 2,
@@ -418,7 +422,7 @@ impl Options {
         }
     }
 
-    /// How long it may take until all clients are served, once the faults have ended.
+    /// The longest time from the end of the faults until all clients must be served.
     pub(crate) fn settles_within(&self) -> Duration {
         let alone = Duration::from_secs(60);
         let members = self.ensemble.as_ref();
@@ -434,13 +438,12 @@ impl Options {
     }
 }
 
-/// Draws times and sizes of Raft or Paxos. The tick is that of the sessions.
+/// Draws the timeouts and size limits of Raft or Paxos. `tick` is the session tick.
 fn draw_limits_of_elected(tick: Duration, rng: &mut Rng) -> raft::Limits {
     let election_timeout = tick * *rng.pick(&[2, 4, 10]);
     raft::Limits {
         election_timeout,
-        // Members report with their heartbeats which sessions are in use, so heartbeats must not be
-        // rare.
+        // Heartbeats report which sessions are active, so they must be frequent.
         heartbeat: (election_timeout / *rng.pick(&[4, 10])).min(tick / 2),
         connect_retry: election_timeout / 10,
         opening: election_timeout * 4,

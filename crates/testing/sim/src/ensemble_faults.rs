@@ -1,4 +1,4 @@
-//! Faults of an ensemble: what each planned one does to the world, and how it ends.
+//! Injects the planned faults of an ensemble, and ends them.
 
 use crate::events::{Event, Step, World};
 use base::Rng;
@@ -6,21 +6,21 @@ use sim_kit::chance::log_uniform;
 use sim_kit::{Command, Fault, Simulation};
 use std::time::Duration;
 
-/// A later part of a fault, which is mostly its end.
+/// A deferred step of a fault, usually the one that ends it.
 #[derive(Clone, Debug)]
 pub(crate) enum Mend {
     Command(Command),
-    /// A member is told that it will be stopped, so that it can hand over.
+    /// A member is notified of its shutdown, so that it can transfer leadership.
     Leave(usize),
     /// A member is stopped and started again.
     Restart(usize),
-    /// A member is paused once more for so long.
+    /// A member is paused again for this duration.
     Stutter(usize, Duration),
 }
 
 impl World {
-    /// Lets a planned fault happen. All details come from the fault's own seed, so it stays the
-    /// same if others are left out.
+    /// Injects a planned fault. All details are drawn from the fault's own seed, so the fault stays
+    /// the same when other faults are left out.
     pub(crate) fn strike_planned(&mut self, index: usize) -> Step {
         let planned = self.options.ensemble.as_ref().and_then(|e| e.strikes.get(index).copied());
         let Some(strike) = planned.filter(|_| !self.healed) else { return Ok(()) };
@@ -31,7 +31,7 @@ impl World {
         Ok(())
     }
 
-    /// Lets a fault happen that only an ensemble can have. Returns whether it was possible now.
+    /// Injects a fault that applies only to ensembles. Returns whether it was possible now.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the kit implements the others")]
     pub(crate) fn hit_ensemble(
         &mut self,
@@ -58,13 +58,13 @@ impl World {
             Fault::ClockSkew => self.skew_clock(member),
             Fault::OneWayDial => return self.dial_one_way(member, hold),
             Fault::SlowMember => self.slow_down(member),
-            // With `lasts`, the kit has passed the fault on to this simulator already.
+            // If `lasts` is set, `sim-kit` has already passed the fault on to this simulator.
             _ => return lasts.is_none() && self.inject_common(fault, member, hold),
         }
         true
     }
 
-    /// Injects a fault that the kit implements, with the world's random numbers.
+    /// Injects a fault that `sim-kit` implements, using this simulation's random generator.
     pub(crate) fn inject_common(&mut self, fault: Fault, member: usize, hold: Duration) -> bool {
         let mut rng = self.rng.clone();
         let is_done = self.inject(fault, member, hold, &mut rng);
@@ -122,8 +122,8 @@ impl World {
         }
         match mend {
             Mend::Command(command) => return self.apply(command).map(drop),
-            // A real server does the same when it has to stop. Under some engines a leader then
-            // hands over.
+            // A real server does the same on shutdown. With some engines a leader then transfers
+            // leadership.
             Mend::Leave(member) => {
                 self.handle(member, node::Input::Leaving)?;
                 self.go_on(member);

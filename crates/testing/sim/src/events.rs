@@ -1,10 +1,10 @@
-//! The world: members on their machines, clients, the links between all of them, and one queue of
-//! events.
+//! The simulated world: members on their machines, clients, the connections between them, and one
+//! event queue.
 //!
-//! A server alone is one member without a net; an ensemble has several. Time is simulated, and
-//! everything random comes from one generator, so a seed always gives the same run. The events of
-//! members are handled in `server`, those of the net in `peers`, those of clients in `crowd`, and
-//! faults in `chaos` and `ensemble_faults`.
+//! A standalone server is a single member without a peer network. Time is simulated and all
+//! randomness is drawn from one generator, so a seed always gives the same run. Member events are
+//! handled in `server`, network events in `peers`, client events in `crowd`, and faults in `chaos`
+//! and `ensemble_faults`.
 
 use crate::apps::{Deed, Process};
 use crate::client::Client;
@@ -35,21 +35,21 @@ pub(crate) enum Event {
     Accept {
         link: u32,
     },
-    /// The next piece of data arrives at the server.
+    /// The next chunk of data arrives at the server.
     ToServer {
         link: u32,
     },
     ToClient {
         link: u32,
     },
-    /// The server learns that the link is gone.
+    /// The server notices that the connection is lost.
     ServerLost {
         link: u32,
     },
     ClientLost {
         link: u32,
     },
-    /// A member does something, unless it has restarted since the event was planned.
+    /// A member acts, unless it has restarted since the event was scheduled.
     Member {
         member: usize,
         start: u64,
@@ -58,54 +58,55 @@ pub(crate) enum Event {
     Start {
         member: usize,
     },
-    /// An event of the net between members.
+    /// An event of the network between members.
     Net(net::Event),
     Client {
         client: usize,
     },
-    /// A client that runs recipes does something, unless it has begun anew since.
+    /// A recipe client acts, unless it has restarted since the event was scheduled.
     App {
         app: usize,
         life: u64,
         deed: Deed,
     },
     Fault,
-    /// A planned fault happens, given by its index in the plan.
+    /// The planned fault with this index is injected.
     Strike {
         index: usize,
     },
-    /// The end of a fault, or a later part of it.
+    /// A deferred step of a fault, usually its end.
     Mend(crate::ensemble_faults::Mend),
     /// All faults end.
     Heal,
-    /// The world checks whether all clients have been served, which ends the run.
+    /// The simulator checks whether all clients have been served, and if so ends the run.
     Settle,
 }
 
-/// Something that a member does, or its server for it.
+/// A scheduled action of a member or of the server that hosts it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Act {
-    /// The member handles what is in its inbox, and its timers that have expired.
+    /// The member handles its inbox and its expired timers.
     Cycle,
-    /// The journal's sync ends.
+    /// The journal's fsync completes.
     Commit,
     SnapshotStep,
-    /// The server closes idle connections, and the world checks how long sessions were silent.
+    /// The server closes idle connections, and the simulator checks how long sessions have been
+    /// silent.
     Sweep,
-    /// The server reads from the disk what the member has asked for.
+    /// The server performs a disk read that the member requested.
     Read,
-    /// The next piece of a state leaves on the link.
+    /// The next chunk of a state transfer is sent on the link.
     Piece {
         link: LinkId,
     },
 }
 
-/// Whose connection it is, by index.
+/// The client that owns a connection, by index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Owner {
-    /// One of those that send any requests, and have all replies judged.
+    /// A client that sends random requests and has all its replies checked.
     Client(usize),
-    /// One of those that run recipes.
+    /// A client that runs recipes.
     App(usize),
 }
 
@@ -114,18 +115,18 @@ pub(crate) struct Link {
     pub(crate) owner: Owner,
     /// The member that the client is connected to.
     pub(crate) member: usize,
-    /// The name that the server has given the connection, once it has accepted it.
+    /// The id that the server assigned when it accepted the connection.
     pub(crate) connection: Option<ConnectionId>,
     /// Whether each side still has its end open. One may close long before the other notices.
     pub(crate) server_up: bool,
     pub(crate) client_up: bool,
-    /// Pieces of data on their way, oldest first.
+    /// Chunks of data in flight, oldest first.
     pub(crate) to_server: VecDeque<Vec<u8>>,
     pub(crate) to_client: VecDeque<Vec<u8>>,
-    /// When the last piece in each direction arrives. Later ones must not overtake it.
+    /// When the last chunk in each direction arrives. Later chunks must not overtake it.
     pub(crate) to_server_at: Time,
     pub(crate) to_client_at: Time,
-    /// The number of bytes on their way to the client.
+    /// The number of bytes in flight to the client.
     pub(crate) in_flight: usize,
     /// The client does not read from the connection before this time.
     pub(crate) held_until: Time,
@@ -135,7 +136,8 @@ pub(crate) struct Link {
     pub(crate) is_deaf: bool,
 }
 
-/// Everything that a run consists of. `sites` and `clients` are given by index everywhere.
+/// The complete state of a run. Members and clients are identified by their index in `sites` and
+/// `clients`.
 pub(crate) struct World {
     pub(crate) options: Options,
     pub(crate) rng: Rng,
@@ -145,9 +147,9 @@ pub(crate) struct World {
     pub(crate) net: Net,
     pub(crate) clients: Vec<Client>,
     pub(crate) apps: Vec<Process>,
-    /// What the clients with recipes do. It is away while it is called.
+    /// The program of the recipe clients. It is taken out of this field while it is being called.
     pub(crate) program: Option<Box<dyn Program>>,
-    /// The last number that a recipe or a request of the program has got.
+    /// The last id assigned to a recipe or request of the program.
     pub(crate) numbers: u32,
     pub(crate) links: BTreeMap<u32, Link>,
     pub(crate) next_link: u32,
@@ -157,33 +159,35 @@ pub(crate) struct World {
     pub(crate) shown: Shown,
     /// Sessions that some member has ended, so that any member may refuse them.
     pub(crate) ended: BTreeSet<i64>,
-    /// Local sessions that another member was asked for before their upgrade was in the order. It is
-    /// right to refuse them, also if the upgrade comes before the client has the answer.
+    /// Local sessions that a client tried to resume on another member before their upgrade was
+    /// ordered. Refusing them is correct, even if the upgrade is ordered before the client receives
+    /// the refusal.
     pub(crate) asked_while_local: BTreeSet<i64>,
     /// Sessions that a member did not know yet when it last refused them. It may have caught up by
     /// the time that the refusal reaches the client.
     pub(crate) refused_unknown: BTreeSet<(usize, i64)>,
-    /// When any member last heard from the client of each session.
+    /// When any member last received a request from the client of each session.
     pub(crate) heard: BTreeMap<i64, Time>,
-    /// The earliest time at which the node with each path may expire.
+    /// The earliest time at which each znode may expire, by path.
     pub(crate) expiries: BTreeMap<String, Time>,
-    /// When the operator last asked for a change of the members.
+    /// When the operator last requested a reconfiguration.
     pub(crate) changed_at: Time,
-    /// Up to this entry, changes of the members have ended. Only kept over an engine that follows them
-    /// behind the service.
+    /// All reconfigurations up to this entry have completed. Maintained only for engines that apply
+    /// a reconfiguration after the service does.
     pub(crate) changes_ended: i64,
-    /// What the members' files list; `None` for a standalone server.
+    /// The membership in the configuration files; `None` for a standalone server.
     pub(crate) files: Option<Files>,
-    /// When a member last began to lead.
+    /// When a member last became leader.
     pub(crate) led_since: Time,
-    /// The members for which the faults end.
+    /// The members that are healed when the faults end.
     pub(crate) core: Vec<usize>,
     pub(crate) healed: bool,
     pub(crate) healed_at: Time,
     pub(crate) settle_by: Time,
     pub(crate) reached: Reached,
     pub(crate) has_ended: bool,
-    /// Whether a caller drives the world. A member that crashed then stays down until it is started.
+    /// Whether a caller steps the simulation. A crashed member then stays down until the caller
+    /// starts it.
     pub(crate) is_manual: bool,
     hash: u64,
     pub(crate) run: Run,
@@ -192,7 +196,7 @@ pub(crate) struct World {
 pub(crate) type Step = Result<(), Violation>;
 
 impl World {
-    /// A world before the first start of a member.
+    /// Creates a world in which no member has started yet.
     pub(crate) fn new(mut run: Run, mut options: Options) -> World {
         run.parameters = options.to_string();
         if let Some(ensemble) = &mut options.ensemble {
@@ -259,13 +263,14 @@ impl World {
         self.queue.push(at.max(self.now), event);
     }
 
-    /// Plans work of a member. It is dropped if the member restarts before.
+    /// Schedules an action of a member. It is dropped if the member restarts first.
     pub(crate) fn schedule_act(&mut self, after: Duration, member: usize, act: Act) {
         let start = self.sites[member].start;
         self.schedule(after, Event::Member { member, start, act });
     }
 
-    /// Runs until the world ends or a rule is broken, and then judges what the clients saw.
+    /// Runs until the simulation ends or an invariant is violated, then checks the clients'
+    /// history.
     pub(crate) fn run(mut self) -> Report {
         let mut violation = None;
         while violation.is_none() && !self.has_ended && self.queue.next_at().is_some() {
@@ -306,8 +311,8 @@ impl World {
         {
             let mut until = self.apps[app].paused_until;
             if let Event::App { .. } = event {
-                // It wakes with full sockets and timers that are due, and may take any of them
-                // first.
+                // The process resumes with full sockets and expired timers, and may handle them in
+                // any order.
                 until += self.around(Duration::from_micros(100));
             }
             self.schedule_at(until, event);
@@ -322,14 +327,14 @@ impl World {
             Event::Member { member, start, act } if start == self.sites[member].start => {
                 self.act(member, act)
             }
-            Event::Member { .. } => Ok(()), // the process that planned it is gone
+            Event::Member { .. } => Ok(()), // scheduled before a restart
             Event::Start { member } => self.start(member),
             Event::Net(event) => self.net_moves(event),
             Event::Client { client } => self.client_wakes(client),
             Event::App { app, life, deed } if life == self.apps[app].life => {
                 self.app_acts(app, deed)
             }
-            Event::App { .. } => Ok(()), // the process or session that planned it is gone
+            Event::App { .. } => Ok(()), // scheduled by an earlier process or session
             Event::Fault => self.fault(),
             Event::Strike { index } => self.strike_planned(index),
             Event::Mend(mend) => self.mend(mend),
@@ -350,7 +355,7 @@ impl World {
         }
     }
 
-    /// The member whose process must run for the event to have an effect, if there is one.
+    /// The member, if any, whose process must be running for the event to take effect.
     fn target(&self, event: &Event) -> Option<usize> {
         match event {
             Event::Accept { link } | Event::ToServer { link } | Event::ServerLost { link } => {
@@ -371,7 +376,7 @@ impl World {
         }
     }
 
-    /// The client with recipes whose process must run for the event to have an effect.
+    /// The recipe client, if any, whose process must be running for the event to take effect.
     fn target_app(&self, event: &Event) -> Option<usize> {
         if let Event::App { app, .. } = event {
             return Some(*app);
@@ -396,8 +401,8 @@ impl World {
         let mut trees = std::mem::take(&mut self.trees);
         trees.retain(|tree| self.ledger.is_known(tree.zxid));
         trees.sort_by_key(|tree| tree.zxid);
-        // A read-only server shows the end of its log, which may never be decided. Such connections
-        // cannot be judged.
+        // A read-only server exposes the end of its log, which may never be decided. Such
+        // connections cannot be checked.
         let ledger = &self.ledger;
         let is_void = |c: &Connection| {
             c.read_only && !c.frames.iter().all(|frame| ledger.is_known(zxid_of(frame)))
@@ -424,7 +429,7 @@ impl World {
         WallTime(self.sites[member].wall_offset + self.local(member).as_millis() as i64)
     }
 
-    /// The time that the member's clock shows.
+    /// The time on the member's clock.
     pub(crate) fn local(&self, member: usize) -> Time {
         self.sites[member].clock.local(self.now)
     }
@@ -437,7 +442,7 @@ impl World {
         self.run.trace.detail(self.now, || format!("{what:<16} {a:#x} {b:#x} [{size}]"));
     }
 
-    /// Adds a line to the trace that explains what was noted, and does not count for the hash.
+    /// Adds an explanatory line to the trace. It does not affect the hash of the run.
     pub(crate) fn show(&mut self, line: impl FnOnce() -> String) {
         self.run.trace.detail(self.now, || format!("| {}", line()));
     }
@@ -446,7 +451,7 @@ impl World {
         chance::between(&mut self.rng, low, high)
     }
 
-    /// A time near `mean`, and sometimes much shorter or longer.
+    /// Draws a duration that is usually near `mean`, and sometimes much shorter or longer.
     pub(crate) fn around(&mut self, mean: Duration) -> Duration {
         let factor = *self.rng.pick(&[1, 3, 10, 10, 20]);
         self.between(Duration::ZERO, mean * factor / 5)
@@ -476,5 +481,5 @@ fn zxid_of(frame: &Frame) -> i64 {
     }
 }
 
-/// A run with more events than this counts as one that does not end.
+/// A run with more events than this is reported as not terminating.
 const EVENTS_MAX: u64 = 3_000_000;

@@ -7,35 +7,35 @@ use protocol_sim::engines::{
 };
 use std::hash::Hash;
 
-/// The bounds of an exploration. Without any of them, the explorations of the gate run.
+/// The bounds of an exploration. If none is given, the standard explorations of the CI gate run.
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Explorations")]
 pub(crate) struct Given {
     /// Number of voting members
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(2..=7))]
     voters: Option<u64>,
-    /// Number of entries that are proposed
+    /// Number of entries to propose
     #[arg(long, value_name = "N")]
     proposals: Option<u32>,
-    /// Number of crashes, each of which may come at any step
+    /// Number of crashes, each of which may happen at any step
     #[arg(long, value_name = "N")]
     crashes: Option<u32>,
-    /// Number of restarts that may come while other events are still pending
+    /// Number of restarts that may happen while other events are still pending
     #[arg(long, value_name = "N")]
     restarts: Option<u32>,
-    /// Number of connections that break
+    /// Number of connection failures
     #[arg(long, value_name = "N")]
     breaks: Option<u32>,
     /// Number of timers that may fire while other events are still pending
     #[arg(long, value_name = "N")]
     timeouts: Option<u32>,
-    /// Number of timers that may fire before earlier ones, as if the other members stood still
+    /// Number of timers that may fire before earlier ones, as if the other members were paused
     #[arg(long, value_name = "N")]
     stalls: Option<u32>,
-    /// Give up after this many states
+    /// Stop after this many states
     #[arg(long, value_name = "N")]
     limit: Option<u64>,
-    /// Begin with the first start of all members, not with an ensemble that serves
+    /// Begin with the first start of all members instead of with a serving ensemble
     #[arg(long)]
     cold: bool,
 }
@@ -60,8 +60,8 @@ impl Given {
         vec![bounds]
     }
 
-    /// Explores an engine. Returns whether every schedule within the bounds was tried, and none broke
-    /// a rule.
+    /// Explores an engine. Returns whether every schedule within the bounds was tried without
+    /// violating an invariant.
     pub(crate) fn of(&self, engine: EngineKind) -> bool {
         match engine {
             EngineKind::Zab => run(&self.bounds(&Bounds::GATE), ZabSubject::small),

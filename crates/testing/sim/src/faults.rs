@@ -1,8 +1,8 @@
-//! The faults that seeds draw, by the kind of run. Adding to a list changes the course of all seeds.
+//! The faults that seeds draw from, by kind of run. Adding to a list changes the runs of all seeds.
 
 use sim_kit::Fault;
 
-/// The faults that can happen to a server alone.
+/// The faults of a standalone server.
 pub const STANDALONE: [Fault; 14] = [
     Fault::PowerLoss,
     Fault::PowerLossInWrite,
@@ -20,7 +20,7 @@ pub const STANDALONE: [Fault; 14] = [
     Fault::BitFlip,
 ];
 
-/// The faults that can happen to an ensemble.
+/// The faults of an ensemble.
 pub const ENSEMBLE: [Fault; 29] = [
     Fault::PowerLoss,
     Fault::PowerLossInWrite,
@@ -65,9 +65,9 @@ pub const RECIPES: [Fault; 8] = [
     Fault::ForeignDelete,
 ];
 
-/// Faults that come from running an ensemble, and that last.
+/// Long-lasting faults that arise from operating an ensemble.
 pub const OPERATIONS: [Fault; 4] =
     [Fault::ChangeSetting, Fault::ClockSkew, Fault::OneWayDial, Fault::SlowMember];
 
-/// Faults that take durable data away. Only ensembles over ZAB have them.
+/// Faults that destroy durable data. Only ZAB ensembles have them.
 pub const DISKS: [Fault; 2] = [Fault::BitFlip, Fault::Wipe];

@@ -11,13 +11,13 @@ pub(crate) struct Cluster {
     /// Number of members
     #[arg(long, value_name = "N", default_value_t = 1000, value_parser = clap::value_parser!(u32).range(2..))]
     members: u32,
-    /// Number of times that each change is measured. Each trial stops three members
+    /// Number of times to measure each kind of change. Each trial stops three members
     #[arg(long, value_name = "N", default_value_t = 20)]
     trials: usize,
     /// Packets lost per 1,000
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u64).range(..1000))]
     loss: u64,
-    /// Percentage of members that pause now and then, for up to 2 s
+    /// Percentage of members that pause occasionally, for up to 2 s
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u8).range(..100))]
     stalling: u8,
 }
@@ -27,7 +27,7 @@ impl Cluster {
     pub(crate) fn measure(&self, seed: u64) -> Result<String, String> {
         let Cluster { trials, loss, .. } = *self;
         let (members, stalling) = (self.members as usize, usize::from(self.stalling));
-        // The joins of each trial make up for one of the three members that it stops.
+        // Each trial stops three members and adds one.
         if members - members * stalling / 100 < trials.saturating_mul(2).saturating_add(2) {
             return Err(format!("{members} members are too few for {trials} trials"));
         }
@@ -35,7 +35,7 @@ impl Cluster {
     }
 }
 
-/// The CPU time of this process, or zero on other systems than Linux.
+/// The CPU time of this process, or zero on systems other than Linux.
 fn cpu_time() -> Duration {
     // User and system time follow the name in parentheses, in hundredths of a second.
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();

@@ -1,12 +1,12 @@
-//! Every entry that any member has logged, and which of them are decided.
+//! Records every entry that any member has logged, and which entries are decided.
 //!
-//! An entry is known by its key. Over ZAB that is its zxid, which belongs to one transaction with
-//! one predecessor, whichever member logs it. Over Raft that is so only within a term, so there the
-//! key also has the term, in its upper half.
+//! An entry is identified by its key. With ZAB the key is the zxid, which denotes one transaction
+//! with one predecessor on every member. With Raft that holds only within a term, so the key also
+//! has the term in its upper half.
 //!
-//! An entry is decided once a member that serves has applied it. All others that serve must have
-//! applied a prefix of the same order, and a leader must have all of it. Trees with the same last
-//! entry must have the same digest.
+//! An entry is decided once a serving member has applied it. Every other serving member must have
+//! applied a prefix of the same order, and a leader must have the whole order. Trees with the same
+//! last entry must have the same digest.
 
 use crate::observe;
 use crate::programs::Change;
@@ -19,16 +19,18 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone, Debug)]
 struct Entry {
     before: i64,
-    /// An earlier entry of this history, up to [`SKIP`] back. It shortens walks through long logs.
+    /// An earlier entry of this history, at most [`SKIP`] entries back. It speeds up walks through
+    /// long logs.
     skip: i64,
     record: u64,
     commit: Commit,
-    /// The new configuration, if the transaction changes the members.
+    /// The new configuration, if the transaction is a reconfiguration.
     configuration: Option<Configuration>,
-    /// The key of the last entry up to this one that changes the members; 0 if there is none. The world
-    /// asks for changes after each step, and must not walk through the whole history for that.
+    /// The key of the last reconfiguration up to and including this entry; 0 if there is none. The
+    /// simulator looks up reconfigurations after every step and must not walk the whole history
+    /// each time.
     last_change: i64,
-    /// What it changes below the folder of recipes.
+    /// The transaction's changes under the root znode of the recipes.
     changes: Vec<Change>,
 }
 
@@ -36,30 +38,29 @@ struct Entry {
 #[derive(Clone, Debug, Default)]
 pub struct Ledger {
     entries: BTreeMap<i64, Entry>,
-    /// The zxids at which established leaders began, each with the last entry before. Over Raft,
-    /// the terms of leaders, each with the last entry that its leader had to have.
+    /// Maps the first zxid of each established leader to the last entry before it. With Raft, maps
+    /// each leader's term to the last entry that the leader had to have.
     epochs: BTreeMap<i64, i64>,
     /// The decided entries, and the last of them.
     order: BTreeSet<i64>,
     decided: i64,
-    /// The decided changes of the members, each by its entry.
+    /// The decided reconfigurations, by the key of their entry.
     changed: BTreeMap<i64, Configuration>,
     digests: BTreeMap<i64, u64>,
     /// The zxid at which each session was opened.
     opened: BTreeMap<i64, i64>,
-    /// Whether keys have a term, as over Raft.
+    /// Whether keys include a term, as with Raft.
     by_terms: bool,
-    /// Whether a session that goes on gets a transaction, as where requests are ordered.
+    /// Whether resuming a session creates a transaction, as with engines that order requests.
     renews: bool,
-    /// Over Raft, the key of each decided entry by its zxid.
+    /// With Raft, the key of each decided entry by its zxid.
     by_zxid: BTreeMap<i64, i64>,
     /// The last zxid that any member has logged.
     logged: i64,
 }
 
 impl Ledger {
-    /// A ledger for an ensemble over Raft, where another entry can get the zxid of one that was not
-    /// decided.
+    /// Creates a ledger for a Raft ensemble, where the zxid of an undecided entry can be reused.
     pub(crate) fn by_terms() -> Ledger {
         Ledger { by_terms: true, ..Ledger::default() }
     }
@@ -69,7 +70,7 @@ impl Ledger {
         Ledger { renews: true, ..Ledger::by_terms() }
     }
 
-    /// The key of an entry. The term counts only over Raft.
+    /// The key of an entry. The term is used only with Raft.
     pub(crate) fn key(&self, term: u64, at: Zxid) -> i64 {
         if self.by_terms { term.cast_signed() << 32 | at.0 } else { at.0 }
     }
@@ -84,9 +85,9 @@ impl Ledger {
         self.decided
     }
 
-    /// The last logged zxid that no other entry can get.
+    /// The last logged zxid that cannot be reused by another entry.
     pub(crate) fn logged(&self) -> i64 {
-        // Over Raft only a decided entry keeps its zxid for ever.
+        // With Raft, only a decided entry keeps its zxid permanently.
         if self.by_terms { self.zxid_of(self.decided) } else { self.logged }
     }
 
@@ -149,8 +150,7 @@ impl Ledger {
         Ok(Some(&self.entries.entry(key).or_insert(entry).commit))
     }
 
-    /// The changes of the members after `key` in the history that ends with `tip`, beginning with
-    /// the last one.
+    /// The reconfigurations after `key` in the history that ends with `tip`, newest first.
     pub(crate) fn changes(&self, key: i64, tip: i64) -> impl Iterator<Item = &Configuration> {
         let earlier = |at: &i64| Some(self.last_change(self.entries.get(at)?.before));
         let history = std::iter::successors(Some(self.last_change(tip)), earlier);
@@ -162,7 +162,7 @@ impl Ledger {
         self.entries.get(&tip).map_or(0, |entry| entry.last_change)
     }
 
-    /// The last change of the members up to `key`, that entry included; `None` if there was none.
+    /// The last reconfiguration up to and including `key`; `None` if there was none.
     pub(crate) fn configuration(&self, key: i64) -> Option<&Configuration> {
         let undecided = self.changes(self.decided, key).next();
         undecided.or_else(|| self.changed.range(..=key).next_back().map(|(_, change)| change))
@@ -173,8 +173,8 @@ impl Ledger {
         self.opened.get(&session).copied()
     }
 
-    /// The key of the decided entry with this zxid. If a leader began at this zxid, there is no
-    /// such entry, and the last one before it counts.
+    /// The key of the decided entry with this zxid. A zxid that starts an epoch has no entry, and
+    /// maps to the last entry before it.
     pub(crate) fn entry_at(&self, zxid: i64) -> i64 {
         let known = if self.by_terms { &self.by_zxid } else { &self.epochs };
         known.get(&zxid).copied().unwrap_or(zxid)
@@ -195,17 +195,17 @@ impl Ledger {
         found.filter(is_it).unwrap_or_else(|| self.entry_at(zxid))
     }
 
-    /// The least zxid that later replies must have after a reply with this one.
+    /// The minimum zxid of any reply that follows a reply with this zxid.
     pub(crate) fn shown_by(&self, zxid: i64) -> i64 {
         if self.by_terms { zxid } else { self.entry_at(zxid) }
     }
 
-    /// Records that a leader of this term serves, whose log ends with `tip`. The log must have
-    /// everything that earlier terms have decided.
+    /// Records that the leader of `term` is serving with a log that ends with `tip`. The log must
+    /// contain everything decided in earlier terms.
     pub(crate) fn leads_in(&mut self, term: i64, tip: i64) -> Result<(), Violation> {
         let due = if self.renews {
-            // The keys of requests have no terms. A member that was slow to begin may lack what later
-            // terms have decided: it can decide nothing any more.
+            // Keys of ordered requests have no terms. A leader that started late may lack entries
+            // decided in later terms, because it can no longer decide anything.
             self.epochs.range(term..).map(|(_, due)| *due).min().unwrap_or(self.decided)
         } else {
             self.order.range(..term << 32).next_back().copied().unwrap_or(0)
@@ -234,9 +234,9 @@ impl Ledger {
         at
     }
 
-    /// Records that a leader is established, which begins at `zxid` and whose log ends with `tip`.
-    /// It may lack what later leaders have decided. Then it was slow to begin, and can decide
-    /// nothing any more.
+    /// Records an established leader whose epoch starts at `zxid` and whose log ends with `tip`. It
+    /// may lack entries that later leaders decided: in that case it started late and can no longer
+    /// decide anything.
     pub fn begin_epoch(&mut self, zxid: i64, tip: i64) -> Result<(), Violation> {
         let (last, due) = (self.back_to(zxid, tip), self.back_to(zxid, self.decided));
         if !self.leads_to(due, last) {
@@ -252,12 +252,12 @@ impl Ledger {
         self.entries.get(&key).map_or(0, |entry| entry.before)
     }
 
-    /// Whether a leader has begun at this zxid.
+    /// Whether an epoch starts at this zxid.
     pub(crate) fn is_begun(&self, zxid: i64) -> bool {
         self.epochs.contains_key(&zxid)
     }
 
-    /// Records that a serving member has applied everything up to this entry, so that it is
+    /// Records that a serving member has applied everything up to this entry, which makes the entry
     /// decided.
     pub fn decide(&mut self, last: i64) -> Result<(), Violation> {
         if last <= self.decided {
@@ -306,14 +306,14 @@ impl Ledger {
         Err(Violation::new("digest.agreement", what))
     }
 
-    /// Forgets all entries after `last`, with which the log of a restarted server ends. A server
-    /// alone gives their zxids to other entries.
+    /// Forgets all entries after `last`, the end of a restarted server's log. A standalone server
+    /// reuses their zxids.
     pub(crate) fn forget_after(&mut self, last: i64) {
         self.entries.retain(|key, _| *key <= last);
         self.digests.retain(|key, _| *key <= last);
     }
 
-    /// The decided entries and the beginnings of leaders, in order, as records of `check`.
+    /// The decided entries and the starts of epochs, in order, as records for `checker`.
     pub fn commits(&self) -> Vec<Commit> {
         let began = |key: &i64| {
             let work = Work::Lead;
@@ -329,7 +329,7 @@ impl Ledger {
         all.into_values().collect()
     }
 
-    /// All decided changes below the folder of recipes, in order.
+    /// All decided changes under the root znode of the recipes, in order.
     pub(crate) fn changes_of_recipes(&self) -> Vec<Change> {
         let entries = self.order.iter().filter_map(|key| self.entries.get(key));
         entries.flat_map(|entry| entry.changes.iter().cloned()).collect()

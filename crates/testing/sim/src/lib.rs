@@ -1,10 +1,16 @@
-//! Whole members in a simulated world: clocks, links, disks, faults and clients from one seed.
+//! Deterministic simulation of complete servers. One seed determines clocks, connections, disks,
+//! faults and clients.
 //!
-//! [`run`] plays one seed of a server alone or of an ensemble. In the first phase anything may
-//! fail. Then all faults end, and every client must be served. The crate `check` judges all
-//! requests, replies, log entries and recoveries. The same seed with the same options gives the
-//! same run, byte for byte; [`Report::hash`] shows whether it did. [`Arguments`] is the command
-//! line of this crate and of `engine_sim`, which simulates bare engines in the same way.
+//! [`run`] simulates one seed of a standalone server or an ensemble. In the first phase anything
+//! may fail. Then all faults end, and every client must be served. The `checker` crate verifies all
+//! requests, replies, log entries and recoveries. [`Arguments`] is the command line of this crate
+//! and of `protocol_sim`, which simulates the bare protocols in the same way.
+//!
+//! # Invariants
+//!
+//! - The simulation never reads the wall clock.
+//! - The seed is the only source of randomness. The same seed with the same options gives the same
+//!   run, byte for byte; compare [`Report::hash`] to verify this.
 
 mod apps;
 mod chaos;
@@ -63,31 +69,31 @@ use keeper::LocalSessions;
 use sim_kit::Run;
 use std::time::Duration;
 
-/// The options that a seed draws for a server alone.
+/// Draws the options for a standalone server from a seed.
 #[must_use]
 pub fn options(seed: u64) -> Options {
     Options::draw(&mut Rng::new(seed))
 }
 
-/// The options that a seed draws for an ensemble.
+/// Draws the options for an ensemble from a seed.
 #[must_use]
 pub fn members(seed: u64) -> Options {
     Options::draw_ensemble(&mut Rng::new(seed))
 }
 
-/// The options that a seed draws for an ensemble whose disks are lost and damaged as well.
+/// Draws the options for an ensemble that also suffers disk loss and corruption.
 #[must_use]
 pub fn members_damaged(seed: u64) -> Options {
     Options::draw_damaged(&mut Rng::new(seed))
 }
 
-/// The options that a seed draws for an ensemble over this engine.
+/// Draws the options for an ensemble that runs this engine.
 #[must_use]
 pub fn members_over(engine: EngineKind, seed: u64) -> Options {
     Options::draw_over(engine, &mut Rng::new(seed))
 }
 
-/// The options that a seed draws for clients that run recipes: the named one, or any.
+/// Draws the options for clients that run the named recipe, or a random one.
 #[must_use]
 pub fn recipes(seed: u64, engine: EngineKind, recipe: Option<&str>) -> Options {
     Options::draw_recipes(&mut Rng::new(seed), engine, recipe)
@@ -120,7 +126,7 @@ pub fn simulate(run: Run, options: Options) -> Report {
     world.run()
 }
 
-/// Adds the clients that the options ask for.
+/// Adds the clients that the options specify.
 fn add_clients(world: &mut World) {
     for index in 0..world.options.clients {
         let (auth, data_max) = (world.options.auth, world.options.data_max);

@@ -1,4 +1,4 @@
-//! Starts members, checks what they recover from their disks, and ends them by a crash or a kill.
+//! Starts members, checks what they recover from their disks, and crashes or kills them.
 
 use crate::events::{Act, Event, Step, World};
 use crate::observe;
@@ -20,11 +20,11 @@ use storage::journal::Identity;
 use storage::{RecoveryOptions, RestoreError, Restored, TxnLog};
 use tree::Tree;
 
-/// What a start finds on the disk.
+/// The state that recovery read from the disk.
 pub(crate) struct Found {
     tree: Tree,
     restored: Restored,
-    /// The state of the engine; `None` for a server alone.
+    /// The engine's durable state; `None` for a standalone server.
     durable: Option<Durable>,
     /// The journal, if the engine has one.
     slots: Option<(storage::journal::Journal<PoweredDisk>, Log)>,
@@ -106,7 +106,7 @@ impl World {
                 | node::RecoverError::Restore(RestoreError::Storage(storage::Error::Io { .. }))
         );
         if is_io {
-            // The operator repairs the disk, and starts the member again.
+            // The operator repairs the disk and restarts the member.
             site.disk.repair();
             self.schedule(Duration::from_millis(100), Event::Start { member });
             return Ok(());
@@ -149,8 +149,8 @@ impl World {
         self.begin(member, Found { tree, restored, durable, slots }, replayed)
     }
 
-    /// Checks what a start finds in the transaction log: nothing durable may be lost, and every
-    /// entry must be one that the member had logged.
+    /// Checks the recovered transaction log: no durable entry may be lost, and every entry must be
+    /// one that the member had logged.
     fn account_for(&mut self, member: usize, last: i64, durable: Option<&Durable>) -> Step {
         let decided = self.ledger.decided();
         let node = self.sites[member].node.0;
@@ -171,7 +171,7 @@ impl World {
         Ok(())
     }
 
-    /// As [`World::account_for`], for a journal, whose entries are known by term and index.
+    /// As [`World::account_for`], for a journal, whose entries are identified by term and index.
     fn account_for_slots(&mut self, member: usize, log: &Log) -> Step {
         let period =
             [raft::TERM, paxos::ROUND].into_iter().find_map(|name| log.registers.get(name));
@@ -269,7 +269,7 @@ impl World {
         Ok(())
     }
 
-    /// The identity of the ensemble, which a server reads for ZAB unless it keeps nothing.
+    /// The ensemble id, which a ZAB server reads from disk unless it runs in memory only.
     fn zab_registers(&self, member: usize) -> Log {
         let (site, mut log) = (&self.sites[member], Log::default());
         if !self.options.forgets(site.node) {
@@ -299,7 +299,7 @@ impl World {
         JournalFiles { disk, dirs, read, texts: None }
     }
 
-    /// Does all work at once that a server does for the journal in the background.
+    /// Runs to completion all journal maintenance that a real server does in the background.
     pub(crate) fn do_chores(&mut self, member: usize) -> Step {
         let site = &mut self.sites[member];
         let has_journal = site.slots.is_some();
@@ -315,7 +315,7 @@ impl World {
         Ok(())
     }
 
-    /// The contacts after a start: each session has its full timeout again.
+    /// The session contact times after a start: each session gets its full timeout again.
     fn contacts(&self, member: usize, tree: &Tree) -> BTreeMap<i64, Contact> {
         let (earliest, latest) = (self.local(member), self.local(member));
         let full = |(session, ms): (SessionId, i32)| {
@@ -324,8 +324,8 @@ impl World {
         tree.sessions().map(full).collect()
     }
 
-    /// Marks a moment between two steps of the member, and crashes it if a fault was planned for
-    /// this one. Returns whether it did.
+    /// Marks the boundary between two steps of the member, and crashes the member if a fault was
+    /// planned for this boundary. Returns whether it crashed.
     pub(crate) fn boundary(&mut self, member: usize) -> Result<bool, Violation> {
         let boundary = &mut self.sites[member].boundary;
         let dies = match boundary {
@@ -344,8 +344,8 @@ impl World {
         Ok(dies)
     }
 
-    /// Ends the member's process. With `power` the power goes off, so data that was not synced may
-    /// be lost as well.
+    /// Ends the member's process. If `power` is set, the machine also loses power, so unsynced data
+    /// may be lost.
     pub(crate) fn crash(&mut self, member: usize, power: bool) {
         let site = &mut self.sites[member];
         if site.host.take().is_none() {

@@ -1,6 +1,5 @@
-//! The simulator as a program of its own, which builds faster than `quorate`. Without an argument
-//! it simulates a server alone, where `quorate sim` simulates ensembles. Otherwise both are the
-//! same.
+//! The simulator as a separate binary, which builds faster than `quorate`. It differs from `quorate
+//! sim` only in its default: a standalone server instead of ensembles.
 
 use clap::Parser;
 use std::process::ExitCode;

@@ -1,4 +1,4 @@
-//! Whole servers as a [`Simulation`], which a caller steps and injects faults into.
+//! Complete servers as a [`Simulation`], which a caller steps and injects faults into.
 
 use crate::ensemble_faults::Mend;
 use crate::events::{Event, World};
@@ -8,20 +8,20 @@ use base::{Rng, Time, Zxid};
 use sim_kit::{Command, Fault, InFlight, MemberState, Process, Run, Simulation, Trace, Violation};
 use std::time::Duration;
 
-/// What a server shows of itself.
+/// The observable state of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ServerState {
     /// Whether it serves clients.
     pub serves: bool,
     /// Whether it orders writes.
     pub leads: bool,
-    /// The last transaction in its tree, if it runs.
+    /// The last transaction applied to its tree; `None` while it is down.
     pub applied: Option<Zxid>,
 }
 
-/// Servers with the clients of `options`, which send their own requests. The planned faults do not
-/// happen, and a server that crashes stays down until [`Command::Start`]. The checks of each step
-/// run; the check of the clients' whole history does not.
+/// Creates servers and the clients of `options`, which send their own requests. Planned faults are
+/// not injected, and a crashed server stays down until [`Command::Start`]. The per-step checks run,
+/// but the final check of the clients' history does not.
 #[must_use]
 pub fn manual(seed: u64, options: Options) -> impl Simulation<State = ServerState> {
     let mut world = World::new(Run::with(seed, Some(Vec::new()), Trace::default()), options);

@@ -1,4 +1,4 @@
-//! Translates what a member logs, and its tree, into records of `check`.
+//! Converts a member's log entries and tree into records for `checker`.
 
 use crate::codec::plain_stat;
 use crate::programs::{Change, Changed, ROOT};
@@ -7,7 +7,7 @@ use checker::{Acl, Commit, Configuration, SeenNode, SeenTree, Violation, Work};
 use tree::{NodeIndex, Tree};
 use wire::{Txn, TxnRecord};
 
-/// Translates a logged transaction.
+/// Converts a logged transaction.
 pub(crate) fn commit(at: Zxid, record: &[u8]) -> Result<Commit, Violation> {
     let Ok(record) = TxnRecord::decode(record) else {
         return Err(Violation::new("log.malformed", format!("{at} cannot be decoded")));
@@ -40,7 +40,7 @@ pub(crate) fn commit(at: Zxid, record: &[u8]) -> Result<Commit, Violation> {
     Ok(Commit { zxid: at.0, session, xid, time, work })
 }
 
-/// What a logged transaction changes below the folder of recipes.
+/// The changes that a logged transaction makes under the root znode of the recipes.
 pub(crate) fn changes_of_recipes(record: &[u8]) -> Vec<Change> {
     let root = ROOT.as_bytes();
     if !record.windows(root.len()).any(|part| part == root) {
@@ -85,7 +85,7 @@ pub(crate) fn changes_of_recipes(record: &[u8]) -> Vec<Change> {
     changes
 }
 
-/// The new configuration, if a logged transaction changes the members.
+/// The new configuration, if a logged transaction is a reconfiguration.
 pub(crate) fn configuration(record: &[u8]) -> Option<Configuration> {
     let Txn::SetData { data, reconfig: true, .. } = TxnRecord::decode(record).ok()?.txn else {
         return None;
@@ -93,7 +93,7 @@ pub(crate) fn configuration(record: &[u8]) -> Option<Configuration> {
     Configuration::parse(std::str::from_utf8(data?).ok()?)
 }
 
-/// Translates the whole tree. Its digest must be the sum of its nodes' digests.
+/// Converts the whole tree, and checks that its digest is the sum of its znodes' digests.
 pub(crate) fn tree(tree: &Tree) -> Result<SeenTree, Violation> {
     let mut nodes = Vec::new();
     let mut digest = 0_u64;

@@ -1,5 +1,5 @@
-//! Faults that come from running an ensemble: edited settings, wrong clocks, one-way firewalls, and
-//! members that are slow for long. Also the checks that only these faults need.
+//! Faults that arise from operating an ensemble: edited settings, skewed clocks, one-way firewalls
+//! and persistently slow members. Also the checks that only these faults need.
 
 use crate::ensemble::Ensemble;
 use crate::ensemble_faults::Mend;
@@ -14,18 +14,20 @@ use std::time::Duration;
 use wire::{CreateKind, Txn, TxnRecord};
 
 impl World {
-    /// Edits the files of all members, and restarts them: one by one, at once, or only some. The
-    /// others restart when the faults end.
+    /// Edits the configuration files of all members and restarts them: one by one, all at once, or
+    /// only some. The rest restart when the faults end.
     pub(crate) fn change_setting(&mut self, hold: Duration) {
-        // Where a leader prepares transactions, members must not differ in how they read owners. The
-        // model follows one switch, and a quorum of other members could take that back.
+        // When a leader prepares transactions, all members must interpret ephemeral owners the same
+        // way. The model supports only one switch of this setting, and after a reconfiguration a
+        // quorum of other members could revert it.
         let enables_ttls =
             self.options.orders_requests() && !self.options.reconfig() && self.rng.one_in(2);
         let (pause, only_some) = (hold * self.rng.below(2) as u32, self.rng.one_in(4));
         for member in 0..self.sites.len() {
             let config = Arc::make_mut(&mut self.sites[member].keeper_config);
             config.enforce_quota ^= true;
-            // This changes the transactions, which the ledger compares. Recipes read the list.
+            // This changes the transactions, which the ledger compares. The recipe checks need the
+            // list of deleted paths.
             config.close_session_txn ^= self.options.apps.is_none();
             config.owners.extended_types |= enables_ttls;
             if !only_some || self.rng.one_in(2) {
@@ -34,28 +36,29 @@ impl World {
         }
     }
 
-    /// Whether a running member has started before the last edit of its file.
+    /// Whether a running member was started before the last edit of its configuration file.
     pub(crate) fn has_old_settings(&self, member: usize) -> bool {
         let site = &self.sites[member];
         let running = site.host.as_ref().map(|host| host.member.keeper().config());
         running.is_some_and(|running| running.rules() != site.keeper_config.rules())
     }
 
-    /// Whether the settings and the voters of a member's file are in force.
+    /// Whether the settings and the voters in a member's configuration file are in effect.
     pub(crate) fn follows_its_file(&self, member: usize) -> bool {
         let host = self.sites[member].host.as_ref();
         host.is_some_and(|host| host.member.keeper().settings_not_in_force().is_empty())
             && self.has_listed_voters(member)
     }
 
-    /// Sets a member's wall clock up to ten minutes early or late, for good.
+    /// Permanently skews a member's wall clock by up to ten minutes in either direction.
     pub(crate) fn skew_clock(&mut self, member: usize) {
         let skew = self.rng.between(0, 1_200_000) as i64 - 600_000;
         self.sites[member].wall_offset = WALL_AT_START + skew;
     }
 
-    /// Restarts a member behind a firewall that lets connections in, but not out. Totem needs only
-    /// one connection between two members, so there the firewall stays after the faults have ended.
+    /// Restarts a member behind a firewall that allows only inbound connections. Totem needs only
+    /// one connection between two members, so with Totem the firewall stays after the faults have
+    /// ended.
     pub(crate) fn dial_one_way(&mut self, member: usize, hold: Duration) -> bool {
         if self.sites.iter().any(|site| self.now < site.cannot_dial_until) {
             return false;
@@ -69,8 +72,8 @@ impl World {
         true
     }
 
-    /// Lets a preferred voter behind the firewall dial the leader that it finds, and no other member.
-    /// It then looks able to lead, and is not.
+    /// Lets a preferred voter behind the firewall dial the current leader, but no other member. The
+    /// voter then appears able to lead, although it is not.
     pub(crate) fn open_firewall_to_leader(&mut self, member: usize) {
         let site = &self.sites[member];
         let is_preferred = |ensemble: &Ensemble| ensemble.preferred == Some(site.node);
@@ -99,7 +102,7 @@ impl World {
         self.schedule(pause + pause / 4, Event::Mend(Mend::Stutter(member, pause)));
     }
 
-    /// Adds a member's messages for the operator to the trace.
+    /// Adds a member's operator notices to the trace.
     pub(crate) fn take_notices(&mut self, member: usize) {
         while let Some(host) = &mut self.sites[member].host
             && let Some((_, text)) = host.member.take_notice()
@@ -111,8 +114,8 @@ impl World {
         }
     }
 
-    /// Checks that no leader counts a follower as synced long after it was cut off. Operators go on
-    /// with a rolling restart by that number.
+    /// Checks that no leader counts a follower as synced long after it was partitioned away.
+    /// Operators rely on that count to proceed with a rolling restart.
     pub(crate) fn check_synced_followers(&self) -> Step {
         if self.now.since(self.healed_at) < self.options.notices_silence_within() {
             return Ok(());
@@ -129,9 +132,9 @@ impl World {
         }
     }
 
-    /// Checks that no node expires long before its TTL has passed in the world's time. A clock may
-    /// run twice as fast as that. A deletion can be meant for an earlier node with the same path, so
-    /// the earliest expiry of a path counts.
+    /// Checks that no znode expires long before its TTL has passed in simulated time. A member's
+    /// clock may run twice as fast as simulated time. A deletion can target an earlier znode with
+    /// the same path, so the earliest expiry of a path is used.
     pub(crate) fn check_ttls(&mut self, record: &[u8]) -> Step {
         let Ok(TxnRecord { txn, .. }) = TxnRecord::decode(record) else { return Ok(()) };
         if let Txn::Multi(multi) = &txn {
@@ -139,7 +142,7 @@ impl World {
         }
         self.note_expiry(&txn);
         let Txn::Delete { path, by_reaper: true } = &txn else { return Ok(()) };
-        // Clocks that jump by hours are beyond what members can make up for.
+        // Members cannot compensate for clocks that jump by hours.
         let jumps = self.options.has(Fault::WallClockJump) || self.options.has(Fault::ClockJump);
         match self.expiries.get(&**path) {
             Some(earliest) if self.now < *earliest && !jumps => {

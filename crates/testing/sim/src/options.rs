@@ -1,5 +1,5 @@
-//! The parameters of a run that a seed draws: first which faults exist at all, then how often they
-//! come.
+//! Draws the parameters of a run from a seed: first which faults are enabled, then how often they
+//! occur.
 
 use crate::apps::Apps;
 use crate::ensemble::Ensemble;
@@ -12,56 +12,56 @@ use std::time::Duration;
 /// The parameters of a run. They are printed before it, and a replay uses the same ones.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// The kinds of faults that may happen to a server alone. An ensemble has planned ones instead.
+    /// The faults enabled for a standalone server. An ensemble has planned faults instead.
     pub faults: Vec<Fault>,
     /// The mean time between two faults.
     pub fault_every: Duration,
-    /// How long faults may happen.
+    /// The length of the phase in which faults are injected.
     pub duration: Duration,
     /// The number of clients.
     pub clients: u32,
-    /// The most requests without a reply that a client may have.
+    /// The maximum number of outstanding requests per client.
     pub window: u32,
     /// The mean time between two requests of a client.
     pub think: Duration,
-    /// The unit of the members' times (`tickTime`).
+    /// The base unit of the members' timeouts (`tickTime`).
     pub tick: Duration,
-    /// The most transactions between two snapshots.
+    /// The maximum number of transactions between two snapshots.
     pub snap_count: u64,
-    /// By how many bytes a log file grows at a time.
+    /// The number of bytes by which a log file grows at a time.
     pub preallocation: u64,
-    /// The size at which a new log file is begun.
+    /// The size at which a log file is rolled.
     pub log_size: Option<u64>,
     /// Whether old snapshots are purged.
     pub purge: bool,
     /// Whether the tree is large enough for snapshots of several batches.
     pub bulk: bool,
-    /// Whether the member goes on while a sync is under way.
+    /// Whether the member keeps working while an fsync is in progress.
     pub overlap: bool,
-    /// Whether clients can create nodes with a time to live.
+    /// Whether clients can create TTL znodes.
     pub ttl_nodes: bool,
-    /// Whether some clients authenticate and use access lists.
+    /// Whether some clients authenticate and use ACLs.
     pub auth: bool,
-    /// The most bytes that a node's data has.
+    /// The maximum size of a znode's data, in bytes.
     pub data_max: u64,
-    /// Whether a crash can lose any change of a name that was not synced, as POSIX allows.
-    /// Otherwise the earlier changes survive, as on ext4.
+    /// Whether a crash can lose any unsynced directory change, as POSIX allows. Otherwise the
+    /// changes survive in order, as on ext4.
     pub strict_names: bool,
     /// The compression of snapshots: 0 for none, 1 for gzip, 2 for snappy.
     pub compression: u8,
-    /// The parameters of an ensemble; `None` for a server alone.
+    /// The parameters of an ensemble; `None` for a standalone server.
     pub ensemble: Option<Ensemble>,
     /// The clients that run recipes, if there are any.
     pub apps: Option<Apps>,
 }
 
 impl Options {
-    /// Draws the parameters for a server alone.
+    /// Draws the parameters for a standalone server.
     #[must_use]
     pub fn draw(rng: &mut Rng) -> Options {
         let mut faults: Vec<Fault> =
             crate::faults::STANDALONE.into_iter().filter(|_| rng.percent(50)).collect();
-        // Most flipped bits end a run, so they are rare: other faults need time to happen, too.
+        // Most bit flips end the run, so keep them rare to leave time for other faults.
         if !rng.one_in(4) {
             faults.retain(|fault| *fault != Fault::BitFlip);
         }
@@ -91,7 +91,7 @@ impl Options {
         }
     }
 
-    /// The length of a journal's segments. It is short, so that a run has many of them.
+    /// The journal's segment size. It is small so that a run has many segments.
     pub(crate) fn segments(&self) -> storage::journal::Options {
         storage::journal::Options { segment_size: 4096.max(self.preallocation) }
     }

@@ -1,11 +1,11 @@
-//! `sim outages`: compares the engines when members reach each other only in part.
+//! `sim outages`: compares the engines under partial network partitions.
 
 use protocol_sim::engines::{PaxosSubject, RaftSubject, Subject, ZabSubject, outage};
 use sim_kit::damage::Damage;
 use std::time::Duration;
 
-/// Prints a table: for each kind of damage and each engine the time without writes, as the
-/// median of some runs and the worst of them.
+/// Prints a table of write downtime for each kind of partition and each engine: the median and the
+/// worst of several runs.
 pub(crate) fn print() {
     println!("| damage | ZAB | Raft | Paxos |\n|---|---|---|---|");
     for damage in Damage::ALL {

@@ -1,5 +1,5 @@
-//! What a member does beside serving clients: it talks to other members, sends them its state, and
-//! reads its own disk.
+//! A member's work besides serving clients: exchanging messages with its peers, sending state
+//! transfers and reading its own disk.
 
 use crate::events::{Act, Event, Step, World};
 use crate::server::Host;
@@ -12,13 +12,13 @@ use std::time::Duration;
 use storage::RecoveryOptions;
 use trace::{Ensemble, Event as Happened, SyncMethod};
 
-/// A state that is being sent over a link, and the outputs for the link that must come after it.
+/// A state transfer in progress on a link, and the link's outputs that are queued after it.
 pub(crate) struct Source {
     sender: SnapshotSender,
     behind: Vec<Output>,
 }
 
-/// A read of the disk that the member has asked for.
+/// A disk read that the member requested.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Read {
     State { at: Zxid },
@@ -26,7 +26,7 @@ pub(crate) enum Read {
 }
 
 impl World {
-    /// Puts the events of the net into the queue.
+    /// Moves the network's pending events into the event queue.
     pub(crate) fn plan_net(&mut self) {
         self.net.record(self.now, &mut self.run.trace);
         for (delay, event) in std::mem::take(&mut self.net.due) {
@@ -42,14 +42,14 @@ impl World {
         let Some(host) = &mut self.sites[member].host else { return Ok(()) };
         host.news.push_back(news);
         if host.committing && !overlap {
-            return Ok(()); // the member handles it in the cycle that follows the commit
+            return Ok(()); // handled in the cycle after the commit
         }
         self.hear_news(member)?;
         self.go_on(member);
         Ok(())
     }
 
-    /// Gives the member what has arrived on its links.
+    /// Delivers the pending link events to the member.
     pub(crate) fn hear_news(&mut self, member: usize) -> Step {
         while let Some(host) = &mut self.sites[member].host
             && let Some(News { link, what, .. }) = host.news.pop_front()
@@ -117,8 +117,8 @@ impl World {
                 host.reads.push_back(Read::Log { link, from });
                 self.read_soon(member);
             }
-            // The member has a state in memory that its disk does not take. An operator repairs the
-            // disk, and starts the member again.
+            // The member cannot write its in-memory state to disk. An operator repairs the disk and
+            // restarts the member.
             Output::Fatal { .. } if host.snapshot_failed => {
                 self.reached.ended += 1;
                 self.crash(member, true);
@@ -127,7 +127,7 @@ impl World {
                 let what = format!("member {} ended by itself: {reason}", site.node.0);
                 return Err(Violation::new("member.ended", what));
             }
-            // Outputs for the journal get here only after the disk has failed.
+            // Journal outputs reach this point only after the disk has failed.
             Output::Append { .. }
             | Output::Truncate { .. }
             | Output::Register { .. }
@@ -151,7 +151,7 @@ impl World {
         self.schedule_act(delay, member, Act::Read);
     }
 
-    /// Sends the next piece of a state.
+    /// Sends the next chunk of a state transfer.
     pub(crate) fn send_piece(&mut self, member: usize, link: LinkId) -> Step {
         let size = self.options.ensemble.as_ref().map_or(0, |ensemble| ensemble.piece);
         let Some(Host { sources, shared, .. }) = &mut self.sites[member].host else {
@@ -179,8 +179,8 @@ impl World {
         behind.into_iter().try_for_each(|output| self.among_members(member, output))
     }
 
-    /// Reads from the disk what the member has asked for. A state is read only once all entries
-    /// before it are durable.
+    /// Performs the next disk read that the member requested. The state is reloaded only once all
+    /// earlier entries are durable.
     pub(crate) fn read_disk(&mut self, member: usize) -> Step {
         let recent = self.options.recent();
         let site = &mut self.sites[member];
@@ -246,7 +246,8 @@ impl World {
                 };
                 return self.ledger.leads_in(term, site.tip);
             }
-            // A leader may hand over at once, and is then never seen to serve. It still counts.
+            // A leader that transfers leadership immediately is never seen serving, but still
+            // counts.
             Ensemble::Established { epoch, .. } if !self.ledger.is_begun(epoch << 32) => {
                 self.reached.leaders += 1;
                 self.led_since = self.now;

@@ -1,8 +1,9 @@
-//! The disk of a simulated member: a [`SimulatedDisk`] whose power can go off inside any operation.
+//! The disk of a simulated member: a [`SimulatedDisk`] that can lose power during any operation.
 //!
-//! A fuse counts the operations that could change what survives a crash. When it blows, that
-//! operation and all later ones fail, and the world crashes the member. Planned errors let single
-//! operations fail. Both are counted, so that a test can try every position.
+//! A countdown, the fuse, counts the operations that could change what survives a crash. When it
+//! reaches zero, that operation and all later ones fail, and the simulator crashes the member.
+//! Planned errors fail single operations. Both are counted in operations, so a test can try every
+//! position.
 
 use std::io;
 use std::path::Path;
@@ -10,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use storage::simulated::{MetadataMode, Operation, SimulatedDisk, SimulatedFile};
 use storage::{Disk, DiskFile, Entry};
 
-/// A disk whose power can go off, and whose operations can fail.
+/// A disk that can lose power and whose operations can fail.
 #[derive(Clone, Debug)]
 pub(crate) struct PoweredDisk {
     disk: SimulatedDisk,
@@ -26,20 +27,20 @@ pub(crate) struct PoweredFile {
 
 #[derive(Debug, Default)]
 struct Power {
-    /// How many operations still succeed before the power goes off: of one kind, or of all that
-    /// change something.
+    /// How many more operations succeed before the power fails. Counts operations of one kind, or
+    /// all mutating operations.
     fuse: Option<(u64, Option<Operation>)>,
     off: bool,
-    /// Planned errors: the kind of operation, and how many of that kind succeed before.
+    /// Planned errors: the kind of operation, and how many of that kind succeed first.
     faults: Vec<(Operation, u64)>,
-    /// The number of changing operations so far.
+    /// The number of mutating operations so far.
     changes: u64,
 }
 
-/// What happens to an operation.
+/// The outcome of an operation.
 enum Turn {
     Go,
-    /// The operation succeeds, and then the power goes off.
+    /// The operation takes effect, and then the power fails.
     LastOne,
     Fail(io::Error),
 }
@@ -49,18 +50,17 @@ impl PoweredDisk {
         PoweredDisk { disk: SimulatedDisk::new(mode), power: Arc::default() }
     }
 
-    /// The disk itself. Operations on it do not count for the fuse, and planned errors do not meet
-    /// them.
+    /// The underlying disk. Operations on it bypass the fuse and the planned errors.
     pub(crate) fn inner(&self) -> &SimulatedDisk {
         &self.disk
     }
 
-    /// Lets the power go off in a changing operation, after `good` more of them.
+    /// Cuts the power during a mutating operation, after `good` more have succeeded.
     pub(crate) fn set_fuse(&self, good: Option<u64>) {
         self.lock().fuse = good.map(|good| (good, None));
     }
 
-    /// Lets the power go off in an operation of this kind, after `good` more of them.
+    /// Cuts the power during an operation of this kind, after `good` more have succeeded.
     pub(crate) fn set_fuse_at(&self, operation: Operation, good: u64) {
         self.lock().fuse = Some((good, Some(operation)));
     }
@@ -73,7 +73,7 @@ impl PoweredDisk {
         self.lock().off
     }
 
-    /// Turns the power on, cancels all planned faults, and removes the limit of space.
+    /// Restores power, cancels all planned faults and removes the capacity limit.
     pub(crate) fn repair(&self) {
         let mut power = self.lock();
         power.fuse = None;
@@ -117,7 +117,7 @@ impl PoweredDisk {
             Some((0, kind)) => {
                 let any = kind.is_none();
                 power.off = true;
-                // Every other operation still succeeds before the power goes off.
+                // In half of the cases the operation takes effect before the power fails.
                 if any && power.changes.is_multiple_of(2) {
                     Turn::LastOne
                 } else {
@@ -217,8 +217,8 @@ impl DiskFile for PoweredFile {
             }
             Turn::Fail(error) => {
                 if !self.disk.is_off() {
-                    // After a failed sync the kernel takes the pages for clean, although the disk
-                    // never got them.
+                    // After a failed fsync the kernel marks the pages clean, although they never
+                    // reached the disk.
                     self.disk.disk.fail_after(Operation::Sync, 0);
                     let failed = self.file.sync_data();
                     assert!(failed.is_err(), "the error was planned");
@@ -242,5 +242,5 @@ impl DiskFile for PoweredFile {
     }
 }
 
-/// The number that Linux has for an error of the disk.
+/// The Linux errno for an I/O error.
 const EIO: i32 = 5;

@@ -1,8 +1,8 @@
-//! Changes of the members: what the operator asks for, and which quorums each entry needs.
+//! Reconfiguration: the changes that the operator requests, and the quorums that each entry needs.
 //!
-//! An entry needs a quorum of the configuration before it. A change of the members also needs one
-//! of the new configuration, so that the quorums of both overlap. A configuration may take effect
-//! at a member only when it is decided.
+//! An entry needs a quorum of the configuration before it. A reconfiguration also needs a quorum of
+//! the new configuration, so that the quorums of both overlap. A configuration may take effect on a
+//! member only after it is decided.
 
 use crate::client::Client;
 use crate::events::{Step, World};
@@ -13,7 +13,7 @@ use checker::{Configuration, Op, Reconfiguration, Violation};
 use sim_kit::Simulation;
 use std::time::Duration;
 
-/// The operator: a client with the rights to change the members.
+/// Creates the operator: a client with permission to reconfigure the ensemble.
 pub(crate) fn operator(timeout: Duration, data_max: u64, rng: &mut Rng) -> Client {
     let workload = Workload { watches: false, ..Workload::draw(rng, false, data_max) };
     let user = Some((OPERATOR.to_owned(), operator_id()));
@@ -22,14 +22,14 @@ pub(crate) fn operator(timeout: Duration, data_max: u64, rng: &mut Rng) -> Clien
     client
 }
 
-/// The identity that access lists have for the operator.
+/// The operator's digest id in ACLs.
 pub(crate) fn operator_id() -> String {
     auth::digest_id(auth::DigestAlg::default(), OPERATOR)
 }
 
 impl World {
-    /// Draws a change of the members, for which the operator will ask as soon as it can. Returns
-    /// whether one is possible now.
+    /// Draws a reconfiguration, which the operator requests as soon as it can. Returns whether one
+    /// is possible now.
     pub(crate) fn reconfigure(&mut self) -> bool {
         let Some(now) = self.in_force(self.ledger.decided()) else { return false };
         let Some(operator) = self.clients.iter().position(|client| client.operates) else {
@@ -47,7 +47,7 @@ impl World {
         true
     }
 
-    /// Whether a change of the members may be under way.
+    /// Whether a reconfiguration may be in progress.
     pub(crate) fn is_changing(&self) -> bool {
         let asks = |client: &Client| {
             client.operates && !(client.script.is_empty() && client.outstanding.is_empty())
@@ -85,8 +85,8 @@ impl World {
                 }
             }
         }
-        // Mostly the operator names no version to which the change applies. It cannot name that of
-        // the first configuration, which it does not know.
+        // The operator usually specifies no expected version. It cannot specify the version of the
+        // initial configuration, which it does not know.
         if now.version as u32 != 0 && self.rng.one_in(4) {
             change.version = now.version;
         }
@@ -98,7 +98,7 @@ impl World {
         self.ledger.configuration(key).cloned().or_else(|| self.options.configuration())
     }
 
-    /// The members that must serve in the end: those of the core that belong to the ensemble.
+    /// The members that must serve at the end: the healed members that belong to the ensemble.
     pub(crate) fn required(&self) -> Vec<usize> {
         if !self.healed || !self.options.reconfig() {
             return self.core.clone();
@@ -108,7 +108,8 @@ impl World {
         self.core.iter().copied().filter(is_in).collect()
     }
 
-    /// Notes which changes of the members have ended, over an engine that follows behind the service.
+    /// Records which reconfigurations have completed, for engines that apply them after the service
+    /// does.
     pub(crate) fn note_changes(&mut self, member: usize) {
         if !self.options.orders_requests() {
             return;
@@ -130,7 +131,7 @@ impl World {
         let decided = self.ledger.decided();
         let mut all: Vec<Configuration> = self.in_force(decided).into_iter().collect();
         if self.options.orders_requests() {
-            // Whoever has asked for a later change has no answer yet, and may not rely on it.
+            // The client that requested a later change has no response yet and may not rely on it.
             all.extend(self.in_force(self.changes_ended));
             all.extend(self.ledger.changes(self.changes_ended, decided).cloned());
         }
@@ -161,8 +162,9 @@ impl World {
         self.check_quorum(entry)
     }
 
-    /// Checks that an entry is on the disks of a quorum of the configuration before it, and of a
-    /// quorum of the one after it. After an edit of the files it needs the old members or the new.
+    /// Checks that an entry is on the disks of a quorum of both the configuration before it and the
+    /// one after it. After an edit of the configuration files, a quorum of either the old or the
+    /// new members suffices.
     fn check_quorum(&self, entry: i64) -> Step {
         let holders: Vec<usize> = (0..self.sites.len())
             .filter(|member| self.sites[*member].holds(&self.ledger, entry))
@@ -185,11 +187,11 @@ impl World {
         Ok(())
     }
 
-    /// Checks that a configuration is decided when it takes effect at a member. The first one has
-    /// no entry: its version is the beginning of an epoch.
+    /// Checks that a configuration is decided when it takes effect on a member. The initial
+    /// configuration has no entry: its version is the start of an epoch.
     pub(crate) fn check_configuration(&self, member: usize, version: i64) -> Step {
-        // Over Raft a configuration counts as soon as it is in the log, and its version is its
-        // index.
+        // With Raft, a configuration takes effect as soon as it is in the log, and its version is
+        // its index.
         let has_journal = self.sites[member].slots.is_some();
         if version as u32 == 0 || has_journal {
             return Ok(());
@@ -214,5 +216,5 @@ fn server(id: i64, votes: bool) -> (i64, String) {
 }
 
 const OPERATOR: &str = "super:secret";
-/// The most changes that may wait until the operator can ask for them.
+/// The maximum number of reconfigurations queued for the operator.
 const CHANGES_MAX: usize = 3;

@@ -1,14 +1,14 @@
-//! The result of a run: its options, what it reached, and how it ended.
+//! The result of a run: its options, its coverage counters, and how it ended.
 
 use checker::Counts;
 use sim_kit::Fault;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Counts of what one run has reached, or many together. That a run does not fail proves little if
-/// it never came to the rare cases.
+/// Coverage counters of one run, or the totals of many. A passing run proves little if it never
+/// reached the rare cases.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[allow(missing_docs)] // counts of what their names say
+#[allow(missing_docs)] // the field names say what is counted
 pub struct Reached {
     pub simulated: std::time::Duration,
     pub runs: u64,
@@ -52,11 +52,11 @@ pub struct Reached {
     pub replaced_disks: u64,
     pub begun_in_memory: u64,
     pub faults: BTreeMap<Fault, u64>,
-    /// What the programs of recipes have counted.
+    /// The counters of the recipe programs.
     pub marks: BTreeMap<&'static str, u64>,
     pub judged: Counts,
-    /// Why a standalone server refused to start on its damaged disk, which is correct and ends the
-    /// run. Sums of runs do not have it.
+    /// Why a standalone server refused to start on its corrupt disk. The refusal is correct and
+    /// ends the run. Totals of several runs omit it.
     pub refusal: Option<String>,
 }
 
@@ -153,7 +153,7 @@ impl fmt::Display for Reached {
     }
 }
 
-/// Names with their counts.
+/// Formats names with their counts.
 fn list<K: fmt::Debug>(counts: &BTreeMap<K, u64>) -> String {
     let words = counts.iter().map(|(name, count)| format!("{name:?} {count}"));
     words.collect::<Vec<_>>().join(", ").replace('"', "")

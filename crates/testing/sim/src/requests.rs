@@ -1,5 +1,5 @@
-//! Members over an engine that orders requests: each works out the transactions for itself, and all
-//! must come to the same ones.
+//! Checks for engines that order requests: each member computes the transactions itself, and all
+//! members must compute the same ones.
 
 use crate::events::{Step, World};
 use crate::server::wire_op;
@@ -8,7 +8,8 @@ use broadcast::{Item, Log};
 use checker::Violation;
 
 impl World {
-    /// The member has worked out what requests do, and has applied that: they were durable here.
+    /// Records the transactions that the member has computed from requests and applied. The
+    /// requests were already durable on this member.
     pub(crate) fn worked_out(&mut self, member: usize, transactions: &[(Zxid, Item)]) -> Step {
         for (at, record) in transactions {
             if wire_op(record) == wire::OpCode::CloseSession.number() {
@@ -21,8 +22,8 @@ impl World {
         Ok(())
     }
 
-    /// As [`World::account_for`], for a journal of requests. Their transactions are worked out again
-    /// from the snapshot on, and must be the same.
+    /// As [`World::account_for`], for a journal of requests. The transactions after the snapshot
+    /// are computed again and must be the same.
     pub(crate) fn account_for_requests(&mut self, member: usize, log: &Log) -> Step {
         let logged = log.slots.last().map_or(log.applied, |slot| slot.at.max(log.applied));
         let (has, state) = (self.entry_of_state(logged), self.entry_of_state(log.applied));
@@ -43,5 +44,6 @@ pub(crate) fn session_of(record: &[u8]) -> i64 {
     record.get(..8).and_then(|b| b.try_into().ok()).map_or(0, i64::from_be_bytes)
 }
 
-/// The period of all transactions where requests are ordered: each position has only one.
+/// The period of all transactions when requests are ordered, since each position has only one
+/// transaction.
 pub(crate) const PERIOD: u64 = 1;

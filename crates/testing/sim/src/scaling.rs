@@ -1,8 +1,8 @@
-//! Scaling by edited files, as a Helm chart does it: the operator starts or stops voters, writes the
-//! new server lines into all files, and restarts the other members.
+//! Scaling by editing configuration files, as a Helm chart does: the operator starts or stops
+//! voters, writes the new server lines into all files, and restarts the other members.
 //!
-//! The operator keeps to the runbook: it removes less than half of the voters, and begins no edit
-//! before the last one is in force. Any other fault may happen meanwhile.
+//! The operator follows the runbook: it removes fewer than half of the voters, and starts no edit
+//! before the previous one is in effect. Any other fault may happen meanwhile.
 
 use crate::ensemble::Engine;
 use crate::events::{Event, World};
@@ -11,24 +11,25 @@ use protocol_sim::engines::{Setup, membership};
 use sim_kit::Simulation;
 use std::time::Duration;
 
-/// What the members' files list.
+/// The membership in the members' configuration files.
 #[derive(Clone, Debug)]
 pub(crate) struct Files {
     pub(crate) setup: Setup,
-    /// For each edit, the members before it and after it. The engines change from one to the other
-    /// without a transaction, so the ledger cannot tell which is in force.
+    /// For each edit, the configurations before and after it. The engines switch between them
+    /// without a transaction, so the ledger cannot determine which is in effect.
     pub(crate) edits: Vec<Configuration>,
 }
 
 impl World {
-    /// Adds voters or removes some. Returns whether that was possible now.
+    /// Adds or removes voters. Returns whether that was possible now.
     pub(crate) fn edit_members(&mut self, hold: Duration) -> bool {
         let (Some(ensemble), Some(files)) = (&self.options.ensemble, &self.files) else {
             return false;
         };
         let step_max = match ensemble.engine {
             _ if ensemble.reconfig => return false,
-            // Each member counts by its own file, so only quorums that overlap survive a partition.
+            // Each member counts votes by its own file, so only overlapping quorums are safe in a
+            // partition.
             Engine::Zab => 1,
             Engine::Raft(_) | Engine::Paxos(_) | Engine::Totem(_) => 2,
             Engine::Other(_) => return false,
@@ -71,7 +72,7 @@ impl World {
         }
     }
 
-    /// All members but those that the operator has stopped, or has not started yet.
+    /// All members except those that the operator has stopped or not started yet.
     pub(crate) fn listed(&self) -> Vec<usize> {
         let is_spare = |member: &usize| {
             let node = self.sites[*member].node;
@@ -80,19 +81,19 @@ impl World {
         (0..self.sites.len()).filter(|member| !is_spare(member)).collect()
     }
 
-    /// The members before the last edit of the files and after it; empty if there was none.
+    /// The configurations before and after the last edit of the files; empty if there was none.
     pub(crate) fn edited(&self) -> &[Configuration] {
         self.files.as_ref().map_or(&[], |files| &files.edits[files.edits.len().saturating_sub(2)..])
     }
 
-    /// Whether a member has started before the last edit of the server lines.
+    /// Whether a member was started before the last edit of the server lines.
     pub(crate) fn has_old_lines(&self, member: usize) -> bool {
         self.files
             .as_ref()
             .is_some_and(|files| files.setup.voters != self.sites[member].voters_read)
     }
 
-    /// Whether a member has read the last edit, and shows its voters as those in force.
+    /// Whether a member has read the last edit and reports its voters as the ones in effect.
     pub(crate) fn has_listed_voters(&self, member: usize) -> bool {
         let Some(files) = self.files.as_ref().filter(|files| !files.edits.is_empty()) else {
             return true;

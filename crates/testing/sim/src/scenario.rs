@@ -1,5 +1,5 @@
-//! Plays a client's script on a server alone, with one fault at an exact position. A test can try
-//! every position.
+//! Runs a client's script against a standalone server, with one fault at an exact position, so that
+//! a test can try every position.
 
 use crate::client::Client;
 use crate::events::{Event, World};
@@ -16,17 +16,17 @@ use storage::simulated::Operation;
 pub enum Blow {
     /// The member crashes after this many boundaries between its steps.
     Crash(u64),
-    /// The power goes off inside an operation that changes the disk, after this many of them.
+    /// The power fails during a mutating disk operation, after this many have succeeded.
     PowerLoss(u64),
-    /// The power goes off inside an operation of this kind, after this many of them.
+    /// The power fails during an operation of this kind, after this many have succeeded.
     PowerLossIn(Operation, u64),
-    /// An operation of this kind fails, after this many of them.
+    /// An operation of this kind fails, after this many have succeeded.
     Error(Operation, u64),
-    /// The disk has room for this many bytes.
+    /// The disk has a capacity of this many bytes.
     Full(u64),
 }
 
-/// Plays the script, and goes on with writes and watches until the faults end.
+/// Runs the script, then continues with random writes and watches until the faults end.
 #[must_use]
 pub fn play(options: Options, script: Vec<Op>, blow: Blow) -> Report {
     let mut world = World::new(Run::new(SEED), options);
@@ -49,5 +49,5 @@ pub fn play(options: Options, script: Vec<Op>, blow: Blow) -> Report {
     world.run()
 }
 
-/// The seed of all that is drawn. Any other would do.
+/// The seed of all scenarios. The value is arbitrary.
 const SEED: u64 = 7;

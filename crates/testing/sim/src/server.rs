@@ -1,8 +1,8 @@
-//! A running member with its host: the work of a server's threads, one step at a time.
+//! Runs a member and its host: the work of a server's threads, one step at a time.
 //!
-//! The steps are those of the real server. It gives inputs to the member, performs the outputs in
-//! order, syncs the journal once, tells the member what is durable, and then serves each connection
-//! that has changed. The member may crash between any two steps.
+//! The steps match the real server: feed inputs to the member, perform the outputs in order, fsync
+//! the journal once, notify the member of what is durable, and then serve each connection that has
+//! changed. The member may crash between any two steps.
 
 mod host;
 
@@ -29,7 +29,7 @@ impl World {
         }
     }
 
-    /// Plans an event for the member's deadline.
+    /// Schedules a cycle for the member's next deadline.
     pub(crate) fn wake_for_deadline(&mut self, member: usize) {
         let site = &self.sites[member];
         if let Some(deadline) = site.host.as_ref().and_then(|host| host.member.deadline()) {
@@ -47,16 +47,15 @@ impl World {
         }
     }
 
-    /// Whether the member still has something to do now. An earlier cycle may have done it; if that
-    /// were not noticed, each cycle would plan the next one, and they would become ever more.
+    /// Whether the scheduled cycle is still due. An earlier cycle may have done its work. Without
+    /// this check each stale cycle would schedule another, and their number would keep growing.
     pub(crate) fn is_due(&self, member: usize) -> bool {
         let host = self.sites[member].host.as_ref();
         host.and_then(|host| host.cycle_at).is_some_and(|at| at <= self.now)
     }
 
-    /// Gives the member everything that has arrived: first what came on its links, then requests,
-    /// and its timers last. So it knows everything that its clients have sent before it ends a
-    /// session.
+    /// Feeds the member all pending input: link events first, then requests, then timers. The
+    /// member therefore sees everything that its clients have sent before it expires a session.
     pub(crate) fn cycle(&mut self, member: usize) -> Step {
         let overlap = self.options.overlap;
         let Some(host) = &mut self.sites[member].host else { return Ok(()) };
@@ -78,7 +77,7 @@ impl World {
             }
             self.handle(member, Input::Submitted { submissions, wall })?;
         }
-        // Requests that came meanwhile, and connections that have closed, go before the timers too.
+        // Requests and connection closes that arrived meanwhile also precede the timers.
         if let Some(host) = &mut self.sites[member].host
             && !host.inbox.is_empty()
         {
@@ -96,7 +95,7 @@ impl World {
         Ok(())
     }
 
-    /// Plans the events that follow from a step of the member.
+    /// Schedules the events that follow from a step of the member.
     pub(crate) fn go_on(&mut self, member: usize) {
         self.sync_if_dirty(member);
         self.wake_for_inbox(member);
@@ -121,7 +120,7 @@ impl World {
         self.schedule_act(delay, member, Act::Commit);
     }
 
-    /// Ends the sync of the journal, and tells the member what is durable.
+    /// Completes the journal's fsync and notifies the member of what is durable.
     pub(crate) fn commit(&mut self, member: usize) -> Step {
         let Some(host) = &mut self.sites[member].host else { return Ok(()) };
         host.committing = false;
@@ -165,13 +164,13 @@ impl World {
         self.handle(member, Input::DiskFailed { reason: error.to_string() })
     }
 
-    /// Gives the member one input, performs its outputs, and then wakes the connections that have
+    /// Feeds the member one input, performs its outputs, and then wakes the connections that have
     /// changed.
     pub(crate) fn handle(&mut self, member: usize, input: Input) -> Step {
         self.drive(member, |host, now, out| host.member.handle(now, input, out))
     }
 
-    /// Has the member take a step, checks it, and performs its outputs.
+    /// Runs one step of the member, checks it, and performs its outputs.
     fn drive(
         &mut self,
         member: usize,
@@ -185,7 +184,8 @@ impl World {
         self.sites[member].installs(&out);
         self.worked_out(member, &worked_out)?;
         self.check_gate(member)?;
-        // What a member has applied counts as decided from here on, even if no client ever sees it.
+        // Everything that a member has applied now counts as decided, even if no client ever sees
+        // it.
         self.look_at(member)?;
         self.note_changes(member);
         self.take_notices(member);
@@ -197,8 +197,8 @@ impl World {
         self.wake_touched(member)
     }
 
-    /// Checks that everything the member has applied is durable. A client could otherwise see what
-    /// a crash takes back.
+    /// Checks that everything the member has applied is durable. Otherwise a client could see a
+    /// write that a crash then undoes.
     pub(crate) fn check_gate(&self, member: usize) -> Step {
         let site = &self.sites[member];
         let Some(host) = &site.host else { return Ok(()) };
@@ -212,7 +212,7 @@ impl World {
         Ok(())
     }
 
-    /// Compares what a serving member has applied with the order.
+    /// Checks what a serving member has applied against the decided order.
     fn look_at(&mut self, member: usize) -> Step {
         let site = &mut self.sites[member];
         let (serves, leads, tip) = (site.serves(), site.leads(), site.tip);
@@ -245,7 +245,7 @@ impl World {
             self.check_quorums(before, entry)?;
         }
         if self.sites[member].is_diverged {
-            return Ok(()); // refused requests carry no digest, so it may not have seen one yet
+            return Ok(()); // it may not know yet: refused requests carry no digest
         }
         self.ledger.digest(entry, digest)?;
         if begins && self.options.ensemble.is_some() {
@@ -254,7 +254,7 @@ impl World {
         Ok(())
     }
 
-    /// Records the member's tree, which `check` will compare with its model.
+    /// Records the member's tree, which `checker` will compare with its model.
     pub(crate) fn see_tree(&mut self, member: usize) -> Step {
         let Some(host) = &self.sites[member].host else { return Ok(()) };
         let tree = observe::tree(&host.shared.0.borrow().tree)?;
@@ -262,8 +262,8 @@ impl World {
         Ok(())
     }
 
-    /// Records which sessions the member ends. It refuses them from now on, even if the disk never
-    /// gets the entries.
+    /// Records the sessions that the member closes. It refuses them from now on, even if the
+    /// entries never reach the disk.
     fn note_ends(&mut self, member: usize, out: &[Output]) {
         let Some(host) = &self.sites[member].host else { return };
         if host.member.order() == node::Order::Requests {
@@ -312,7 +312,7 @@ impl World {
             }
             self.logged(member, logged)?;
             if let Output::BeginInstall { at } = &output {
-                // Where requests are ordered, the state may prove to be later than it was said to be.
+                // When requests are ordered, the state may turn out to be newer than announced.
                 let host = self.sites[member].host.as_ref().filter(|_| works_out);
                 let coming = self.entry_of_state(host.map_or(*at, |host| Zxid(host.last())));
                 if let Some(slots) = &mut self.sites[member].slots {
@@ -320,7 +320,7 @@ impl World {
                 }
             }
             let site = &mut self.sites[member];
-            // Requests are worked out when they are decided, and what is cut is not.
+            // Requests are executed only once decided, and truncated slots were not decided.
             if !(works_out && matches!(output, Output::Cut { .. })) {
                 site.begins(&self.ledger, &output);
             }
@@ -354,8 +354,8 @@ impl World {
         Ok(())
     }
 
-    /// The key of the last entry in a state that another member sends. That member need not serve
-    /// clients yet, so over Raft the entry can be decided before the world knows it.
+    /// The key of the last entry in a state that another member sends. The sender need not be
+    /// serving clients yet, so with Raft the entry can be decided before the simulator knows it.
     pub(crate) fn entry_of_state(&self, at: Zxid) -> i64 {
         if self.options.orders_requests() {
             return if at == Zxid::ZERO { 0 } else { self.ledger.key(PERIOD, at) };
@@ -365,7 +365,7 @@ impl World {
         if decided == at.0 { logged.max().unwrap_or(decided) } else { decided }
     }
 
-    /// The member logs these transactions, each with the number of its leader's term.
+    /// Records that the member logs these transactions, each with its leader's term.
     fn logged(&mut self, member: usize, transactions: Vec<Counted>) -> Step {
         transactions
             .iter()
@@ -386,7 +386,8 @@ impl World {
         if let Work::Open { .. } = commit.work {
             self.heard.insert(commit.session, self.now);
         }
-        // The ledger reads every failed request of a member itself so, and only renewals name a session.
+        // The ledger classifies every failed internal request as `ReapFailed`, and of those only
+        // renewals name a session.
         if matches!(commit.work, Work::ReapFailed { .. })
             && self.ledger.opened(commit.session).is_none()
         {
@@ -410,7 +411,7 @@ impl World {
         Ok(())
     }
 
-    #[allow(clippy::wildcard_enum_match_arm)] // outputs for the journal get here if it has failed
+    #[allow(clippy::wildcard_enum_match_arm)] // journal outputs get here after a failure
     fn other(&mut self, member: usize, output: Output) -> Step {
         match output {
             Output::TakeSnapshot => {
@@ -431,7 +432,7 @@ impl World {
                     && let Some(host) = &mut self.sites[member].host
                     && let Some(contact) = host.contacts.get_mut(&session.0)
                 {
-                    // The client was heard, even if its connection is gone by now.
+                    // This counts as contact, even if the connection has closed since.
                     contact.latest = now;
                 }
                 if let Happened::SessionUpgraded { .. } = event {
@@ -447,7 +448,7 @@ impl World {
     }
 }
 
-/// The number of the operation in the header of a logged transaction.
+/// The opcode in the header of a logged transaction.
 pub(crate) fn wire_op(record: &[u8]) -> i32 {
     record.get(28..32).and_then(|b| b.try_into().ok()).map_or(0, i32::from_be_bytes)
 }

@@ -1,5 +1,5 @@
-//! The last part of a run: all faults end, and then all clients must be served and all members
-//! agree.
+//! The final phase of a run: all faults end, and then all clients must be served and all members
+//! must agree.
 
 use crate::client::{Client, Phase};
 use crate::events::{Event, Step, World};
@@ -11,8 +11,8 @@ use sim_kit::partition::pairs;
 use std::time::Duration;
 
 impl World {
-    /// Ends all faults, either for all members or for enough of them. The other members are cut off
-    /// and stay as they are.
+    /// Ends all faults, either for all members or for a quorum. The other members are partitioned
+    /// away and not repaired.
     pub(crate) fn heal(&mut self) -> Step {
         (self.healed, self.healed_at) = (true, self.now);
         self.note("heal", 0, 0, &[]);
@@ -43,7 +43,7 @@ impl World {
         Ok(())
     }
 
-    /// Draws the members for which the faults end: all, or a quorum and all observers.
+    /// Draws the members to heal: all of them, or a quorum and all observers.
     fn choose_core(&mut self) -> Vec<usize> {
         let mut core = self.listed();
         let Some(ensemble) = self.options.ensemble.as_ref().filter(|e| e.core_only) else {
@@ -64,15 +64,16 @@ impl World {
         core
     }
 
-    /// Whether a member can complete a quorum. One that has joined with an empty disk cannot be told
-    /// from one whose disk was replaced, so it does not vote before it has caught up with the others.
+    /// Whether a member can complete a quorum. A member that joined with an empty disk is
+    /// indistinguishable from one whose disk was replaced, so it does not vote until it has caught
+    /// up.
     fn has_vote(&self, member: usize) -> bool {
         let site = &self.sites[member];
         if self.options.has_journal() { site.has_served } else { site.epochs.held.1 > 0 }
     }
 
-    /// Lets some clients disappear without closing their sessions, which the ensemble must then
-    /// end.
+    /// Makes some clients disappear without closing their sessions, which the ensemble must then
+    /// expire.
     fn leave_some_behind(&mut self) {
         if self.options.ensemble.is_none() || self.options.has_journal() {
             return;
@@ -98,8 +99,7 @@ impl World {
         site.slow_sync_until = Time::ZERO;
         site.disk.repair();
         if site.host.as_ref().is_some_and(|host| host.disk_failed) {
-            // An operator who repairs a disk turns the power off, so data that was only in its
-            // cache is lost.
+            // The operator powers the machine off to repair the disk, so cached data is lost.
             self.crash(member, true);
         }
         if self.has_old_settings(member) || self.has_old_lines(member) {
@@ -110,7 +110,7 @@ impl World {
         }
     }
 
-    /// Stops a member outside of the core, pauses it, or lets it run alone, until the end.
+    /// Excludes a member from healing: for the rest of the run it is stopped, paused or isolated.
     fn freeze(&mut self, member: usize) {
         self.sites[member].frozen = true;
         match self.rng.below(3) {
@@ -120,8 +120,8 @@ impl World {
         }
     }
 
-    /// Ends the run if all clients have been served and all members agree; looks again later if
-    /// not.
+    /// Ends the run if all clients have been served and all members agree; otherwise checks again
+    /// later.
     pub(crate) fn settle(&mut self) -> Step {
         if !self.is_settling() {
             self.settle_by = self.now + self.options.settles_within();
@@ -137,7 +137,7 @@ impl World {
                 && site.host.as_ref().is_some_and(Host::is_idle)
                 && self.follows_its_file(*member)
         });
-        // Clients with recipes need a quorum. Whether all members agree is for other runs to find out.
+        // Recipe clients need only a quorum. Other runs check that all members agree.
         let settled = if self.apps.is_empty() {
             self.clients.iter().all(is_done) && quiet && idle && self.agree()
         } else {
@@ -147,8 +147,7 @@ impl World {
             if !left_behind {
                 return self.end();
             }
-            // The run waits until sessions without a client have expired, which takes as long as
-            // their timeouts.
+            // Wait for abandoned sessions to expire, which takes as long as their timeouts.
             self.settle_by = self.settle_by.max(self.now + Duration::from_secs(1));
         }
         if self.now > self.settle_by {

@@ -1,11 +1,11 @@
-//! The connections of a running member, which it shares with the member.
+//! The connection table that a server shares with its member.
 
 use base::ConnectionId;
 use keeper::{Clients, Connection};
 use node::OneThread;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A handle of the tree, the watches and the connections.
+/// A handle to the tree, the watches and the connections.
 pub(crate) type Shared = OneThread<Table>;
 
 /// The connections, and which of them the member has changed since they were last served.

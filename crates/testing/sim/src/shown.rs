@@ -1,4 +1,4 @@
-//! Remembers which zxids clients have seen, from which follows what later replies must show.
+//! Tracks the zxids that clients have seen, which bound the zxids of later replies.
 
 use crate::client::Client;
 use crate::ledger::Ledger;
@@ -8,8 +8,8 @@ use checker::Op;
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Shown {
     last: i64,
-    /// Whether there is only one server, so that every read follows everything that any client has
-    /// seen.
+    /// Whether the server is standalone, so that every read must reflect everything that any client
+    /// has seen.
     alone: bool,
 }
 
@@ -23,9 +23,8 @@ impl Shown {
         self.last = self.last.max(ledger.shown_by(zxid));
     }
 
-    /// The least zxid that the reply to an operation must show. A write, and a linearizable read,
-    /// must follow everything that any client has seen. Another read must follow what this client
-    /// has seen.
+    /// The minimum zxid of the reply to an operation. Writes and linearizable reads must reflect
+    /// everything that any client has seen. Other reads must reflect what this client has seen.
     pub(crate) fn must_see(&self, client: &Client, op: &Op) -> i64 {
         let linearizable = op.is_write() || (client.linearizable && op.shows_nodes());
         if self.alone || linearizable { self.last } else { client.last_zxid }

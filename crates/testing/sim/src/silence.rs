@@ -1,5 +1,5 @@
-//! Checks when sessions end: no member may end one too early or too late, by how long its client
-//! was silent.
+//! Checks session expiry: no member may expire a session too early or too late, given how long its
+//! client was silent.
 
 use crate::client::Phase;
 use crate::events::{Act, Step, World};
@@ -7,8 +7,8 @@ use base::{ConnectionId, Time};
 use checker::{Silence, Violation};
 use std::time::Duration;
 
-/// When a member last heard from a session's client, by the member's clock. A handshake may count
-/// from its arrival or from its end, so there are two times.
+/// When a member last had contact with a session's client, by the member's clock. A handshake may
+/// count from its arrival or from its completion, so there are two times.
 #[derive(Clone, Copy)]
 pub(crate) struct Contact {
     pub(crate) earliest: Time,
@@ -17,11 +17,12 @@ pub(crate) struct Contact {
 }
 
 impl World {
-    /// A member has decided that a session is over. The client's silence counts now: a leader whose
-    /// window is full appends the entry much later, and may read from the client in between.
+    /// Checks a member's decision to expire a session. The client's silence is measured now,
+    /// because a leader whose window is full appends the entry much later and may read from the
+    /// client in between.
     pub(crate) fn check_decided_expiry(&mut self, member: usize, session: i64) -> Step {
         if self.ledger.opened(session).is_none() {
-            return self.check_expiry(member, session); // a local session ends without an entry
+            return self.check_expiry(member, session); // local sessions have no entry
         }
         self.check_silence(member, session)?;
         if let Some(host) = &mut self.sites[member].host
@@ -39,7 +40,7 @@ impl World {
 
     fn check_silence(&self, member: usize, session: i64) -> Step {
         if self.options.orders_requests() {
-            return Ok(()); // this member need not be the one that has decided it
+            return Ok(()); // another member may have made the decision
         }
         let Some(host) = &self.sites[member].host else { return Ok(()) };
         let Some(contact) = host.contacts.get(&session) else { return Ok(()) };
@@ -51,9 +52,9 @@ impl World {
         Err(Violation::new("session.expiry", format!("{session:#x} expired early: {silence:?}")))
     }
 
-    /// Checks that no session expires whose client is connected, once all faults have ended. A
-    /// leader learns of the clients of other members only with their heartbeats, so during faults
-    /// it may end such a session. Without faults it learns of each client within two ticks.
+    /// Checks that, once all faults have ended, no session expires while its client is connected. A
+    /// leader learns about the clients of other members only through heartbeats, so during faults
+    /// it may expire such a session. Without faults it learns about each client within two ticks.
     fn check_peace(&self, session: i64) -> Step {
         let is_served = |id: u32| {
             let Some(link) = self.links.get(&id).filter(|link| link.server_up) else {
@@ -66,7 +67,7 @@ impl World {
         let in_use = |client: &crate::client::Client| {
             let is_open = matches!(client.phase, Phase::Open(link) if is_served(link));
             let silent = self.now.since(client.last_sent);
-            // If the client was silent for long, the news of its last request may reach the leader
+            // After a long silence, the report of the client's last request may reach the leader
             // too late.
             let was_silent = if silent < on_the_way { client.was_silent } else { Duration::ZERO };
             client.session == session
@@ -81,13 +82,13 @@ impl World {
         Ok(())
     }
 
-    /// Returns whether there are sessions whose clients are gone, and checks that none lives too
-    /// long. Its timeout counts from the last request of its client, or from the beginning of the
-    /// present leader. Members need some ticks beyond that, and their clocks differ.
+    /// Returns whether abandoned sessions remain, and checks that none lives too long. A session's
+    /// timeout runs from its client's last request or from the start of the current leader,
+    /// whichever is later. Members need a few more ticks, and their clocks differ.
     pub(crate) fn left_behind(&self) -> Result<bool, Violation> {
         let leader = self.core.iter().find(|member| self.sites[**member].leads());
         let Some(site) = leader.map(|leader| &self.sites[*leader]) else { return Ok(false) };
-        // Over Raft the world does not know when a leader began.
+        // With Raft, the simulator does not know when a leader started.
         let is_known = self.options.ensemble.is_some() && !self.options.has_journal();
         let (Some(host), true) = (&site.host, is_known) else {
             return Ok(false);

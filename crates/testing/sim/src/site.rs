@@ -1,5 +1,5 @@
-//! A machine: its disk, its clocks, and the member that may run on it, with what the world knows of
-//! its log.
+//! A simulated machine: its disk, its clocks, the member that may run on it, and the simulator's
+//! record of its log.
 
 use crate::epochs::Epochs;
 use crate::ledger::Ledger;
@@ -18,7 +18,7 @@ use storage::Dirs;
 use storage::simulated::MetadataMode;
 use wire::quorum::{Membership, Rules};
 
-/// A machine, also while no member runs on it.
+/// A machine, whether or not a member is running on it.
 pub(crate) struct Site {
     pub(crate) node: NodeId,
     pub(crate) disk: PoweredDisk,
@@ -26,47 +26,47 @@ pub(crate) struct Site {
     pub(crate) clock: Clock,
     pub(crate) wall_offset: i64,
     pub(crate) keeper_config: Arc<keeper::Config>,
-    /// The voters that its file listed at its last start.
+    /// The voters that the configuration file listed at the last start.
     pub(crate) voters_read: Vec<NodeId>,
     pub(crate) host: Option<Host>,
     /// How often the member has started. Events of earlier starts are dropped.
     pub(crate) start: u64,
-    /// The keys of two entries: the end of the member's log, and the last one that the member knows
-    /// to be durable. After a crash the log must end between the two.
+    /// The keys of two entries: the end of the member's log, and the last entry that the member
+    /// knows to be durable. After a crash the log must end between the two.
     pub(crate) tip: i64,
     pub(crate) durable: i64,
-    /// The end of the log before the truncation under way. If the log does not reach back to that
-    /// point, the truncation leaves it alone, which only a reader of the log can tell.
+    /// The end of the log before the truncation in progress. If the log does not reach back to the
+    /// truncation point, it is left unchanged, which only reading the log can reveal.
     pub(crate) uncut: Option<i64>,
     /// The last entry of a state that will replace the log, while that state is being written.
     pub(crate) installing: Option<i64>,
-    /// The last durable entry before that state came.
+    /// The last durable entry before that state arrived.
     replaced: i64,
     /// What a member with a journal has logged in addition to transactions.
     pub(crate) slots: Option<Box<Slots>>,
-    /// The epochs that the member has promised and begun.
+    /// The member's accepted and current epochs.
     pub(crate) epochs: Epochs,
     pub(crate) paused_until: Time,
     pub(crate) slow_sync_until: Time,
     pub(crate) cannot_dial_until: Time,
-    /// The beginning of the one address that it can dial meanwhile, if there is one.
+    /// The prefix of the only address that the member can dial until then, if any.
     pub(crate) can_dial: Option<String>,
-    /// When the member was last unable to do its work in time.
+    /// When the member was last stalled.
     pub(crate) stalled_at: Time,
-    /// The file with a flipped bit, and the number of the bit.
+    /// The file with a flipped bit, and the offset of the bit.
     pub(crate) flipped: Option<(PathBuf, u64)>,
     /// Whether the disk was replaced by an empty one, and the member has not served since.
     pub(crate) lost: bool,
-    /// Whether its tree was changed in memory, and it has not noticed yet.
+    /// Whether the tree was altered in memory and the member has not detected it yet.
     pub(crate) is_diverged: bool,
-    /// Whether the member has ever served. One with a journal has its vote from then on.
+    /// Whether the member has ever served. A member with a journal can vote from then on.
     pub(crate) has_served: bool,
-    /// The member crashes after so many more boundaries between steps.
+    /// The member crashes after this many more boundaries between steps.
     pub(crate) boundary: Option<u64>,
-    /// The power goes off during the next start, after this many operations of the disk.
+    /// The power fails during the next start, after this many disk operations.
     pub(crate) recovery_fuse: Option<u64>,
-    /// Whether the member is neither started nor repaired: no file lists it, or the faults do not
-    /// end for it.
+    /// Whether the member is neither started nor repaired, because no configuration file lists it
+    /// or it is excluded from healing.
     pub(crate) frozen: bool,
 }
 
@@ -104,15 +104,15 @@ impl Site {
         }
     }
 
-    /// Whether the member serves clients now. A server alone goes on to serve reads when its disk
-    /// has failed.
+    /// Whether the member is serving clients. A standalone server keeps serving reads after its
+    /// disk has failed.
     pub(crate) fn serves(&self) -> bool {
         let alone = self.keeper_config.alone;
         self.host.as_ref().is_some_and(|host| alone || host.member.keeper().is_serving())
     }
 
-    /// Records that what was logged behind this entry is void. A crash may still bring it back, as
-    /// long as nothing is synced.
+    /// Records that everything logged after this entry is discarded. Until the next fsync, a crash
+    /// may still restore it.
     pub(crate) fn retract(&mut self, to: i64) {
         if to != self.tip {
             self.uncut.get_or_insert(self.tip);
@@ -120,9 +120,9 @@ impl Site {
         }
     }
 
-    /// Records that the journal begins to perform an output. A crash may leave the disk as it was,
-    /// or as the output makes it.
-    #[allow(clippy::wildcard_enum_match_arm)] // what takes nothing back changes nothing
+    /// Records that the journal starts to perform an output. A crash may leave the disk in the
+    /// state before or after the output.
+    #[allow(clippy::wildcard_enum_match_arm)] // other outputs discard nothing
     pub(crate) fn begins(&mut self, ledger: &Ledger, output: &Output) {
         match output {
             Output::Truncate { to, .. } => {
@@ -164,15 +164,15 @@ impl Site {
             Output::Register { name: CURRENT_EPOCH, value, .. }
                 if *value > self.epochs.written.0 =>
             {
-                // The truncation ends before the epoch is written.
+                // The truncation completes before the epoch is written.
                 (self.epochs.written, self.uncut) = ((*value, self.tip), None);
             }
             _ => {}
         }
     }
 
-    /// The transactions that an output logs, each with its term over Raft, with the number of its
-    /// proposer's ballot over Paxos, or else with 0.
+    /// The transactions that an output logs, each with its term (Raft), its proposer's ballot
+    /// number (Paxos), or 0.
     pub(crate) fn logs(&mut self, ledger: &Ledger, output: &Output) -> Vec<Counted> {
         if let Output::Append { at, record, .. } = output {
             return vec![(0, *at, record.clone())];
@@ -189,7 +189,7 @@ impl Site {
         new
     }
 
-    /// Over Paxos, the transactions that the votes behind an installed state lead to.
+    /// With Paxos, the transactions that result from the votes after an installed state.
     pub(crate) fn votes_behind_state(&mut self) -> Vec<Counted> {
         let Some(slots) = &mut self.slots else { return Vec::new() };
         let (Some(votes), Some(base)) = (&mut slots.votes, &slots.announced) else {
@@ -218,12 +218,13 @@ impl Site {
         self.durable = self.tip;
     }
 
-    /// Records that a sync has ended, so that everything that was appended is durable.
+    /// Records that an fsync has completed, so that everything appended is durable.
     pub(crate) fn synced(&mut self) {
         if self.installing.is_none() {
             self.durable = self.tip;
         } else if self.slots.as_ref().is_some_and(|slots| slots.votes.is_some()) {
-            // A vote from just before the state is durable now, and stays after the state.
+            // A vote cast just before the state arrived is now durable, and survives the
+            // installation.
             self.replaced = self.tip;
         }
         if let Some(slots) = &self.slots {
@@ -231,8 +232,8 @@ impl Site {
         }
     }
 
-    /// Records that the member's snapshot of another member's state is complete. The state counts
-    /// as durable in the same step.
+    /// Records that the member has finished writing the snapshot of a received state. The state
+    /// counts as durable in the same step.
     pub(crate) fn installs(&mut self, out: &[Output]) {
         if let Some(entry) = self.installing
             && out.iter().any(|output| matches!(output, Output::Install { .. }))
@@ -244,7 +245,7 @@ impl Site {
     /// Checks that the log may end with the entry `last` after a crash.
     pub(crate) fn may_find(&self, ledger: &Ledger, last: i64) -> Result<(), String> {
         let last = if self.slots.is_some() { last } else { ledger.entry_at(last) };
-        // Over Paxos, votes behind the state stay.
+        // With Paxos, votes after the state are kept.
         let has_votes = self.slots.as_ref().is_some_and(|slots| slots.votes.is_some());
         let is_from = |state: i64| last == state || has_votes && ledger.leads_to(state, last);
         if self.installing.is_some_and(is_from) {
@@ -261,7 +262,7 @@ impl Site {
         ))
     }
 
-    /// Forgets what was on the disk, which was replaced by an empty one.
+    /// Forgets the disk's contents after it was replaced by an empty one.
     pub(crate) fn forget(&mut self) {
         (self.tip, self.durable, self.replaced) = (0, 0, 0);
         (self.uncut, self.installing, self.flipped) = (None, None, None);
@@ -269,7 +270,7 @@ impl Site {
     }
 
     /// Whether the entry is durable on the disk, or was until a state began to replace the log. A
-    /// disk that was lost counts as having it: without a state its member does not help to elect a
+    /// lost disk counts as holding the entry, because a member without state does not help elect a
     /// leader.
     pub(crate) fn holds(&self, ledger: &Ledger, entry: i64) -> bool {
         if self.lost {
@@ -285,9 +286,9 @@ impl Site {
         String::from_utf8(text).ok()
     }
 
-    /// The configurations that a start finds: the committed one, and a later one that was seen. If
-    /// the member is not in one of them, the operator adds a line for it, since a server does not
-    /// start without.
+    /// The configurations that recovery finds: the committed one and the last one seen. If the
+    /// committed one omits the member, the operator adds a line for it, because a server does not
+    /// start without its own line.
     pub(crate) fn configurations(&self) -> [Option<Membership>; 2] {
         let parse = |text: &str| Membership::parse(text, &Rules::DEFAULT).ok();
         let kept = [wire::quorum::CONFIGURATION, wire::quorum::NEXT_CONFIGURATION];
@@ -302,7 +303,7 @@ impl Site {
         }
     }
 
-    /// Records which epoch is in the file at the end of the process.
+    /// Records which epoch is in the file when the process ends.
     pub(crate) fn ends(&mut self) {
         let path = self.dirs.snapshots().join(CURRENT_EPOCH);
         let text = self.disk.inner().contents(&path).and_then(|text| String::from_utf8(text).ok());
@@ -315,7 +316,7 @@ impl Site {
     }
 }
 
-/// What a member over Raft or Paxos has logged in addition to transactions.
+/// What a Raft or Paxos member has logged in addition to transactions.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Slots {
     /// For each slot, by its index, the key of the last transaction up to it.
@@ -324,9 +325,9 @@ pub(crate) struct Slots {
     pub(crate) announced: Option<Base>,
     /// The key of the last transaction in that state.
     pub(crate) coming: i64,
-    /// The term, or the round, that was written last.
+    /// The last term or round that was written.
     pub(crate) term: i64,
-    /// Over Paxos, the votes.
+    /// With Paxos, the member's votes.
     pub(crate) votes: Option<VotedLog>,
 }
 
@@ -344,18 +345,18 @@ pub(crate) enum Done {
     Nothing,
     /// Everything that was logged is durable.
     Settled,
-    /// The same, and the promise to follow this epoch is durable.
+    /// As `Settled`, and this accepted epoch is durable.
     Promised(i64),
-    /// The same, and the beginning of this epoch is durable.
+    /// As `Settled`, and this current epoch is durable.
     Begun(i64),
-    /// All entries after this zxid are gone.
+    /// All entries after this zxid are removed.
     Truncated(i64),
     /// A state with this last zxid has replaced everything.
     Installed(i64),
 }
 
 impl Done {
-    #[allow(clippy::wildcard_enum_match_arm)] // the rest waits for a sync, or is not the journal's
+    #[allow(clippy::wildcard_enum_match_arm)] // the rest need an fsync or skip the journal
     pub(crate) fn of(output: &Output, has_journal: bool) -> Done {
         match output {
             Output::Register { .. } | Output::Text { .. } if has_journal => Done::Nothing,
@@ -369,7 +370,7 @@ impl Done {
     }
 }
 
-/// The name of the file with the epoch whose initial history the member has.
+/// The name of the file that holds the epoch whose initial history the member has.
 const CURRENT_EPOCH: &str = "currentEpoch";
-/// What a correct wall clock shows when the world begins, in ms.
+/// The time on a correct wall clock at the start of a run, in ms.
 pub(crate) const WALL_AT_START: i64 = 1_700_000_000_000;

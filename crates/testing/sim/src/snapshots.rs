@@ -1,5 +1,5 @@
-//! Takes snapshots of a running member, in steps between which it goes on to serve, and then purges
-//! old ones.
+//! Takes snapshots of a running member in steps, between which it keeps serving, and then purges
+//! old snapshots.
 
 use crate::events::{Act, Step, World};
 use crate::power::PoweredDisk;
@@ -8,7 +8,7 @@ use node::{Input, SnapshotTask};
 use std::time::Duration;
 use tree::Walk;
 
-/// A snapshot under way, and the end of the log at its last step.
+/// A snapshot in progress, and the end of the log at its last step.
 pub(crate) enum Snapshot {
     Begun(Walk, i64),
     Walking(SnapshotTask<PoweredDisk>, i64),

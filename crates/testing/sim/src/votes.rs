@@ -1,11 +1,11 @@
-//! The log of a member over Paxos, as the world knows it: the transactions to which its votes lead.
+//! The simulator's record of a Paxos member's log: the transactions that result from its votes.
 
 use crate::ledger::Ledger;
 use broadcast::{Base, Slot};
 use protocol_sim::engines::{Counted, Votes};
 use std::collections::VecDeque;
 
-/// The votes of a member, and the keys of the transactions among them that count.
+/// A member's votes, and the keys of the valid transactions among them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct VotedLog {
     votes: Votes,
@@ -15,22 +15,22 @@ pub(crate) struct VotedLog {
 }
 
 impl VotedLog {
-    /// The log begins behind a state whose last transaction has this key. Returns the transactions
-    /// that the votes behind it lead to; [`VotedLog::push`] takes their keys.
+    /// Starts the log after a state whose last transaction has the key `root`. Returns the
+    /// transactions that result from the votes after it; pass their keys to [`VotedLog::push`].
     pub(crate) fn begin(&mut self, base: &Base, root: i64) -> Vec<Counted> {
         self.root = root;
         self.keys.clear();
         self.votes.begin(base)
     }
 
-    /// The log is shortened: its beginning has moved on to this base.
+    /// Compacts the log, so that it starts at this base.
     pub(crate) fn shorten(&mut self, base: &Base) {
         let gone = self.keys.len() - self.votes.begin(base).len();
         self.root = self.keys.drain(..gone).next_back().unwrap_or(self.root);
     }
 
-    /// Takes a record. Returns the last transaction that stays, and those that come behind it, whose
-    /// keys [`VotedLog::push`] takes.
+    /// Adds a record. Returns the key of the last transaction that is kept, and the new
+    /// transactions after it; pass their keys to [`VotedLog::push`].
     pub(crate) fn take(&mut self, ledger: &Ledger, slot: &Slot) -> (i64, Vec<Counted>) {
         let (same, mut new) = self.votes.take(slot);
         // A vote for the same value in a later ballot changes nothing.

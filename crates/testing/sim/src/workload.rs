@@ -1,5 +1,5 @@
-//! Draws the requests of clients. They cover every operation, and use few paths, so that requests
-//! of different clients often concern the same node.
+//! Draws client requests. They cover every operation and use few paths, so that different clients
+//! often touch the same znode.
 
 use base::Rng;
 use checker::{Acl, Mode, Op, WatchLists, perms};
@@ -9,20 +9,20 @@ use checker::{Acl, Mode, Op, WatchLists, perms};
 pub(crate) struct Workload {
     /// The percentage of writes among the requests.
     pub(crate) writes: u64,
-    /// Whether the client creates nodes with a time to live. The server may refuse them.
+    /// Whether the client creates TTL znodes. The server may refuse them.
     pub(crate) ttl: bool,
     pub(crate) acl: bool,
     pub(crate) multi: bool,
     pub(crate) ephemeral: bool,
-    /// Whether a multi may create ephemeral nodes. Where the server may refuse them, `check` could
-    /// not tell which operation of the multi has failed.
+    /// Whether a multi may create ephemeral znodes. If the server may refuse them, `checker` cannot
+    /// determine which operation of the multi failed.
     pub(crate) multi_ephemeral: bool,
     pub(crate) watches: bool,
     pub(crate) data_max: u64,
 }
 
 impl Workload {
-    /// Draws half of the features.
+    /// Draws a workload with about half of the features enabled.
     pub(crate) fn draw(rng: &mut Rng, acl: bool, data_max: u64) -> Workload {
         Workload {
             writes: *rng.pick(&[20, 50, 50, 80]),
@@ -36,7 +36,7 @@ impl Workload {
         }
     }
 
-    /// Draws the next request. `user` is an identity that some access lists name.
+    /// Draws the next request. `user` is an id that some ACLs name.
     pub(crate) fn next(&self, rng: &mut Rng, user: Option<&str>) -> Op {
         if rng.percent(self.writes) { self.write(rng, user) } else { self.read(rng) }
     }
@@ -144,7 +144,7 @@ impl Workload {
     }
 }
 
-/// The watches that a client sets again after it has connected again.
+/// Draws the watches that a client restores after reconnecting.
 pub(crate) fn set_watches(rng: &mut Rng, relative: i64) -> WatchLists {
     let mut some = |max: u64| (0..rng.below(max)).map(|_| path(rng)).collect::<Vec<_>>();
     WatchLists {
@@ -157,7 +157,7 @@ pub(crate) fn set_watches(rng: &mut Rng, relative: i64) -> WatchLists {
     }
 }
 
-/// Creates many nodes in one multi: `/bulk<n>` and children.
+/// Creates many znodes in one multi: `/bulk<n>` and its children.
 pub(crate) fn bulk(number: u64) -> Op {
     let create = |path: String| Op::Create {
         path,

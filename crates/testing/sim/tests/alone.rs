@@ -1,4 +1,4 @@
-//! Tests of a server alone.
+//! Tests of a standalone server.
 
 use sim::{Options, Reached, options, run};
 use sim_kit::Counts;

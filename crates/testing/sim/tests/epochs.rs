@@ -1,4 +1,4 @@
-//! Tests that the simulator notices lost epochs.
+//! Tests that the simulator detects lost epochs.
 
 use base::NodeId;
 use sim::epochs::Epochs;

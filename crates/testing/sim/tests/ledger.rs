@@ -1,4 +1,4 @@
-//! Tests that the simulator notices when members disagree on the order.
+//! Tests that the simulator detects when members disagree on the order.
 
 use base::Zxid;
 use sim::ledger::Ledger;

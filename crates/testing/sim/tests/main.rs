@@ -1,7 +1,7 @@
-//! Tests of the simulator, and through it of the members that it runs. They are one program outside
-//! of the library, so that the library is built only once for all of them.
+//! Tests of the simulator and, through it, of the members that it runs. They form one integration
+//! test binary, so that the library is built only once.
 
-// Helpers of tests may panic as tests do.
+// Test helpers may panic, as tests do.
 #![allow(clippy::unwrap_used, missing_docs, unreachable_pub)]
 
 mod alone;

@@ -1,4 +1,4 @@
-//! Tests of ensembles of whole members.
+//! Tests of ensembles of complete servers.
 
 mod ring;
 mod sequencer;
@@ -36,7 +36,7 @@ fn ensembles_over_raft_converge_and_reach_what_matters() {
     }
 }
 
-/// Members serve clients over an engine that no part of the product knows.
+/// Members serve clients on an engine that is unknown to the product.
 #[test]
 fn a_third_engine_carries_the_whole_service() {
     let campaign = Campaign { from: 0, seeds: 60, threads: 2, twice: 10, failures_max: 1 };
@@ -44,11 +44,10 @@ fn a_third_engine_carries_the_whole_service() {
         let mut options = members(seed);
         if let Some(ensemble) = &mut options.ensemble {
             ensemble.engine = sim::Engine::Other(sequencer::SEQUENCER);
-            // This engine decides nothing without its sequencer, so that must be among the healed
-            // members.
+            // This engine decides nothing without its sequencer, so the sequencer must be healed.
             (ensemble.reconfig, ensemble.core_only) = (false, false);
             ensemble.joiners.clear();
-            // Nor does it know what its disk holds after an error.
+            // It also cannot recover from disk errors.
             let beyond = [Fault::Reconfigure, Fault::SyncError, Fault::WriteError, Fault::DiskFull];
             ensemble.strikes.retain(|strike| !beyond.contains(&strike.fault));
         }
@@ -58,23 +57,25 @@ fn a_third_engine_carries_the_whole_service() {
     assert!(reached.judged.commits > 1000, "{reached}");
 }
 
-/// An ensemble over an engine that orders requests, with the faults that the engine knows.
+/// The options of an ensemble whose engine orders requests, limited to the faults that the engine
+/// handles.
 fn without_a_primary(seed: u64) -> Options {
     let mut options = members(seed);
     if let Some(ensemble) = &mut options.ensemble {
         ensemble.engine = sim::Engine::Other(ring::RING);
-        // Its first voter gives all positions, so that must be among the healed members.
+        // The first voter assigns all positions, so it must be healed.
         (ensemble.reconfig, ensemble.core_only) = (false, false);
         ensemble.observers_forget = false;
         ensemble.joiners.clear();
-        // Nor does it know what its disk holds after an error.
+        // The engine also cannot recover from disk errors.
         let beyond = [Fault::Reconfigure, Fault::SyncError, Fault::WriteError, Fault::DiskFull];
         ensemble.strikes.retain(|strike| !beyond.contains(&strike.fault));
     }
     options
 }
 
-/// Every member orders the requests of its own clients, and all must come to the same transactions.
+/// Every member proposes the requests of its own clients, and all must compute the same
+/// transactions.
 #[test]
 fn members_without_a_primary_agree_on_what_requests_do() {
     let campaign = Campaign { from: 0, seeds: 60, threads: 2, twice: 10, failures_max: 1 };

@@ -1,5 +1,5 @@
-//! Ensembles whose only fault is an action of the operator. In the other runs the remaining
-//! faults often hide what these would show.
+//! Ensembles whose only fault is an operator action. In the other runs, the remaining faults often
+//! mask the bugs that these actions would expose.
 
 use base::{NodeId, Rng, Time};
 use broadcast::EngineKind;
@@ -8,7 +8,7 @@ use sim_kit::Campaign;
 use sim_kit::strikes::Strike;
 use std::time::Duration;
 
-/// The options of a seed, changed by `change`, with only this fault, so many times.
+/// The options of a seed, modified by `change`, with only `fault`, injected `times` times.
 fn with_strikes(
     engine: EngineKind,
     seed: u64,
@@ -50,7 +50,7 @@ fn settings_change_without_changing_the_past() {
 fn every_engine_follows_edited_server_lines() {
     for engine in [EngineKind::Zab, EngineKind::Raft, EngineKind::Paxos, EngineKind::Totem] {
         let reached = with_only((engine, 12), Fault::EditMembers, 4, |options| {
-            // An edit is left out while the last one is rolling out, or if it draws a spare.
+            // An edit is skipped while the previous one is rolling out, or if it draws a spare.
             (options.duration, options.think) = (options.duration * 3, options.think * 6);
             if let Some(ensemble) = &mut options.ensemble {
                 let first = ensemble.setup.members().len() as u64 + 1;
@@ -71,7 +71,7 @@ fn a_follower_whose_tree_differs_stops_serving_and_resynchronizes() {
 #[test]
 fn a_preferred_voter_that_cannot_dial_causes_no_elections() {
     let plan = |seed| (seed, with_strikes(EngineKind::Paxos, seed, (Fault::OneWayDial, 1), |_| {}));
-    // Of three voters, it and the leader would be a quorum.
+    // With three voters, the preferred voter and the leader would be a quorum.
     let is_large =
         |options: &Options| options.ensemble.as_ref().is_some_and(|it| it.setup.voters.len() > 3);
     let large = (24..).map(plan).filter(|(_, options)| is_large(options)).take(12);
@@ -82,9 +82,9 @@ fn a_preferred_voter_that_cannot_dial_causes_no_elections() {
         ensemble.preferred = Some(NodeId(victim + 1));
         let report = run(seed, options);
         assert_eq!(report.violation, None, "{report}");
-        // The first leader, the preferred voter, another one meanwhile, and the preferred one again.
-        // A hand-over may also fail once at each end of the fault, while reports of who reaches whom
-        // are out of date.
+        // Four leaders are expected: the first one, the preferred voter, another during the fault,
+        // and the preferred voter again. A leadership transfer may also fail once at each end of
+        // the fault, while connectivity reports are stale.
         assert!(report.counts.leaders <= 6, "{report}");
     }
 }
@@ -94,7 +94,8 @@ fn a_member_that_is_cut_off_is_not_synced() {
     for engine in [EngineKind::Zab, EngineKind::Raft, EngineKind::Paxos, EngineKind::Totem] {
         for seed in 0..8 {
             let mut options = with_strikes(engine, seed, (Fault::Isolate, 0), |_| {});
-            // The faults end only for a quorum. The check needs the others to stay away for long.
+            // Only a quorum is healed. The check needs the other members to stay partitioned for a
+            // long time.
             (options.duration, options.think) = (options.duration * 6, options.think * 6);
             options.ensemble.iter_mut().for_each(|ensemble| ensemble.core_only = true);
             let report = run(seed, options);
@@ -137,7 +138,7 @@ fn a_member_that_cannot_dial_keeps_its_sessions_and_catches_up() {
 fn a_slow_member_leaves_the_ring_and_returns() {
     let reached = with_only((EngineKind::Totem, 8), Fault::SlowMember, 1, |options| {
         (options.duration, options.think) = (Duration::from_secs(30), Duration::from_millis(400));
-        options.tick = Duration::from_secs(1); // sessions must outlast the time between requests
+        options.tick = Duration::from_secs(1); // must outlast the time between requests
         if let Some(Engine::Totem(limits)) = options.ensemble.as_mut().map(|e| &mut e.engine) {
             limits.election_timeout = Duration::from_millis(300);
             limits.heartbeat = limits.heartbeat.min(limits.election_timeout / 4);

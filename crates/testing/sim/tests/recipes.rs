@@ -12,7 +12,7 @@ fn seeds(from: u64, seeds: u64, engine: EngineKind, recipe: &str) -> Reached {
     reached
 }
 
-/// Everything that a program counts must happen this often.
+/// Asserts that each of the program's counters reached its minimum.
 fn assert_marks(reached: &Reached, marks: &[(&str, u64)]) {
     for (mark, least) in marks {
         let count = reached.marks.get(mark).copied().unwrap_or(0);

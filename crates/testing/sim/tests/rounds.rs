@@ -1,10 +1,10 @@
-//! Tests of barriers, queues, counters and decisions, whose clients go round and round.
+//! Tests of barriers, queues, counters and decisions, whose clients run a recipe repeatedly.
 
 use broadcast::EngineKind;
 use sim::{recipes, run};
 use sim_kit::Campaign;
 
-/// Runs so many seeds, and returns how often something happened.
+/// Runs `seeds` seeds and returns the total of the counter `mark`.
 fn mark(recipe: &str, seeds: u64, mark: &str) -> u64 {
     let campaign = Campaign { from: 0, seeds, threads: 2, twice: 20, failures_max: 1 };
     let options = |seed| recipes(seed, EngineKind::Zab, Some(recipe));

@@ -6,8 +6,8 @@ use sim::{Fault, Options, Report, options, run, scenario};
 use std::time::Duration;
 use storage::simulated::Operation;
 
-/// Options without random faults. The server constantly takes snapshots, begins new logs and purges
-/// old ones.
+/// Options without random faults. The server constantly takes snapshots, rolls logs and purges old
+/// ones.
 fn calm() -> Options {
     Options {
         faults: Vec::new(),
@@ -72,7 +72,8 @@ fn assert_converged(report: &Report, what: &str) {
     assert_eq!((&report.violation, &report.counts.refusal), (&None, &None), "{what}: {report}");
 }
 
-/// Tries positions from 0 on, until the run ends before the fault. Returns how many there are.
+/// Tries positions from 0 upward until the run ends before reaching the fault. Returns the number
+/// of positions.
 fn every_position(most: u64, mut at: impl FnMut(u64) -> (Report, bool)) -> u64 {
     for position in 0..most {
         let (report, hit) = at(position);

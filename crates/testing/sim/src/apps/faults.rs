@@ -1,5 +1,5 @@
-//! Faults of processes with the production client: pauses, clocks, and connections that lose what
-//! matters.
+//! Faults of the processes that run the production client: pauses, clock drift, and connections
+//! that break at critical moments.
 
 use super::UNEVEN_MAX;
 use super::process::Lost;
@@ -9,9 +9,9 @@ use sim_kit::clock::UNIT;
 use std::time::Duration;
 
 impl World {
-    /// Lets a fault happen to one of the processes; `None` if it concerns members only. Otherwise
-    /// returns whether it was possible now.
-    #[allow(clippy::wildcard_enum_match_arm)] // all others concern members
+    /// Injects a fault into one of the processes and returns whether that was possible now. Returns
+    /// `None` if the fault applies only to members.
+    #[allow(clippy::wildcard_enum_match_arm)] // the rest apply to members
     pub(crate) fn hit_app(&mut self, fault: Fault) -> Option<bool> {
         if self.apps.is_empty() {
             return None;
@@ -69,7 +69,8 @@ impl World {
         Some(true)
     }
 
-    /// Draws a process, often one that has what others want: there a fault does the most harm.
+    /// Picks a process, preferring one that holds a contended resource, where a fault does the most
+    /// harm.
     fn victim(&mut self) -> usize {
         let holds = |at: &usize| self.program.as_ref().is_some_and(|program| program.holds(*at));
         let holders: Vec<usize> = (0..self.apps.len()).filter(holds).collect();
@@ -84,7 +85,7 @@ impl World {
         recipes.map_or(self.options.tick * 4, |recipes| recipes.session().timeout())
     }
 
-    /// The process does nothing for a while. What comes for it waits in its sockets.
+    /// Pauses the process. Incoming data waits in its sockets.
     pub(crate) fn pause_app(&mut self, app: usize, lasts: Duration) {
         let until = self.now + lasts;
         let process = &mut self.apps[app];
@@ -92,8 +93,8 @@ impl World {
         self.show(|| format!("client {app} sleeps for {} ms", lasts.as_millis()));
     }
 
-    /// Lets the connection of a process break. If it is `deaf`, nothing that is on its way arrives
-    /// any more.
+    /// Breaks the connection of a process. If `deaf` is set, the bytes in flight to the process are
+    /// lost.
     pub(crate) fn cut_app(&mut self, id: u32, deaf: bool) {
         let delay = self.around(Duration::from_millis(5));
         let Some(link) = self.links.get_mut(&id) else { return };
@@ -104,7 +105,7 @@ impl World {
         self.schedule_at(sent + delay, Event::ServerLost { link: id });
     }
 
-    /// The speed that a member's clock may have when the faults have ended.
+    /// Draws the rate of a member's clock for the time after the faults have ended.
     pub(crate) fn calm_rate(&mut self) -> u64 {
         let off = if self.options.apps.is_some() { UNEVEN_MAX } else { UNIT / 20 };
         self.rng.between(UNIT - off, UNIT + off)

@@ -1,7 +1,7 @@
-//! Clients with the production client in them, which run a program of recipes.
+//! Simulated processes that run a program of recipes on the production client.
 //!
-//! Here is what a seed draws for them. `process` is one of them, `moves` lets it act in the world,
-//! and `faults` has what happens to it.
+//! This module draws their parameters from the seed. `process` holds the state of one process,
+//! `moves` performs its I/O in the simulation, and `faults` injects faults into it.
 
 mod faults;
 mod moves;
@@ -28,8 +28,8 @@ pub struct Apps {
     pub program: &'static str,
     /// The number of clients.
     pub count: u32,
-    /// Whether no clock is off by more than clients allow for. Otherwise a session can end before
-    /// its client knows.
+    /// Whether all clocks stay within the drift that clients allow for. Otherwise a session can
+    /// expire before its client notices.
     pub even_clocks: bool,
 }
 
@@ -40,7 +40,7 @@ pub fn recipe_names() -> Vec<&'static str> {
 }
 
 impl Options {
-    /// Draws an ensemble whose clients run a program: the named one, or any.
+    /// Draws the options of an ensemble whose clients run the named program, or a random one.
     #[must_use]
     pub fn draw_recipes(rng: &mut Rng, engine: EngineKind, program: Option<&str>) -> Options {
         let mut options = Options::draw_over(engine, rng);
@@ -50,7 +50,8 @@ impl Options {
         let duration = options.duration.as_nanos() as u64;
         if let Some(ensemble) = &mut options.ensemble {
             let unit = ensemble.limits.sync_time().as_nanos() as u64;
-            // These come more often than those of members, which hit few clients at a time.
+            // Client faults are more frequent than member faults, which affect few clients at a
+            // time.
             ensemble.strikes.extend(strikes::draw(
                 rng,
                 &crate::faults::RECIPES,
@@ -73,7 +74,7 @@ impl Options {
 }
 
 impl World {
-    /// Starts the processes that the options ask for.
+    /// Starts the processes that the options specify.
     pub(crate) fn add_apps(&mut self) {
         let Some(apps) = self.options.apps else { return };
         let make = programs::ALL.iter().find(|(name, _)| *name == apps.program);
@@ -87,8 +88,8 @@ impl World {
         }
     }
 
-    /// The speed of a client's clock. With even clocks it may differ from those of members by half
-    /// of what [`client_core::Session::certain_until`] allows for.
+    /// Draws the rate of a client's clock. With `even_clocks`, it may differ from the members'
+    /// rates by half of the drift that [`client_core::Session::certain_until`] allows for.
     pub(crate) fn app_rate(&mut self) -> u64 {
         let is_even = self.options.apps.is_none_or(|apps| apps.even_clocks);
         let off = if is_even { UNEVEN_MAX } else { UNIT / 2 };
@@ -96,6 +97,6 @@ impl World {
     }
 }
 
-/// How much the speed of a clock may be off when clocks are even: 0.9 percent, for two clocks may be
-/// off by 2 percent in all.
+/// The maximum drift of one clock with `even_clocks`: 0.9 percent, because two clocks may differ by
+/// at most 2 percent.
 pub(crate) const UNEVEN_MAX: u64 = UNIT * 9 / 1000;

@@ -1,5 +1,5 @@
-//! What a process does in the world: the same that the async driver of the production client does
-//! with sockets and timers, by events.
+//! The simulated driver of a process. It does with events what the async driver of the production
+//! client does with sockets and timers.
 
 use super::process::{Lost, Process, Socket};
 use crate::events::{Event, Owner, Step, World};
@@ -12,18 +12,18 @@ use client_core::{
 use std::time::Duration;
 use wire::OpCode;
 
-/// Something that a process does, or that happens to it.
+/// A scheduled event of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Deed {
-    /// It opens a session.
+    /// The process opens a session.
     Begin,
     /// A timer of the session may have expired.
     Wake,
-    /// The attempt to connect has its outcome.
+    /// A connection attempt succeeds or fails.
     Dialed { link: u32 },
-    /// The session hears the next order of the program.
+    /// The session executes the program's next order.
     Obey,
-    /// A time has come that the program has asked for.
+    /// An alarm that the program set fires.
     Alarm { name: u64 },
 }
 
@@ -33,7 +33,7 @@ impl World {
         self.schedule(after, Event::App { app, life, deed });
     }
 
-    /// Ends the process or its session, and begins another one after a while.
+    /// Ends the current process or session, if any, and starts a new one after the delay `after`.
     pub(crate) fn start_app(&mut self, app: usize, after: Duration) {
         if let Some(socket) = self.apps[app].socket.take() {
             self.close_client_end(socket.link);
@@ -54,7 +54,7 @@ impl World {
                 self.apps[app].wake_at = None;
                 self.give(app, Input::TimerExpired)
             }
-            Deed::Wake => Ok(()), // a later event has taken its place
+            Deed::Wake => Ok(()), // superseded by a later event
             Deed::Dialed { link } => self.dialed(app, link),
             Deed::Obey => self.obey(app),
             Deed::Alarm { name } => self.tell(app, |program, desk| program.alarm(app, name, desk)),
@@ -65,10 +65,11 @@ impl World {
         let names: Vec<String> = (0..self.sites.len()).map(|at| format!("member{at}")).collect();
         let servers: ConnectString = names.join(",").parse().expect("they are good names");
         let mut config = Config::new(servers);
-        // Members that have lost the leader serve for some ticks, which is often longer than this.
+        // Members that have lost the leader keep serving for a few ticks, often longer than this
+        // timeout.
         let drawn = self.options.tick * *self.rng.pick(&[2, 3, 4, 6, 16]);
-        // Only answers prove that a session lives, and a ping waits behind a write, which takes up to
-        // three rotations of a ring. With a shorter timeout no client could keep a lock.
+        // Only responses prove that a session is alive, and a ping queues behind a write, which
+        // takes up to three token rotations. With a shorter timeout no client could keep a lock.
         let hops = if self.options.is_totem() { self.sites.len() as u32 * 3 } else { 0 };
         config.session_timeout = drawn.max(self.options.manners().latency * hops * 3);
         config.seed = self.rng.next_u64();
@@ -81,7 +82,7 @@ impl World {
         Ok(())
     }
 
-    /// Calls the program for a client, and takes its orders.
+    /// Calls the program for one client and schedules the orders that it issues.
     pub(crate) fn tell(
         &mut self,
         app: usize,
@@ -143,7 +144,7 @@ impl World {
         self.take_turn(app, |recipes, now, out, news| recipes.handle(now, input, out, news))
     }
 
-    /// Gives the session one input, and performs all its outputs before the next one.
+    /// Feeds one input to the session and performs all resulting outputs before the next input.
     fn take_turn(
         &mut self,
         app: usize,
@@ -171,7 +172,8 @@ impl World {
         Ok(())
     }
 
-    /// Tells the program which recipes are over, after their last news.
+    /// Notifies the program of the recipes that have finished. Called after their last events were
+    /// delivered.
     fn tell_of_ends(&mut self, app: usize) -> Step {
         let Process { recipes: Some(recipes), running, .. } = &mut self.apps[app] else {
             return Ok(());
@@ -205,13 +207,13 @@ impl World {
                 let id = self.apps[app].session();
                 self.show(|| format!("client {app}: session {id:#x} is {state:?}"));
             }
-            // Programs have no watchers, and their sessions want no read-only servers.
+            // Programs set no watchers, and their sessions do not accept read-only servers.
             Output::Event { .. } | Output::Probe { .. } => {}
         }
         Ok(())
     }
 
-    /// Begins anew if the session is over.
+    /// Restarts the process if its session has ended.
     fn end_session(&mut self, app: usize) -> Step {
         let Some(recipes) = &self.apps[app].recipes else { return Ok(()) };
         if !recipes.session().state().is_final() {
@@ -273,7 +275,7 @@ impl World {
         }
     }
 
-    /// Bytes have come from the server.
+    /// Handles bytes received from the server.
     pub(crate) fn app_receives(&mut self, app: usize, link: u32, bytes: &[u8]) -> Step {
         let socket = self.apps[app].socket.as_mut().filter(|socket| socket.link == link);
         let Some(socket) = socket else { return Ok(()) };
@@ -290,7 +292,7 @@ impl World {
         Ok(())
     }
 
-    /// The process learns that its connection is gone.
+    /// Notifies the process that its connection is lost.
     pub(crate) fn app_lost(&mut self, app: usize, link: u32) -> Step {
         let Some(socket) = self.apps[app].socket.take_if(|socket| socket.link == link) else {
             return Ok(());
@@ -304,7 +306,7 @@ impl World {
         self.give(app, input)
     }
 
-    /// Plans an event for the session's deadline.
+    /// Schedules a wake-up for the session's next deadline.
     pub(crate) fn plan_wake(&mut self, app: usize) {
         let process = &mut self.apps[app];
         let Some(deadline) = process.recipes.as_ref().and_then(Recipes::deadline) else { return };
@@ -316,14 +318,14 @@ impl World {
         }
     }
 
-    /// Whether all clients with recipes have had what they wanted, and have left no node behind.
+    /// Whether all recipe clients have finished their programs and left no ephemeral znode behind.
     pub(crate) fn apps_have_left(&self) -> bool {
         let is_done = |app| self.program.as_ref().is_none_or(|program| program.is_done(app));
         (0..self.apps.len()).all(is_done) && self.left_nodes().is_some_and(|left| left.is_empty())
     }
 
-    /// The ephemeral nodes that there are, as the leader knows them, or any member of a ring; `None`
-    /// without one.
+    /// The ephemeral znodes that exist on the leader, or on any member of a ring. Returns `None` if
+    /// no such member is serving.
     fn left_nodes(&self) -> Option<Vec<String>> {
         let leads = |member: &&usize| {
             let site = &self.sites[**member];
@@ -334,7 +336,7 @@ impl World {
         Some(tree.sessions().flat_map(|(session, _)| tree.ephemerals(session)).collect())
     }
 
-    /// What keeps a client from being done, for the report of a failure.
+    /// Describes why each unfinished client is stuck, for the failure report.
     pub(crate) fn unserved_apps(&self) -> Vec<String> {
         let Some(program) = &self.program else { return Vec::new() };
         let describe = |(at, process): (usize, &Process)| {
@@ -347,7 +349,7 @@ impl World {
     }
 }
 
-/// What a frame from the client asks for.
+/// The opcode of a request frame.
 fn operation(frame: &[u8]) -> Option<OpCode> {
     let op = frame.get(8..12)?.try_into().map(i32::from_be_bytes).ok()?;
     OpCode::from_number(op)

@@ -7,40 +7,41 @@ use sim_kit::clock::Clock;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-/// A client's process, also while it does not run.
+/// The state of a client process, running or not.
 #[derive(Default)]
 pub(crate) struct Process {
-    /// `None` while the process does not run.
+    /// `None` while the process is not running.
     pub(crate) recipes: Option<Recipes>,
-    /// The recipes that the program has begun, and was not told to be over.
+    /// The recipes that the program has started and that have not yet been reported to it as
+    /// finished.
     pub(crate) running: BTreeSet<RecipeId>,
     pub(crate) clock: Clock,
-    /// How often a session was begun. Events of earlier ones are dropped.
+    /// The number of sessions started so far. Events of earlier sessions are dropped.
     pub(crate) life: u64,
     pub(crate) paused_until: Time,
     pub(crate) socket: Option<Socket>,
-    /// What the program has ordered, and the session has not heard of yet.
+    /// Orders from the program that the session has not executed yet.
     pub(crate) orders: VecDeque<Order>,
-    /// When the next event for the session's timers comes.
+    /// When the next timer event of the session is scheduled.
     pub(crate) wake_at: Option<Time>,
-    /// What becomes of the next write.
+    /// The loss to inject into the next write.
     pub(crate) loses: Option<Lost>,
-    /// How long the process sleeps as soon as it has sent its next read. When it wakes, the answer
-    /// is old.
+    /// How long the process pauses right after sending its next read, so that the response is stale
+    /// when it resumes.
     pub(crate) dozes: Option<Duration>,
 }
 
-/// The connection that a process makes or uses.
+/// A connection that a process is establishing or using.
 pub(crate) struct Socket {
-    /// Its number in the session.
+    /// The session's id for the connection.
     pub(crate) id: LinkId,
-    /// Its number in the world.
+    /// The simulator's id for the connection.
     pub(crate) link: u32,
     pub(crate) is_open: bool,
     pub(crate) frames: Frames,
 }
 
-/// What is lost with the connection on which the next write is sent.
+/// Which message is lost when the connection breaks during the next write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Lost {
     Request,
@@ -54,7 +55,7 @@ impl Socket {
 }
 
 impl Process {
-    /// Whether the client can be sure at this moment that its session lives.
+    /// Whether the client can be sure at this moment that its session is alive.
     pub(crate) fn is_certain(&self, now: Time) -> bool {
         self.recipes.as_ref().is_some_and(|recipes| {
             let session = recipes.session();

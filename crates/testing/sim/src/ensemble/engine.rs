@@ -9,8 +9,8 @@ use sim_kit::net::GROUP;
 use wire::quorum::Membership;
 
 impl Options {
-    /// The settings of a member's engine. `kept` are the configurations on its disk: the committed
-    /// one, and a later one that was seen.
+    /// The settings of a member's engine. `kept` holds the configurations on its disk: the
+    /// committed one and the last one seen.
     pub(crate) fn engine(
         &self,
         node: NodeId,
@@ -20,7 +20,7 @@ impl Options {
         let (Some(ensemble), Some(listed)) = (&self.ensemble, listed) else {
             return EngineConfig::Solo;
         };
-        // The first configuration does not have nodes that may join later.
+        // The initial configuration excludes nodes that may join later.
         let first = membership(listed);
         let known = ensemble.file(listed, node);
         let own = known.server(node.0.cast_signed()).expect("a member is in its own configuration");

@@ -1,4 +1,4 @@
-//! Double barriers: nobody begins before there are enough members.
+//! Double barriers: no client passes before enough members have entered.
 
 use super::rounds::{Kind, Rounds, random};
 use super::{Change, Changed, Desk, Program, ROOT, Step};
@@ -19,7 +19,7 @@ pub(super) fn program(rng: &mut Rng, clients: usize) -> Box<dyn Program> {
 struct Members {
     layout: Layout,
     size: u32,
-    /// The nodes of all that have passed.
+    /// The znodes of all clients that have passed the barrier.
     inside: Vec<String>,
 }
 
@@ -40,10 +40,10 @@ impl Kind for Members {
         Ok(())
     }
 
-    /// Each that has passed was there at a moment at which there were enough.
+    /// Checks that each client that passed was present at a moment when there were enough members.
     fn judge(&self, changes: &[Change]) -> Step {
         let folder = format!("{ROOT}/b/");
-        // Whether each member was there when there were enough.
+        // For each member, whether it was present when there were enough members.
         let mut members: BTreeMap<&str, bool> = BTreeMap::new();
         let mut together = Vec::new();
         for Change { path, what, .. } in changes {

@@ -1,14 +1,15 @@
 //! Caches: copies of a small tree that all clients change.
 //!
-//! Each client keeps a copy, of which it gets tired now and then, and writes to random nodes. When all
-//! faults have ended, it stops writing and creates a last node. A copy that has the last nodes of all
-//! clients, and says that it is current, must be the tree as it is in the end.
+//! Each client keeps a copy, which it occasionally stops and reopens, and writes to random znodes.
+//! When all faults have ended, it stops writing and creates a final znode. A copy that has the
+//! final znodes of all clients and reports that it is current must equal the final tree.
 //!
-//! What must hold:
-//! - No node of a copy goes back to an older state, and each change fits to the copy before it.
-//! - Changes are told in the order in which they were made. Several of one node may be told as one, at
-//!   the place of any of them.
-//! - In the end each copy equals the tree.
+//! Invariants:
+//! - No znode of a copy reverts to an older state, and each change is consistent with the previous
+//!   copy.
+//! - Changes are reported in the order in which they were made. Several changes of one znode may be
+//!   reported as one, at the position of any of them.
+//! - At the end each copy equals the tree.
 
 use super::{Change, Changed, Desk, Program, ROOT, Step};
 use base::Rng;
@@ -21,7 +22,7 @@ use client_core::{
 use std::collections::{BTreeMap, BTreeSet};
 use wire::Acl;
 
-/// The program of a world with so many clients.
+/// Creates the program for this number of clients.
 pub(super) fn program(rng: &mut Rng, clients: usize) -> Box<dyn Program> {
     let watching = *rng.pick(&[Watching::Together, Watching::Together, Watching::Apart]);
     let clients = (0..clients).map(|_| Client::default()).collect();
@@ -37,22 +38,22 @@ struct Caches {
 #[derive(Debug, Default)]
 struct Client {
     copy: Option<Copy>,
-    /// The writes that are not answered.
+    /// The writes in flight.
     writes: BTreeSet<u64>,
-    /// The request that creates the last node.
+    /// The request that creates the final znode.
     last: Option<u64>,
     has_last: bool,
-    /// The copy that it had in the end.
+    /// The client's final copy.
     result: Option<Nodes>,
 }
 
-/// A cache that runs, and what it has told.
+/// A running cache and the state that it has reported.
 #[derive(Debug)]
 struct Copy {
     id: RecipeId,
     nodes: Option<Nodes>,
     is_current: bool,
-    /// No change that is told from now on was made before this one.
+    /// Every change reported from now on must have at least this zxid.
     zxid: i64,
 }
 
@@ -76,7 +77,7 @@ impl Caches {
     fn write(&mut self, at: usize, desk: &mut Desk<'_>) {
         let client = &mut self.clients[at];
         if desk.is_calm() {
-            // All earlier writes are done before the last one.
+            // All earlier writes complete before the final one.
             if !client.has_last && client.last.is_none() && client.writes.is_empty() {
                 // Faults may have made every earlier attempt to create the parents fail.
                 desk.ask(create(ROOT.to_owned(), ""));
@@ -101,7 +102,7 @@ impl Caches {
         }
     }
 
-    /// Stops the cache when it has everything.
+    /// Stops the cache once it has the final znodes of all clients.
     fn finish(&mut self, at: usize, desk: &mut Desk<'_>) {
         let count = self.clients.len();
         let Some(copy) = &self.clients[at].copy else { return };
@@ -122,7 +123,7 @@ fn create(path: String, data: &str) -> Request {
 }
 
 impl Copy {
-    /// Compares the changes with the copy before and after them.
+    /// Checks the reported changes against the copies before and after them.
     fn take(&mut self, nodes: Nodes, changes: &[client_core::Change]) -> Result<(), String> {
         let Some(before) = self.nodes.replace(nodes.clone()) else { return Ok(()) };
         let stats = |nodes: &Nodes| -> BTreeMap<String, i64> {
@@ -157,7 +158,7 @@ impl Program for Caches {
         Ok(())
     }
 
-    #[allow(clippy::wildcard_enum_match_arm)] // other recipes have other news
+    #[allow(clippy::wildcard_enum_match_arm)] // other events belong to other recipes
     fn news(&mut self, at: usize, id: RecipeId, news: News, desk: &mut Desk<'_>) -> Step {
         let Some(copy) = self.clients[at].copy.as_mut().filter(|copy| copy.id == id) else {
             return Err(Violation::new("cache.news", format!("client {at} hears {news:?}")));
@@ -247,8 +248,8 @@ impl Program for Caches {
                 }
                 Changed::Deleted => _ = nodes.remove(change.path.as_str()),
             }
-            // A client that has begun anew may have an older session, whose last writes come later
-            // than all last nodes. So a copy is the tree of a moment behind these.
+            // A restarted client may have an older session whose last writes are ordered after all
+            // final znodes. So a copy must equal the tree at some point after the final znodes.
             copies.retain(|(_, last, copy)| change.zxid < *last || *copy != nodes);
         }
         let Some((at, _, copy)) = copies.first() else { return Ok(()) };

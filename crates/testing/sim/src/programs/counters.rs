@@ -1,4 +1,4 @@
-//! Counters: the number is that of all increments, each counted once.
+//! Counters: the value equals the number of increments, each counted once.
 
 use super::rounds::{Kind, Rounds, random};
 use super::{Change, Changed, Desk, Program, ROOT, Step};
@@ -16,7 +16,7 @@ pub(super) fn program(_rng: &mut Rng, clients: usize) -> Box<dyn Program> {
 #[derive(Debug)]
 struct Count {
     values: Vec<Value>,
-    /// The increments that were confirmed, and those of which nobody knows.
+    /// The number of confirmed increments, and of increments with an unknown outcome.
     done: u64,
     unknown: u64,
 }

@@ -1,4 +1,4 @@
-//! Decisions: all that ask for the value of one path get the same, and somebody has proposed it.
+//! Decisions: all clients get the same value for a path, and that value was proposed by a client.
 
 use super::rounds::{Kind, Rounds, random};
 use super::{Change, Changed, Desk, Program, ROOT, Step};
@@ -15,12 +15,12 @@ pub(super) fn program(_rng: &mut Rng, clients: usize) -> Box<dyn Program> {
 
 #[derive(Debug)]
 struct Decisions {
-    /// The number of the last path. A few clients meet at each.
+    /// The number of the latest path. A few clients compete for each path.
     last: u32,
-    /// The proposal that each client has begun last.
+    /// Each client's latest proposal.
     begun: Vec<Option<Decision>>,
     proposed: Vec<(String, Bytes)>,
-    /// The values that clients were told, with their paths.
+    /// The decided values that clients received, with their paths.
     told: Vec<(String, Bytes)>,
 }
 

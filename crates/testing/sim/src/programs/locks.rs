@@ -1,15 +1,15 @@
-//! Locks, read-write locks and leadership.
+//! Locks, read-write locks and leader election.
 //!
-//! Each client stands in line again and again, at one of two locks. Some give up at any moment. Who
-//! holds the lock makes guarded writes, which check the node of the lock in the same transaction,
-//! and writes to a store that knows nothing but the fencing token. After the lock is lost a client
-//! goes on for a while, as programs do.
+//! Each client repeatedly queues for one of two locks, and sometimes cancels at a random moment. A
+//! holder makes guarded writes, which check the lock's znode in the same transaction, and writes to
+//! an external store that sees only the fencing token. After losing the lock a client keeps working
+//! for a while, as real programs do.
 //!
-//! What must hold:
-//! - Two clients that may not hold a lock together never both count as its holders, each by its own
-//!   clock.
-//! - The store is never offered a smaller token than it has seen by a client that counts as holder.
-//! - Guarded writes of different holders never interleave, whatever clocks do and people delete.
+//! Invariants:
+//! - Two clients with conflicting claims never both count as holders, each by its own clock.
+//! - A client that counts as a holder never offers the store a token smaller than one it has seen.
+//! - Guarded writes of different holders never interleave, regardless of clock drift and manual
+//!   deletions.
 
 use super::turns::{Due, Turn, Turns};
 use super::{Change, Changed, Desk, Program, ROOT, Step};
@@ -22,10 +22,10 @@ use client_core::{
 use std::collections::{BTreeMap, BTreeSet};
 use wire::Acl;
 
-/// The program of a world with so many clients.
+/// Creates the program for this number of clients.
 pub(super) fn program(rng: &mut Rng, clients: usize) -> Box<dyn Program> {
     let roles = *rng.pick(ROLES);
-    // Leaders of the two layouts are no rivals.
+    // Leaders that use different layouts do not exclude each other.
     let layouts = if roles == [Role::Lead] { LAYOUTS[0] } else { *rng.pick(LAYOUTS) };
     Box::new(Locks {
         roles,
@@ -38,7 +38,7 @@ pub(super) fn program(rng: &mut Rng, clients: usize) -> Box<dyn Program> {
     })
 }
 
-/// What the clients of a world want from a lock.
+/// The sets of roles from which a run draws one for its clients.
 const ROLES: &[&[Role]] = &[
     &[Role::Lock],
     &[Role::Lock],
@@ -53,26 +53,27 @@ const LAYOUTS: &[&[Layout]] =
 struct Locks {
     roles: &'static [Role],
     layouts: &'static [Layout],
-    /// How many locks there are.
+    /// The number of locks.
     locks: u64,
     turns: Turns<Wish>,
-    /// The lists that were asked for to find something to delete, each with its folder.
+    /// The pending child listings that look for a znode to delete, each with its parent path.
     looks: BTreeMap<u64, String>,
-    /// For each lock the greatest token that the store has seen of somebody who was alone with it.
+    /// For each lock, the greatest token that the store has seen from an exclusive holder.
     store: BTreeMap<u64, i64>,
-    /// The nodes that people have deleted, or are about to.
+    /// The znodes that were deleted manually, or are about to be.
     deleted: BTreeSet<String>,
 }
 
-/// Which lock a client wants, and how.
+/// Which lock a client wants, and in which role.
 #[derive(Clone, Debug)]
 struct Wish {
     lock: u64,
     role: Role,
-    /// Whether the holder makes guarded writes. One that does not may hear less of the ensemble: a
-    /// write without an answer holds up all answers behind it.
+    /// Whether the holder makes guarded writes. This changes what the client receives from the
+    /// ensemble: an unanswered write blocks all responses after it.
     is_guarded: bool,
-    /// The path and the token, once it is held. They stay when it is lost: the caller goes on.
+    /// The path and the token, once the lock is held. They are kept when the lock is lost, because
+    /// the caller keeps working.
     held: Option<(String, i64)>,
 }
 
@@ -97,7 +98,7 @@ impl Locks {
         self.turns.take(at, place, Wish { lock, role, is_guarded, held: None }, desk);
     }
 
-    /// Writes through the guard, which may be lost by now, and to the store.
+    /// Makes a guarded write, although the lock may be lost by now, and writes to the store.
     fn write(&mut self, at: usize, desk: &mut Desk<'_>) -> Step {
         let Some(Turn { what: wish, .. }) = self.turns.turn(at).cloned() else { return Ok(()) };
         let Some((path, token)) = &wish.held else { return Ok(()) };
@@ -124,7 +125,7 @@ impl Locks {
         Ok(())
     }
 
-    /// Those who may rely on a lock, unless people have deleted its node.
+    /// The clients that may rely on a lock, excluding those whose znode was deleted manually.
     fn holders(&self, desk: &Desk<'_>) -> Vec<(usize, &Wish)> {
         let is_there = |(path, _): &(String, i64)| !self.deleted.contains(path);
         let holders = self.turns.holders(desk);
@@ -142,7 +143,7 @@ impl Program for Locks {
         Ok(())
     }
 
-    #[allow(clippy::wildcard_enum_match_arm)] // other recipes have other news
+    #[allow(clippy::wildcard_enum_match_arm)] // other events belong to other recipes
     fn news(&mut self, at: usize, _: RecipeId, news: News, desk: &mut Desk<'_>) -> Step {
         match news {
             News::Held { path, token } => {
@@ -232,7 +233,7 @@ impl Program for Locks {
         self.turns.is_done(at)
     }
 
-    /// Tokens never go back along guarded writes, except among those who hold the lock together.
+    /// Checks that tokens never decrease across guarded writes, except among shared holders.
     fn judge(&self, changes: &[Change]) -> Step {
         let mut greatest: BTreeMap<&str, [i64; 2]> = BTreeMap::new();
         for Change { zxid, path, what } in changes {
@@ -257,7 +258,7 @@ impl Program for Locks {
     }
 }
 
-/// What guarded writes begin with: those of readers, and those of clients that are alone.
+/// The prefixes of guarded writes by shared and by exclusive holders.
 const READS: &str = "r";
 const WRITES: &str = "w";
 
@@ -265,7 +266,7 @@ fn folder(lock: u64) -> String {
     format!("{ROOT}/lock{lock}")
 }
 
-/// The node that guarded writes change.
+/// The znode that guarded writes change.
 fn notes(lock: u64) -> String {
     format!("{ROOT}/notes{lock}")
 }

@@ -1,50 +1,52 @@
-//! Programs: what the users of a recipe do, and what must hold among them.
+//! Programs: how the users of a recipe behave, and the invariants that must hold among them.
 //!
-//! `sim recipes` runs an ensemble, and a handful of clients that each have a process of their own
-//! with the production client in it. One *program* says what all of them do. Each recipe has a file
-//! here. Faults come from the world: a program knows nothing of them.
+//! `sim recipes` runs an ensemble and a few clients, each in its own process with the production
+//! client. One *program* drives all of them. Each recipe has a file here. The simulator injects the
+//! faults; a program is unaware of them.
 //!
-//! # To add a program
+//! # Adding a program
 //!
 //! 1. Write `programs/yours.rs` with a type that implements [`Program`]. `semaphores.rs` is a short
-//!    model, `locks.rs` a longer one. Where clients get something and give it back, `turns.rs` does
+//!    example, `locks.rs` a longer one. If clients acquire and release a resource, `turns.rs` does
 //!    most of the work.
 //! 2. Add it to [`ALL`] below.
 //! 3. `cargo run --profile fast -p sim -- recipes --recipe yours --seeds 1000`
 //!
 //! # How a program works
 //!
-//! One value plays all clients of a world, so it can compare what they believe. The world calls it
-//! whenever something happens to one of them, and says to which, by its index `at`:
+//! One value drives all clients of a run, so it can compare their views. The simulator calls it
+//! whenever something happens to a client, identified by its index `at`:
 //!
-//! - [`Program::begin`]: a process has started, or its session was over and it has opened another
-//!   one. All that this client knew or held is gone.
-//! - [`Program::news`]: a recipe that it runs tells its [`News`].
-//! - [`Program::over`]: a recipe has ended, and has no more news.
-//! - [`Program::answer`]: a request of its own is completed.
-//! - [`Program::alarm`]: a time has come that it asked for.
+//! - [`Program::begin`]: the process has started, or has opened a new session after the previous
+//!   one ended. The client has lost all its state and everything that it held.
+//! - [`Program::news`]: one of the client's recipes reports a [`News`] event.
+//! - [`Program::over`]: a recipe has finished and will report no more events.
+//! - [`Program::answer`]: one of the client's own requests has completed.
+//! - [`Program::alarm`]: an alarm that the client set has fired.
 //!
-//! It acts through the [`Desk`]: it begins and stops recipes, makes requests, and sets alarms. What
-//! it orders reaches the session a moment later, as from another task, or after a pause of the
-//! whole process. So a caller that gives up is an alarm that stops a recipe, at any moment.
+//! The program acts through the [`Desk`]: it starts and stops recipes, sends requests and sets
+//! alarms. Its orders reach the session a moment later, as if from another task, or after a pause
+//! of the whole process. To model a caller that cancels at a random moment, set an alarm that stops
+//! the recipe.
 //!
-//! What must hold is checked in three places:
+//! Invariants are checked in three places:
 //!
-//! - [`Program::check`], after each step of any client: what two clients believe *now*. Use
-//!   [`Desk::is_certain`] for what a client believes by its own clock, and check nothing that people
-//!   who delete nodes may break (see [`Program::meddle`]), nor what needs even clocks when
-//!   [`Desk::has_even_clocks`] says that they are not.
-//! - [`Program::judge`], at the end: all changes below [`ROOT`] in the order in which the ensemble
-//!   has decided them, whoever heard of them. What a recipe promises of its writes belongs here.
-//! - [`Program::is_done`]: when all faults have ended ([`Desk::is_calm`]) every client must get what
-//!   it wants once more, and then stop all of its recipes and say that it is done. If one does not
-//!   in time, somebody was forgotten. And when all are done there must be no ephemeral node left.
+//! - [`Program::check`], after each step of any client, compares what clients believe *now*. Use
+//!   [`Desk::is_certain`] for what a client believes by its own clock. Do not check anything that
+//!   manual deletions may break (see [`Program::meddle`]), or anything that needs bounded clock
+//!   drift while [`Desk::has_even_clocks`] is false.
+//! - [`Program::judge`], at the end, receives all changes under [`ROOT`] in the order in which the
+//!   ensemble decided them, whether or not a client saw them. Check a recipe's guarantees about its
+//!   writes here.
+//! - [`Program::is_done`] checks liveness. After all faults have ended ([`Desk::is_calm`]), every
+//!   client must succeed once more, stop all its recipes and report that it is done. A client that
+//!   does not finish in time has starved. When all are done, no ephemeral znode may remain.
 //!
-//! The world checks by itself that no recipe outlives its session.
+//! The simulator itself checks that no recipe outlives its session.
 //!
-//! [`Desk::mark`] counts what happened. The summary prints it; look there whether the rare cases
-//! are reached. Then put a known bug into the recipe, and see that a seed finds it: keep that as a
-//! mutant in `mutants.txt`.
+//! [`Desk::mark`] counts occurrences, and the summary prints the counts; use them to verify that
+//! rare cases are reached. Then put a known bug into the recipe, confirm that a seed finds it, and
+//! keep it as a mutant in `mutants.txt`.
 
 mod barriers;
 mod caches;
@@ -62,7 +64,7 @@ use checker::Violation;
 use client_core::{Error, Loss, News, Recipe, RecipeId, Reply, Request};
 use std::time::Duration;
 
-/// Makes the program of a world with so many clients.
+/// Creates a program for a given number of clients.
 pub(crate) type Make = fn(&mut Rng, usize) -> Box<dyn Program>;
 
 /// All programs, each with its name on the command line.
@@ -77,24 +79,26 @@ pub(crate) const ALL: &[(&str, Make)] = &[
     ("tasks", tasks::program),
 ];
 
-/// The folder for everything that programs create. The world keeps the changes below it.
+/// The parent of all znodes that programs create. The simulator records the changes under it.
 pub(crate) const ROOT: &str = "/recipes";
 
 pub(crate) type Step = Result<(), Violation>;
 
-/// What the clients of one recipe do, and what must hold among them.
-#[allow(unused_variables)] // the names of arguments say what they are
+/// The behavior of the clients of one recipe, and the invariants among them.
+#[allow(unused_variables)] // the argument names document the methods
 pub(crate) trait Program {
-    /// A client's process has started, or has opened another session after the last one was over.
+    /// Called when a client's process has started, or has opened a new session after the last
+    /// ended.
     fn begin(&mut self, at: usize, desk: &mut Desk<'_>) -> Step;
 
-    /// A recipe of the client has news.
+    /// Called when one of the client's recipes reports an event.
     fn news(&mut self, at: usize, id: RecipeId, news: News, desk: &mut Desk<'_>) -> Step;
 
-    /// A recipe of the client has ended, after its last news.
+    /// Called when one of the client's recipes has finished, after its last event.
     fn over(&mut self, at: usize, id: RecipeId, desk: &mut Desk<'_>) -> Step;
 
-    /// A request of the client has its outcome. `ask` is the number that [`Desk::ask`] returned.
+    /// Called when a request of the client has completed. `ask` is the id that [`Desk::ask`]
+    /// returned.
     fn answer(
         &mut self,
         at: usize,
@@ -105,31 +109,32 @@ pub(crate) trait Program {
         Ok(())
     }
 
-    /// The time of an alarm has come. `name` is what [`Desk::alarm`] was given.
+    /// Called when an alarm fires. `name` is the value passed to [`Desk::alarm`].
     fn alarm(&mut self, at: usize, name: u64, desk: &mut Desk<'_>) -> Step;
 
-    /// Somebody who knows no better deletes one of the recipe's nodes or folders, with this client.
+    /// Deletes one of the recipe's znodes or parent znodes through this client, as a careless
+    /// operator might.
     fn meddle(&mut self, at: usize, desk: &mut Desk<'_>) {}
 
-    /// Whether the client has something that others want. Faults like to hit it then.
+    /// Whether the client holds a contended resource. Faults prefer such clients.
     fn holds(&self, at: usize) -> bool {
         false
     }
 
-    /// What must hold at every moment.
+    /// Checks the invariants that must hold at every moment.
     fn check(&self, desk: &Desk<'_>) -> Step {
         Ok(())
     }
 
-    /// Whether the client has had what it wants since all faults have ended, and runs no recipe.
+    /// Whether the client has succeeded since all faults ended, and runs no recipe.
     fn is_done(&self, at: usize) -> bool;
 
-    /// What must hold for all that the ensemble has decided.
+    /// Checks the invariants of all changes that the ensemble has decided.
     fn judge(&self, changes: &[Change]) -> Step {
         Ok(())
     }
 
-    /// What the client does or waits for, for the report of a failure.
+    /// Describes what the client is doing or waiting for, for the failure report.
     fn describe(&self, at: usize) -> String;
 }
 
@@ -141,16 +146,16 @@ pub(crate) struct Change {
     pub(crate) what: Changed,
 }
 
-/// What a change does to its node.
+/// What a change does to its znode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Changed {
     Created(Vec<u8>),
     Set(Vec<u8>),
-    /// By a request, or because its session is over.
+    /// Deleted by a request, or because its session ended.
     Deleted,
 }
 
-/// What a program wants a client to do.
+/// An action that a program orders a client to take.
 pub(crate) enum Order {
     Begin(RecipeId, Box<dyn Recipe>),
     Stop(RecipeId),
@@ -158,48 +163,50 @@ pub(crate) enum Order {
     Alarm(Duration, u64),
 }
 
-/// Through this a program sees the world and acts in it, for one client at a time.
+/// The context through which a program observes the simulation and acts in it, for one client at a
+/// time.
 pub(crate) struct Desk<'a> {
     pub(crate) rng: &'a mut Rng,
-    /// The mean time between two acts of a client.
+    /// The mean time between two actions of a client.
     pub(crate) pace: Duration,
     pub(crate) is_calm: bool,
     pub(crate) has_even_clocks: bool,
-    /// Whether each client's session is certain to live.
+    /// For each client, whether it can be sure that its session is alive.
     pub(crate) certain: Vec<bool>,
-    /// The last number that was given to a recipe or a request.
+    /// The last id assigned to a recipe or a request.
     pub(crate) numbers: &'a mut u32,
     pub(crate) orders: Vec<Order>,
     pub(crate) marks: Vec<&'static str>,
 }
 
 impl Desk<'_> {
-    /// Begins a recipe.
+    /// Starts a recipe.
     pub(crate) fn begin(&mut self, recipe: impl Recipe + 'static) -> RecipeId {
         let id = RecipeId(self.number());
         self.orders.push(Order::Begin(id, Box::new(recipe)));
         id
     }
 
-    /// Tells a recipe that the caller has had enough of it.
+    /// Asks a recipe to stop.
     pub(crate) fn stop(&mut self, id: RecipeId) {
         self.orders.push(Order::Stop(id));
     }
 
-    /// Makes a request. A watcher in it gets no events here: recipes have their own.
+    /// Sends a request. A watcher on it receives no events here; recipes have their own watchers.
     pub(crate) fn ask(&mut self, request: Request) -> u64 {
         let number = u64::from(self.number());
         self.orders.push(Order::Ask(number, request));
         number
     }
 
-    /// Has [`Program::alarm`] called after about `mean`, seldom much sooner or later.
+    /// Schedules a call of [`Program::alarm`] after about `mean`, occasionally much sooner or
+    /// later.
     pub(crate) fn alarm(&mut self, mean: Duration, name: u64) {
         let after = sim_kit::chance::around(self.rng, mean);
         self.orders.push(Order::Alarm(after, name));
     }
 
-    /// Whether all faults have ended, so that everybody must be served within a bound.
+    /// Whether all faults have ended, so that every client must be served within a bounded time.
     pub(crate) fn is_calm(&self) -> bool {
         self.is_calm
     }
@@ -209,12 +216,12 @@ impl Desk<'_> {
         self.has_even_clocks
     }
 
-    /// Whether a client can be sure, by its own clock, that its session lives at this moment.
+    /// Whether a client can be sure, by its own clock, that its session is alive at this moment.
     pub(crate) fn is_certain(&self, at: usize) -> bool {
         self.certain.get(at).is_some_and(|certain| *certain)
     }
 
-    /// Counts that something happened.
+    /// Counts an occurrence of `what` for the summary.
     pub(crate) fn mark(&mut self, what: &'static str) {
         self.marks.push(what);
     }
@@ -225,7 +232,7 @@ impl Desk<'_> {
     }
 }
 
-/// Whether a recipe may fail for this reason, in a world with these faults.
+/// Whether the simulated faults can legitimately make a recipe fail for this reason.
 fn may_fail(loss: &Loss) -> bool {
     matches!(loss, Loss::Doubtful | Loss::Deleted | Loss::Error(Error::SessionExpired))
 }

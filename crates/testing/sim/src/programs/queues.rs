@@ -1,6 +1,7 @@
-//! Queues: an item is put once and confirmed once, and none is lost.
+//! Queues: each item is enqueued once and confirmed once, and no item is lost.
 //!
-//! Each client puts an item, then takes one, and so on. Some items are given back.
+//! Each client alternates between putting an item and taking one. Some items are returned to the
+//! queue.
 
 use super::rounds::{Kind, Rounds, random};
 use super::{Change, Changed, Desk, Program, ROOT, Step};
@@ -31,17 +32,17 @@ struct Items {
     clients: Vec<Client>,
     put: BTreeSet<Bytes>,
     confirmed: BTreeSet<Bytes>,
-    /// Those that were being confirmed when the session ended.
+    /// The items that were being confirmed when the session ended.
     unknown: BTreeSet<Bytes>,
 }
 
 #[derive(Debug)]
 struct Client {
     queue: Queue,
-    /// The item that it puts.
+    /// The item that the client is putting.
     putting: Option<Bytes>,
     has_put: bool,
-    /// The item that it has taken.
+    /// The item that the client has taken.
     taken: Option<Bytes>,
     confirmation: Confirmation,
     is_confirming: bool,
@@ -83,7 +84,7 @@ impl Kind for Items {
         desk.begin(client.queue.clone().take(client.confirmation.clone(), random))
     }
 
-    #[allow(clippy::wildcard_enum_match_arm)] // a queue has no other news
+    #[allow(clippy::wildcard_enum_match_arm)] // a queue has no other events
     fn got(&mut self, at: usize, news: &News, desk: &mut Desk<'_>) -> Step {
         let client = &mut self.clients[at];
         match news {

@@ -1,7 +1,7 @@
-//! What programs have in common whose clients begin a recipe again and again, hold what it gives them
-//! for a while, and stop it.
+//! Shared logic for programs whose clients repeatedly start a recipe, hold its result for a while,
+//! and stop it.
 //!
-//! A [`Kind`] says which recipe that is, and what must hold.
+//! A [`Kind`] supplies the recipe and its invariants.
 
 use super::{Change, Desk, Program, Step};
 use base::Rng;
@@ -9,37 +9,39 @@ use checker::Violation;
 use client_core::{Error, Loss, News, RecipeId};
 use std::fmt::Debug;
 
-/// One recipe, with what must hold for it.
+/// One recipe and its invariants.
 pub(super) trait Kind: Debug {
-    /// Whether the clients need each other, so that none may be done before all were served.
+    /// Whether the clients depend on each other, so that none may finish before all were served.
     const TOGETHER: bool = false;
 
-    /// A client has opened a new session.
+    /// Called when a client has opened a new session.
     fn renew(&mut self, _at: usize) {}
 
-    /// Begins the next recipe of a client.
+    /// Starts the next recipe of a client.
     fn start(&mut self, at: usize, desk: &mut Desk<'_>) -> RecipeId;
 
-    /// Takes news that give the client something. It is called before it counts as holder.
+    /// Handles an event that grants the client something. Called before the client counts as a
+    /// holder.
     fn got(&mut self, at: usize, news: &News, desk: &mut Desk<'_>) -> Step;
 
-    /// The client is done with what it holds, and stops the recipe next.
+    /// Called when the client is done with what it holds, just before it stops the recipe.
     fn leave(&mut self, _at: usize, _desk: &mut Desk<'_>) {}
 
-    /// The recipe has ended. `is_known` says whether its last news tell what became of it.
+    /// Called when the recipe has finished. `is_known` says whether its last event reported the
+    /// outcome.
     fn ended(&mut self, _at: usize, _is_known: bool) {}
 
-    /// Begins a recipe that deletes what the client has left, if there is something.
+    /// Starts a recipe that deletes the client's leftover znodes, if there are any.
     fn clean(&mut self, _at: usize, _desk: &mut Desk<'_>) -> Option<RecipeId> {
         None
     }
 
-    /// Judges what clients hold at this moment, all of them certain of it.
+    /// Checks the clients that are certain to be holders at this moment.
     fn check(&self, _holders: &[usize]) -> Step {
         Ok(())
     }
 
-    /// Judges all changes that the ensemble has decided.
+    /// Checks all changes that the ensemble has decided.
     fn judge(&self, changes: &[Change]) -> Step;
 }
 
@@ -53,19 +55,19 @@ pub(super) struct Rounds<K> {
 struct Client {
     turn: Option<RecipeId>,
     is_held: bool,
-    /// Whether it has held something, which it may have lost since.
+    /// Whether the client has held something, which it may have lost since.
     has_held: bool,
     is_stopped: bool,
-    /// Whether the last news tell what became of the recipe.
+    /// Whether the recipe's last event reported its outcome.
     is_known: bool,
-    /// Whether it got what it wants since all faults have ended.
+    /// Whether the client has succeeded since all faults ended.
     is_served: bool,
-    /// Whether it deletes what it has left.
+    /// Whether the client is deleting its leftover znodes.
     is_cleaning: bool,
     is_clean: bool,
 }
 
-/// What an alarm is for. The number of the recipe is added to the second.
+/// Alarm names. The recipe's id is added to `LEAVE`.
 const NEXT: u64 = 0;
 const LEAVE: u64 = 1 << 32;
 
@@ -104,7 +106,7 @@ impl<K: Kind> Rounds<K> {
             return;
         };
         if K::TOGETHER && desk.is_calm() && !self.clients[at].has_held && !self.is_served(at) {
-            // The others need this one.
+            // The other clients need this one.
             return desk.alarm(desk.pace, LEAVE | u64::from(id.0));
         }
         if self.clients[at].is_held {
@@ -126,7 +128,7 @@ impl<K: Kind> Program for Rounds<K> {
         Ok(())
     }
 
-    #[allow(clippy::wildcard_enum_match_arm)] // the others give the client something
+    #[allow(clippy::wildcard_enum_match_arm)] // all other events grant something
     fn news(&mut self, at: usize, id: RecipeId, news: News, desk: &mut Desk<'_>) -> Step {
         if self.clients[at].turn != Some(id) {
             return Err(Violation::new("turn.news", format!("client {at} hears {news:?}")));
@@ -207,7 +209,7 @@ impl<K: Kind> Program for Rounds<K> {
     }
 }
 
-/// A number that nobody else has.
+/// Draws a unique id.
 pub(super) fn random(rng: &mut Rng) -> u128 {
     u128::from(rng.next_u64()) << 64 | u128::from(rng.next_u64())
 }

@@ -1,9 +1,10 @@
-//! Semaphores: each client takes some of a few leases.
+//! Semaphores: each client acquires some of a small number of leases.
 //!
-//! What must hold:
-//! - Those who count as holders, each by its own clock, never have more leases than there are.
-//! - There are never more nodes of leases than there are leases, whatever clocks do, unless people
-//!   delete some.
+//! Invariants:
+//! - The clients that count as holders, each by its own clock, never hold more leases than the
+//!   semaphore has.
+//! - There are never more lease znodes than leases, regardless of clock drift, unless some are
+//!   deleted manually.
 
 use super::turns::{Due, Turns};
 use super::{Change, Changed, Desk, Program, ROOT, Step};
@@ -14,7 +15,7 @@ use client_core::{Layout, News, RecipeId, Semaphore};
 use std::collections::BTreeSet;
 use wire::Acl;
 
-/// The program of a world with so many clients.
+/// Creates the program for this number of clients.
 pub(super) fn program(rng: &mut Rng, clients: usize) -> Box<dyn Program> {
     let layout = *rng.pick(&[Layout::Curator, Layout::Kazoo]);
     let size = rng.between(1, 4) as u32;
@@ -25,7 +26,7 @@ pub(super) fn program(rng: &mut Rng, clients: usize) -> Box<dyn Program> {
 struct Semaphores {
     layout: Layout,
     size: u32,
-    /// The paths of the leases that each client has.
+    /// The paths of the leases that each client holds.
     turns: Turns<Vec<String>>,
 }
 
@@ -49,7 +50,7 @@ impl Program for Semaphores {
         Ok(())
     }
 
-    #[allow(clippy::wildcard_enum_match_arm)] // other recipes have other news
+    #[allow(clippy::wildcard_enum_match_arm)] // other events belong to other recipes
     fn news(&mut self, at: usize, _: RecipeId, news: News, desk: &mut Desk<'_>) -> Step {
         match news {
             News::HeldAll { paths, .. } => {

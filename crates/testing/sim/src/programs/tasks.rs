@@ -1,10 +1,12 @@
-//! Tasks that the members of a group share, as `quorate-client` does it: a member, a copy of the group,
-//! and the node of each task that the member should have.
+//! Tasks shared among the members of a group, as in `quorate-client`. Each client has a member
+//! znode, a cache of the group, and a znode for each task assigned to it.
 //!
-//! What must hold:
-//! - No task has two owners that both count as such, each by its own clock.
-//! - A store that knows only the tokens of a task is never offered a smaller one by an owner that counts.
-//! - When all faults have ended, everybody sees the same group, and has all the tasks that it should have.
+//! Invariants:
+//! - No task has two clients that both count as its owner, each by its own clock.
+//! - A client that counts as owner never offers a smaller token to a store that sees only the
+//!   task's fencing tokens.
+//! - After all faults have ended, every client sees the same group and owns all tasks assigned to
+//!   it.
 
 use super::{Desk, Program, ROOT, Step};
 use base::Rng;
@@ -17,7 +19,7 @@ use client_core::{
 use std::collections::BTreeMap;
 use wire::Acl;
 
-/// The program of a world with so many clients.
+/// Creates the program for this number of clients.
 pub(super) fn program(_: &mut Rng, clients: usize) -> Box<dyn Program> {
     let clients = (0..clients).map(|_| Client::default()).collect();
     Box::new(Tasks { clients, store: [0; TASKS.len()], deletions: BTreeMap::new() })
@@ -30,7 +32,7 @@ struct Tasks {
     clients: Vec<Client>,
     /// The greatest token that the store has seen for each task.
     store: [i64; TASKS.len()],
-    /// The nodes that people are deleting, by the client and the request.
+    /// The manual deletions in flight, by client and request.
     deletions: BTreeMap<(usize, u64), String>,
 }
 
@@ -38,10 +40,11 @@ struct Tasks {
 struct Client {
     member: Option<Turn>,
     cache: Option<RecipeId>,
-    /// The group and its tasks, when the copy is current.
+    /// The group and its tasks, while the cache is current.
     nodes: Option<Nodes>,
     tasks: BTreeMap<usize, Turn>,
-    /// The node that says that this client has seen everybody, and has all it should have.
+    /// The request for the znode which marks that this client has seen all members and owns all its
+    /// tasks.
     mark: Option<u64>,
     is_done: bool,
 }
@@ -52,13 +55,13 @@ struct Turn {
     path: String,
     is_held: bool,
     is_stopped: bool,
-    /// Whether people may have deleted its node.
+    /// Whether its znode may have been deleted manually.
     is_meddled: bool,
 }
 
 mod alarm {
     pub(super) const GO_ON: u64 = 0;
-    /// Comes again and again: when the faults end, there may be no news.
+    /// Fires periodically, because the end of the faults may cause no event.
     pub(super) const LOOK: u64 = 1;
 }
 
@@ -77,7 +80,7 @@ impl Tasks {
         Turn { id, path, is_held: false, is_stopped: false, is_meddled: false }
     }
 
-    /// Begins and stops what the present view of the group asks for.
+    /// Starts and stops recipes to match the current view of the group.
     fn go_on(&mut self, at: usize, desk: &mut Desk<'_>) {
         let count = self.clients.len();
         if self.clients[at].is_done {
@@ -130,7 +133,7 @@ impl Tasks {
         }
     }
 
-    /// People may have deleted this node, whoever has it now.
+    /// Records that this znode may have been deleted manually, whichever client owns it now.
     fn meddled(&mut self, path: &str) {
         let clients = self.clients.iter_mut();
         let turns = clients.flat_map(|client| client.tasks.values_mut().chain(&mut client.member));
@@ -168,7 +171,7 @@ impl Program for Tasks {
         Ok(())
     }
 
-    #[allow(clippy::wildcard_enum_match_arm)] // other recipes have other news
+    #[allow(clippy::wildcard_enum_match_arm)] // other events belong to other recipes
     fn news(&mut self, at: usize, id: RecipeId, news: News, desk: &mut Desk<'_>) -> Step {
         if let News::Copied { nodes, is_current, .. } = news {
             self.clients[at].nodes = Some(nodes).filter(|_| is_current);
@@ -225,7 +228,7 @@ impl Program for Tasks {
         outcome: Result<Reply, Error>,
         desk: &mut Desk<'_>,
     ) -> Step {
-        // A deletion whose answer was lost can still come, as long as its session lives.
+        // A deletion whose response was lost can still take effect while its session is alive.
         if outcome != Err(Error::Unknown)
             && let Some(path) = self.deletions.remove(&(at, ask))
         {

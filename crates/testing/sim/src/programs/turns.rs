@@ -1,14 +1,15 @@
-//! Turns: what programs share whose clients get something, have it for a while and give it back.
+//! Shared logic for programs whose clients acquire a resource, hold it for a while and release it.
+//! One such attempt is a turn.
 //!
-//! Each client tries again and again. Some give up at any moment. Who has it works with it, and goes
-//! on for a while when it is lost, as programs do. When the faults have ended, everybody gets it once
-//! more and is done.
+//! Each client tries repeatedly, and sometimes cancels at a random moment. A holder works with the
+//! resource and keeps working for a while after losing it, as real programs do. After the faults
+//! have ended, every client acquires it once more and is done.
 
 use super::Desk;
 use checker::Violation;
 use client_core::{Recipe, RecipeId};
 
-/// The clients of a program. `T` is what it knows of a turn.
+/// The clients of a program. `T` is the program's state for one turn.
 #[derive(Debug)]
 pub(super) struct Turns<T> {
     clients: Vec<Client<T>>,
@@ -17,32 +18,32 @@ pub(super) struct Turns<T> {
 #[derive(Debug)]
 struct Client<T> {
     turn: Option<Turn<T>>,
-    /// Whether it has had a turn since all faults have ended.
+    /// Whether the client has held the resource since all faults ended.
     is_served: bool,
 }
 
-/// One try, from its beginning to its end.
+/// One attempt to acquire, hold and release the resource.
 #[derive(Clone, Debug)]
 pub(super) struct Turn<T> {
     id: RecipeId,
     pub(super) what: T,
-    /// Whether the recipe says that it has what it wants.
+    /// Whether the recipe reports that the resource is held.
     pub(super) is_held: bool,
-    /// Whether the caller has given it up.
+    /// Whether the caller has stopped the recipe.
     pub(super) is_stopped: bool,
 }
 
-/// What an alarm is for.
+/// The action that is due when an alarm fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Due {
-    /// The client begins another turn.
+    /// The client starts another turn.
     Next,
-    /// It works with what it has.
+    /// The client works with the resource.
     Work,
     Nothing,
 }
 
-/// The names of alarms. All but the first belong to a turn, whose number is added to the name.
+/// Alarm names. All but the first belong to a turn, whose id is added to the name.
 const NEXT: u64 = 0;
 const WORK: u64 = 1 << 32;
 const LEAVE: u64 = 2 << 32;
@@ -54,13 +55,13 @@ impl<T> Turns<T> {
         Turns { clients: (0..clients).map(client).collect() }
     }
 
-    /// The client has a new session, and nothing else.
+    /// Resets a client that has opened a new session.
     pub(super) fn begin(&mut self, at: usize, desk: &mut Desk<'_>) {
         self.clients[at].turn = None;
         desk.alarm(desk.pace / 4, NEXT);
     }
 
-    /// Begins a turn, which the client may give up at any moment.
+    /// Starts a turn, which the client may cancel at any moment.
     pub(super) fn take(
         &mut self,
         at: usize,
@@ -76,8 +77,8 @@ impl<T> Turns<T> {
         }
     }
 
-    /// The recipe says that the client has what it wants, which must then be certain by the
-    /// client's own clock. Returns the turn, unless it was given up.
+    /// Handles the recipe's report that the resource is held. The session must then be certain by
+    /// the client's own clock. Returns the turn's state, unless the turn was cancelled.
     pub(super) fn held(
         &mut self,
         at: usize,
@@ -102,14 +103,14 @@ impl<T> Turns<T> {
         Ok(Some(&mut turn.what))
     }
 
-    /// The client goes on to work soon.
+    /// Schedules the client's next piece of work.
     pub(super) fn work_on(&self, at: usize, desk: &mut Desk<'_>) {
         if let Some(turn) = &self.clients[at].turn {
             desk.alarm(desk.pace, WORK | u64::from(turn.id.0));
         }
     }
 
-    /// The recipe says that it is lost.
+    /// Handles the recipe's report that the resource is lost.
     pub(super) fn lost(&mut self, at: usize, desk: &mut Desk<'_>) {
         desk.mark("lost");
         if let Some(turn) = &mut self.clients[at].turn {
@@ -117,13 +118,13 @@ impl<T> Turns<T> {
         }
     }
 
-    /// The recipe of the client's turn has ended.
+    /// Handles the end of the turn's recipe.
     pub(super) fn over(&mut self, at: usize, desk: &mut Desk<'_>) {
         self.clients[at].turn = None;
         desk.alarm(desk.pace, NEXT);
     }
 
-    /// Says what an alarm is for. It gives up the turn by itself.
+    /// Returns the action that is due for an alarm. An alarm that cancels the turn is handled here.
     pub(super) fn alarm(&mut self, at: usize, name: u64, desk: &mut Desk<'_>) -> Due {
         let is_done = self.is_done(at);
         let Some(turn) = &mut self.clients[at].turn else {
@@ -151,7 +152,7 @@ impl<T> Turns<T> {
         self.clients[at].turn.as_ref()
     }
 
-    /// The clients that can be sure, each by its own clock, that they have what they want.
+    /// The clients that can be sure, each by its own clock, that they hold the resource.
     pub(super) fn holders(&self, desk: &Desk<'_>) -> impl Iterator<Item = (usize, &T)> {
         let turns = self.clients.iter().enumerate();
         turns.filter_map(|(at, client)| {

@@ -1,4 +1,4 @@
-//! What a server keeps in memory for its member. A crash loses all of it.
+//! The in-memory state of a server, all of which is lost in a crash.
 
 use crate::connections::Wire;
 use crate::peers::{Read, Source};
@@ -19,26 +19,26 @@ pub(crate) struct Host {
     /// `None` once the journal has failed.
     pub(crate) journal: Option<Recorder<PoweredDisk>>,
     pub(crate) inbox: Submissions,
-    /// What has arrived on the member's links, and was not given to the member yet.
+    /// Link events that have not been delivered to the member yet.
     pub(crate) news: VecDeque<sim_kit::net::News>,
     pub(crate) snapshot: Option<Snapshot>,
-    /// States that are being sent to other members.
+    /// State transfers in progress to other members.
     pub(crate) sources: BTreeMap<LinkId, Source>,
-    /// Reads of the disk that the member has asked for.
+    /// Disk reads that the member has requested.
     pub(crate) reads: VecDeque<Read>,
     pub(crate) wires: BTreeMap<ConnectionId, Wire>,
-    /// The number of connections that were accepted, from which each gets its id.
+    /// The number of accepted connections, from which connection ids are derived.
     pub(crate) generation: u32,
-    /// When the client of each session was last heard.
+    /// The time of the last contact with each session's client.
     pub(crate) contacts: BTreeMap<i64, Contact>,
-    /// Whether a sync of the journal is under way.
+    /// Whether an fsync of the journal is in progress.
     pub(crate) committing: bool,
-    /// The time of the planned cycle, if there is one.
+    /// The time of the scheduled cycle, if there is one.
     pub(crate) cycle_at: Option<Time>,
     pub(crate) disk_failed: bool,
     /// Whether a snapshot could not be written.
     pub(crate) snapshot_failed: bool,
-    /// The last zxid that the world has compared with the order.
+    /// The last zxid that the simulator has checked against the decided order.
     pub(super) seen: i64,
     /// Whether the member served clients at that time.
     pub(super) served: bool,

@@ -1,10 +1,10 @@
-//! An engine that orders requests under the whole service: every member proposes, and none is
-//! primary.
+//! A test engine that orders requests and runs the whole service: every member proposes, and none
+//! is primary.
 //!
-//! The first voter gives the positions, which is all that makes it special: it begins a new view
-//! whenever a member has come or is lost, and drops what was proposed in an earlier one. So the
-//! service meets everything that [`Order::Requests`] promises, and members that begin anew on their
-//! journals, on snapshots, and on another member's state.
+//! The first voter is special only in that it assigns the positions. It starts a new view whenever
+//! a member joins or is lost, and drops proposals from earlier views. This exposes the service to
+//! everything that [`Order::Requests`] allows, and to members that restart from their journals,
+//! from snapshots and from another member's state.
 
 use crate::fixed::{number, send};
 use base::{Lsn, Machine, NodeId, Time, Zxid};
@@ -95,7 +95,7 @@ const READY: u8 = 10;
 const PING: u8 = 11;
 const BEAT: u8 = 12;
 
-/// Who has proposed an entry, in which view, and under which mark.
+/// The member that proposed an entry, the view, and the proposal's context.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Proposer {
     node: i64,
@@ -111,13 +111,13 @@ struct Entry {
     lsn: Lsn,
 }
 
-/// A member at the other end of a link, as the first one knows it.
+/// The first voter's record of the member at the other end of a link.
 #[derive(Debug)]
 struct Peer {
     node: NodeId,
     votes: bool,
     acked: i64,
-    /// Whether a state is on its way to it. It belongs to no view before it has that.
+    /// Whether a state transfer to it is in progress. It belongs to no view until that completes.
     fetches: bool,
 }
 
@@ -128,7 +128,7 @@ struct Ring {
     majority: usize,
     members: Membership,
     base: i64,
-    /// The entries behind `base`.
+    /// The entries after `base`.
     log: Vec<Entry>,
     last: i64,
     durable_at: i64,
@@ -139,14 +139,14 @@ struct Ring {
     /// A view that begins as soon as everything up to this position is delivered.
     next_view: Option<(i64, i64)>,
     is_serving: bool,
-    /// What was proposed here in this view and is not delivered.
+    /// This member's undelivered proposals in the current view.
     mine: VecDeque<Context>,
     peers: BTreeMap<LinkId, Peer>,
     buffers: BTreeMap<LinkId, Vec<u8>>,
     uplink: Option<LinkId>,
     links: u64,
     timer: Option<Time>,
-    /// Whether a state that has come is on its way to the disk. Until then no other may come.
+    /// Whether a received state is being written to disk. No other state may be fetched meanwhile.
     installs: bool,
     has_failed: bool,
 }
@@ -175,17 +175,18 @@ impl Ring {
         send(link, ENTRY, &[entry.at, node, view, context], &entry.item, entry.lsn, out);
     }
 
-    /// The first member gives a request its position.
+    /// On the first voter, assigns a position to a request.
     fn order(&mut self, from: Proposer, item: Item, out: &mut Vec<Output>) {
         if self.next_view.is_some() || from.view != self.view || !self.is_serving {
-            return; // it is void
+            return; // drop the proposal
         }
         self.append(self.last + 1, from, item, out);
         let Some(entry) = self.log.last() else { return };
         self.peers.keys().for_each(|link| Ring::send_entry(*link, entry, out));
     }
 
-    /// A member has come or is lost, and all that are there begin a new view; if they can decide.
+    /// Starts a new view after a member has joined or was lost, if the connected members are a
+    /// majority.
     fn begin_view(&mut self, out: &mut Vec<Output>) {
         let ready = || self.peers.iter().filter(|(_, peer)| !peer.fetches);
         let voters = ready().filter(|(_, peer)| peer.votes).count() + 1;
@@ -221,7 +222,7 @@ impl Ring {
         }
     }
 
-    /// The first member decides what a majority has on its disks.
+    /// On the first voter, decides the entries that are durable on a majority.
     fn decide(&mut self, out: &mut Vec<Output>) {
         let voters = self.peers.values().filter(|peer| peer.votes);
         let mut acked: Vec<i64> = voters.map(|peer| peer.acked).collect();
@@ -250,7 +251,7 @@ impl Ring {
         self.enter_view(out);
     }
 
-    /// A member has dialled the first one, and says what it has.
+    /// Handles the greeting in which a member reports its last position to the first voter.
     fn hello(&mut self, link: LinkId, node: NodeId, has: i64, votes: bool, out: &mut Vec<Output>) {
         if self.peers.iter().any(|(other, peer)| peer.node == node && *other > link) {
             return out.push(Output::Close { link });
@@ -481,7 +482,8 @@ impl MemberEngine for Ring {
     }
 
     fn is_looking(&self) -> bool {
-        // With a link it catches up, and clients that only read would miss what comes with a state.
+        // A connected member is catching up, and read-only clients would miss the changes in a
+        // state transfer.
         !self.is_serving && self.uplink.is_none()
     }
 

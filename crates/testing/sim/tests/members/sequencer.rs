@@ -1,9 +1,9 @@
-//! A third engine under the whole service: one fixed sequencer, which is not in the product's table
-//! of engines.
+//! A test engine that runs the whole service: one fixed sequencer, which is not in the product's
+//! table of engines.
 //!
-//! It is the engine that also tests the checkers of bare engines (`fixed`), together with what a
-//! member needs beyond the contract of engines. So it shows what a new engine has to bring, and
-//! that no other code has to know it.
+//! It is the engine that also tests the checkers of bare engines (`fixed`), plus what a member
+//! needs beyond the engine contract. It shows what a new engine must provide, and that no other
+//! code needs to know about it.
 
 use crate::fixed::{Flaw, Member};
 use base::{Machine, NodeId, Time, Zxid};
@@ -68,7 +68,7 @@ impl StartEngine for Config {
     }
 }
 
-/// The engine, and the last view and entry that it has given to the service.
+/// The engine, and the last view and entry that it has delivered to the service.
 #[derive(Debug)]
 struct Sequencer {
     member: Member,
