@@ -76,7 +76,7 @@ pub trait StartEngine: fmt::Debug + Send + Sync {
 /// ([`broadcast::Store`]).
 #[allow(missing_debug_implementations)]
 pub struct Beginning<'a> {
-    /// The tree that the member starts on.
+    /// The tree that the member starts with.
     pub tree: &'a Tree,
     /// With a transaction log: the largest epoch that the member promised to follow.
     pub accepted_epoch: i64,
@@ -90,7 +90,7 @@ pub struct Beginning<'a> {
     pub log: Log,
     /// Whether dynamic reconfiguration is enabled; otherwise only the configuration files count.
     pub reconfig_enabled: bool,
-    /// Randomness, for election time-outs for example.
+    /// Randomness, for example for election timeouts.
     pub rng: &'a mut Rng,
     /// The current time.
     pub now: Time,
@@ -137,7 +137,7 @@ pub trait MemberEngine:
         let _ = (now, at, out);
     }
 
-    /// Calls `take` for each entry of the order that a record of its journal holds.
+    /// Calls `take` for each entry that a journal record holds.
     fn each_item(&self, record: &Slot, take: &mut dyn FnMut(Zxid, &[u8])) {
         record.entries().for_each(|(at, item)| take(at, item));
     }
@@ -155,7 +155,7 @@ pub trait MemberEngine:
         let _ = (now, may_go_on, out);
     }
 
-    /// The configuration in force; `None` for a standalone server.
+    /// The configuration in effect; `None` for a standalone server.
     fn configuration(&self) -> Option<&Membership> {
         None
     }
@@ -166,7 +166,8 @@ pub trait MemberEngine:
         None
     }
 
-    /// Whether the engine has changed its members to follow the files since the last call.
+    /// Whether the engine has changed its membership to match the configuration files since the
+    /// last call.
     fn take_followed(&mut self) -> bool {
         false
     }
@@ -182,7 +183,7 @@ pub trait MemberEngine:
         None
     }
 
-    /// The tree was replaced by another member's snapshot or by a restore.
+    /// Notifies the engine that the tree was replaced by another member's snapshot or by a restore.
     fn replaced(&mut self, tree: &Tree) {
         let _ = tree;
     }
@@ -225,8 +226,8 @@ pub trait MemberEngine:
         None
     }
 
-    /// The member that should lead if this leader stops; `None` if it does not lead, or the engine
-    /// cannot hand over.
+    /// The member that should lead if this leader stops; `None` if this member is not the leader,
+    /// or the engine cannot transfer leadership.
     fn successor(&self) -> Option<NodeId> {
         None
     }

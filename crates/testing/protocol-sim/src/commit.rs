@@ -1,12 +1,18 @@
-//! Transactions over several databases in simulated time.
+//! Simulates transactions across several databases.
 //!
-//! The machines of `atomic-commit` run as they are: a coordinator, its participants, and for the
-//! replicated protocol an ensemble of three that decides with the machines of `paxos::synod`.
-//! [`World`] gives them their inputs, and lets processes crash, disks lose what was not synced, and
-//! the network fall apart. [`judge`] looks at all disks after each step.
+//! The state machines of `atomic-commit` run unmodified: a coordinator, its participants and, for
+//! the replicated protocol, an ensemble of three that decides with `paxos::synod`. [`World`] feeds
+//! them their inputs, crashes processes, drops unsynced writes and partitions the network.
+//! [`judge`] checks all disks after each step.
 //!
-//! [`run_fleet`] has the machines of `quorate-tx`: many processes move money between databases that
-//! only vote and obey, and sweep up what the others have left.
+//! [`run_fleet`] runs the state machines of `quorate-tx`: several processes transfer money between
+//! passive databases, which only vote and apply the decision, and sweep up the transactions that
+//! other processes have abandoned.
+//!
+//! # Invariants
+//!
+//! - The simulation never reads the wall clock.
+//! - The seed is the only source of randomness.
 
 mod ensemble;
 mod errands;

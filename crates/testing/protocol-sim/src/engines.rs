@@ -1,13 +1,21 @@
-//! Whole ensembles of bare engines in a simulated world: links, disks, clocks and faults by seed.
+//! Simulates ensembles of bare engines. One seed determines links, disks, clocks and faults.
 //!
-//! There is no keeper and no tree. The state machine is a chain of hashes, so that a step costs
-//! little and every history can be compared with every other. [`Subject`] says how an engine
-//! recovers and what it shows of itself; the rest knows only the contract of `broadcast`.
+//! There is no keeper and no tree. The state machine is a hash chain, so steps are cheap and any
+//! two histories can be compared. [`Subject`] defines how an engine recovers and what state it
+//! exposes; everything else depends only on the contract of `broadcast`.
 //!
-//! A run has three phases. In the first one anything may fail. Then a set of members that is able
-//! to decide is healed, and must decide. At last the clients ask for nothing, and the members may
-//! send little more than heartbeats. The same seed with the same options gives the same run.
-//! [`explore()`] needs no seeds: it tries every order of events in a small ensemble.
+//! A run has three phases. In the first, anything may fail. Then a set of members that can form a
+//! quorum is healed, and must make progress. Finally the clients go idle, and the members may send
+//! little more than heartbeats. [`explore()`] needs no seeds: it tries every order of events in a
+//! small ensemble.
+//!
+//! # Invariants
+//!
+//! - The simulation uses neither the service nor the tree.
+//! - The checker uses no code of any engine.
+//! - The simulation never reads the wall clock.
+//! - The seed is the only source of randomness. The same seed with the same options gives the same
+//!   run.
 
 mod campaign;
 mod change;

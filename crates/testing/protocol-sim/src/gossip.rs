@@ -1,8 +1,14 @@
-//! Many members of `swim` in one process: a simulated network, faults by seed, invariants, and
-//! measurements.
+//! Runs many `swim` members in one process, with a simulated network, seeded faults, invariant
+//! checks and measurements.
 //!
-//! [`Swarm`] is the world, which tests use as well. [`simulate`] lets a seed decide what fails in
-//! it, and [`measure::Measure`] finds out how quick and how costly the defaults are.
+//! [`Swarm`] is the simulated cluster, which tests also use directly. [`simulate`] injects the
+//! faults that a seed draws, and [`measure::Measure`] measures the latency and cost of the default
+//! settings.
+//!
+//! # Invariants
+//!
+//! - The simulation never reads the wall clock.
+//! - The seed is the only source of randomness.
 
 mod chaos;
 pub mod host;

@@ -1,4 +1,4 @@
-//! Transactions with faults, over each protocol.
+//! Tests of transactions with faults, for each commit protocol.
 
 mod scenarios;
 

@@ -1,5 +1,5 @@
-//! Tests of the engines, by fixed seeds and in every schedule, and tests of the checkers
-//! themselves: these must accept a correct engine, and find each flaw of a wrong one.
+//! Tests of the engines, with fixed seeds and in every schedule, and tests of the checkers
+//! themselves, which must accept a correct engine and find each flaw of a broken one.
 
 mod fixed;
 mod history;
@@ -42,8 +42,8 @@ fn fixed_seeds_of_zab_pass() {
     assert!(counts.changes > 30 && counts.wiped_voters > 50 && counts.strangers > 5, "{counts}");
 }
 
-/// A leader begins a reconfiguration just after it was cut off. All members restart at once, or
-/// after it has returned, and it may be elected again.
+/// A leader starts a reconfiguration just after it was partitioned. All members restart, either at
+/// once or after the leader has returned, and it may be elected again.
 #[test]
 fn a_reconfiguration_that_was_never_decided_stays_void() {
     use Fault::{IsolateLeader, MassRestart, Reconfigure};
@@ -68,9 +68,9 @@ fn a_reconfiguration_that_was_never_decided_stays_void() {
     assert!(failed.is_empty(), "seed {}: {:?}", failed[0].seed, failed[0].violation);
 }
 
-/// A member is to cut its log to before its only state, which ends with an entry that was never
-/// decided. It cannot go back so far, so it must fetch a whole state, and keep the old one until
-/// then.
+/// A member must truncate its log to before its only snapshot, which ends with an entry that was
+/// never decided. It cannot roll back that far, so it must fetch a whole state and keep the old one
+/// until then.
 #[test]
 fn a_state_that_cannot_go_back_is_replaced() {
     let report = run_seed::<ZabSubject>(40_320);
@@ -223,8 +223,9 @@ fn fixed_seeds_of_paxos_pass() {
     );
 }
 
-/// Where members reach each other only in part, Paxos goes on with any that reaches a quorum. The
-/// others stand still for some kinds of damage, which `docs/protocols/engines.md` tells operators.
+/// Under partial connectivity, Paxos makes progress with any member that reaches a quorum. The
+/// other engines stall under some kinds of partition, as `docs/protocols/engines.md` explains to
+/// operators.
 #[test]
 fn paxos_goes_on_where_others_stop() {
     for damage in Damage::ALL {

@@ -1,5 +1,4 @@
-//! Whole clusters. The numbers in names are those of the scenarios for gossip: the table in the
-//! tests of `swim` has all of them.
+//! Tests of whole gossip clusters.
 
 mod faults;
 mod joining;
@@ -22,13 +21,14 @@ fn settled(members: usize) -> Swarm {
     swarm
 }
 
-/// How many living members each running one knows, from the fewest to the most.
+/// The minimum and maximum number of live members known to any running member.
 fn living(swarm: &Swarm) -> (usize, usize) {
     let known = || swarm.running().map(|host| swarm.member(host).living());
     (known().min().unwrap_or(0), known().max().unwrap_or(0))
 }
 
-/// Runs until all running members know each other and nobody else. Returns how long that took.
+/// Runs until every running member sees exactly the running members as alive. Returns how long that
+/// took.
 fn agree(swarm: &mut Swarm, within: Duration) -> Duration {
     let (began, count) = (swarm.now, swarm.running().count());
     while living(swarm) != (count, count) {
@@ -39,12 +39,12 @@ fn agree(swarm: &mut Swarm, within: Duration) -> Duration {
     swarm.now.since(began)
 }
 
-/// What a member believes of another.
+/// The state of the member `name` in the view of a host's member.
 fn state(swarm: &Swarm, host: usize, name: &str) -> Option<State> {
     swarm.member(host).member(name).map(|seen| seen.state)
 }
 
-/// How many members have told their hosts that one has failed.
+/// The number of failure events that members have reported to their hosts.
 fn deaths(swarm: &Swarm) -> usize {
     let failed = |what: &Told| matches!(what, Told::Event(Event::Failed(_)));
     swarm.said.iter().filter(|said| failed(&said.what)).count()

@@ -5,22 +5,22 @@ use std::sync::{Mutex, PoisonError};
 
 /// The report of one seed's run.
 pub trait Ran: Send {
-    /// The sum of what many runs have reached.
+    /// The totals of the counters of many runs.
     type Sum: Default + Send;
     /// The seed.
     fn seed(&self) -> u64;
-    /// A hash of all inputs and outputs. Two runs of one seed must have the same.
+    /// A hash of all inputs and outputs. Two runs of one seed must have the same hash.
     fn hash(&self) -> u64;
-    /// Whether the run broke a rule.
+    /// Whether the run violated an invariant.
     fn has_failed(&self) -> bool;
-    /// Adds what the run has reached to the sum.
+    /// Adds the run's counters to the totals.
     fn add_to(&self, sum: &mut Self::Sum);
-    /// The same report, as one that has failed because two runs of the seed differ.
+    /// Marks the report as failed because two runs of the seed differ.
     #[must_use]
     fn differing(self) -> Self;
 }
 
-/// A campaign with more seeds than this reports its progress, each time that as many are done.
+/// A campaign with more seeds than this reports its progress after every this many seeds.
 const PROGRESS: u64 = 5_000;
 
 /// Which seeds to run, and how.
@@ -30,18 +30,20 @@ pub struct Campaign {
     pub from: u64,
     /// The number of seeds.
     pub seeds: u64,
-    /// The number of seeds that run at the same time.
+    /// The number of seeds that run in parallel.
     pub threads: usize,
     /// One seed in this many runs twice, to check that both runs have the same hash.
     pub twice: u64,
-    /// After this many failures no more seeds are begun.
+    /// No more seeds are started after this many failures.
     pub failures_max: usize,
 }
 
 impl Campaign {
-    /// Runs the seeds. Returns what all of them have reached, and the reports of those that failed.
+    /// Runs the seeds. Returns the totals of their counters, and the reports of the seeds that
+    /// failed.
     ///
-    /// A long campaign writes to stderr how far it is, and each seed that fails as soon as it does.
+    /// A long campaign writes its progress to stderr, and reports each failing seed there
+    /// immediately.
     #[must_use]
     pub fn run<R: Ran>(&self, run: impl Fn(u64) -> R + Sync) -> (R::Sum, Vec<R>) {
         let next = AtomicU64::new(self.from);

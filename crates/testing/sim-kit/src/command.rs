@@ -9,7 +9,8 @@ use std::time::Duration;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the variants describe their fields")]
 pub enum Command {
-    /// Injects any fault at a member. `seed` decides the details, such as the sides of a partition.
+    /// Injects any fault into a member. `seed` determines the details, such as the sides of a
+    /// partition.
     Inject { fault: Fault, member: usize, lasts: Duration, seed: u64 },
     /// Blocks links, each given as sender and receiver.
     Block { links: Vec<(usize, usize)>, lasts: Option<Duration> },
@@ -17,7 +18,7 @@ pub enum Command {
     Unblock { links: Vec<(usize, usize)> },
     /// Multiplies the latency of a link by `factor`.
     SlowLink { from: usize, to: usize, factor: u64, lasts: Option<Duration> },
-    /// Sets the speed of a member's clock, in units of [`UNIT`].
+    /// Sets the rate of a member's clock, in units of [`UNIT`].
     ClockRate { member: usize, rate: u64, lasts: Option<Duration> },
     /// Moves a member's clock forward.
     ClockJump { member: usize, ahead: Duration },
@@ -27,7 +28,7 @@ pub enum Command {
     Start { member: usize },
     /// Pauses a member's process.
     Pause { member: usize, lasts: Duration },
-    /// Gives a member one client request, such as a write.
+    /// Sends one client request, such as a write, to a member.
     Request { member: usize },
 }
 

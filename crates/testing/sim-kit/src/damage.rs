@@ -1,25 +1,25 @@
-//! Members that reach each other only in part: the same kinds for the simulator and for real
-//! processes.
+//! Partial connectivity scenarios, shared by the simulator and the tests with real processes.
 //!
 //! Source: Ng, Haridi, Carbone, "Omni-Paxos: breaking the barriers of partial connectivity", 2023.
 
 use crate::partition::pairs;
 use std::time::Duration;
 
-/// Which connections fail. What is sent on them does not arrive, and nobody is told.
+/// Which links fail. Data sent on them is dropped silently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Damage {
-    /// Of five members all reach only one, which does not lead.
+    /// Five members. All can reach only one member, which is not the leader.
     QuorumLoss,
-    /// Of five members the leader is cut off, and the others reach only one, whose log is behind.
+    /// Five members. The leader is isolated, and the others can reach only one member, whose log
+    /// lags.
     Constrained,
-    /// Of three members the leader and another one do not reach each other.
+    /// Three members. The leader and one follower cannot reach each other.
     Chained,
-    /// Of three members the leader hears nobody, and all hear it.
+    /// Three members. The leader can send, but receives nothing.
     Deaf,
-    /// Of three members nobody hears the leader, and it hears all.
+    /// Three members. The leader can receive, but its messages are lost.
     Mute,
-    /// Of three members the leader loses all connections for three seconds in every six.
+    /// Three members. The leader loses all links for three seconds out of every six.
     Flapping,
 }
 
@@ -33,16 +33,17 @@ impl Damage {
         Damage::Mute,
         Damage::Flapping,
     ];
-    /// How long members stay like that. If writes stop for as long, they stop until it is mended.
+    /// How long a scenario lasts. If writes stop for this long, they stop until the network heals.
     pub const LASTS: Duration = Duration::from_secs(30);
-    /// How long connections that flap stay as they are.
+    /// How long flapping links stay up or down.
     pub const FLAP: Duration = Duration::from_secs(3);
-    /// How long the one that is behind hears nothing of the leader before.
+    /// How long the lagging member is partitioned from the leader before the scenario starts.
     pub const LAG: Duration = Duration::from_secs(1);
-    /// Clients write many times a second, so shorter stops show nothing.
+    /// The shortest pause that counts as an outage. Clients write many times a second, so shorter
+    /// pauses are not significant.
     pub const STOP_MIN: Duration = Duration::from_millis(250);
 
-    /// The name for people.
+    /// The display name.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -55,7 +56,7 @@ impl Damage {
         }
     }
 
-    /// How many members there are.
+    /// The number of members in the scenario.
     #[must_use]
     pub const fn members(self) -> usize {
         match self {
@@ -64,8 +65,8 @@ impl Damage {
         }
     }
 
-    /// The directions that fail, as pairs of sender and receiver. `hub` is a member that does not
-    /// lead.
+    /// The links that fail, as pairs of sender and receiver. `hub` is a member that is not the
+    /// leader.
     #[must_use]
     pub fn blocked(self, leader: usize, hub: usize) -> Vec<(usize, usize)> {
         let blocks = |(from, to): &(usize, usize)| {
@@ -81,13 +82,13 @@ impl Damage {
         pairs(self.members()).filter(blocks).collect()
     }
 
-    /// Whether connections fail this long after the beginning.
+    /// Whether the links are down at this time after the start.
     #[must_use]
     pub fn is_on(self, after: Duration) -> bool {
         self != Damage::Flapping || (after.as_millis() / Damage::FLAP.as_millis()).is_multiple_of(2)
     }
 
-    /// A time without writes as text: the median of some runs, or the worst.
+    /// Formats a time without writes, such as the median or the worst of several runs.
     #[must_use]
     pub fn show(stopped: Duration) -> String {
         if stopped + Duration::from_secs(1) >= Damage::LASTS {

@@ -94,7 +94,7 @@ impl Trace {
                 }
                 events.push_back((now, event));
             }
-            // On an error the reader sees that the trace ends early.
+            // Ignore write errors: the reader sees that the trace ends early.
             Sink::Written(to) => drop(writeln!(to, "{}", line(now, &event, self.name))),
         }
     }

@@ -80,7 +80,7 @@ pub enum Fault {
     ProgramPause,
     /// A client that runs recipes is killed and restarted.
     ProgramKill,
-    /// The clock of a client that runs recipes changes its speed.
+    /// The clock of a client that runs recipes changes its rate.
     ProgramClock,
     /// The connection breaks before the server receives the client's next write.
     LostRequest,
@@ -109,7 +109,8 @@ pub enum Fault {
     Swizzle,
     /// A member crashes between two outputs of its engine.
     Boundary,
-    /// A member crashes when a sync begins, or after it and before the engine learns of it.
+    /// A member crashes when a sync starts, or after it completes and before the engine is
+    /// notified.
     SyncBoundary,
     /// A member crashes several times in a row.
     CrashLoop,
@@ -121,23 +122,23 @@ pub enum Fault {
     ReusedAddress,
     /// A voter is wiped after a failover, and then reaches only the old leader.
     WipeAfterFailover,
-    /// An operator asks the leader to hand over to another member.
+    /// An operator asks the leader to transfer leadership to another member.
     TransferLeadership,
     /// A process is paused many times, for less than a second each.
     RepeatedPauses,
-    /// The network drops a share of all packets.
+    /// The network drops a fraction of all packets.
     PacketLoss,
     /// The network reorders and duplicates packets.
     Reordering,
     /// A partition of a random shape.
     AnyPartition,
-    /// A firewall between two members drops datagrams, and lets connections pass.
+    /// A firewall between two members drops UDP but allows TCP.
     DatagramsBlocked,
     /// A member leaves the cluster gracefully.
     Leave,
     /// A member changes its metadata.
     UpdateMetadata,
-    /// A member gossips a message of its application.
+    /// A member gossips an application message.
     Broadcast,
 }
 

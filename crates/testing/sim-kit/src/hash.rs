@@ -1,6 +1,6 @@
-//! A quick hash, which tells runs and histories apart. It does not resist attacks.
+//! A fast, non-cryptographic hash for comparing runs and histories.
 
-/// The hash of bytes.
+/// Hashes a byte string.
 pub fn hash_bytes(bytes: &[u8]) -> u64 {
     bytes.chunks(8).fold(bytes.len() as u64, |hash, chunk| {
         let mut word = [0; 8];

@@ -15,8 +15,10 @@
 //!
 //! # Invariants
 //!
-//! Time and randomness are always arguments, so the same seed gives the same run. Recording a trace
-//! or reading the state does not change a run.
+//! - The kit knows nothing about the protocol that runs on it.
+//! - Time and randomness are always arguments: the kit never reads the wall clock and has no source
+//!   of randomness of its own, so the same seed gives the same run.
+//! - Recording a trace or reading the state does not change a run.
 
 mod campaign;
 pub mod chance;

@@ -1,12 +1,10 @@
-//! Connections between members: streams of bytes that arrive late, in pieces of any size, and that
-//! can be blocked or lost.
+//! Connections between members: byte streams that can be delayed, fragmented, blocked or lost.
 //!
-//! The net owns no clock and no queue. It leaves later events in [`Net::due`], from where the
-//! simulator puts them in its queue. At the time of an event the simulator gives it to
-//! [`Net::take`], which returns what a member learns by it, as [`News`].
+//! The network has no clock and no queue of its own. It leaves future events in [`Net::due`], and
+//! the simulator moves them to its queue. When an event is due, the simulator passes it to
+//! [`Net::take`], which returns the resulting [`News`] for a member.
 //!
-//! Invariant: bytes arrive in the order in which they were sent and without a gap, or the
-//! connection ends.
+//! Invariant: bytes arrive in order and without gaps, or the connection ends.
 
 mod faults;
 mod pipe;
@@ -29,7 +27,7 @@ pub use udp::{DatagramFaults, GROUP};
 pub struct End {
     /// The member on this side.
     pub member: usize,
-    /// The number by which this member's engine knows the connection.
+    /// The id of the connection in this member's engine.
     pub link: LinkId,
     /// Whether this side still has its end open.
     pub alive: bool,
@@ -44,88 +42,86 @@ struct Conn {
     addresses: Addresses,
     /// Whether a member has accepted the connection.
     up: bool,
-    /// When the member that dials gives up, if a block stops the connection.
+    /// When the dial times out if the link is blocked.
     until: Time,
 }
 
-/// What happens later to a connection, which is known by its number. Side 0 has dialled, side 1 has
-/// accepted.
+/// A future event of a connection, which is identified by its number. Side 0 has dialled, side 1
+/// has accepted.
 #[derive(Clone, Copy, Debug)]
 #[allow(missing_docs)] // `conn` is the number of the connection
 pub enum Event {
-    /// The request for a connection arrives.
+    /// The connection request arrives.
     Dialed { conn: u64 },
-    /// One side learns that the connection is up.
+    /// One side is notified that the connection is up.
     Up {
         conn: u64,
-        /// The side that learns it.
+        /// The side that is notified.
         side: usize,
     },
-    /// What one side has sent arrives at the other.
+    /// Data that one side has sent arrives at the other.
     Flow {
         conn: u64,
-        /// The side that has sent it.
+        /// The sending side.
         side: usize,
     },
-    /// A datagram arrives, or a link for datagrams is up.
+    /// A datagram arrives, or a UDP link comes up.
     Udp { number: u64 },
 }
 
-/// Something that a member learns about a connection.
+/// A notification to a member about one of its connections.
 #[derive(Clone, Debug)]
 pub struct News {
-    /// The member that learns it.
+    /// The member that is notified.
     pub member: usize,
-    /// The number by which the member's engine knows the connection.
+    /// The id of the connection in the member's engine.
     pub link: LinkId,
-    /// What has happened to the connection.
+    /// What happened to the connection.
     pub what: What,
 }
 
-/// What has happened to a connection.
+/// What happened to a connection.
 #[derive(Clone, Debug)]
 pub enum What {
-    /// The connection is up, so that this member can send on it.
+    /// The connection is up, and this member can send on it.
     Up {
-        /// The channel for which it was made.
+        /// The channel of the connection.
         channel: Channel,
-        /// Whether the member has accepted the connection; otherwise it has dialled.
+        /// Whether the member accepted the connection rather than dialled it.
         accepted: bool,
         /// The member at the other end.
         peer: usize,
     },
     /// The connection is lost or closed, or was never accepted.
     Down {
-        /// The cause, as text for people.
+        /// The cause, as human-readable text.
         reason: &'static str,
-        /// Whether the member has dialled in vain.
+        /// Whether this is a failed dial by the member.
         dialled: bool,
     },
     /// The next bytes have arrived: several frames, one frame, or a part of one.
     Received(Bytes),
 }
 
-/// How the net treats all connections.
+/// The settings that apply to all connections.
 #[derive(Clone, Copy, Debug)]
 pub struct Manners {
-    /// Mean time from one member to another.
+    /// The mean one-way latency between members.
     pub latency: Duration,
-    /// About how long it takes a member to notice that a connection is lost.
+    /// Roughly how long a member takes to detect a lost connection.
     pub patience: Duration,
-    /// How often a member reads only a part of what has arrived, in percent.
+    /// The percentage of reads that return only part of the data that has arrived.
     pub cuts: u64,
 }
 
-/// All connections, the members that listen at each address, and the directions that are blocked or
-/// slow.
+/// All connections, the listeners at each address, and the links that are blocked or slow.
 #[derive(Clone, Debug)]
 pub struct Net {
     members: usize,
     manners: Manners,
-    /// The number of blocks on each direction, by the index that `pair` gives. The direction
-    /// is free at 0.
+    /// The number of blocks on each direction, indexed by `pair`. A direction with 0 is open.
     blocked: Vec<u16>,
-    /// By what factor each direction is slower than usual, by the index that `pair` gives.
+    /// The latency multiplier of each direction, indexed by `pair`.
     slow: Vec<u64>,
     listening: BTreeMap<String, (usize, Channel)>,
     conns: BTreeMap<u64, Conn>,
@@ -136,21 +132,21 @@ pub struct Net {
     links: Vec<BTreeMap<LinkId, (u64, usize)>>,
     /// For each member, the members at the other ends of its connections.
     pub peers: Vec<BTreeMap<LinkId, usize>>,
-    /// Events that the simulator must give to [`Net::take`], and after how long.
+    /// Events that the simulator must pass to [`Net::take`], each with its delay.
     pub due: Vec<(Duration, Event)>,
-    /// The number of times that any member has dialled.
+    /// The total number of dials by all members.
     pub dials: u64,
     udp: Udp,
-    /// What happens to datagrams.
+    /// The fault rates of datagrams.
     pub datagram_faults: DatagramFaults,
-    /// The number of datagrams that were carried.
+    /// The number of datagrams carried.
     pub datagrams: u64,
     messages: u64,
     log: Vec<crate::Event>,
 }
 
 impl Net {
-    /// A net without connections, on which nothing is blocked or slow.
+    /// Creates a network without connections, in which no link is blocked or slow.
     #[must_use]
     pub fn new(members: usize, manners: Manners) -> Net {
         let squared = members * members;
@@ -184,7 +180,7 @@ impl Net {
         self.blocked[self.pair(from, to)] > 0
     }
 
-    /// The member whose process must run for this event to have an effect, if there is one.
+    /// The member, if any, whose process must be running for this event to take effect.
     #[must_use]
     pub fn target(&self, event: &Event) -> Option<usize> {
         let (conn, side) = match *event {
@@ -196,7 +192,8 @@ impl Net {
         Some(self.conns.get(&conn)?.ends[side].member)
     }
 
-    /// Takes an event of [`Net::due`] whose time has come. Returns what a member learns by it.
+    /// Handles an event from [`Net::due`] that is now due. Returns the resulting notification for a
+    /// member, if any.
     pub fn take(&mut self, now: Time, event: Event, rng: &mut Rng) -> Option<News> {
         match event {
             Event::Dialed { conn } => self.dialed(now, conn, rng),
@@ -206,8 +203,7 @@ impl Net {
         }
     }
 
-    /// Lets a member accept connections at these addresses, and no longer at earlier ones of the
-    /// channel.
+    /// Makes a member listen at these addresses, replacing its earlier addresses for the channel.
     pub fn listen(&mut self, member: usize, channel: Channel, addresses: &Addresses) {
         self.unlisten(member, Some(channel));
         if channel.carries_datagrams() {
@@ -218,7 +214,7 @@ impl Net {
         }
     }
 
-    /// Lets a member accept no more connections on this channel, or on any channel if it is `None`.
+    /// Stops a member's listener on this channel, or on all channels if it is `None`.
     pub fn unlisten(&mut self, member: usize, channel: Option<Channel>) {
         if channel.is_none_or(Channel::carries_datagrams) {
             self.udp.unlisten(member);
@@ -228,7 +224,7 @@ impl Net {
         });
     }
 
-    /// Lets a member dial the first of these addresses at which another member listens.
+    /// Dials, for a member, the first of these addresses at which another member listens.
     pub fn dial(
         &mut self,
         now: Time,
@@ -255,7 +251,7 @@ impl Net {
         self.due.push((delay, Event::Dialed { conn: id }));
     }
 
-    /// The request for a connection arrives, and is accepted or refused, or a block stops it.
+    /// Handles the arrival of a connection request, which is accepted, refused or blocked.
     fn dialed(&mut self, now: Time, id: u64, rng: &mut Rng) -> Option<News> {
         let conn = self.conns.get(&id)?;
         let (from, until) = (conn.ends[0].member, conn.until);
@@ -315,7 +311,7 @@ impl Net {
         around(rng, self.manners.latency) * factor as u32
     }
 
-    /// Sends bytes from a member on a connection. They are lost if the connection is gone.
+    /// Sends bytes from a member on a connection. They are dropped if the connection is closed.
     pub fn send(
         &mut self,
         now: Time,
@@ -329,7 +325,7 @@ impl Net {
         self.push(now, (id, side), Packet::Bytes(bytes), Duration::ZERO, rng);
     }
 
-    /// Puts a packet into the pipe of one side, to arrive after the usual latency and `later`.
+    /// Puts a packet into the pipe of one side, to arrive after the usual latency plus `later`.
     fn push(
         &mut self,
         now: Time,
@@ -352,7 +348,7 @@ impl Net {
         }
     }
 
-    /// Closes a member's end of a connection. What it sent before still arrives.
+    /// Closes a member's end of a connection. Data that it has already sent still arrives.
     pub fn finish(&mut self, now: Time, member: usize, link: LinkId, rng: &mut Rng) {
         let Some((id, side)) = self.links[member].remove(&link) else {
             return self.udp.close(member, link);
@@ -369,7 +365,7 @@ impl Net {
         self.forget(id);
     }
 
-    /// Ends all connections of a member whose process has ended.
+    /// Drops all connections of a member whose process has ended.
     pub fn abandon_all(&mut self, now: Time, member: usize, rng: &mut Rng) {
         self.unlisten(member, None);
         self.peers[member].clear();
@@ -378,8 +374,8 @@ impl Net {
         }
     }
 
-    /// Ends one side of a connection without closing it. The other side learns of that soon, or
-    /// late.
+    /// Drops one side of a connection without closing it. The other side detects that promptly or
+    /// after a long delay.
     fn abandon(&mut self, now: Time, id: u64, side: usize, rng: &mut Rng) {
         let Manners { patience, latency, .. } = self.manners;
         let lost = rng.one_in(2);
@@ -406,7 +402,8 @@ impl Net {
         }
     }
 
-    /// One side reads what has arrived, or a part of it, unless the direction is blocked.
+    /// Delivers all or part of the data that has arrived at one side, unless the direction is
+    /// blocked.
     fn flow(&mut self, now: Time, id: u64, side: usize, rng: &mut Rng) -> Option<News> {
         let cut = self.manners.cuts > 0 && rng.percent(self.manners.cuts);
         let conn = self.conns.get_mut(&id)?;
@@ -417,7 +414,7 @@ impl Net {
             return None;
         }
         if self.blocks(from, to.member) {
-            return None; // the data waits until the direction is free
+            return None; // the data waits until the block is removed
         }
         let conn = self.conns.get_mut(&id).expect("the connection was found above");
         let packet = conn.pipes[side].take(now, cut, rng, &mut self.log);
@@ -432,7 +429,7 @@ impl Net {
         Some(News { member: to.member, link: to.link, what })
     }
 
-    /// Forgets a connection at the side that has learned that it is gone.
+    /// Removes a connection from the side that has detected its end.
     fn lose(&mut self, id: u64, side: usize) {
         let conn = self.conns.get_mut(&id).expect("the caller has found the connection");
         conn.ends[side].alive = false;
@@ -449,8 +446,7 @@ impl Net {
         }
     }
 
-    /// The messages on connections and the datagrams that have not arrived. `describe` gives the
-    /// summary of a whole message.
+    /// The messages and datagrams in flight. `describe` summarizes a whole message.
     pub fn in_flight(&self, describe: &dyn Fn(Channel, &Bytes) -> String) -> Vec<InFlight> {
         let mut all = self.udp.in_flight();
         for conn in self.conns.values() {
@@ -474,14 +470,14 @@ impl Net {
         self.log.drain(..).for_each(|event| trace.record(now, || event));
     }
 
-    /// Numbers a message that is being sent.
+    /// Assigns an id to a message that is being sent.
     fn sent(&mut self, from: usize, to: usize) -> u64 {
         self.messages += 1;
         self.log.push(crate::Event::Sent { id: self.messages, from, to });
         self.messages
     }
 
-    /// Plans the arrival of all data that has waited behind a block.
+    /// Schedules the arrival of all data that was held up by a block.
     pub fn reflow_all(&mut self, now: Time) {
         let ids: Vec<u64> = self.conns.keys().copied().collect();
         for id in ids {

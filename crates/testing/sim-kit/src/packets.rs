@@ -5,23 +5,23 @@ use base::Rng;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// How the network behaves now.
+/// The current behavior of the network.
 #[derive(Clone, Debug)]
 pub struct PacketNet {
-    /// The shortest way of a datagram.
+    /// The minimum latency of a datagram.
     pub delay: Duration,
-    /// Up to so much comes on top, for each datagram anew. More than the time between two datagrams
-    /// lets them overtake each other.
+    /// The maximum additional latency, drawn for each datagram. Datagrams can be reordered if it
+    /// exceeds the time between them.
     pub jitter: Duration,
-    /// So many datagrams of 1,000 are lost.
+    /// The number of datagrams lost per 1,000.
     pub loss: u64,
-    /// So many of 1,000 arrive twice.
+    /// The number of datagrams duplicated per 1,000.
     pub doubled: u64,
-    /// The directions between two members on which nothing arrives.
+    /// The blocked links, as pairs of sender and receiver.
     pub blocked: BTreeSet<(usize, usize)>,
-    /// The same, for datagrams alone: some firewalls are like that.
+    /// The links on which only datagrams are blocked, as some firewalls do.
     pub datagrams_blocked: BTreeSet<(usize, usize)>,
-    /// Which part of a divided network each member is in. Empty if all are in one.
+    /// The side of the partition that each member is on. Empty if there is no partition.
     pub parts: Vec<u8>,
 }
 
@@ -39,11 +39,11 @@ impl Default for PacketNet {
     }
 }
 
-/// After this time a lost packet of a connection is sent again, once it is open.
+/// The retransmission timeout of an established connection.
 const AGAIN: Duration = Duration::from_millis(200);
-/// After this time the first packet of a connection is.
+/// The retransmission timeout of a connection's first packet.
 const DIAL_AGAIN: Duration = Duration::from_secs(1);
-/// More packets than this are not lost in a row: the asker has given up by then.
+/// The maximum number of consecutive losses of a packet. The requester has timed out by then.
 const LOST_MAX: u32 = 8;
 
 impl PacketNet {
@@ -64,7 +64,7 @@ impl PacketNet {
         rng.below(1000) < self.loss
     }
 
-    /// Whether anything gets from one member to another.
+    /// Whether the link from one member to another is open.
     #[must_use]
     pub fn is_open(&self, from: usize, to: usize) -> bool {
         let part = |member: usize| self.parts.get(member).copied().unwrap_or(0);
@@ -75,7 +75,7 @@ impl PacketNet {
         self.delay + Duration::from_nanos(rng.between(0, self.jitter.as_nanos() as u64))
     }
 
-    /// When a datagram arrives: never, once or twice.
+    /// Draws the delay of each copy of a datagram that arrives: none, one or two.
     pub fn datagram(
         &self,
         from: usize,
@@ -89,11 +89,11 @@ impl PacketNet {
         first.into_iter().chain(again)
     }
 
-    /// How long a packet of a connection takes. Lost ones are sent again.
+    /// Draws the latency of a packet on a connection, including retransmissions.
     pub fn packet(&self, is_dialling: bool, rng: &mut Rng) -> Duration {
         let pause = if is_dialling { DIAL_AGAIN } else { AGAIN };
         let lost = (0..LOST_MAX).take_while(|_| self.loses(rng)).count() as u32;
-        // Each attempt waits twice as long as the one before.
+        // The timeout doubles with each attempt.
         self.takes(rng) + pause * ((1 << lost) - 1)
     }
 }

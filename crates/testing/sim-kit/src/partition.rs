@@ -9,21 +9,21 @@ pub enum Cut {
     Isolate,
     /// The primary is isolated.
     Primary,
-    /// The members are in two groups, by chance, and neither reaches the other.
+    /// The members are split into two random groups that cannot reach each other.
     Halves,
-    /// The same, except that one member reaches both groups.
+    /// As `Halves`, except that one member reaches both groups.
     Bridge,
     /// Each member reaches only its two neighbours in a ring, so that majorities overlap.
     Ring,
-    /// One member can send and not receive, or receive and not send.
+    /// One member can send but not receive, or receive but not send.
     OneWay,
     /// One direction between two members is blocked.
     OneLink,
 }
 
 impl Cut {
-    /// The directions that the partition blocks among `count` members. Shapes that concern one
-    /// member take `member`, or `primary`.
+    /// The directions that the partition blocks among `count` members. Shapes that single out one
+    /// member use `member` or `primary`.
     pub fn pairs(
         self,
         count: usize,
@@ -51,7 +51,7 @@ impl Cut {
     }
 }
 
-/// Every direction between two members.
+/// All ordered pairs of distinct members.
 pub fn pairs(count: usize) -> impl Iterator<Item = (usize, usize)> {
     (0..count)
         .flat_map(move |from| (0..count).map(move |to| (from, to)))

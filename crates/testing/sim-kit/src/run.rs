@@ -1,5 +1,5 @@
-//! One seeded run: what it is asked to do, its report, and the search for the fewest faults with
-//! which it fails.
+//! One seeded run: its input, its report, and the search for a minimal set of faults with which it
+//! fails.
 
 use crate::strikes::Strike;
 use crate::{Fault, Ran, Trace, Violation};
@@ -61,8 +61,8 @@ impl Run {
     }
 }
 
-/// How often things happened in one run, or in many. A run without a violation proves little unless
-/// it reached the rare cases.
+/// Coverage counters of one run, or the totals of many. A run without a violation proves little
+/// unless it reached the rare cases.
 pub trait Counts: Default + Send + fmt::Display {
     /// Adds the counts of another run.
     fn add(&mut self, other: &Self);
@@ -83,11 +83,11 @@ pub struct Report<C> {
     pub parameters: String,
     /// The simulated time at which the run ended.
     pub at: Time,
-    /// A hash of the run. Two runs of one seed must have the same.
+    /// A hash of the run. Two runs of one seed must have the same hash.
     pub hash: u64,
-    /// The invariant that was broken.
+    /// The invariant that was violated, if any.
     pub violation: Option<Violation>,
-    /// What the run reached.
+    /// The run's coverage counters.
     pub counts: C,
     /// The number, time and kind of each fault that was admitted.
     pub faults: Vec<(usize, Time, Fault)>,
@@ -143,7 +143,8 @@ impl<C: Counts> Ran for Report<C> {
     }
 }
 
-/// Returns the numbers of the fewest faults with which a failed run still breaks the same rule.
+/// Returns the numbers of a minimal set of faults with which a failed run still violates the same
+/// invariant.
 pub fn minimize<C>(failed: &Report<C>, simulate: &dyn Fn(Run) -> Report<C>) -> Vec<usize> {
     let rule = |report: &Report<C>| report.violation.as_ref().map(|violation| violation.rule);
     let numbers = failed.faults.iter().map(|(number, ..)| *number).collect();
@@ -185,5 +186,5 @@ fn shrink(mut strikes: Vec<usize>, fails: &mut dyn FnMut(&[usize]) -> bool) -> V
     strikes
 }
 
-/// The most runs after which the search ends, since each may take seconds.
+/// The maximum number of runs in the search, since each may take seconds.
 const RUNS_MAX: u32 = 400;

@@ -139,7 +139,7 @@ impl Process {
 /// A message between two members that has not arrived yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InFlight {
-    /// The number that [`Event::Sent`] and [`Event::Delivered`] have for it.
+    /// The message's id in [`Event::Sent`] and [`Event::Delivered`].
     pub id: u64,
     /// The sender.
     pub from: usize,

@@ -1,5 +1,5 @@
-//! Planned faults: a seed decides which one comes when. Each has a seed of its own for its details,
-//! so that it stays the same if others are left out.
+//! Planned faults: a seed determines which fault happens when. Each fault has its own seed for its
+//! details, so that it stays the same when others are left out.
 
 use crate::Fault;
 use crate::chance::log_uniform;
@@ -16,8 +16,8 @@ pub struct Strike {
     pub seed: u64,
 }
 
-/// Plans the faults of a run that takes `duration`. Each kind exists in half of all runs, and then
-/// comes again after 1.5 to 40 `unit`s on average. Both are in nanoseconds.
+/// Plans the faults of a run of length `duration`. Each kind is enabled in half of all runs, and
+/// then recurs at a mean interval of 1.5 to 40 times `unit`. Both arguments are in nanoseconds.
 pub fn draw(rng: &mut Rng, all: &[Fault], unit: u64, duration: u64) -> Vec<Strike> {
     let faults: Vec<Fault> = all.iter().copied().filter(|_| rng.percent(50)).collect();
     let mut strikes = Vec::new();

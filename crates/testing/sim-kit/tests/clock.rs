@@ -1,4 +1,4 @@
-//! Tests that a clock converts its own time and the world's into each other without a gap.
+//! Tests that the conversions between a clock's local time and simulated time are consistent.
 
 use base::Time;
 use sim_kit::clock::{Clock, UNIT};

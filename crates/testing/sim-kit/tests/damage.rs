@@ -1,4 +1,4 @@
-//! Each kind of damage leaves one member that reaches a quorum.
+//! Tests that each partial connectivity scenario leaves a member that reaches a quorum.
 
 use sim_kit::damage::Damage;
 

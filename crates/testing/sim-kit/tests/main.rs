@@ -1,4 +1,4 @@
-//! Tests of the parts that both simulators share.
+//! Tests of the parts that the simulators share.
 
 mod clock;
 mod damage;

@@ -1,9 +1,9 @@
-//! Tests that the search for the fewest faults finds them.
+//! Tests that minimization finds the faults that are needed.
 
 use base::Time;
 use sim_kit::{Fault, Run, Violation, minimize};
 
-/// Minimizes a run of 40 faults, which breaks the rule that `rule` gives for the admitted ones.
+/// Minimizes a run of 40 faults. `rule` returns the invariant that the admitted faults violate.
 fn smallest(rule: fn(&[usize]) -> Option<&'static str>) -> Vec<usize> {
     let simulate = |mut run: Run| {
         let left: Vec<usize> = (0..40).filter(|_| run.admits(Time::ZERO, Fault::Kill)).collect();

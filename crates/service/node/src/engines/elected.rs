@@ -39,7 +39,8 @@ pub(super) trait Led: Machine<Input = Input, Output = Output> + fmt::Debug + Sen
         let _ = (now, at, out);
     }
 
-    /// Whether exactly these members decide. Only for engines that follow [`Led::reconfigure`].
+    /// Whether exactly these members are in effect. Only for engines that implement
+    /// [`Led::reconfigure`].
     fn has_members(&self, named: &Configuration) -> bool {
         let _ = named;
         true
@@ -63,16 +64,16 @@ pub(super) trait Led: Machine<Input = Input, Output = Output> + fmt::Debug + Sen
     /// The member's current status. It copies the configuration.
     fn standing(&self) -> Standing;
 
-    /// The leader, if the member knows one; itself if it leads.
+    /// The leader, if the member knows one. This may be the member itself.
     fn leader(&self) -> Option<NodeId>;
 
-    /// The last zxid that it knows to be decided.
+    /// The last zxid that the member knows to be decided.
     fn committed_at(&self) -> Zxid;
 
     /// The follower on this connection, and the last zxid of this leader's log that it has.
     fn learner(&self, link: LinkId) -> Option<(NodeId, Zxid)>;
 
-    /// The members by which the engine counts quorums.
+    /// The configuration that the engine uses for quorums.
     fn members_in_force(&self) -> &Configuration;
 
     /// As [`MemberEngine::relations`].
@@ -81,13 +82,13 @@ pub(super) trait Led: Machine<Input = Input, Output = Output> + fmt::Debug + Sen
     /// Sets the content of the configuration file.
     fn set_profile(&mut self, profile: Profile, out: &mut Vec<Output>);
 
-    /// Whether members can be changed now.
+    /// Whether a reconfiguration is possible now.
     fn may_reconfigure(&self) -> bool;
 
     /// Uses the addresses in the log from now on, instead of those in the file.
     fn follow_addresses_of_log(&mut self);
 
-    /// Calls `take` for each transaction that a record of its journal holds.
+    /// Calls `take` for each transaction that a journal record holds.
     fn each_item(record: &Slot, take: &mut dyn FnMut(Zxid, &[u8])) {
         record.entries().for_each(|(at, item)| take(at, item));
     }
@@ -99,7 +100,7 @@ pub(super) struct Standing {
     pub(super) activity: Activity,
     /// Whether its service may serve clients.
     pub(super) serving: bool,
-    /// The members that decide, as the log names them.
+    /// The configuration in effect according to the log.
     pub(super) configuration: Configuration,
     /// On a leader: each other member's progress, and whether it is in sync.
     pub(super) followers: BTreeMap<NodeId, (u64, bool)>,
@@ -109,7 +110,7 @@ pub(super) struct Standing {
 pub(super) enum Activity {
     Leads,
     Follows,
-    /// It stands for election.
+    /// The member is a candidate in an election.
     Stands,
     Silent,
 }
@@ -121,12 +122,14 @@ pub(super) struct Elected<E> {
     me: NodeId,
     /// The members of the configuration file.
     initial: Membership,
-    /// Whether members are changed only by their files. Then addresses from the log never count.
+    /// Whether the membership changes only through the configuration files. Addresses from the log
+    /// are then never used.
     is_static: bool,
     committed: Membership,
     /// A membership that was delivered, until [`MemberEngine::take_changed`] returns it.
     changed: Option<Membership>,
-    /// Whether the engine has followed the files since the last [`MemberEngine::take_followed`].
+    /// Whether the engine has changed its membership to match the files since the last
+    /// [`MemberEngine::take_followed`].
     has_followed: bool,
 }
 
@@ -150,7 +153,7 @@ impl<E: Led> Elected<E> {
         let shown = shown(tree);
         let later = shown.as_ref().filter(|shown| !is_static && is_later(shown, &initial));
         let later = later.map(Membership::version);
-        let file = addresses_of(&configuration(&initial).unwrap_or_default()); // it was checked
+        let file = addresses_of(&configuration(&initial).unwrap_or_default()); // already validated
         let addresses = if later.is_none() { file.clone() } else { BTreeMap::new() };
         let before = out.len();
         let engine = recover(log, addresses, rng.fork(), now, out)?;
@@ -267,7 +270,7 @@ impl<E: Led> MemberEngine for Elected<E> {
     fn set_file(&mut self, members: &Membership, settings: Vec<String>, out: &mut Vec<Output>) {
         let listed = configuration(members).ok().filter(|_| self.is_static);
         if listed.is_some() {
-            self.initial = members.clone(); // with a server that joins
+            self.initial = members.clone(); // may list a new server
         }
         self.engine.set_profile(Profile { settings, members: listed }, out);
     }
@@ -412,7 +415,7 @@ pub(super) fn addresses(server: &Server) -> Addresses {
     server.addresses().iter().map(|address| address.quorum().to_string()).collect()
 }
 
-/// The members that an entry names, if it changes them.
+/// The new configuration, if the entry is a reconfiguration.
 pub(super) fn named(item: &[u8]) -> Option<Configuration> {
     // The leader that proposed it has checked that it is a valid configuration.
     configuration(&Membership::of_entry(item, true)?).ok()

@@ -1,17 +1,18 @@
-//! Finds the membership that a member shows: from its tree, its file and its engine's log.
+//! Derives the membership that a member reports from its tree, its configuration file and its
+//! engine's log.
 
 use base::NodeId;
 use replication::Configuration;
 use wire::quorum::{Membership, PeerType};
 
-/// Whether an entry has brought a later membership than the file has. The member may have been down
-/// when the others changed.
+/// Whether an entry has set a newer membership than the file has. The member may have been down
+/// during the reconfiguration.
 pub(super) fn is_later(shown: &Membership, file: &Membership) -> bool {
     shown.version() > file.version()
 }
 
-/// The membership in force: the one that the tree shows, with the file's addresses if those apply
-/// and the file lists the same members.
+/// The membership in effect: the one in the tree, with the file's addresses if those apply and the
+/// file lists the same members.
 pub(super) fn committed(
     shown: Option<Membership>,
     file: &Membership,

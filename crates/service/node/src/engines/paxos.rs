@@ -10,7 +10,7 @@ use paxos::{Config, Paxos, Role};
 use replication::{Configuration, ConfigurationError, Profile, Relations};
 use wire::quorum::{Membership, Server};
 
-/// The configuration of a member over Paxos.
+/// The configuration of a Paxos member.
 #[derive(Clone, Debug)]
 pub struct PaxosConfig {
     /// The configuration of the engine.

@@ -9,7 +9,7 @@ use raft::{Config, ConfigurationError, Raft, Role};
 use replication::{Configuration, Profile, Relations};
 use wire::quorum::{Membership, Server};
 
-/// The configuration of a member over Raft.
+/// The configuration of a Raft member.
 #[derive(Clone, Debug)]
 pub struct RaftConfig {
     /// The configuration of the engine.

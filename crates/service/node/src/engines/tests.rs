@@ -1,4 +1,4 @@
-//! A member over an engine that orders requests, in which every member proposes.
+//! Tests of a member whose engine orders requests, so that every member proposes.
 
 use super::{Beginning, EngineConfig, MemberEngine, StartEngine, shown};
 use crate::{CheckpointConfig, Config, Input, Member, OneThread, Output, RecoverError, Start};
@@ -13,7 +13,7 @@ use wire::quorum::Membership;
 /// A tree without connections.
 type Quiet = OneThread<NoClients>;
 
-/// The position of a change of the members, and the voters from then on.
+/// The position of a reconfiguration, and the new voters.
 type Told = (Zxid, Vec<i64>);
 
 /// A single-member engine that starts a new view on each timer expiry, and orders a proposal only
@@ -43,7 +43,7 @@ impl Machine for Ring {
         match input {
             broadcast::Input::Proposed(mut proposals) => self.waiting.append(&mut proposals),
             broadcast::Input::TimerExpired => {
-                // It orders the first one, and the view voids the others.
+                // Order the first proposal; the new view drops the others.
                 let mut waiting = std::mem::take(&mut self.waiting).into_iter();
                 if let Some(Proposal { context, item, .. }) = waiting.next() {
                     self.last = self.last.next();
@@ -123,7 +123,7 @@ fn origin(slot: u32, session: SessionId, ids: &Ids) -> Origin<'_> {
     Origin { connection: connection(slot), session, xid: 1, ids, arrived: Time::ZERO }
 }
 
-/// The engine takes one request, and its record becomes durable.
+/// Makes the engine order one request, and makes its record durable.
 fn pass(member: &mut Member<Quiet>, lsn: u64, out: &mut Vec<Output>) {
     let wall = WallTime(0);
     member.handle(Time::ZERO, Input::TimerExpired { wall }, out);

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use totem::replica::{Config, EPOCH, HISTORY, RING, Replica, Role};
 use wire::quorum::{Membership, Server};
 
-/// The configuration of a member over Totem.
+/// The configuration of a Totem member.
 #[derive(Clone, Debug)]
 pub struct TotemConfig {
     /// The configuration of the engine.
@@ -105,7 +105,7 @@ impl Led for Replica {
         None
     }
 
-    /// The service checks a change when it is delivered.
+    /// Always true: the service validates a reconfiguration when it is delivered.
     fn may_reconfigure(&self) -> bool {
         true
     }

@@ -1,4 +1,4 @@
-//! The ensemble that keeps the outcome: three members that decide one value.
+//! The ensemble that stores the outcome: three members that decide one value.
 
 use atomic_commit::Outcome;
 use base::{Lsn, Machine, NodeId, Rng, Time};
@@ -8,19 +8,19 @@ use sim_kit::disk::RecordDisk;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// One member.
+/// One member of the ensemble.
 #[derive(Debug)]
 pub(crate) struct Keeper {
     id: NodeId,
     synod: Synod,
     disk: RecordDisk<Record, (NodeId, Message)>,
-    /// Who waits for the outcome.
+    /// The processes that are waiting for the outcome.
     askers: BTreeSet<NodeId>,
-    /// Counts the starts.
+    /// The number of restarts.
     life: u32,
 }
 
-/// What it wants of the world.
+/// An effect that a member asks the simulator to perform.
 #[derive(Debug)]
 pub(crate) enum Wants {
     Send(NodeId, Message),
@@ -37,7 +37,7 @@ impl Keeper {
         Keeper { id, synod: synod(id, Record::FIRST, rng), disk, askers: BTreeSet::new(), life: 0 }
     }
 
-    /// The process dies, and starts again at some time.
+    /// Restarts the member after a crash.
     pub(crate) fn restart(&mut self, rng: &mut Rng) {
         let own = rng.fork();
         self.disk.crash_randomly(rng);
@@ -54,7 +54,7 @@ impl Keeper {
         self.synod.deadline()
     }
 
-    /// Somebody wants this outcome, or to know the other one.
+    /// Proposes `outcome` on behalf of `from`, which is notified of the outcome that is chosen.
     pub(crate) fn propose(&mut self, now: Time, from: NodeId, outcome: Outcome) -> Vec<Wants> {
         self.askers.insert(from);
         self.give(now, Input::Proposed(encode(outcome)))

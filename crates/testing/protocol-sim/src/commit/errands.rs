@@ -1,4 +1,5 @@
-//! Seeds for a [`Fleet`]: many transactions while anything may fail, and then a time without faults.
+//! Seeded runs of a [`Fleet`]: many transactions while anything may fail, then a phase without
+//! faults.
 
 use crate::commit::fleet::Fleet;
 use crate::commit::seeds::{Reached, Report};
@@ -7,7 +8,7 @@ use base::Rng;
 use sim_kit::{Fault, Run};
 use std::time::Duration;
 
-/// Runs processes that move money between databases, with random faults.
+/// Runs processes that transfer money between databases, with random faults.
 #[must_use]
 pub fn run_fleet(mut run: Run) -> Report {
     let mut rng = Rng::new(run.seed);
@@ -19,13 +20,13 @@ pub fn run_fleet(mut run: Run) -> Report {
     fleet.loss = rng.below(4) * 30;
     let mut reached = Reached::default();
     for _ in 0..rng.between(10, 60) {
-        // Most of what matters happens within some milliseconds.
+        // Most interesting races happen within a few milliseconds.
         let pause = if rng.one_in(4) { 300_000 } else { 10_000 };
         fleet.run(Duration::from_micros(rng.below(pause)));
         act(&mut fleet, &mut rng, &mut reached, &mut run);
     }
     fleet.loss = 0;
-    // Enough for all pauses, sessions and late requests to end.
+    // Long enough for all pauses, sessions and delayed requests to end.
     fleet.run(CALM);
     for _ in 0..SWEEPS {
         (0..processes).for_each(|at| fleet.sweep(at));
@@ -74,8 +75,8 @@ fn act(fleet: &mut Fleet, rng: &mut Rng, reached: &mut Reached, run: &mut Run) {
     }
 }
 
-/// Longer than any pause, session and time-out.
+/// Longer than any pause, session or timeout.
 const CALM: Duration = Duration::from_secs(10);
-/// The first one may meet requests that are still under way, the second one deletes what the first has
-/// finished.
+/// The number of final sweeps. The first may race with requests still in flight; the next deletes
+/// what the previous one finished.
 const SWEEPS: usize = 3;

@@ -1,6 +1,6 @@
-//! Processes that move money between databases, as applications do: with production's `Manager` and
-//! its sweeps. They crash, are paused and lose their sessions; databases crash; answers are lost, and
-//! requests arrive late.
+//! Application processes that transfer money between databases, using the production `Manager` and
+//! its sweeps. Processes crash, pause and lose their sessions; databases crash; responses are lost,
+//! and requests arrive late.
 
 use crate::commit::shop::{Command, Database, Ledger, Place, Work};
 use atomic_commit::Outcome;
@@ -13,16 +13,16 @@ use sim_kit::{Queue, Trace};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// The world of one seed.
+/// The state of one run.
 pub(crate) struct Fleet {
     pub(crate) now: Time,
     pub(crate) rng: Rng,
     pub(crate) trace: Trace,
     pub(crate) hash: u64,
     pub(crate) breach: Option<Violation>,
-    /// So many requests of 1,000 are lost, or their answers.
+    /// The number of requests per 1,000 that are lost or whose response is lost.
     pub(crate) loss: u64,
-    /// The longest way of a message, in microseconds.
+    /// The maximum message latency, in microseconds.
     pub(crate) slowest: u64,
     pub(crate) answers: BTreeMap<Id, Answer>,
     databases: Vec<Database>,
@@ -33,17 +33,17 @@ pub(crate) struct Fleet {
 
 #[derive(Debug, Default)]
 struct Process {
-    /// Counts its lives: what is for an earlier one is dropped.
+    /// The number of restarts. Events for an earlier incarnation are dropped.
     life: u32,
     epoch: u64,
     mine: BTreeSet<u64>,
     number: u64,
     running: BTreeMap<Id, Running>,
-    /// It does nothing until then.
+    /// The process is paused until this time.
     paused_until: Time,
-    /// A sweep is under way.
+    /// Whether a sweep is in progress.
     sweeps: bool,
-    /// What the last sweep did not know.
+    /// The transactions that the last sweep did not recognize.
     strangers: BTreeSet<Id>,
 }
 
@@ -60,13 +60,13 @@ enum Event {
     Tell { by: usize, life: u32, id: Id, branch: Branch, place: Place, command: Command },
     /// A request arrives at the ensemble.
     Ask { by: usize, life: u32, id: Id, order: Order, branches: Vec<(Branch, Place)> },
-    /// A process hears something.
+    /// A process receives a response.
     Heard { by: usize, life: u32, id: Id, fact: Fact },
-    /// A process has looked at the ensemble, and goes on to the databases.
+    /// A sweeping process has read the ensemble's records, and queries the databases next.
     Viewed { by: usize, life: u32, view: View<Place> },
-    /// It has listed what is prepared there, too.
+    /// A sweeping process has also listed the prepared branches in the databases.
     Listed { by: usize, life: u32, view: View<Place>, listed: Listed<Place> },
-    /// The ensemble has not heard a process for too long.
+    /// The ensemble expires the session of a silent process.
     Expires { epoch: u64 },
 }
 
@@ -102,7 +102,7 @@ impl Fleet {
         self.say(|| format!("process {at} has epoch {epoch}"));
     }
 
-    /// A client of this process moves money, and wants that committed.
+    /// Starts a money transfer for a client of this process, and usually asks to commit it.
     pub(crate) fn begin(&mut self, at: usize) {
         let count = self.rng.between(1, self.databases.len() as u64) as usize;
         let first = self.rng.below(self.databases.len() as u64) as usize;
@@ -110,7 +110,7 @@ impl Fleet {
         let process = &mut self.processes[at];
         process.number += 1;
         let id = Id { epoch: process.epoch, number: process.number };
-        // Some clients are in a hurry.
+        // Some clients have short deadlines.
         let time = Duration::from_millis(self.rng.between(20, 500));
         let mut manager = Manager::new(self.now + time);
         let mut rest = 0;
@@ -170,8 +170,8 @@ impl Fleet {
         self.request(by, id, request, Some(Fact::Unclear(branch)));
     }
 
-    /// Sends a request. If it or its answer is lost, the process learns that after a time; the request
-    /// may arrive later than that.
+    /// Sends a request. If the request or its response is lost, the process times out; the request
+    /// may still arrive after that.
     fn request(&mut self, by: usize, id: Id, request: Event, if_lost: Option<Fact>) {
         let takes = self.takes();
         if self.rng.below(1_000) >= self.loss {
@@ -182,7 +182,7 @@ impl Fleet {
             self.plan(PATIENCE, Event::Heard { by, life, id, fact });
         }
         if self.rng.one_in(2) {
-            // No process has this number: nobody hears the answer.
+            // Deliver the request, but address the response to no process.
             let late = self.rng.below(3) as u32 * PATIENCE;
             self.plan(takes + late, unheard(request));
         }
@@ -196,7 +196,7 @@ impl Fleet {
         self.events.push(self.now + after, event);
     }
 
-    /// The process looks for what others have left behind.
+    /// Starts a sweep, in which the process looks for abandoned transactions.
     pub(crate) fn sweep(&mut self, by: usize) {
         if std::mem::replace(&mut self.processes[by].sweeps, true) {
             return;
@@ -206,7 +206,7 @@ impl Fleet {
         self.plan(takes, Event::Viewed { by, life, view });
     }
 
-    /// It dies, and is back at once, with a new session. The old one ends later.
+    /// Kills the process and restarts it at once with a new session. The old session expires later.
     pub(crate) fn kill(&mut self, at: usize) {
         self.say(|| format!("process {at} dies"));
         let process = &mut self.processes[at];
@@ -220,7 +220,7 @@ impl Fleet {
         self.open_session(at);
     }
 
-    /// It stands still, and may have lost its session when it goes on.
+    /// Pauses the process. Its session may expire before it resumes.
     pub(crate) fn pause(&mut self, at: usize, time: Duration) {
         self.say(|| format!("process {at} stands still for {time:?}"));
         self.processes[at].paused_until = self.now + time;
@@ -235,7 +235,7 @@ impl Fleet {
         self.databases[place].crash();
     }
 
-    /// A person ends a transaction that is under way somewhere.
+    /// An operator resolves a transaction that is prepared in some database.
     pub(crate) fn resolve(&mut self) {
         let ids: Vec<Id> =
             self.databases.iter().flat_map(Database::prepared).map(|(id, _)| id).collect();
@@ -322,7 +322,7 @@ impl Fleet {
             Event::Heard { by, id, fact, .. } => self.give(by, id, fact),
             Event::Viewed { by, life, view } => {
                 let lists = self.databases.iter().map(Database::prepared).enumerate();
-                // A database may be silent for a while.
+                // A database may be unreachable for a while.
                 let answers = |_: &_| self.loss == 0 || !self.rng.one_in(4);
                 let listed: Listed<Place> = lists.filter(answers).collect();
                 let takes = self.takes();
@@ -343,7 +343,7 @@ impl Fleet {
         all.filter(|(branch, _)| running.writes[*branch]).collect()
     }
 
-    /// Does what production's plan says. Each step reaches a database at its own time.
+    /// Executes the production sweep plan. Each step reaches its database after its own delay.
     fn clean(&mut self, by: usize, view: &View<Place>, listed: &Listed<Place>) {
         let process = &self.processes[by];
         let steps = plan(view, listed, &process.mine, |id| process.running.contains_key(&id));
@@ -402,7 +402,8 @@ impl Fleet {
         }
     }
 
-    /// What is left when everything has worked for long enough.
+    /// Checks, after a long enough time without faults, that nothing is left unfinished and that
+    /// the total balance is unchanged.
     pub(crate) fn leftovers(&self) -> Option<Violation> {
         let prepared: usize = self.databases.iter().map(|database| database.branches.len()).sum();
         let records = self.ledger.view.records.len();
@@ -429,7 +430,7 @@ fn process_of(processes: &mut [Process], at: usize) -> &mut BTreeMap<Id, Running
     &mut processes[at].running
 }
 
-/// The same request, whose answer nobody hears.
+/// The same request, with its response discarded.
 fn unheard(request: Event) -> Event {
     match request {
         Event::Tell { id, branch, place, command, .. } => {
@@ -446,7 +447,7 @@ fn unheard(request: Event) -> Event {
 }
 
 const NOBODY: usize = usize::MAX;
-/// A process waits so long for an answer.
+/// How long a process waits for a response.
 const PATIENCE: Duration = Duration::from_millis(100);
-/// The ensemble waits so long for a process.
+/// The session timeout of a process.
 const SESSION: Duration = Duration::from_millis(1_000);

@@ -1,25 +1,25 @@
-//! What must hold after each step, whatever has happened. The letters are those of the invariants of
-//! atomic commitment.
+//! The safety checks that run after each step. Labels such as `AC1` name the conditions of atomic
+//! commitment.
 
 use atomic_commit::{Outcome, Record, Stage};
 use sim_kit::Violation;
 use std::collections::BTreeSet;
 
-/// What the disks and the client know.
+/// The contents of the disks and the outcome that the client received.
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
     /// The disk of each participant.
     pub participants: Vec<Option<Record>>,
-    /// Of the coordinator.
+    /// The coordinator's disk.
     pub coordinator: Option<Record>,
-    /// What the client was told.
+    /// The outcome reported to the client.
     pub answer: Option<Outcome>,
 }
 
-/// Looks at the disks. An outcome that only memory knows has no effect yet.
+/// Checks the disks. An outcome that exists only in memory has no effect yet.
 ///
 /// # Errors
-/// The rule that they break.
+/// Returns the invariant that is violated.
 pub fn check(facts: &Facts) -> Result<(), Violation> {
     let finished = facts.participants.iter().filter_map(|record| match record {
         Some(Record::Participant(Stage::Finished(outcome))) => Some(*outcome),

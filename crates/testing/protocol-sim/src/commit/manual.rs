@@ -7,7 +7,7 @@ use sim_kit::{Command, InFlight, MemberState, Process, Simulation, Trace, Violat
 use std::time::Duration;
 
 impl Simulation for World {
-    /// The stage of a participant that runs.
+    /// The stage of a running participant.
     type State = Option<Stage>;
 
     fn now(&self) -> Time {
@@ -54,7 +54,8 @@ impl Simulation for World {
         Some(self.index(COORDINATOR))
     }
 
-    /// A request to the coordinator commits the transaction. One to a participant rolls it back.
+    /// A request to the coordinator commits the transaction. A request to a participant rolls it
+    /// back.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the network takes or refuses the rest")]
     fn perform_command(&mut self, command: &Command) -> Result<bool, Violation> {
         match *command {

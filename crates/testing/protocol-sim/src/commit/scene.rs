@@ -1,4 +1,4 @@
-//! The world: processes, their disks, the network between them, and the time.
+//! The simulated world: processes, their disks, the network between them, and the clock.
 
 use crate::commit::ensemble::{KEEPERS, Keeper, Wants};
 use crate::commit::judge::{Facts, check};
@@ -14,24 +14,24 @@ use sim_kit::{Command, Queue, Simulation, Trace, Violation};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// The process that collects the votes. Participants have the numbers behind it.
+/// The process that collects the votes. Participants are numbered after it.
 pub const COORDINATOR: NodeId = NodeId(0);
 
-/// A transaction, and all that has to do with it.
+/// One transaction, with its processes, disks and network.
 pub struct World {
-    /// The time.
+    /// The current simulated time.
     pub now: Time,
     /// The only source of randomness.
     pub rng: Rng,
-    /// Where the trace goes.
+    /// The trace of the run.
     pub trace: Trace,
-    /// Decides which messages are lost or blocked. It knows processes by [`World::index`].
+    /// Decides which messages are lost or blocked. It identifies processes by [`World::index`].
     pub net: PacketNet,
-    /// The longest way of a message, and the longest sync of a disk, in microseconds.
+    /// The maximum message latency and the maximum fsync latency, in microseconds.
     pub slowest: (u64, u64),
-    /// A hash of all that has happened.
+    /// A hash of all events so far.
     pub hash: u64,
-    /// The rule that was broken first.
+    /// The first invariant violation.
     pub breach: Option<Violation>,
     config: Config,
     processes: BTreeMap<NodeId, Process>,
@@ -52,7 +52,7 @@ enum Role {
     Participant(Participant),
 }
 
-/// What waits for a disk.
+/// An output that is held back until a write is durable.
 #[derive(Clone, Copy, Debug)]
 enum Held {
     Send(NodeId, Message),
@@ -71,7 +71,7 @@ pub(super) enum Event {
 }
 
 impl World {
-    /// A coordinator and its participants, all at work.
+    /// Creates a running coordinator and its participants.
     #[must_use]
     pub fn new(protocol: Protocol, participants: u64, seed: u64) -> World {
         let mut rng = Rng::new(seed);
@@ -142,7 +142,7 @@ impl World {
         self.keepers.keys().copied().collect::<Vec<_>>().into_iter()
     }
 
-    /// How far a participant is; `None` while its process is down.
+    /// The stage of a participant; `None` while its process is down.
     #[must_use]
     pub fn stage(&self, id: NodeId) -> Option<Stage> {
         match self.processes.get(&id)?.role.as_ref()? {
@@ -151,13 +151,13 @@ impl World {
         }
     }
 
-    /// What the client was told.
+    /// The outcome reported to the client.
     #[must_use]
     pub fn answer(&self) -> Option<Outcome> {
         self.answer
     }
 
-    /// What has become of the transaction, if anybody has finished.
+    /// The outcome of the transaction, if any participant has finished.
     #[must_use]
     pub fn outcome(&self) -> Option<Outcome> {
         self.config.participants.iter().find_map(|id| match self.stage(*id)? {
@@ -173,7 +173,7 @@ impl World {
         self.config.participants.iter().all(finished)
     }
 
-    /// Ends a process. What its disk has not synced may be lost.
+    /// Crashes a process. Its unsynced writes may be lost.
     pub fn crash(&mut self, id: NodeId) {
         if !self.down.insert(id) {
             return;
@@ -185,7 +185,7 @@ impl World {
         }
     }
 
-    /// Starts a process again, with what its disk has.
+    /// Restarts a process from the contents of its disk.
     pub fn restart(&mut self, id: NodeId) {
         if !self.down.remove(&id) {
             return;
@@ -205,14 +205,14 @@ impl World {
         }
     }
 
-    /// Divides the network: who is named is cut off from all others.
+    /// Partitions the network between the processes in `side` and all others.
     pub fn cut(&mut self, side: &[NodeId]) {
         let names: Vec<String> = side.iter().map(|id| name(*id)).collect();
         self.say(|| format!("the network is cut: {} on one side", names.join(", ")));
         self.net.parts = self.ids().iter().map(|id| u8::from(side.contains(id))).collect();
     }
 
-    /// The network is whole again.
+    /// Heals the partition.
     pub fn heal(&mut self) {
         if self.net.parts.contains(&1) {
             self.say(|| "the network is whole again".to_owned());
@@ -224,7 +224,7 @@ impl World {
         self.net.is_open(self.index(from), self.index(to)) && !self.down.contains(&to)
     }
 
-    /// Gives a process a fact, and performs its commands.
+    /// Feeds an input to a process and performs its outputs.
     pub fn give(&mut self, id: NodeId, input: Input) {
         let mut out = Vec::new();
         match self.processes.get_mut(&id).and_then(|process| process.role.as_mut()) {
@@ -245,7 +245,7 @@ impl World {
                 return self.plan(takes, Event::Synced { by, life, lsn });
             }
             Output::Propose(outcome) => {
-                // Another member each time: the last one may be down.
+                // Pick a random member each time, because the previous one may be down.
                 let to = *self.rng.pick(&KEEPERS);
                 self.say(|| format!("{} proposes to {}", name(by), shown(outcome)));
                 return self.carry(by, to, Event::Proposed { from: by, to, outcome });
@@ -262,7 +262,7 @@ impl World {
         }
     }
 
-    /// What was held back may go.
+    /// Releases an output that was waiting for the disk.
     fn release(&mut self, by: NodeId, held: Held) {
         match held {
             Held::Send(to, message) => self.carry(by, to, Event::Arrives { from: by, to, message }),
@@ -273,7 +273,7 @@ impl World {
         }
     }
 
-    /// Sends something over the network. Those on one machine reach each other at once.
+    /// Sends a message over the network, which may lose it.
     fn carry(&mut self, from: NodeId, to: NodeId, event: Event) {
         if !self.net.loses(&mut self.rng) && self.reaches(from, to) {
             let takes = self.takes(self.slowest.0);
@@ -289,7 +289,7 @@ impl World {
         self.events.push(self.now + after, event);
     }
 
-    /// Lets the next thing happen that is due until then. Returns whether there was one.
+    /// Runs the next event that is due by `until`. Returns whether there was one.
     pub fn step(&mut self, until: Time) -> bool {
         let due = self.processes.iter().filter_map(|(id, process)| {
             let deadline = match process.role.as_ref()? {
@@ -327,7 +327,7 @@ impl World {
         true
     }
 
-    /// Lets this much time pass.
+    /// Runs the simulation for this duration.
     pub fn run(&mut self, time: Duration) {
         let until = self.now + time;
         while self.step(until) {}
@@ -416,7 +416,7 @@ impl World {
     }
 }
 
-/// What a process is called.
+/// The display name of a process.
 #[must_use]
 pub fn name(id: NodeId) -> String {
     match id.0 {
@@ -458,5 +458,5 @@ pub(super) fn spoken(message: Message) -> String {
     }
 }
 
-/// Longer than a message, a sync and the answer take together.
+/// Longer than a request, an fsync and the response take together.
 const PATIENCE: Duration = Duration::from_millis(50);

@@ -1,4 +1,4 @@
-//! Random faults: a phase in which anything may fail, and one in which everything works again.
+//! Seeded runs of one transaction: a phase in which anything may fail, then a phase without faults.
 
 use crate::commit::ensemble::KEEPERS;
 use crate::commit::scene::{COORDINATOR, World};
@@ -12,27 +12,28 @@ use std::time::Duration;
 /// The result of one seed.
 pub type Report = sim_kit::Report<Reached>;
 
-/// How often something has happened.
+/// Counts of outcomes and faults.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Reached {
     /// Transactions that were committed.
     pub commits: u64,
-    /// Those that were aborted.
+    /// Transactions that were aborted.
     pub aborts: u64,
     /// Crashes of coordinators.
     pub coordinators_lost: u64,
-    /// Crashes of others.
+    /// Crashes of databases.
     pub crashes: u64,
     /// Partitions.
     pub cuts: u64,
-    /// Processes that stood still.
+    /// Process pauses.
     pub pauses: u64,
-    /// Clients that were told that nobody knows the outcome yet.
+    /// Clients that received an unknown outcome.
     pub unknown: u64,
 }
 
-/// Runs a transaction with faults. Three-phase commit is right only as long as nobody takes a slow
-/// or unreachable process for a dead one: so it has no partitions and no loss, unless `is_unfair`.
+/// Runs a transaction with faults. Three-phase commit is correct only if no slow or unreachable
+/// process is mistaken for a dead one, so it runs without partitions and message loss unless
+/// `is_unfair` is set.
 #[must_use]
 pub fn run_seed(protocol: Protocol, is_unfair: bool, mut run: Run) -> Report {
     let mut rng = Rng::new(run.seed);
@@ -49,7 +50,7 @@ pub fn run_seed(protocol: Protocol, is_unfair: bool, mut run: Run) -> Report {
     }
     world.give(COORDINATOR, Input::Begin);
     for _ in 0..rng.below(12) {
-        // Most of what matters happens within some milliseconds.
+        // Most interesting races happen within a few milliseconds.
         let pause = if rng.one_in(3) { 200_000 } else { 10_000 };
         world.run(Duration::from_micros(rng.below(pause)));
         strike(&mut world, &mut rng, is_fair, &mut reached, &mut run);
@@ -129,5 +130,5 @@ impl sim_kit::Counts for Reached {
     }
 }
 
-/// After this time without faults everybody must know the outcome.
+/// After this time without faults, every participant must know the outcome.
 const RECOVERY: Duration = Duration::from_secs(20);

@@ -1,4 +1,4 @@
-//! The databases and the ensemble that processes with a `Manager` use, as far as these see them.
+//! Models of the databases and the ensemble, as a process with a `Manager` sees them.
 
 use atomic_commit::Outcome;
 use atomic_commit::manager::{Branch, Fact};
@@ -6,16 +6,16 @@ use atomic_commit::sweep::{Id, Record, View};
 use sim_kit::Violation;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A database, by its position.
+/// The index of a database.
 pub(crate) type Place = usize;
 
-/// Moves money, and knows what it has done.
+/// A database with one balance, and the history of its branches.
 #[derive(Debug, Default)]
 pub(crate) struct Database {
     pub(crate) balance: i64,
-    /// What is not finished.
+    /// The unfinished branches.
     pub(crate) branches: BTreeMap<(Id, Branch), Work>,
-    /// For the judge: what has become of the others.
+    /// The outcomes of the finished branches, for the checker.
     pub(crate) ended: BTreeMap<(Id, Branch), Outcome>,
 }
 
@@ -26,7 +26,7 @@ pub(crate) struct Work {
     pub(crate) is_prepared: bool,
 }
 
-/// What a branch is told.
+/// A command for a branch.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Command {
     Ask,
@@ -36,7 +36,7 @@ pub(crate) enum Command {
 }
 
 impl Database {
-    /// Carries out a command, and returns the answer.
+    /// Executes a command and returns the response.
     pub(crate) fn obey(
         &mut self,
         id: Id,
@@ -79,14 +79,14 @@ impl Database {
         }
     }
 
-    /// It dies, and is back: what was not prepared is lost.
+    /// Crashes and restarts the database. Branches that were not prepared are aborted.
     pub(crate) fn crash(&mut self) {
         let lost = self.branches.iter().filter(|(_, work)| !work.is_prepared);
         let lost: Vec<(Id, Branch)> = lost.map(|(key, _)| *key).collect();
         lost.into_iter().for_each(|(id, branch)| self.end(id, branch, Outcome::Abort));
     }
 
-    /// The connections of a process are gone, and what it had begun with them.
+    /// Drops the connections of a process, which aborts its unprepared branches.
     pub(crate) fn lose(&mut self, epochs: &BTreeSet<u64>) {
         let lost = self.branches.iter();
         let lost = lost.filter(|((id, _), work)| epochs.contains(&id.epoch) && !work.is_prepared);
@@ -100,7 +100,7 @@ impl Database {
     }
 }
 
-/// The ensemble, which never forgets: how it does that is tested elsewhere.
+/// The ensemble, modeled as a store that never loses data. Its replication is tested elsewhere.
 #[derive(Debug)]
 pub(crate) struct Ledger {
     pub(crate) view: View<Place>,
@@ -138,7 +138,7 @@ impl Ledger {
         self.view.records.get(&id).map_or(Fact::Absent, |record| Fact::Found(record.outcome))
     }
 
-    /// Somebody wants this transaction to end.
+    /// Resolves the transaction manually: records an abort unless an outcome is already recorded.
     pub(crate) fn resolve(&mut self, id: Id) {
         let aborted = Record { outcome: Outcome::Abort, branches: Vec::new() };
         self.view.records.entry(id).or_insert(aborted);

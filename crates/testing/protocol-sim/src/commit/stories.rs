@@ -1,4 +1,4 @@
-//! The moments in which the protocols differ, with what happens then.
+//! The worst-case scenarios in which the protocols differ, and their traces.
 
 use crate::commit::scene::{COORDINATOR, World, name};
 use atomic_commit::{Input, Outcome, Protocol, Stage};
@@ -7,8 +7,9 @@ use sim_kit::Trace;
 use std::fmt::Write;
 use std::time::Duration;
 
-/// Tells what becomes of a transaction over three databases when its coordinator dies in the worst
-/// moment, and when the network is cut in the worst moment. Times are in milliseconds.
+/// Describes what happens to a transaction across three databases when its coordinator crashes at
+/// the worst moment, and when the network partitions at the worst moment. Times are in
+/// milliseconds.
 #[must_use]
 pub fn tell(protocol: Protocol) -> String {
     let mut text = String::new();
@@ -34,8 +35,8 @@ fn dies(world: &mut World) {
     world.run(LATER);
 }
 
-/// The one who knows more is cut off from the others, with a minority of the ensemble. The
-/// coordinator dies, so that nobody can ask it.
+/// Partitions the most advanced participant, together with a minority of the ensemble, from the
+/// others. The coordinator crashes, so no participant can ask it.
 fn is_cut(world: &mut World) {
     let all = world.participants().to_vec();
     let knows = |world: &World, id: NodeId| {
@@ -50,7 +51,7 @@ fn is_cut(world: &mut World) {
     world.run(LATER);
 }
 
-/// Lets things happen until this holds.
+/// Runs the simulation until the condition holds.
 fn until(world: &mut World, holds: impl Fn(&World) -> bool) {
     let end = world.now + LATER;
     while !holds(world) && world.step(end) {}
@@ -72,7 +73,7 @@ fn summary(world: &World) -> String {
     format!("After {} ms: {}{broken}", LATER.as_millis(), states.join("; "))
 }
 
-/// Then everybody has had time to do something about it.
+/// Long enough for every process to react.
 const LATER: Duration = Duration::from_millis(300);
-/// More than any story has.
+/// More lines than any scenario produces.
 const LINES_MAX: usize = 1_000;

@@ -28,7 +28,8 @@ pub fn run_drawn<S: Subject>(seed: u64, make: impl Fn(&Setup, &mut Rng) -> S) ->
     World::new(subject, options, rng, Run::new(seed)).run()
 }
 
-/// Runs a seed after `plan` has changed its parameters. `plan` also gets the subject's patience.
+/// Runs a seed after `plan` has changed its parameters. `plan` also receives the subject's timeout,
+/// [`Subject::patience`].
 #[must_use]
 pub fn run_planned<S: Subject>(seed: u64, plan: impl Fn(&mut Options, Duration)) -> Report {
     let (subject, mut options, rng) = draw(seed, S::draw);
@@ -48,8 +49,8 @@ pub(crate) fn draw<S: Subject>(
         setup.groups = draw_groups(&setup, &mut rng);
     }
     if S::CHANGES == Changes::Half && setup.groups.is_empty() {
-        // This draw has its own generator: a seed without changes of the members gives the same run
-        // as it would without this line.
+        // This draw uses its own generator, so that it does not affect the runs of seeds without
+        // membership changes.
         let mut rng = Rng::new(!seed);
         setup.changes = rng.one_in(2);
         setup.spares = draw_spares(&setup, &mut rng);
@@ -59,7 +60,7 @@ pub(crate) fn draw<S: Subject>(
     if subject.stores_identity() {
         options.add_operators(&mut rng, subject.patience(), &IDENTITY_FAULTS);
     } else if S::LOST_VOTERS {
-        // ZAB's members know their ensemble, but cannot tell an old copy of a disk.
+        // ZAB members can detect a foreign ensemble, but not an old copy of their disk.
         options.add_operators(
             &mut rng.clone().fork(),
             subject.patience(),

@@ -1,14 +1,14 @@
-//! Changes of the members, as the entries of the order hold them.
+//! The encoding of membership changes in log entries.
 
 use base::NodeId;
 use std::collections::BTreeSet;
 
-/// The members from one entry on.
+/// The membership that an entry establishes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Members {
     /// The members that vote.
     pub voters: BTreeSet<NodeId>,
-    /// The members that receive the order and do not vote.
+    /// The members that receive entries but do not vote.
     pub observers: BTreeSet<NodeId>,
 }
 
@@ -19,7 +19,7 @@ impl Members {
         self.voters.contains(&node) || self.observers.contains(&node)
     }
 
-    /// The members as the end of an entry, after the part that all entries have.
+    /// Encodes the membership as the part of an entry that follows the common header.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut bytes = MARK.to_vec();
         for ids in [&self.voters, &self.observers] {
@@ -29,7 +29,8 @@ impl Members {
         bytes
     }
 
-    /// Reads the members from the end of an entry; `None` if the entry does not change them.
+    /// Decodes the membership from the end of an entry; `None` if the entry is not a membership
+    /// change.
     pub(crate) fn read(bytes: &[u8]) -> Option<Members> {
         let mut rest = bytes.strip_prefix(MARK)?;
         let mut sets = [BTreeSet::new(), BTreeSet::new()];
@@ -45,5 +46,5 @@ impl Members {
     }
 }
 
-/// The mark of an entry that changes the members. The filler of other entries never looks like it.
+/// Marks an entry as a membership change. The padding of other entries never matches it.
 const MARK: &[u8] = b"members\n";

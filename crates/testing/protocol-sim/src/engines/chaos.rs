@@ -1,4 +1,4 @@
-//! The faults: what each of them does to the members and the net, and how it ends.
+//! Injects faults into the members and the network, and ends them.
 
 use crate::engines::events::{Event, World};
 use crate::engines::heal::Phase;
@@ -10,7 +10,7 @@ use sim_kit::partition::pairs;
 use sim_kit::{Command, Fault, Simulation, Violation};
 use std::time::Duration;
 
-/// A later part of a fault, usually its end.
+/// A deferred step of a fault, usually the one that ends it.
 #[derive(Clone, Debug)]
 pub(crate) enum Mend {
     Command(Command),
@@ -87,8 +87,8 @@ impl<S: Subject> World<S> {
         self.inject(Fault::Isolate, old_primary, failover, rng).map(drop)
     }
 
-    /// Wipes a member, which thus forgets the failover, and cuts it and the old primary off from
-    /// all others. If the member counted, these two might be a quorum.
+    /// Wipes a member, which thereby forgets the failover, and partitions it and the old primary
+    /// from all others. If the wiped member's vote counted, these two might form a quorum.
     fn wipe_beside(&mut self, member: usize, old_primary: usize, rng: &mut Rng) -> Step {
         let is_inside = |other: usize| other == member || other == old_primary;
         let crosses = |(from, to): &(usize, usize)| is_inside(*from) != is_inside(*to);

@@ -1,5 +1,5 @@
-//! Checks what a member says of itself, in frames and by its engine, against its disk and the other
-//! members.
+//! Checks what a member claims, in its frames and in its engine's state, against its disk and the
+//! other members.
 
 use crate::engines::host::{Host, Scene};
 use crate::engines::judge::{Step, violated};
@@ -9,7 +9,7 @@ use broadcast::{Input, LinkId, Output};
 use bytes::Bytes;
 
 impl<E: Machine<Input = Input, Output = Output>> Host<E> {
-    /// Checks a frame when it leaves: what it says about the disk must be durable by then.
+    /// Checks an outgoing frame: everything that it claims about the disk must already be durable.
     pub(crate) fn judge_claims<S: Subject<Engine = E>>(
         &mut self,
         id: LinkId,
@@ -29,8 +29,8 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         Ok(())
     }
 
-    /// What a member acknowledges must be on its disk, and it must acknowledge a period before any
-    /// entry of that period.
+    /// Checks that an acknowledged entry is durable, and that the member acknowledged the entry's
+    /// period first.
     fn judge_logged(&mut self, id: LinkId, at: Zxid) -> Step {
         let (last, _) = self.disk.durable.tip();
         if last < at {
@@ -73,8 +73,8 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         }
     }
 
-    /// Checks a member that says it has installed a period: its disk must have the initial history
-    /// of that period, and the period itself.
+    /// Checks a member's claim to have installed a period: its disk must hold the period and the
+    /// period's initial history.
     fn judge_installed<S: Subject<Engine = E>>(
         &mut self,
         id: LinkId,
@@ -82,7 +82,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         scene: &Scene<'_, S>,
     ) -> Step {
         if let Some(link) = self.links.get_mut(&id) {
-            // The member sends the same message again when broadcast begins.
+            // The member sends the same message again when the broadcast phase begins.
             if std::mem::replace(&mut link.installed, true) {
                 return Ok(());
             }
@@ -105,11 +105,11 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         violated("a member that installs a period has its initial history", evidence)
     }
 
-    /// Checks what the engine shows of itself.
+    /// Checks the state that the engine exposes.
     pub(crate) fn look<S: Subject<Engine = E>>(&mut self, scene: &mut Scene<'_, S>) -> Step {
         let Some(engine) = &self.engine else { return Ok(()) };
         if self.fuse == Some(0) {
-            return Ok(()); // the power goes off now: the engine is ahead of its disk
+            return Ok(()); // about to lose power; the engine is ahead of its disk
         }
         if let Some(in_force) = scene.subject.quorum_in_force(engine) {
             scene.judge.fallback.observe(in_force);
@@ -124,8 +124,8 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
             return violated("periods never go back, and are promised first", evidence);
         }
         let (logged, beginning) = (self.disk.live.tip().0, self.disk.live.purged.0);
-        // The log cannot be truncated to before its beginning. A member that has to do so waits for
-        // a whole state, and its log may differ until then.
+        // The log cannot be truncated to before its first entry. A member that needs this waits for
+        // a state transfer, and its log may differ until then.
         if (beginning..logged).contains(&seen.logged) {
             let evidence = format!("node {}: {seen:?}, its log ends at {logged}", node.0);
             return violated("an engine knows its log", evidence);

@@ -1,4 +1,4 @@
-//! The part of the judge that knows the configurations: which one is in force at an entry, and what
+//! The part of the checker that tracks configurations: which one is in effect at an entry, and what
 //! its quorums are.
 
 use crate::engines::change::Members;
@@ -8,7 +8,7 @@ use crate::engines::quorums::Quorums;
 use base::NodeId;
 
 impl Judge {
-    /// Whether a member's vote counts where it is a voter.
+    /// Whether a member's vote counts in the configurations in which it is a voter.
     pub(crate) fn has_vote(&self, index: usize) -> bool {
         !self.lost[index] && !self.waiting[index]
     }
@@ -40,7 +40,7 @@ impl Judge {
                 && quorums.clone().accepting(0).is_quorum(is_in)
     }
 
-    /// Records that an entry changes the members.
+    /// Records that an entry is a membership change.
     pub(crate) fn changes(&mut self, chain: Chain, members: &Members) {
         let Some(entry) = self.entries.get_mut(&chain) else { return };
         if entry.configuration == chain {
@@ -66,8 +66,8 @@ impl Judge {
             .then(|| (self.zxid_of(change), self.changes[&change].members.clone()))
     }
 
-    /// Checks that a decided membership change is also durable at a quorum of the members
-    /// before it.
+    /// Checks that a decided membership change is also durable on a quorum of the previous
+    /// configuration.
     pub(super) fn judge_change(&self, chain: Chain) -> Step {
         let Some(change) = self.changes.get(&chain) else { return Ok(()) };
         let depth = self.entries[&chain].depth;
@@ -80,7 +80,7 @@ impl Judge {
         violated("a change takes a quorum of both configurations", evidence)
     }
 
-    /// The number of decided changes of the members.
+    /// The number of decided membership changes.
     pub(crate) fn decided_changes(&self) -> u64 {
         self.order.iter().filter(|chain| self.changes.contains_key(chain)).count() as u64
     }
@@ -90,7 +90,7 @@ impl Judge {
         &self.configuration(self.frontier()).members
     }
 
-    /// Whether a node is one of these members.
+    /// Whether a node is a member after the last decided change.
     pub(crate) fn is_member(&self, index: usize) -> bool {
         self.members().has(self.nodes[index])
     }
@@ -100,8 +100,7 @@ impl Judge {
         self.changes.values().any(|change| change.quorums.weighs(index))
     }
 
-    /// Whether enough of these voters still have their vote to be a majority. A voter whose disk
-    /// was wiped has none.
+    /// Whether a quorum of these voters can still vote. A voter whose disk was wiped cannot.
     pub(crate) fn is_able(&self, members: &Members, lacks_vote: impl Fn(usize) -> bool) -> bool {
         let votes = |node: &&NodeId| {
             let index = self.nodes.iter().position(|other| other == *node);
@@ -114,16 +113,16 @@ impl Judge {
         }
     }
 
-    /// Whether these members can elect a leader of the configuration in force, without those that
-    /// lost their vote.
+    /// Whether these members, excluding any that lost their vote, can elect a leader in the current
+    /// configuration.
     pub(crate) fn can_elect_now(&self, is_in: impl Fn(usize) -> bool) -> bool {
         let votes = |member: usize| self.has_vote(member) && is_in(member);
         let quorums = &self.configuration(self.frontier()).quorums;
         quorums.can_elect(votes) && quorums.is_quorum(votes)
     }
 
-    /// Whether these members can elect a leader, without those that lost their vote. They must be a
-    /// quorum of the configuration in force, of the one before it, and of every one that may still
+    /// Whether these members, excluding any that lost their vote, can elect a leader. They must be
+    /// a quorum of the current configuration, of the previous one, and of every one that may still
     /// be decided.
     pub(crate) fn can_elect(&self, is_in: impl Fn(usize) -> bool) -> bool {
         let votes = |member: usize| self.has_vote(member) && is_in(member);

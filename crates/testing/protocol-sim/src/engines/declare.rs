@@ -1,4 +1,4 @@
-//! Tells the checker what a member has on its disk, and whether it has its vote.
+//! Reports to the checker what a member has on its disk, and whether it may vote.
 
 use crate::engines::host::{Host, Scene};
 use crate::engines::judge::Step;
@@ -8,10 +8,10 @@ use base::{Machine, Zxid};
 use broadcast::{Input, Output};
 
 impl<E: Machine<Input = Input, Output = Output>> Host<E> {
-    /// Shows the judge the durable content of the disk.
+    /// Reports the durable contents of the disk to the checker.
     pub(crate) fn declare<S: Subject<Engine = E>>(&mut self, scene: &mut Scene<'_, S>) -> Step {
         if self.tampering.own_disk.is_some() {
-            return Ok(()); // a stranger's disk says nothing about this ensemble
+            return Ok(()); // this disk belongs to another ensemble
         }
         let (last, tip) = self.disk.durable.tip();
         let by_log = || {

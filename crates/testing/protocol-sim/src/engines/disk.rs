@@ -1,7 +1,7 @@
 //! A member's disk: its journal and its snapshots.
 //!
-//! Invariant: `durable` is what remains after a crash in any case. `live` also has the records that
-//! no sync covers yet; a crash may keep some of them.
+//! Invariant: `durable` always survives a crash. `live` also has the records that have not been
+//! synced yet; a crash may keep some of them.
 
 use crate::engines::change::Members;
 use crate::engines::history::{Chain, State};
@@ -24,19 +24,18 @@ pub(crate) struct Logged {
 /// The content of a journal after all its records were applied, and the snapshots.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Image {
-    /// The entries of the log, which has no gap.
+    /// The entries of the log, without gaps.
     pub(crate) entries: VecDeque<Logged>,
-    /// The last entry that was removed from the beginning of the log, and the history that ends
-    /// with it.
+    /// The last entry that was purged from the start of the log, and the history that ends with it.
     pub(crate) purged: (Zxid, Chain),
     pub(crate) registers: BTreeMap<&'static str, i64>,
     pub(crate) texts: BTreeMap<&'static str, String>,
-    /// The log of an engine that has one of its own, after the first of the bases.
+    /// For an engine with its own log, the slots after the first base.
     pub(crate) slots: VecDeque<Slot>,
-    /// The base in force, and those whose state has yet to come.
+    /// The base in effect, and the bases whose state has not arrived yet.
     pub(crate) bases: Vec<Base>,
-    /// What the slots come to, for an engine that votes for each of them by itself. Its entries are
-    /// the history to which its votes lead.
+    /// The votes, for an engine that votes on each slot separately. `entries` is then the history
+    /// that results from the votes.
     pub(crate) votes: Option<Votes>,
     /// The snapshots, by the zxids in their names. A snapshot may hold a few later entries.
     pub(crate) snapshots: Vec<(Zxid, State)>,
@@ -62,7 +61,7 @@ impl Image {
         slot.or_else(|| self.in_force().map(|base| (base.period, base.index)))
     }
 
-    /// Applies a record. Returns how many entries are as before.
+    /// Applies a record. Returns how many entries are unchanged.
     pub(crate) fn apply(&mut self, record: &Record) -> usize {
         if let (Record::Slot(slot), Some(_)) = (record, &self.votes) {
             self.slots.push_back(slot.clone());
@@ -79,8 +78,8 @@ impl Image {
                 let chain = self.tip().1.then(*at, hash_bytes(item));
                 self.entries.push_back(Logged { at: *at, item: item.clone(), chain });
             }
-            // The log does not reach back there, so nothing changes, as on a real disk. The member
-            // needs a whole state.
+            // The log does not reach back that far, so nothing changes, as on a real disk. The
+            // member needs a state transfer.
             Record::Truncate { to } if *to < self.purged.0 => {}
             Record::Truncate { to } => {
                 while self.entries.back().is_some_and(|entry| entry.at > *to) {
@@ -118,15 +117,15 @@ impl Image {
         }
     }
 
-    /// Replaces the log and the snapshots by a state from another member.
+    /// Replaces the log and the snapshots with a state from another member.
     pub(crate) fn install(&mut self, at: Zxid, state: State, chain: Chain) {
         let begins = self.bases.iter().filter(|base| base.at == at).max_by_key(|base| base.index);
         let is_held = begins.is_some_and(|base| {
             let is_it = |slot: &Slot| (slot.index, slot.period) == (base.index, base.period);
-            // If the old state has reached that base as well, its own slot is gone already.
+            // If the old state has also reached that base, the base's slot is already purged.
             self.in_force() == Some(base) || self.slots.iter().any(is_it)
         });
-        // The slots behind that of the new base go on from it, if the log holds that one.
+        // The slots after the new base are kept only if the log holds the base's slot.
         if !is_held {
             self.slots.clear();
             self.votes = self.votes.take().map(|_| Votes::default());
@@ -142,7 +141,7 @@ impl Image {
         self.bases.iter().filter(|base| base.at <= reached).max_by_key(|base| base.index)
     }
 
-    /// The last base that the state reaches is in force. Slots up to it are not needed.
+    /// Makes the last base that the state reaches the effective one, and drops the slots up to it.
     fn rebase(&mut self) {
         let Some(index) = self.in_force().map(|base| base.index) else { return };
         self.bases.retain(|base| base.index >= index);
@@ -153,7 +152,7 @@ impl Image {
         }
     }
 
-    /// The state at `at`: the newest snapshot up to there, and the log after it.
+    /// The state at `at`: the newest snapshot up to that zxid, with the later entries applied.
     pub(crate) fn replay(&self, at: Zxid, is_work: impl Fn(&Item) -> bool) -> Option<State> {
         let snapshot = self.snapshots.iter().rev().find(|(zxid, _)| *zxid <= at);
         let (from, mut state) = match snapshot {
@@ -188,28 +187,28 @@ impl Image {
 /// What a member finds on its disk when it starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Durable {
-    /// The log, without a gap. It may begin before the snapshot.
+    /// The log, without gaps. It may begin before the snapshot.
     pub entries: Vec<(Zxid, Item)>,
-    /// The numbers that the engine keeps.
+    /// The numbers that the engine has persisted.
     pub registers: BTreeMap<&'static str, i64>,
-    /// The texts that the engine keeps.
+    /// The texts that the engine has persisted.
     pub texts: BTreeMap<&'static str, String>,
-    /// The log of an engine that has one of its own.
+    /// The slots, for an engine with its own log.
     pub slots: Vec<Slot>,
-    /// The possible beginnings of that log. The last one that the state reaches is in force.
+    /// The possible starting points of that log. The last one that the state reaches is in effect.
     pub bases: Vec<Base>,
     /// The newest snapshot.
     pub snapshot: Option<(Zxid, State)>,
     /// Whether the disk was wiped, so that the member has forgotten its promises.
     pub lost: bool,
-    /// The last membership change in the state that a start recovers, with its zxid.
+    /// The last membership change in the recovered state, with its zxid.
     pub last_change: Option<(Zxid, Members)>,
-    /// The members in its configuration file, if they are not the first ones.
+    /// The members in the configuration file, if they differ from the initial ones.
     pub listed: Option<Members>,
 }
 
 impl Durable {
-    /// The journal as a server gives it to an engine, beside a state at `applied`.
+    /// The journal as a server passes it to an engine whose state is at `applied`.
     #[must_use]
     pub fn journal(&self, applied: Zxid) -> Log {
         let InForce { base, slots, .. } = in_force(self.bases.clone(), self.slots.clone(), applied);
@@ -226,28 +225,28 @@ impl Durable {
     }
 }
 
-/// A member's disk, and the sync that is under way.
+/// A member's disk, and the sync in progress.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Disk {
     pub(crate) live: Image,
     pub(crate) durable: Image,
     pub(crate) writes: WriteBuffer<Record>,
-    /// The last record that the sync under way will make durable.
+    /// The last record that the sync in progress will make durable.
     pub(crate) syncing: Option<Lsn>,
     pub(crate) failed: bool,
     pub(crate) fails_next: bool,
     pub(crate) truncations: u64,
-    /// Whether the disk was wiped, and has not held a state since.
+    /// Whether the disk was wiped and has not held a state since.
     pub(crate) lost: bool,
 }
 
 impl Disk {
-    /// The engine votes for each slot by itself.
+    /// Enables vote tracking, for an engine that votes on each slot separately.
     pub(crate) fn keep_votes(&mut self) {
         (self.live.votes, self.durable.votes) = (Some(Votes::default()), Some(Votes::default()));
     }
 
-    /// Appends a record. Returns how many entries of the log are as before.
+    /// Appends a record. Returns how many entries of the log are unchanged.
     pub(crate) fn append(&mut self, lsn: Lsn, record: Record) -> usize {
         self.truncations +=
             u64::from(matches!(record, Record::Truncate { .. } | Record::Cut { .. }));
@@ -256,7 +255,7 @@ impl Disk {
         same
     }
 
-    /// Begins a sync if there are records for it and no other one is under way.
+    /// Starts a sync if there are unsynced records and no sync is in progress.
     pub(crate) fn begin_sync(&mut self) -> bool {
         if self.failed || self.syncing.is_some() || self.writes.pending().is_empty() {
             return false;
@@ -265,7 +264,8 @@ impl Disk {
         true
     }
 
-    /// Ends the sync. Returns the last durable record, or as an error the first one that is not.
+    /// Completes the sync. Returns the last durable record or, on failure, the first record that is
+    /// not durable.
     pub(crate) fn end_sync(&mut self) -> Result<Lsn, Lsn> {
         let upto = self.syncing.take().expect("a sync is under way");
         if self.fails_next {
@@ -278,7 +278,7 @@ impl Disk {
         Ok(upto)
     }
 
-    /// Loses the records that are not durable, except for the first `kept` of them.
+    /// Discards the records that are not durable, except the first `kept`.
     pub(crate) fn crash(&mut self, kept: usize) {
         for record in self.writes.crash(kept) {
             self.durable.apply(&record);
@@ -288,8 +288,8 @@ impl Disk {
         (self.failed, self.fails_next) = (false, false);
     }
 
-    /// Loses everything but the texts, which a server keeps beside the operator's files. `votes`
-    /// says whether the member may have made promises, which are lost as well.
+    /// Erases everything except the texts, which a server stores next to the operator's files.
+    /// `votes` says whether the member may have made promises, which are lost as well.
     pub(crate) fn wipe(&mut self, votes: bool) {
         let texts = std::mem::take(&mut self.durable.texts);
         let by_slot = self.durable.votes.as_ref().map(|_| Votes::default());
@@ -301,8 +301,8 @@ impl Disk {
         Durable { lost: self.lost, ..self.durable.durable() }
     }
 
-    /// Stores a snapshot of the member's own state. Removes snapshots beyond `kept`, and the log
-    /// before the oldest one that remains.
+    /// Stores a snapshot of the member's own state. Keeps the newest `kept` snapshots, and purges
+    /// the log before the oldest of them.
     pub(crate) fn checkpoint(
         &mut self,
         state: State,
@@ -313,15 +313,15 @@ impl Disk {
             image.snapshots.retain(|(at, _)| *at < state.last);
             image.snapshots.push((state.last, state));
             let surplus = image.snapshots.len().saturating_sub(kept);
-            // The log must never be truncated behind the oldest snapshot, so that one may hold
-            // decided entries only.
+            // The log must never be truncated to before the oldest snapshot, so that snapshot may
+            // hold only decided entries.
             let Some((oldest, held)) = image.snapshots.get(surplus).copied() else { continue };
             if surplus == 0 || held.last != oldest || !decided(held.chain) {
                 continue;
             }
             image.snapshots.drain(..surplus);
             if image.votes.is_some() {
-                continue; // the log begins where the engine says
+                continue; // the engine decides where the log begins
             }
             while image.entries.front().is_some_and(|entry| entry.at <= oldest) {
                 image.entries.pop_front();

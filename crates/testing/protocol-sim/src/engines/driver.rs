@@ -1,4 +1,4 @@
-//! Performs what hosts ask of the world: connections, syncs, starts and crashes.
+//! Performs the effects that hosts request: connections, syncs, starts and crashes.
 
 use crate::engines::events::{Event, World};
 use crate::engines::host::{Effect, Link};
@@ -44,7 +44,7 @@ impl<S: Subject> World<S> {
         Ok(())
     }
 
-    /// Puts the events of the net into the queue.
+    /// Moves the network's pending events into the event queue.
     pub(crate) fn plan_net(&mut self) {
         self.net.record(self.now, &mut self.run.trace);
         for (delay, event) in std::mem::take(&mut self.net.due) {
@@ -111,7 +111,7 @@ impl<S: Subject> World<S> {
         Ok(())
     }
 
-    /// Cuts the power of a member, and plans its next start.
+    /// Cuts the power of a member and schedules its restart.
     pub(crate) fn crash(&mut self, index: usize) -> Step {
         if self.members[index].host.engine.is_none() {
             return Ok(());
@@ -125,8 +125,8 @@ impl<S: Subject> World<S> {
         let deferred = std::mem::take(&mut member.deferred);
         self.net.abandon_all(self.now, index, &mut self.rng);
         self.plan_net();
-        // The process loses the bytes that its kernel had already received. The events of the other
-        // pipes go on.
+        // The process loses the bytes that its kernel had already received. The pipes' flow events
+        // are rescheduled.
         for event in deferred {
             if let Event::Net(net::Event::Flow { .. }) = event {
                 self.schedule(Duration::ZERO, event);
@@ -140,8 +140,8 @@ impl<S: Subject> World<S> {
         Ok(())
     }
 
-    /// Lets a paused member go on. Before it gets the events that it missed, it is asked for a
-    /// read: it does not know yet that time has passed, and may believe that it still leads.
+    /// Resumes a paused member. It is asked for a read before it gets the events that it missed: it
+    /// does not know yet that time has passed, and may believe that it is still the leader.
     pub(crate) fn resume(&mut self, index: usize) -> Step {
         let member = &mut self.members[index];
         if member.frozen || !std::mem::take(&mut member.paused) {

@@ -39,24 +39,24 @@ pub(crate) enum Event {
     Poll,
 }
 
-/// A member, and the faults that it has at present.
+/// A member and its current faults.
 pub(crate) struct Member<E> {
     pub(crate) host: Host<E>,
     pub(crate) clock: Clock,
-    /// The time of the planned event for the engine's deadline.
+    /// The time of the event scheduled for the engine's deadline.
     wake: Option<Time>,
-    /// How often the engine's timer has expired since time last passed.
+    /// How often the engine's timer has expired since time last advanced.
     spins: u32,
     pub(crate) paused: bool,
-    /// The events that came while the member was paused. It gets them when it goes on.
+    /// The events that arrived while the member was paused. They are delivered when it resumes.
     pub(crate) deferred: Vec<Event>,
-    /// Whether the member stays as it is until the end of the run.
+    /// Whether the member is left in its current state until the end of the run.
     pub(crate) frozen: bool,
-    /// By what factor syncs of its disk take longer than usual.
+    /// The factor by which the disk's syncs are slowed down.
     pub(crate) disk_factor: u64,
-    /// Whether the next state from another member cannot be stored.
+    /// Whether storing the next state received from another member fails.
     pub(crate) store_fails: bool,
-    /// The member crashes at its next sync: at its beginning (`true`) or at its end (`false`).
+    /// Crashes the member at the start (`true`) or the end (`false`) of its next sync.
     pub(crate) sync_trap: Option<bool>,
     /// How many of the next starts end in a crash.
     pub(crate) crash_loop: u32,
@@ -68,25 +68,26 @@ pub(crate) struct World<S: Subject> {
     pub(crate) options: Options,
     pub(crate) rng: Rng,
     pub(crate) now: Time,
-    /// The engine's patience, in which all times of the run are measured.
+    /// The engine's timeout, which is the unit of all durations in the run.
     pub(crate) unit: Duration,
     queue: Queue<Event>,
     pub(crate) members: Vec<Member<S::Engine>>,
     pub(crate) net: Net,
     pub(crate) judge: Judge,
-    /// The end of each member's log, with which the judge compares what other members say.
+    /// The end of each member's log, against which the checker verifies other members' claims.
     logs: Vec<Chain>,
     effects: Vec<Effect>,
     notices: Vec<Notice>,
     pub(crate) phase: Phase,
-    /// Whether the quiet phase has been begun a second time.
+    /// Whether the quiet phase has been restarted once.
     pub(crate) has_healed_again: bool,
     pub(crate) decided_ids: BTreeSet<u64>,
     pub(crate) next_id: u64,
     pub(crate) counts: Counts,
     hash: u64,
     pub(crate) run: Run,
-    /// Whether a caller drives the world. A member that crashed then stays down until it is started.
+    /// Whether a caller steps the simulation. A crashed member then stays down until the caller
+    /// starts it.
     pub(crate) is_manual: bool,
 }
 
@@ -133,7 +134,7 @@ impl<S: Subject> World<S> {
         }
     }
 
-    /// Gives all members the same history, if the subject begins with one.
+    /// Gives all members the same initial history, if the subject has one.
     fn found(&mut self) {
         let Some((at, registers)) = self.subject.begins() else { return };
         let chain = self.judge.found(at);
@@ -153,7 +154,8 @@ impl<S: Subject> World<S> {
         self.judge.shown(NodeId(0), chain).expect("all members have the first entry");
     }
 
-    /// Plans the starts of the members and, unless a caller drives the world, the load and the faults.
+    /// Schedules the starts of the members and, unless a caller steps the simulation, the load and
+    /// the faults.
     pub(crate) fn begin(&mut self) {
         self.found();
         for member in 0..self.members.len() {
@@ -209,8 +211,9 @@ impl<S: Subject> World<S> {
         self.run.report(self.now, self.hash, ending.err(), self.counts)
     }
 
-    /// Without a quorum, members may repeat their votes to each other for the whole run. That is
-    /// their configured rate, and no loop.
+    /// Whether the run has exceeded its step budget. Members without a quorum may resend their
+    /// votes at the configured rate for the whole run, which is not a livelock, so the budget
+    /// allows for it.
     fn has_run_too_long(&self) -> bool {
         let repeated = self.subject.repeats_votes_every().map_or(0, |interval| {
             let rounds = self.now.0 / interval.as_nanos() as u64;
@@ -276,7 +279,7 @@ impl<S: Subject> World<S> {
         }
     }
 
-    /// The member whose process must run for the event to have an effect, if there is one.
+    /// The member, if any, whose process must be running for the event to take effect.
     fn target(&self, event: &Event) -> Option<usize> {
         match event {
             Event::Wake { member, .. }
@@ -302,7 +305,7 @@ impl<S: Subject> World<S> {
         host.run == run && host.engine.is_some()
     }
 
-    /// Lets a host take one step, and then performs all effects of the step.
+    /// Runs one step of a host, then performs all its effects.
     pub(crate) fn with(
         &mut self,
         index: usize,
@@ -324,7 +327,8 @@ impl<S: Subject> World<S> {
         self.perform_all(index, effects)
     }
 
-    /// Not part of [`Self::with`], which is compiled once for each closure.
+    /// Performs the effects of a step. Kept out of [`Self::with`], which is compiled once per
+    /// closure.
     fn perform_all(&mut self, index: usize, mut effects: Vec<Effect>) -> Step {
         let member = &mut self.members[index];
         self.logs[index] = member.host.disk.live.tip().1;
@@ -388,7 +392,7 @@ impl<S: Subject> World<S> {
         self.with(index, |host, now, scene| host.handle(now, Input::TimerExpired, scene))
     }
 
-    /// Plans an event for the engine's deadline, unless there is an earlier one.
+    /// Schedules an event for the engine's deadline, unless an earlier one is scheduled.
     pub(crate) fn rewake(&mut self, index: usize) {
         let member = &mut self.members[index];
         let Some(due) = member.host.engine.as_ref().and_then(Machine::deadline) else { return };
@@ -402,7 +406,7 @@ impl<S: Subject> World<S> {
         }
     }
 
-    /// Plans the deadline anew, since the member's clock has changed.
+    /// Reschedules the deadline after the member's clock has changed.
     pub(crate) fn unwake(&mut self, index: usize) {
         self.members[index].wake = None;
         self.rewake(index);
@@ -429,7 +433,7 @@ impl<S: Subject> World<S> {
         chance::between(&mut self.rng, low, high)
     }
 
-    /// A time near `mean`, and seldom much shorter or longer.
+    /// Draws a duration that is usually near `mean`, and occasionally much shorter or longer.
     pub(crate) fn around(&mut self, mean: Duration) -> Duration {
         chance::around(&mut self.rng, mean)
     }
@@ -453,10 +457,10 @@ impl<E: Machine<Input = Input, Output = broadcast::Output>> Member<E> {
     }
 }
 
-/// A run with more events than this counts as one that does not end.
+/// A run with more events than this is reported as not terminating.
 const STEPS_MAX: u64 = 1_000_000;
-/// A vote may need a new connection, and arrive in pieces.
+/// The step budget of one vote, which may need a new connection and arrive in fragments.
 const STEPS_PER_VOTE: u64 = 4;
-/// The most times that a member's timer may expire while no time passes. An engine that does not
-/// move its deadline would spin for ever.
+/// How often a member's timer may expire without time advancing. An engine that does not move its
+/// deadline would spin forever.
 const SPINS_MAX: u32 = 1000;

@@ -1,18 +1,18 @@
-//! Tries every schedule of a small ensemble, up to bounds.
+//! A bounded model checker: tries every schedule of a small ensemble.
 //!
-//! From one initial state it tries all orders in which frames arrive, connections come up, syncs
-//! end, timers expire, members crash and restart, and entries are proposed. It does not go on from
-//! a state that it has seen before. The judge checks every step. Where nothing can happen any more,
-//! the ensemble must have converged.
+//! From one initial state it tries all orders in which frames arrive, connections are established,
+//! syncs complete, timers expire, members crash and restart, and entries are proposed. It does not
+//! expand a state that it has already visited. The checker verifies every step. In a state where no
+//! step is possible, the ensemble must have converged.
 //!
-//! Some schedules are left out. Frames arrive whole and one by one. A connection comes up at both
-//! ends in one step. Time passes only when nothing else can happen, or for a timeout that the
-//! bounds allow. Only then is a connection to a closed port refused.
+//! Some schedules are left out. Frames arrive whole and one at a time. A connection is established
+//! at both ends in one step. Time advances only when nothing else can happen, or for a timeout that
+//! the bounds allow. Only then is a connection to a closed port refused.
 //!
-//! There are so many states because members combine freely. With two proposals and a crash over Paxos
-//! each has at most some thousand states of its own, and most combinations come after the last fault.
-//! To leave out one order of two independent steps (sleep sets) saves a sixth of the steps there, and
-//! no state.
+//! The state space is large because the members' states combine freely. With Paxos, two proposals
+//! and a crash, each member has at most a few thousand states, and most combinations occur after
+//! the last fault. Skipping one order of two independent steps (sleep sets) saves a sixth of the
+//! steps there, and no states.
 //!
 //! Source: depth-first search with stored states (Holzmann, "The model checker SPIN", 1997).
 
@@ -35,24 +35,24 @@ use std::hash::Hash;
 pub struct Bounds {
     /// The number of voters.
     pub members: u64,
-    /// Whether it begins with empty disks and no member running. Otherwise it begins with a leader
-    /// that all others follow.
+    /// Whether to start with empty disks and no member running. Otherwise the exploration starts
+    /// with a leader that all other members follow.
     pub cold: bool,
     /// How many entries are proposed.
     pub proposals: u32,
-    /// How often a member may crash, at any moment. It restarts when nothing else can happen any
-    /// more.
+    /// The number of crashes, each at any moment. A crashed member restarts when nothing else can
+    /// happen.
     pub crashes: u32,
-    /// How often a member may restart, or be started, before that, at any moment.
+    /// The number of starts or restarts that may happen earlier than that, at any moment.
     pub restarts: u32,
-    /// How often a connection may break.
+    /// The number of connection failures.
     pub breaks: u32,
     /// How often a timer may expire although something else could happen first.
     pub timeouts: u32,
-    /// How often the timer of any member may expire first, as if the other members were paused:
-    /// their timers are late then.
+    /// How often any member's timer may expire out of order, as if the other members were paused.
+    /// Their timers then fire late.
     pub stalls: u32,
-    /// The exploration gives up after so many states.
+    /// The exploration stops after this many states.
     pub limit: u64,
 }
 
@@ -70,15 +70,15 @@ impl Bounds {
         Bounds { crashes: 0, timeouts: 1, ..Bounds::SMALLEST },
         Bounds { cold: true, proposals: 0, crashes: 0, ..Bounds::SMALLEST },
     ];
-    /// The explorations that `cargo xtask ci` runs for Raft. A cold start of three members at any
-    /// moment has too many states, since each dials both others.
+    /// The explorations that `cargo xtask ci` runs for Raft. A cold start of three members has too
+    /// many states, because each dials both others.
     pub const GATE_RAFT: [Bounds; 4] = [
         Bounds::SMALLEST,
         Bounds { proposals: 2, crashes: 0, breaks: 1, ..Bounds::SMALLEST },
         Bounds { members: 2, breaks: 1, ..Bounds::SMALLEST },
         Bounds { members: 2, cold: true, proposals: 0, crashes: 0, ..Bounds::SMALLEST },
     ];
-    /// The explorations of the gate over Paxos.
+    /// The explorations that `cargo xtask ci` runs for Paxos.
     pub const GATE_PAXOS: [Bounds; 3] = [
         Bounds::SMALLEST,
         Bounds { members: 2, breaks: 1, ..Bounds::SMALLEST },
@@ -112,23 +112,21 @@ impl fmt::Display for Bounds {
 /// The result of an exploration.
 #[derive(Clone, Debug, Default)]
 pub struct Explored {
-    /// How many different states were seen.
+    /// The number of distinct states visited.
     pub states: u64,
-    /// How many steps between states were tried.
+    /// The number of transitions tried.
     pub transitions: u64,
-    /// In how many states nothing could happen any more. The ensemble had converged in each of
-    /// them.
+    /// The number of terminal states. The ensemble had converged in each of them.
     pub ends: u64,
-    /// The most steps in a row that led to new states.
+    /// The maximum depth of the search.
     pub depth: usize,
-    /// The most entries that were decided in one schedule.
+    /// The maximum number of entries decided in one schedule.
     pub decided: usize,
-    /// The most periods with an established leader in one schedule.
+    /// The maximum number of periods with an established leader in one schedule.
     pub periods: u64,
     /// Whether every schedule within the bounds was tried.
     pub finished: bool,
-    /// The rule that was broken, if any, and the steps that lead there, with all inputs and
-    /// outputs.
+    /// The violated invariant, if any, and the steps that lead to it, with all inputs and outputs.
     pub violation: Option<(Violation, Vec<String>)>,
 }
 
@@ -144,7 +142,7 @@ impl fmt::Display for Explored {
     }
 }
 
-/// Tries all schedules within the bounds, for the subject that `build` makes.
+/// Tries all schedules within the bounds, for the subject that `build` creates.
 #[must_use]
 pub fn explore<S: Subject>(bounds: &Bounds, build: impl Fn(&Setup) -> S) -> Explored
 where
@@ -160,7 +158,7 @@ where
     explored
 }
 
-/// A state on the present path, and its moves. Those before `next` were tried.
+/// A state on the current search path, and its moves. The moves before `next` have been tried.
 struct Fork<S: Subject> {
     state: Small<S>,
     moves: Vec<Move>,

@@ -1,25 +1,25 @@
-//! Tracks when majorities decide although the write quorum has another size.
+//! Tracks when majorities decide although the write quorum has a different size.
 //!
-//! Paxos falls back to majorities for a reconfiguration whose new voters may have no vote yet
-//! (`docs/protocols/paxos.md`). At any other time the judge insists on the write quorum.
+//! Paxos falls back to majorities for a reconfiguration whose new voters may not be able to vote
+//! yet (`docs/protocols/paxos.md`). At any other time the checker requires the write quorum.
 
 use base::Zxid;
 
-/// Whether the fallback is in force behind a decided slot, according to one engine.
+/// Whether the fallback is in effect after a decided slot, according to one engine.
 #[derive(Clone, Copy, Debug)]
 pub struct QuorumInForce {
     /// The last slot that the engine knows to be decided.
     pub slot: u64,
     /// The last entry up to that slot.
     pub at: Zxid,
-    /// Whether the size of quorums differs from the setting.
+    /// Whether the quorum size differs from the configured one.
     pub is_fallback: bool,
 }
 
 /// The entries that a majority may decide.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Fallback {
-    /// Set when an operator asks for a reconfiguration. Without one, no engine may fall back.
+    /// Set when an operator requests a reconfiguration. Without one, no engine may fall back.
     pub(crate) is_allowed: bool,
     slot: u64,
     is_active: bool,

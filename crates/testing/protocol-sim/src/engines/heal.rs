@@ -1,5 +1,5 @@
-//! Checks liveness. In the last part of a run, the faults end for a core of members that is able to
-//! decide. All others stay as they are, and the core must decide.
+//! Checks liveness. In the final phase of a run, the faults end for a core of members that can form
+//! a quorum. The other members are not repaired, and the core must make progress.
 
 use crate::engines::events::{Event, World};
 use crate::engines::judge::{Step, violated};
@@ -11,7 +11,7 @@ use sim_kit::clock::UNIT;
 use sim_kit::partition::pairs;
 use std::time::Duration;
 
-/// The phase of a run, with what is needed to judge it.
+/// The phase of a run, with the state needed to check it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
     Unsafe,
@@ -20,16 +20,16 @@ pub(crate) enum Phase {
     Done,
 }
 
-/// How far the core is with the entries that were decided before the faults ended.
+/// The core's progress through the entries that were decided before the faults ended.
 ///
-/// A member that no quorum needs can lag by any number of entries, and takes time in proportion to
-/// catch up. So the time limit starts anew whenever the slowest member applies more of this
-/// backlog. Later entries do not count, which keeps the limit finite.
+/// A member that no quorum needs can lag by any number of entries, and needs proportional time to
+/// catch up. So the time limit restarts whenever the slowest member applies more of this backlog.
+/// Later entries do not count, which keeps the limit finite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Progress {
     /// The last entry of the backlog.
     backlog: Zxid,
-    /// How much of it all members have applied.
+    /// How much of the backlog all members have applied.
     applied: Zxid,
     /// When `applied` last grew, or the faults ended.
     since: Time,
@@ -45,7 +45,7 @@ pub(crate) struct Probe {
 }
 
 impl<S: Subject> World<S> {
-    /// Ends all faults of the core, and cuts the other members off from it.
+    /// Ends all faults of the core, and partitions the other members from it.
     pub(crate) fn heal(&mut self) -> Step {
         (0..self.members.len()).try_for_each(|member| self.return_address(member))?;
         let core = self.choose_core();
@@ -113,7 +113,7 @@ impl<S: Subject> World<S> {
         Ok(())
     }
 
-    /// Stops a member outside of the core, pauses it, or lets it run alone, until the end.
+    /// Excludes a member from healing: for the rest of the run it is stopped, paused or isolated.
     fn freeze(&mut self, index: usize) -> Step {
         match self.rng.below(3) {
             0 => {
@@ -129,7 +129,7 @@ impl<S: Subject> World<S> {
         Ok(())
     }
 
-    /// Checks whether the core has converged, and sends it the requests that it must answer.
+    /// Checks whether the core has converged, and sends it the requests that it must complete.
     pub(crate) fn poll(&mut self) -> Step {
         let phase = std::mem::replace(&mut self.phase, Phase::Done);
         match phase {
@@ -149,7 +149,7 @@ impl<S: Subject> World<S> {
     ) -> Step {
         self.phase = Phase::Healing { progress, core: core.clone(), probes: Vec::new() };
         let leads = |view: Option<View>| matches!(view, Some(View::Primary { .. }));
-        // An entry from before may still change the members, so only present ones are asked.
+        // An earlier entry may still change the membership, so probe only current members.
         let serving: Vec<usize> =
             core.iter().copied().filter(|member| self.judge.is_member(*member)).collect();
         let established = serving.iter().any(|member| leads(self.members[*member].host.view));
@@ -164,7 +164,7 @@ impl<S: Subject> World<S> {
             }
         }
         let frontier = self.judge.frontier();
-        // A replica that has missed a change of leader has not converged: it must still move.
+        // A replica that has missed a leader change has not converged yet.
         let is_primary = |node| {
             !self.subject.names_primary()
                 || self.members.iter().any(|m| m.host.node == node && leads(m.host.view))
@@ -198,8 +198,8 @@ impl<S: Subject> World<S> {
         Ok(())
     }
 
-    /// Whether one of these members is a voter with a higher priority than their primary, and can
-    /// be elected. It must take over, so that change of leader is a part of converging.
+    /// Whether one of these members is an electable voter with a higher priority than their
+    /// primary. It must take over, so that leader change is part of converging.
     pub(crate) fn awaits_hand_over(&self, members: &[usize]) -> bool {
         let hosts = || members.iter().map(|member| &self.members[*member].host);
         let primary = hosts().find(|host| matches!(host.view, Some(View::Primary { .. })));
@@ -252,8 +252,8 @@ impl<S: Subject> World<S> {
         engines.map(S::has_withdrawn).filter(|has| *has).count() > 0
     }
 
-    /// How often these members became primary or replica. Members that were removed or are cut off
-    /// still may.
+    /// How often these members became primary or replica. Removed and partitioned members are left
+    /// out, since they may keep changing roles.
     fn roles(&self, core: &[usize]) -> u64 {
         core.iter().map(|member| self.members[*member].host.roles).sum()
     }
@@ -264,8 +264,9 @@ impl<S: Subject> World<S> {
 
     fn judge_quiet(&mut self, until: Time, roles: u64, frames: u64, core: Vec<usize>) -> Step {
         assert!(self.now >= until, "the quiet time is judged when it is over");
-        // A member weighs its stalls for some seconds, so it may still withdraw for those from before
-        // the faults ended. The ensemble must then converge again, and be quiet the second time.
+        // A member remembers its stalls for some seconds, so it may still withdraw because of
+        // stalls from before the faults ended. The ensemble must then converge again, and be quiet
+        // the second time.
         let was_slow =
             [Fault::SlowDisk, Fault::Pause].iter().any(|it| self.counts.faults.contains_key(it));
         if self.take_withdrawals()
@@ -276,8 +277,7 @@ impl<S: Subject> World<S> {
             let progress = Progress { backlog, applied: Zxid::ZERO, since: self.now };
             return self.poll_healing(progress, core, Vec::new());
         }
-        // Members that are cut off may go on to look for the others, so only the core has to be
-        // quiet.
+        // Partitioned members may keep looking for their peers, so only the core has to be quiet.
         let sent = self.frames(&core) - frames;
         let members = core.len() as u64;
         let allowed = u64::from(QUIET_UNITS) * self.subject.frames_per_unit(members) * members;

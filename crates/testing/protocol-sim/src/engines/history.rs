@@ -1,10 +1,10 @@
-//! Histories as chains of hashes: equal chains are equal sequences of entries.
+//! Histories as hash chains: equal chains mean equal sequences of entries.
 
 use base::Zxid;
 use bytes::Bytes;
 use sim_kit::hash::{hash_bytes, mix};
 
-/// A hash that names a whole history: an entry together with all before it.
+/// A hash that identifies a whole history: an entry and all entries before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Chain(pub u64);
 
@@ -18,7 +18,7 @@ impl Chain {
     }
 }
 
-/// The state machine. It only remembers the history that it has applied.
+/// The state machine. It only records the history that it has applied.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct State {
     /// The zxid of the last entry.
@@ -42,8 +42,8 @@ impl State {
         }
     }
 
-    /// The state as it is sent to another member. It is long enough to arrive in pieces, and its
-    /// end can be recognised.
+    /// Encodes the state for a state transfer. The encoding is long enough to arrive in fragments,
+    /// and has an end marker.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let filler = (self.count % 97) * 3;
@@ -55,8 +55,8 @@ impl State {
         Bytes::from(bytes)
     }
 
-    /// The state at the beginning of these bytes, and its length; `Ok(None)` if it is not complete
-    /// yet.
+    /// Decodes the state at the start of these bytes and returns it with its length; `Ok(None)` if
+    /// it is incomplete.
     pub fn decode(bytes: &[u8]) -> Result<Option<(State, usize)>, &'static str> {
         let word = |at: usize| {
             let eight = bytes.get(at * 8..at * 8 + 8)?;

@@ -1,9 +1,9 @@
-//! A member's host: performs the engine's outputs, and holds back those whose gate is closed.
+//! A member's host: performs the engine's outputs, and holds back those that wait for the disk.
 //!
-//! It gives the guarantees of a real host. Frames keep their order on a link, the service gets its
-//! outputs in one order, and nothing leaves before its gate opens, which is when the records that
-//! it relies on are durable. When a frame leaves, the judge compares what it claims with the disk.
-//! Work for the network and the disk is returned as effects.
+//! It gives the guarantees of a real host. Frames keep their order on a link, and the service
+//! receives its outputs in one order. No output is released before its gate opens, that is, before
+//! the records that it depends on are durable. When a frame is sent, the checker compares its
+//! claims with the disk. Network and disk work is returned as effects.
 
 use crate::engines::disk::{Disk, Durable};
 use crate::engines::history::State;
@@ -18,7 +18,7 @@ use bytes::Bytes;
 use sim_kit::{Event, Trace};
 use std::collections::{BTreeMap, VecDeque};
 
-/// What a host asks of the simulated network and disk.
+/// An action that a host requests from the simulated network or disk.
 #[derive(Clone, Debug)]
 pub(crate) enum Effect {
     Send {
@@ -42,7 +42,7 @@ pub(crate) enum Effect {
     },
     /// Rebuild the state from the disk.
     Reset,
-    /// Write a state that came over this link.
+    /// Write the state that was received on this link.
     Store {
         link: LinkId,
     },
@@ -58,7 +58,7 @@ pub(crate) enum Effect {
     },
 }
 
-/// Something that waits to leave on a link. All of these leave in order.
+/// An item waiting to be sent on a link. Items are sent in order.
 #[derive(Clone, Debug)]
 pub(crate) enum Held {
     Frame { bytes: Bytes, after: Lsn },
@@ -72,9 +72,9 @@ pub(crate) struct Link {
     pub(crate) channel: Channel,
     pub(crate) held: VecDeque<Held>,
     pub(crate) fetch: Option<Fetch>,
-    /// Whether the member has said on this link that it has installed a period.
+    /// Whether the member has announced on this link that it has installed a period.
     pub(crate) installed: bool,
-    /// Why the link is down. The engine learns it only once the state that came over the link is
+    /// Why the link is down. The engine is notified only after the state received on the link is
     /// stored.
     pub(crate) down: Option<String>,
 }
@@ -114,9 +114,9 @@ pub(crate) struct Host<E> {
     pub(crate) links: BTreeMap<LinkId, Link>,
     pub(crate) service: Service,
     pub(crate) silent: bool,
-    /// Whether the engine is just learning that its disk has failed.
+    /// Whether the engine is currently handling the failure of its disk.
     is_failing: bool,
-    /// The power goes off after this many more outputs.
+    /// The power fails after this many more outputs.
     pub(crate) fuse: Option<u32>,
     pub(crate) inputs: VecDeque<Input>,
     out: Vec<Output>,
@@ -175,7 +175,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         self.settle(now, scene)
     }
 
-    /// Ends the process. What was not durable is lost, except for the first `kept` records.
+    /// Ends the process. Records that were not durable are lost, except the first `kept`.
     pub(crate) fn crash(&mut self, kept: usize) {
         self.disk.crash(kept);
         self.engine = None;
@@ -188,7 +188,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         self.out.clear();
     }
 
-    /// Gives one input to the engine, and performs everything that follows from it.
+    /// Feeds one input to the engine, and performs everything that follows from it.
     pub(crate) fn handle<S>(&mut self, now: Time, input: Input, scene: &mut Scene<'_, S>) -> Step
     where
         S: Subject<Engine = E>,
@@ -353,7 +353,8 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         }
     }
 
-    /// Shows the judge the entries to which votes lead, but for the first ones, which it knows.
+    /// Reports to the checker the entries that result from the votes, except the first `known`,
+    /// which it already has.
     fn judge_votes<S: Subject<Engine = E>>(&self, known: usize, scene: &mut Scene<'_, S>) -> Step {
         let log = &self.disk.live;
         let mut before = match known.checked_sub(1) {
@@ -381,7 +382,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         if link.held.len() == 1 { self.release(id, scene) } else { Ok(()) }
     }
 
-    /// Sends what waits on a link, up to the first frame whose gate is closed.
+    /// Sends the items queued on a link, up to the first frame whose gate is closed.
     pub(crate) fn release<S: Subject<Engine = E>>(
         &mut self,
         id: LinkId,
@@ -411,7 +412,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         }
     }
 
-    /// Ends a sync, after which everything up to `upto` is durable, and opens the gates that have
+    /// Completes a sync that made everything up to `upto` durable, and releases the outputs that
     /// waited for it.
     pub(crate) fn durable<S>(&mut self, now: Time, upto: Lsn, scene: &mut Scene<'_, S>) -> Step
     where
@@ -445,5 +446,5 @@ fn show_output<S: Subject>(subject: &S, links: &BTreeMap<LinkId, Link>, output: 
     format!("Send {link:?} [{}] {after:?} {}", frame.len(), subject.show(channel, frame))
 }
 
-/// The longest line of a trace, in bytes.
+/// The maximum length of a trace line, in bytes.
 const LINE_MAX: usize = 240;

@@ -1,9 +1,9 @@
-//! The judge: knows all histories that ever existed, which of their entries are decided, and which
-//! member holds them.
+//! The checker. It tracks all histories that ever existed, which of their entries are decided, and
+//! which members hold them.
 //!
-//! It shares no code with an engine. What members deliver or show must be prefixes of one order.
-//! What is decided must be on the disks of a quorum, and every member that could win an election
-//! must have it. Source: the invariants that the published specifications of Zab check.
+//! It shares no code with any engine. The histories that members deliver or expose must be prefixes
+//! of one order. Every decided entry must be on the disks of a quorum, and on every member that
+//! could win an election. Source: the invariants that the published specifications of Zab check.
 
 use crate::engines::change::Members;
 use crate::engines::fallback::Fallback;
@@ -16,10 +16,10 @@ pub(crate) use sim_kit::Violation;
 use sim_kit::hash::hash_bytes;
 use std::collections::BTreeMap;
 
-/// The result of a step: success, or the rule that it broke.
+/// The result of a step: success, or the invariant that it violated.
 pub(crate) type Step = Result<(), Violation>;
 
-/// The result of a step that broke this rule.
+/// The result of a step that violated this invariant.
 pub(crate) fn violated(rule: &'static str, evidence: String) -> Step {
     Err(Violation::new(rule, evidence))
 }
@@ -29,16 +29,17 @@ pub(super) struct Entry {
     at: Zxid,
     item: u64,
     before: Chain,
-    /// An earlier entry of this history, up to [`SKIP`] back. It shortens walks through long logs.
+    /// An earlier entry of this history, at most [`SKIP`] entries back. It speeds up walks through
+    /// long logs.
     skip: Chain,
     /// The number of entries up to this one.
     pub(super) depth: usize,
-    /// The last entry up to this one that changed the members.
+    /// The last membership change up to and including this entry.
     pub(super) configuration: Chain,
     by: NodeId,
 }
 
-/// The members from one entry on.
+/// The configuration that a membership change establishes.
 #[derive(Clone, Debug)]
 pub(super) struct Change {
     pub(super) members: Members,
@@ -55,17 +56,16 @@ pub(crate) struct Holding {
     periods: Option<(i64, i64)>,
 }
 
-/// Everything that the judge knows of the run.
+/// The checker's record of the run.
 #[derive(Clone, Debug)]
 pub(crate) struct Judge {
     unique: bool,
-    /// How many voters decide; 0 for a majority.
+    /// The size of the write quorum; 0 for a majority.
     pub(super) accept: u16,
     pub(crate) fallback: Fallback,
     pub(super) nodes: Vec<NodeId>,
     pub(super) changes: BTreeMap<Chain, Change>,
-    /// For engines with a log of their own: the history that ends with each slot, by period and
-    /// index.
+    /// For engines with their own log: the history that ends with each slot, by period and index.
     pub(super) slots: BTreeMap<(u64, u64), Chain>,
     pub(super) entries: BTreeMap<Chain, Entry>,
     by_zxid: BTreeMap<Zxid, Chain>,
@@ -73,21 +73,24 @@ pub(crate) struct Judge {
     pub(super) order: Vec<Chain>,
     pub(crate) holdings: Vec<Holding>,
     established: BTreeMap<i64, NodeId>,
-    /// Over an order of requests: where each one was delivered, or `None` if it is void.
+    /// When requests are ordered: the position at which each was delivered, or `None` if it was
+    /// dropped.
     requests: BTreeMap<u64, Option<Zxid>>,
-    /// Voters whose disk was wiped, and that have no state since. They have no vote.
+    /// Voters whose disk was wiped and that have not received a state since. They cannot vote.
     pub(crate) lost: Vec<bool>,
     /// What each lost member held before the loss.
     forgotten: Vec<Chain>,
-    /// Members that have no vote yet, because they came too late to found the ensemble.
+    /// Members that cannot vote yet, because they started too late to take part in founding the
+    /// ensemble.
     pub(crate) waiting: Vec<bool>,
-    /// How often a member has got its vote back.
+    /// How often a member has regained its vote.
     pub(crate) readmitted: u64,
 }
 
 impl Judge {
-    /// A judge that numbers the members as the setup does, voters first. With `unique` a zxid may
-    /// belong to one entry only. So many voters decide as `accept` says, or a majority if it is 0.
+    /// Creates a checker that numbers the members as the setup does, voters first. If `unique` is
+    /// set, a zxid may belong to only one entry. `accept` is the size of the write quorum, or 0 for
+    /// a majority.
     pub(crate) fn new(unique: bool, setup: &Setup, accept: u16) -> Judge {
         let nodes = setup.everybody();
         let members = nodes.len();
@@ -169,7 +172,7 @@ impl Judge {
         Ok(chain)
     }
 
-    /// Lets all histories begin with an entry at this zxid.
+    /// Creates the entry, at this zxid, with which all histories begin.
     pub(crate) fn found(&mut self, at: Zxid) -> Chain {
         let chain = Chain::ROOT.then(at, 0);
         let entry = Entry {
@@ -191,7 +194,7 @@ impl Judge {
         self.order.iter().map(|chain| self.zxid_of(*chain))
     }
 
-    /// Whether a history ends with just this entry.
+    /// Whether a history ends with exactly this entry.
     pub(crate) fn is_entry(&self, chain: Chain, at: Zxid, item: &Item) -> bool {
         let item = hash_bytes(item);
         self.entries.get(&chain).is_some_and(|entry| entry.at == at && entry.item == item)
@@ -203,7 +206,7 @@ impl Judge {
         last < at && last.epoch() == at.epoch()
     }
 
-    /// How many decided entries a history begins with.
+    /// The length of the decided prefix of a history.
     pub(crate) fn position(&self, mut chain: Chain) -> usize {
         while let Some(entry) = self.entries.get(&chain) {
             if self.order.get(entry.depth - 1) == Some(&chain) {
@@ -226,7 +229,8 @@ impl Judge {
         chain
     }
 
-    /// A member has shown this history to its clients, so all of it counts as decided from now on.
+    /// Records that a member has exposed this history to its clients, so all of it now counts as
+    /// decided.
     pub(crate) fn shown(&mut self, by: NodeId, chain: Chain) -> Step {
         let mut path = Vec::new();
         let mut at = chain;
@@ -288,8 +292,8 @@ impl Judge {
         self.readmitted += u64::from(std::mem::take(&mut self.lost[index]));
     }
 
-    /// A quorum holds all that is decided, and no member that lacks some of it could win an
-    /// election.
+    /// Checks that a quorum holds every decided entry, and that no member that lacks one could win
+    /// an election.
     fn durability(&self) -> Step {
         if self.order.is_empty() {
             return Ok(());
@@ -311,9 +315,9 @@ impl Judge {
         }
         for (index, holding) in self.holdings.iter().enumerate() {
             let Some(rank) = holding.rank.filter(|_| !holds(index)) else { continue };
-            // The member stands for election in the last configuration that it knows. After a joint
-            // one it asks only the new half; the judge also demands the old half, and so overlooks
-            // some cases.
+            // The member campaigns in the last configuration that it knows. After a joint
+            // configuration it asks only the new voters; the checker also requires the old voters,
+            // and so misses some cases.
             let own = self.configuration(holding.tip);
             let halves = [&own.quorums, &self.changes[&own.before].quorums];
             let votes =
@@ -330,8 +334,8 @@ impl Judge {
         Ok(())
     }
 
-    /// A new primary has all that was decided in earlier periods. It may lack what a later
-    /// period has decided: then it is late, and can decide nothing any more.
+    /// Checks that a new primary has everything decided in earlier periods. It may lack entries
+    /// decided in a later period: it is then stale and can no longer decide anything.
     pub(crate) fn primary(&self, by: NodeId, log: Chain, last: Zxid) -> Step {
         let earlier = |chain: &Chain| self.zxid_of(*chain).epoch() < last.epoch();
         let owed = self.order.partition_point(earlier);
@@ -343,8 +347,8 @@ impl Judge {
         violated("a primary has all that was decided before", evidence)
     }
 
-    /// A member has delivered a request at this position, or was told that it is void. All must learn
-    /// the same.
+    /// Records that a member has delivered a request at this position, or has learned that it was
+    /// dropped. All members must agree.
     pub(crate) fn settled(&mut self, id: u64, at: Option<Zxid>) -> Step {
         let known = *self.requests.entry(id).or_insert(at);
         if known == at {
@@ -354,7 +358,7 @@ impl Judge {
         violated("a request is delivered once, or void everywhere", evidence)
     }
 
-    /// A period has at most one established leader.
+    /// Checks that a period has at most one established leader.
     pub(crate) fn leads(&mut self, by: NodeId, period: i64) -> Step {
         let first = *self.established.entry(period).or_insert(by);
         if first == by {
@@ -369,8 +373,8 @@ impl Judge {
         self.established.len() as u64
     }
 
-    /// Everything on which a later verdict may rest, except for the content of the disks.
-    /// Explorations use it to recognise a state.
+    /// All state that a later check may depend on, except the contents of the disks. Explorations
+    /// use it to recognize a state.
     pub(crate) fn memory(&self) -> impl Iterator<Item = u64> + '_ {
         let led = self.established.iter().flat_map(|(period, by)| [period.cast_unsigned(), by.0]);
         let known = self.entries.keys().map(|chain| chain.0);
@@ -383,12 +387,12 @@ impl Judge {
         entry.is_some_and(|entry| self.order.get(entry.depth - 1) == Some(&chain))
     }
 
-    /// Whether one history begins with all of the other.
+    /// Whether `part` is a prefix of `whole`.
     pub(crate) fn begins_with(&self, whole: Chain, part: Chain) -> bool {
         self.cut(whole, self.zxid_of(part)) == part
     }
 
-    /// An entry and its predecessor, as text for people.
+    /// Describes an entry and its predecessor for a report.
     pub(crate) fn describe(&self, chain: Chain) -> String {
         match self.entries.get(&chain) {
             Some(entry) => self.describe_entry(entry),

@@ -9,7 +9,7 @@ use broadcast::View;
 use sim_kit::{Command, Fault, InFlight, MemberState, Process, Run, Simulation, Trace, Violation};
 use std::time::Duration;
 
-/// What a member shows of its engine.
+/// The observable state of a member's engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EngineState {
     /// Its role, once the engine has announced one.
@@ -22,8 +22,8 @@ pub struct EngineState {
     pub applied: Zxid,
 }
 
-/// An ensemble with a server's default settings, and without load or faults of its own. The members
-/// start during the first steps. One that crashes stays down until [`Command::Start`].
+/// Creates an ensemble with a server's default settings, without load or faults of its own. The
+/// members start during the first steps. A crashed member stays down until [`Command::Start`].
 #[must_use]
 pub fn manual<S: Subject>(setup: Setup, seed: u64) -> impl Simulation<State = EngineState> {
     let (subject, options) = (S::usual(&setup), Options::calm(setup, Duration::ZERO));

@@ -1,7 +1,7 @@
-//! What operators do to disks and addresses: empty a data directory, restore an old copy, and give
-//! a member's address to a member of another ensemble.
+//! Operator actions on disks and addresses: emptying a data directory, restoring an old copy, and
+//! giving a member's address to a member of another ensemble.
 //!
-//! No protocol survives all of these at once. So each happens only while the members that keep
+//! No protocol survives all of these at once, so each happens only while the members that keep
 //! their data can elect a leader.
 
 use crate::engines::change::Members;
@@ -21,9 +21,10 @@ pub(crate) struct Tampering {
     copy: Option<Image>,
     /// The member's own disk, while a member of another ensemble runs at its address.
     pub(crate) own_disk: Option<Box<Disk>>,
-    /// The member has forgotten something, and may vote again only after a later start than this.
+    /// Set if the member has lost data. It may vote again only after a start with a higher count
+    /// than this.
     pub(crate) forgot: Option<i64>,
-    /// The members in its file, if they are not the first ones.
+    /// The members in its configuration file, if they differ from the initial ones.
     pub(crate) listed: Option<Members>,
 }
 
@@ -32,12 +33,12 @@ pub(crate) fn has_identity(registers: &Registers) -> bool {
     registers.get("identity").is_some_and(|identity| identity >> 8 != 0)
 }
 
-/// Whether the registers of a member show that it has its vote.
+/// Whether the registers of a member show that it may vote.
 pub(crate) fn has_vote(registers: &Registers) -> bool {
     has_identity(registers) && registers.get("lost") != Some(&1)
 }
 
-/// The count in the number of a start, as `docs/internals/journal.md` describes it.
+/// The counter field of a start id, as described in `docs/internals/journal.md`.
 pub(crate) fn starts(registers: &Registers, name: &str) -> i64 {
     registers.get(name).map_or(0, |start| start >> 16 & 0xff_ffff)
 }
@@ -51,7 +52,7 @@ impl<S: Subject> World<S> {
             return Ok(());
         }
         self.crash(member)?;
-        // A member that stores its identity needs no mark to find out what has happened.
+        // A member that stores its identity detects the wipe without a marker.
         let is_marked = votes && !(self.subject.stores_identity() && rng.one_in(2));
         let host = &mut self.members[member].host;
         host.disk.wipe(is_marked);
@@ -61,8 +62,8 @@ impl<S: Subject> World<S> {
         self.with(member, |host, _, scene| host.declare(scene))
     }
 
-    /// Copies the disk of a member, or puts an earlier copy back. A copy is restored only if all
-    /// others have seen a later start, since nothing else can reveal it.
+    /// Copies a member's disk, or restores an earlier copy. A copy is restored only if all other
+    /// members have seen a later start, because nothing else can reveal it.
     pub(crate) fn restore_copy(&mut self, member: usize) -> Step {
         if self.is_tampered_with() {
             return Ok(());
@@ -83,7 +84,7 @@ impl<S: Subject> World<S> {
             let theirs = &other.disk.durable.registers;
             disk(theirs, &seen) == disk(&copy.registers, "start") && starts(theirs, &seen) > copied
         });
-        // A copy from a time when the member was the only voter asks nobody before it serves.
+        // A copy from a time when the member was the only voter serves without contacting any peer.
         let asks_nobody = self.judge.decides_alone(member, copy.tip().1);
         if !is_known || asks_nobody || !self.can_do_without(member) {
             return Ok(());
@@ -121,7 +122,7 @@ impl<S: Subject> World<S> {
         Ok(())
     }
 
-    /// Gives a member its address back, if a stranger has it.
+    /// Gives a member its address back, if a member of another ensemble has it.
     pub(crate) fn return_address(&mut self, member: usize) -> Step {
         let host = &self.members[member].host;
         let Some(own) = &host.tampering.own_disk else { return Ok(()) };
@@ -138,8 +139,8 @@ impl<S: Subject> World<S> {
         Ok(())
     }
 
-    /// Lets the file of a member that belongs to no ensemble list the present members, as an
-    /// operator would. Returns whether that changes it.
+    /// Updates the configuration file of a member without an ensemble identity to list the current
+    /// members, as an operator would. Returns whether the file changed.
     pub(crate) fn update_file(&mut self, member: usize) -> bool {
         let (now, is_first) = (self.judge.members().clone(), self.judge.decided_changes() == 0);
         let host = &mut self.members[member].host;
@@ -152,8 +153,8 @@ impl<S: Subject> World<S> {
         self.judge.can_elect(|other| other != member && !self.is_blank_newcomer(other))
     }
 
-    /// Whether a ZAB member is not a voter yet, and has never had a history. It cannot tell that from
-    /// a wiped disk, so it does not make up for one.
+    /// Whether a ZAB member is not a voter yet and has never had a history. It cannot distinguish
+    /// that from a wiped disk, so it cannot replace a wiped voter in a quorum.
     fn is_blank_newcomer(&self, member: usize) -> bool {
         let host = &self.members[member].host;
         let periods = self.subject.periods(&host.disk.durable.registers);
@@ -162,7 +163,8 @@ impl<S: Subject> World<S> {
             && !self.judge.members().voters.contains(&host.node)
     }
 
-    /// Whether a stranger runs, or a member has not found out yet that its disk is an old copy.
+    /// Whether a member of another ensemble is running, or a member has not yet detected that its
+    /// disk is an old copy.
     fn is_tampered_with(&self) -> bool {
         self.members.iter().map(|member| &member.host).any(|host| {
             let registers = &host.disk.durable.registers;

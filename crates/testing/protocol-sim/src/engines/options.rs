@@ -1,4 +1,4 @@
-//! The parameters of a run, which a seed draws: the members, their speeds, and the planned faults.
+//! The parameters of a run, drawn from a seed: the members, the latencies and the planned faults.
 
 use crate::engines::subject::Setup;
 use base::{NodeId, Rng};
@@ -37,8 +37,8 @@ const FAULTS: [Fault; 25] = [
     Fault::TransferLeadership,
 ];
 
-/// The faults that only engines survive whose members store their ensemble's identity. A copy
-/// takes one strike to be made and another to be restored, at the same member.
+/// Faults that an engine survives only if its members store their ensemble's identity. `OldCopy`
+/// must hit the same member twice: once to make the copy and once to restore it.
 pub(crate) const IDENTITY_FAULTS: [Fault; 5] = [
     Fault::OldCopy,
     Fault::OldCopy,
@@ -50,37 +50,36 @@ pub(crate) const IDENTITY_FAULTS: [Fault; 5] = [
 /// The parameters of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// The members and their roles at the beginning.
+    /// The initial members and their roles.
     pub setup: Setup,
-    /// How long faults may happen.
+    /// The length of the phase in which faults are injected.
     pub duration: Duration,
-    /// The faults, by time.
+    /// The planned faults, sorted by time.
     pub strikes: Vec<Strike>,
-    /// The mean time that a frame needs to the other member.
+    /// The mean one-way latency between members.
     pub latency: Duration,
-    /// The mean time that a sync takes.
+    /// The mean latency of a sync.
     pub sync: Duration,
-    /// How often a member reads only a part of what has arrived, in percent.
+    /// The percentage of reads from a link that return only part of the data that has arrived.
     pub cuts: u64,
-    /// The mean time between two requests of all clients together.
+    /// The mean time between two requests, across all clients.
     pub think: Duration,
-    /// The most entries that are proposed at once.
+    /// The maximum number of entries proposed at once.
     pub burst: u64,
-    /// The most proposals without an outcome that a primary's service may have.
+    /// The maximum number of outstanding proposals of a primary's service.
     pub window: usize,
-    /// How many of the requests are reads, in percent.
+    /// The percentage of requests that are reads.
     pub reads: u64,
     /// The mean time between two snapshots of a member; zero for no snapshots.
     pub checkpoint: Duration,
     /// How many snapshots a member keeps.
     pub kept: usize,
-    /// Whether the faults end only for a quorum, and not for all members, in the last part of the
-    /// run.
+    /// Whether only a quorum, instead of all members, is healed in the final phase.
     pub core_only: bool,
 }
 
 impl Options {
-    /// A fast network and fast disks, without faults or an end. `think` is the mean time between
+    /// A fast network and fast disks, with no faults and no end. `think` is the mean time between
     /// requests.
     pub(crate) fn calm(setup: Setup, think: Duration) -> Options {
         Options {
@@ -100,14 +99,14 @@ impl Options {
         }
     }
 
-    /// Plans these faults too.
+    /// Adds these faults to the plan.
     pub(crate) fn add_operators(&mut self, rng: &mut Rng, patience: Duration, faults: &[Fault]) {
         let (unit, duration) = (patience.as_nanos() as u64, self.duration.as_nanos() as u64);
         self.strikes.extend(strikes::draw(rng, faults, unit, duration));
         self.strikes.sort_by_key(|strike| strike.at);
     }
 
-    /// Draws the parameters. `patience` is the unit of all times.
+    /// Draws the parameters. `patience` is the unit of all durations.
     #[must_use]
     pub fn draw(rng: &mut Rng, setup: Setup, patience: Duration) -> Options {
         let unit = patience.as_nanos() as u64;
@@ -148,7 +147,7 @@ pub(crate) fn draw_setup(rng: &mut Rng, voters_min: u64, changes: bool) -> Setup
     setup
 }
 
-/// Draws up to two nodes that may become members, if members can change.
+/// Draws up to two nodes that may become members, if the membership can change.
 pub(crate) fn draw_spares(setup: &Setup, rng: &mut Rng) -> Vec<NodeId> {
     let spares = if setup.changes { rng.between(0, 2) } else { 0 };
     let first = setup.members().len() as u64 + 1;

@@ -1,7 +1,7 @@
-//! How long writes stop when members reach each other only in part.
+//! Measures write downtime under partial network partitions.
 //!
-//! An ensemble serves clients, then some of its connections fail, and nothing else does. Engines
-//! differ in what they make of that.
+//! An ensemble serves clients, then some of its links fail, and nothing else does. Engines differ
+//! in how they cope with that.
 
 use crate::engines::events::World;
 use crate::engines::options::Options;
@@ -11,11 +11,11 @@ use sim_kit::damage::Damage;
 use sim_kit::{Run, Simulation};
 use std::time::Duration;
 
-/// Runs an ensemble to which this happens, with the engine as servers run it. Returns the time in
-/// which nobody could write.
+/// Runs an ensemble with a server's default settings through this partition. Returns the total time
+/// in which no write succeeded.
 ///
 /// # Panics
-/// If the engine breaks its promises, or no member leads before.
+/// If the engine violates an invariant, or there is no leader before the partition.
 #[must_use]
 pub fn outage<S: Subject>(seed: u64, damage: Damage) -> Duration {
     let setup = Setup::voters(damage.members() as u64);
@@ -32,7 +32,7 @@ impl<S: Subject> World<S> {
         let leader = self.primary().expect("an ensemble without faults has a leader");
         let hub = (leader + 1) % self.members.len();
         if damage == Damage::Constrained {
-            // The hub falls behind, without noticing that it is cut off.
+            // The hub falls behind without noticing that it is partitioned from the leader.
             let both = [(leader, hub), (hub, leader)];
             self.net.block(&both);
             self.run_for(Damage::LAG)?;
@@ -71,5 +71,5 @@ impl<S: Subject> World<S> {
 
 /// Long enough for any engine to elect a leader.
 const WARM_UP: Duration = Duration::from_secs(20);
-/// How exactly stops are measured.
+/// The resolution of the measurement.
 const STEP: Duration = Duration::from_millis(1);

@@ -1,10 +1,10 @@
-//! The content of an entry in the simulated order: the number of the client's request, the entry
-//! after which it was proposed, and what the client wants.
+//! The content of a simulated entry: the request id, the entry after which it was proposed, and the
+//! request body.
 
 use crate::engines::change::Members;
 use base::Zxid;
 
-/// Writes the number of the request, the entry after which it is proposed, and `more`.
+/// Encodes the request id, the entry after which the request is proposed, and `more`.
 pub(crate) fn write(id: u64, before: Zxid, more: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(72);
     bytes.extend_from_slice(&id.to_be_bytes());
@@ -13,17 +13,17 @@ pub(crate) fn write(id: u64, before: Zxid, more: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Reads the number of the request, and the entry after which it was proposed.
+/// Decodes the request id and the entry after which the request was proposed.
 pub(crate) fn read(bytes: &[u8]) -> Option<(u64, Zxid)> {
     Some((word(bytes, 0)?, Zxid(word(bytes, 8)?.cast_signed())))
 }
 
-/// The members that the client asks for, if the entry changes them.
+/// The requested membership, if the entry is a membership change.
 pub(crate) fn change(bytes: &[u8]) -> Option<Members> {
     Members::read(bytes.get(16..)?)
 }
 
-/// The number in the eight bytes from `at` on.
+/// The big-endian number at byte offset `at`.
 pub(crate) fn word(bytes: &[u8], at: usize) -> Option<u64> {
     Some(u64::from_be_bytes(bytes.get(at..at + 8)?.try_into().ok()?))
 }

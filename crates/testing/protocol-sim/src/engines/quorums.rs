@@ -1,20 +1,19 @@
-//! Decides whether members are a quorum. The judge has code of its own for that, so that it shares
-//! no mistake with an engine.
+//! Decides whether a set of members is a quorum. The checker has its own implementation, so that it
+//! shares no bug with an engine.
 
 use crate::engines::subject::Setup;
 
-/// Groups of voters with their weights, by the index of the member. A quorum has more than half of
-/// the weight in more than half of the groups. Without groups all voters are in one, with weight 1
-/// each.
+/// Groups of voters with their weights, by member index. A quorum has more than half of the weight
+/// in more than half of the groups. Without groups, all voters are in one group with weight 1 each.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Quorums {
     groups: Vec<Vec<(usize, u64)>>,
-    /// How many voters decide, if that is no majority.
+    /// The size of the write quorum, if it is not a majority.
     accept: Option<u64>,
 }
 
 impl Quorums {
-    /// The quorums of an ensemble at its beginning.
+    /// The quorums of an ensemble's initial configuration.
     pub fn of(setup: &Setup) -> Quorums {
         let members = setup.members();
         let index = |node| members.iter().position(|member| *member == node);
@@ -35,7 +34,7 @@ impl Quorums {
         Quorums { groups: vec![voters.map(|member| (member, 1)).collect()], accept: None }
     }
 
-    /// The same voters, of whom so many decide; 0 for a majority.
+    /// The same voters with a write quorum of `accept`; 0 for a majority.
     pub(crate) fn accepting(self, accept: u16) -> Quorums {
         let accept = (accept > 0).then(|| u64::from(accept).min(self.voters()));
         Quorums { accept, ..self }
@@ -45,8 +44,7 @@ impl Quorums {
         self.groups.iter().map(|group| group.len() as u64).sum()
     }
 
-    /// Whether every quorum that has decided something has one of these members, so that they can
-    /// elect a leader.
+    /// Whether these members intersect every write quorum, so that they can elect a leader.
     pub fn can_elect(&self, is_in: impl Fn(usize) -> bool) -> bool {
         let accept = self.accept.unwrap_or(self.voters() / 2 + 1);
         match self.accept {

@@ -1,14 +1,13 @@
-//! Counts of what runs have reached. That a run does not fail proves little if it never came to the
-//! rare cases.
+//! Coverage counters. A passing run proves little if it never reached the rare cases.
 
 use sim_kit::{Fault, add_fields};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-/// Counts of one run, or of many together.
+/// The counters of one run, or the totals of many.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[allow(missing_docs)] // counts of what their names say
+#[allow(missing_docs)] // the field names say what is counted
 pub struct Counts {
     pub seeds: u64,
     pub steps: u64,
@@ -34,7 +33,7 @@ pub struct Counts {
     pub restored_copies: u64,
     /// Members of another ensemble that ran at a member's address.
     pub strangers: u64,
-    /// Members that had forgotten something, and got their votes back.
+    /// Members that had lost data and regained their votes.
     pub readmitted: u64,
     pub roll_overs: u64,
     pub replica_reads: u64,
@@ -42,8 +41,7 @@ pub struct Counts {
     pub refused: u64,
     pub changes: u64,
     pub faults: BTreeMap<Fault, u64>,
-    /// The slowest convergence of a healed core, in thousandths of the time that is allowed, and
-    /// its seed.
+    /// The slowest convergence of a healed core, in thousandths of the allowed time, and its seed.
     pub slowest: (u64, u64),
 }
 

@@ -1,8 +1,8 @@
-//! The smallest service above an engine: it proposes, applies, reads, and sends messages to others.
+//! A minimal service on top of an engine: it proposes, applies, reads, and sends messages to other
+//! members.
 //!
-//! It handles all outputs in their order, each behind its gate, and checks what the engine
-//! promises: one outcome for each proposal, the order of a primary, reads that see what was
-//! decided.
+//! It handles all outputs in order, each once its gate is open, and checks the engine's guarantees:
+//! one outcome per proposal, primary order, and reads that see every decided entry.
 
 mod messages;
 mod requests;
@@ -19,28 +19,29 @@ use broadcast::{
 use sim_kit::hash::hash_bytes;
 use std::collections::{BTreeMap, VecDeque};
 
-/// An output that waits for the service, with the last record that was appended before it.
+/// An output queued for the service, with the last record that was appended before it.
 #[derive(Clone, Debug)]
 pub(crate) enum Queued {
     Output(Output, Lsn),
     Install { link: LinkId, mark: Lsn },
 }
 
-/// The work that must end before the service handles the next output.
+/// The work that must complete before the service handles the next output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Busy {
     Reset { at: Zxid },
     Store { link: LinkId },
 }
 
-/// The end of the order as a primary's service sees it, from which it proposes.
+/// The end of the order as the primary's service sees it, after which it proposes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Proposer {
-    /// The last zxid that was given to a proposal.
+    /// The last zxid assigned to a proposal.
     last: Zxid,
     /// The last of the service's own entries that was applied or proposed.
     work: Zxid,
-    /// The engine refused a proposal for good, so nothing more is proposed until the next view.
+    /// Whether the engine has permanently refused a proposal, so that nothing more is proposed
+    /// until the next view.
     refused: bool,
 }
 
@@ -48,11 +49,11 @@ pub(crate) struct Proposer {
 #[derive(Clone, Copy, Debug)]
 struct Asked {
     at: Zxid,
-    /// The service's entry before it. The proposal may be delivered only after that one.
+    /// The service's previous entry. The proposal may be delivered only after that entry.
     before: Zxid,
 }
 
-/// What the service tells the world, for its clients and its counts.
+/// An event that the service reports to the simulator, for its clients and counters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Notice {
     Delivered { id: u64, acknowledged: bool },
@@ -64,27 +65,27 @@ pub(crate) enum Notice {
 #[derive(Clone, Copy, Debug)]
 struct Read {
     level: ReadLevel,
-    /// The last entry that was decided when the client asked.
+    /// The last entry that was decided when the client sent the read.
     bound: Zxid,
-    /// The entry that must be applied before the read may run, once the engine has named it.
+    /// The entry that must be applied before the read may run, once the engine has reported it.
     ready: Option<Zxid>,
 }
 
-/// The state of a service, which a crash loses.
+/// The state of a service. It is lost in a crash.
 #[derive(Clone, Debug)]
 pub(crate) struct Service {
     pub(crate) queue: VecDeque<Queued>,
     pub(crate) busy: Option<Busy>,
     pub(crate) proposer: Option<Proposer>,
-    /// The most proposals without an outcome. Further requests are dropped.
+    /// The maximum number of outstanding proposals. Further requests are dropped.
     pub(crate) window: usize,
-    /// Proposals without an outcome: those of this view, and those of earlier ones.
+    /// Proposals without an outcome, from this view and from earlier views.
     outstanding: BTreeMap<u64, Asked>,
     lapsed: BTreeMap<u64, Asked>,
-    /// Proposals that came after a refused one, and so must be refused as well.
+    /// Proposals that followed a refused one, and so must be refused as well.
     void: BTreeMap<u64, Asked>,
     reads: BTreeMap<u64, Read>,
-    /// At a primary: reads that replicas have asked for, and the links to answer on.
+    /// On a primary: the reads that replicas have requested, and the links to respond on.
     asked: BTreeMap<u64, LinkId>,
     /// The last entry in a state from another member, up to which entries may be delivered again.
     pub(crate) fuzzy: Zxid,
@@ -108,8 +109,9 @@ impl Service {
     }
 
     pub(crate) fn queue(&mut self, output: Output, mark: Lsn, order: Order) {
-        // A host must stop proposing now, even if the service has yet to handle earlier outputs. Over an
-        // order of requests each view says what is void, and later proposals must not seem to be.
+        // A host must stop proposing now, even if the service has not yet handled earlier outputs.
+        // When requests are ordered, each view drops the outstanding proposals, and later proposals
+        // must not be mistaken for those.
         if let Output::View(view) = output
             && (matches!(view, View::WithoutQuorum | View::Silent) || order == Order::Requests)
             && let Some(proposer) = &mut self.proposer
@@ -131,7 +133,7 @@ impl Service {
         (!proposals.is_empty()).then_some(Input::Proposed(proposals))
     }
 
-    /// Proposes these members, if this member is the primary.
+    /// Proposes this membership, if this member is the primary.
     pub(crate) fn propose_change<S: Subject>(
         &mut self,
         subject: &S,
@@ -148,7 +150,7 @@ impl Service {
         Input::ReadRequested { context: Context(id), level }
     }
 
-    /// Begins a read at a replica, whose service asks the primary's with a message.
+    /// Starts a read on a replica by forwarding it to the primary's service.
     pub(crate) fn read_by_message<S: Subject>(
         &mut self,
         subject: &S,
@@ -167,7 +169,8 @@ impl Service {
         self.lapsed.append(&mut self.outstanding);
     }
 
-    /// Takes back a refused proposal of an engine that accepts others. The next one has its zxid.
+    /// Rolls back a refused proposal of an engine that still accepts others. The next proposal
+    /// reuses its zxid.
     fn turn_back(&mut self, asked: Asked) {
         let behind = self.outstanding.extract_if(.., |_, other| other.at > asked.at);
         self.void.extend(behind);
@@ -280,7 +283,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         Ok(())
     }
 
-    /// Checks that the context of a proposal comes back once, with the entry that was proposed.
+    /// Checks that a proposal's context is returned once, with the entry that was proposed.
     fn match_context(&mut self, at: Zxid, context: Option<Context>) -> Step {
         let node = self.node.0;
         let rule = "a proposal has one outcome";
@@ -350,7 +353,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         let (node, id) = (self.node.0, context.0);
         let own = self.service.reads.remove(&id).is_some();
         if own || self.service.asked.remove(&id).is_some() {
-            return Ok(()); // it was a read, which cannot run at this member
+            return Ok(()); // a read that this member cannot serve
         }
         if self.service.void.remove(&id).is_some() {
             if let Decision::Rejected(_) = decision {
@@ -417,8 +420,8 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
     pub(crate) fn finish_reads<S>(&mut self, scene: &mut Scene<'_, S>) {
         let last = self.state.last;
         self.service.reads.retain(|id, read| {
-            // A zxid with counter 0 is the beginning of a period, and no entry: a member that has
-            // the view has applied all before it.
+            // A zxid with counter 0 marks the start of a period and is not an entry. A member that
+            // has the view has applied everything before it.
             let is_here = |at_least: Zxid| at_least <= last || at_least.counter() == 0;
             let done = read.ready.is_some_and(is_here);
             if done {
@@ -429,7 +432,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
     }
 }
 
-/// Makes the next proposal of a primary, with the number of the request and `more` as its content.
+/// Builds a primary's next proposal, with the request id and `more` as its content.
 fn proposal<S: Subject>(
     subject: &S,
     proposer: &mut Proposer,

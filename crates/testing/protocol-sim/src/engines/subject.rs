@@ -1,4 +1,4 @@
-//! What the simulator must know of an engine beyond the contract in `broadcast`.
+//! What the simulator must know about an engine beyond the contract in `broadcast`.
 
 pub(crate) mod paxos;
 pub(crate) mod raft;
@@ -15,25 +15,25 @@ use sim_kit::Fault;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The numbers that an engine keeps on its disk, by name.
+/// The numbers that an engine persists, by name.
 pub type Registers = BTreeMap<&'static str, i64>;
 
-/// The members and their roles at the beginning of a run.
+/// The initial members of a run and their roles.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Setup {
     /// The members that vote.
     pub voters: Vec<NodeId>,
-    /// The members that receive the order and do not vote.
+    /// The members that receive entries but do not vote.
     pub observers: Vec<NodeId>,
     /// Groups of voters with their weights; empty if all votes count the same.
     pub groups: Vec<Vec<(NodeId, u64)>>,
     /// Nodes that run without being members, and may become members.
     pub spares: Vec<NodeId>,
-    /// Whether an entry of the order can change the members.
+    /// Whether log entries can change the membership.
     pub changes: bool,
 }
 
-/// The seeds for which an entry of the order can change the members.
+/// The seeds in which log entries can change the membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Changes {
     /// No seeds.
@@ -45,7 +45,7 @@ pub enum Changes {
 }
 
 impl Setup {
-    /// Voters with the IDs from 1 to `count`, which never change.
+    /// A fixed ensemble of voters with the IDs 1 to `count`.
     #[must_use]
     pub fn voters(count: u64) -> Setup {
         let voters = (1..=count).map(NodeId).collect();
@@ -71,7 +71,7 @@ impl Setup {
     }
 }
 
-/// What an engine shows of itself, for invariants that the contract does not mention. A period is
+/// The state that an engine exposes, for invariants that the contract does not cover. A period is
 /// ZAB's epoch or Raft's term.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Observation {
@@ -79,7 +79,7 @@ pub struct Observation {
     pub accepted: i64,
     /// The latest period whose initial history the member has.
     pub current: i64,
-    /// Whether the member leads, with a quorum that follows it.
+    /// Whether the member is the leader and a quorum follows it.
     pub established: bool,
     /// The last entry in the member's log.
     pub logged: Zxid,
@@ -87,8 +87,8 @@ pub struct Observation {
     pub committed: Zxid,
 }
 
-/// What a frame says about the disk of its sender. It must be true when the frame leaves, since
-/// others rely on it, and a crash could take back what is not durable.
+/// What a frame asserts about its sender's disk. It must be true when the frame is sent, because
+/// other members rely on it and a crash could undo anything that is not durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Claim {
     /// All entries up to this one are durable.
@@ -103,8 +103,8 @@ pub enum Claim {
     Slots(u64),
 }
 
-/// The purpose of a message between two services. Engines that carry each kind in another packet
-/// need it.
+/// The kind of a message between two services. Needed by engines that use a different packet for
+/// each kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Letter {
     /// From a replica's service to the primary's.
@@ -115,7 +115,7 @@ pub enum Letter {
     Heartbeat,
 }
 
-/// An engine under test, with the parameters that a seed has drawn for it.
+/// An engine under test, with the parameters drawn for it from a seed.
 pub trait Subject: Clone + Send + Sync + 'static {
     /// The engine itself.
     type Engine: Engine;
@@ -123,14 +123,14 @@ pub trait Subject: Clone + Send + Sync + 'static {
     /// The name of the engine on the command line.
     const NAME: &'static str;
 
-    /// Whether a zxid belongs to one entry for ever, even if that entry is never delivered. The
-    /// judge then checks that no zxid is used twice.
+    /// Whether a zxid permanently belongs to one entry, even if that entry is never delivered. The
+    /// checker then verifies that no zxid is used twice.
     const UNIQUE_PLACES: bool;
 
-    /// What the engine puts into its order, and so which of the contract's promises are checked.
+    /// What the engine orders, which determines the guarantees of the contract that are checked.
     const ORDER: Order = Order::Transactions;
 
-    /// Whether a member whose disk fails tells the others that it leaves, before it falls silent.
+    /// Whether a member whose disk fails announces that it is leaving before it goes silent.
     const SAYS_FAREWELL: bool = false;
 
     /// The smallest number of voters with which the engine works.
@@ -139,37 +139,36 @@ pub trait Subject: Clone + Send + Sync + 'static {
     /// Whether voters may have groups and weights.
     const GROUPS: bool = false;
 
-    /// Whether a voter that lost its disk may come back, and votes again once it has received a
-    /// state.
+    /// Whether a voter that lost its disk may rejoin, and votes again once it has received a state.
     const LOST_VOTERS: bool = false;
 
-    /// Whether a voter that lost its disk may come back, and votes again once it has set its
-    /// register `lost` to 0.
+    /// Whether a voter that lost its disk may rejoin, and votes again once it has set its register
+    /// `lost` to 0.
     const READMITS: bool = false;
 
-    /// Whether replicas may ask the engine itself when a read may run. Otherwise a replica's
-    /// service asks the primary's with a message.
+    /// Whether replicas may ask the engine directly when a read may run. Otherwise a replica's
+    /// service forwards the read to the primary's service.
     const READS_AT_REPLICAS: bool = false;
 
-    /// The seeds for which an entry of the order can change the members.
+    /// The seeds in which log entries can change the membership.
     const CHANGES: Changes = Changes::Never;
 
-    /// Whether the engine refuses a membership change that it cannot make now, and goes on to
-    /// take other proposals.
+    /// Whether the engine refuses a membership change that it cannot make now, and continues to
+    /// accept other proposals.
     const TURNS_BACK: bool = false;
 
     /// Whether elections compare the ends of the engine's own logs: the later period wins, then the
     /// longer log. Otherwise [`Subject::rank`] returns what they compare.
     const RANKED_BY_LOG: bool = false;
 
-    /// Whether the engine votes for each slot of its log by itself, as Paxos does. Its records then
-    /// hold votes, and a slot can be written again while those behind it stay.
+    /// Whether the engine votes on each slot of its log separately, as Paxos does. Its records then
+    /// hold votes, and a slot can be rewritten while later slots are kept.
     const VOTES_BY_SLOT: bool = false;
 
     /// Draws the protocol's own parameters.
     fn draw(setup: &Setup, rng: &mut Rng) -> Self;
 
-    /// The engine as a server runs it whose `tickTime` is 2000, and everything else by default.
+    /// The engine with a server's default settings and a `tickTime` of 2000.
     fn usual(setup: &Setup) -> Self;
 
     /// Starts an engine with what is durable on its member's disk.
@@ -182,45 +181,47 @@ pub trait Subject: Clone + Send + Sync + 'static {
         out: &mut Vec<Output>,
     ) -> Self::Engine;
 
-    /// Whether the host gives back all registers, so that members know their ensemble's identity.
+    /// Whether the host restores all registers, so that members know their ensemble's identity.
     fn stores_identity(&self) -> bool {
         false
     }
 
-    /// Whether a member with these registers knows its ensemble, and so refuses strangers.
+    /// Whether a member with these registers knows its ensemble, and so rejects members of other
+    /// ensembles.
     fn knows_ensemble(&self, registers: &Registers) -> bool {
         crate::engines::operator::has_identity(registers)
     }
 
-    /// Whether the engine promises to survive this fault with the parameters that were drawn. Other
-    /// faults do not happen to it.
+    /// Whether the engine guarantees to survive this fault with the drawn parameters. Other faults
+    /// are not injected.
     fn bears(&self, _fault: Fault) -> bool {
         true
     }
 
-    /// Whether the service of this primary may now propose these members.
+    /// Whether this primary's service may now propose this membership.
     fn may_reconfigure(&self, _engine: &Self::Engine, _target: &Members) -> bool {
         false
     }
 
-    /// How many voters decide; 0 for a majority. A new leader needs so many that every such quorum
-    /// has one of them.
+    /// The size of the write quorum; 0 for a majority. A new leader needs enough voters to
+    /// intersect every write quorum.
     fn accept_size(&self) -> u16 {
         0
     }
 
-    /// The size of quorums that an engine has in force, if `accept_size` is not 0.
+    /// The quorum size that an engine has in effect, if `accept_size` is not 0.
     fn quorum_in_force(&self, _engine: &Self::Engine) -> Option<QuorumInForce> {
         None
     }
 
-    /// A leader hands over to a voter with a higher priority, as soon as that voter can lead.
+    /// A member's priority. A leader transfers leadership to a voter with a higher priority as soon
+    /// as that voter can lead.
     fn priority(&self, _node: NodeId) -> u32 {
         0
     }
 
-    /// About how long a member takes to notice that another is lost. All times of a run are drawn
-    /// in this unit.
+    /// Roughly how long a member takes to detect the failure of another. All durations of a run are
+    /// drawn in this unit.
     fn patience(&self) -> Duration;
 
     /// Whether every replica that serves knows which member is primary.
@@ -228,18 +229,18 @@ pub trait Subject: Clone + Send + Sync + 'static {
         true
     }
 
-    /// Whether a member has left its ensemble since the last call, because it had been slow.
+    /// Whether a member has withdrawn from its ensemble since the last call, because it was slow.
     fn has_withdrawn(_engine: &mut Self::Engine) -> bool {
         false
     }
 
-    /// The longest interval at which a member without a leader repeats its vote to all others, if
+    /// The longest interval at which a member without a leader resends its vote to all others, if
     /// that does not depend on [`Subject::patience`].
     fn repeats_votes_every(&self) -> Option<Duration> {
         None
     }
 
-    /// How long the members may take until they decide again, once faults have ended and a quorum
+    /// The longest time until the members make progress again, once faults have ended and a quorum
     /// is connected.
     fn settles_within(&self) -> Duration;
 
@@ -248,17 +249,18 @@ pub trait Subject: Clone + Send + Sync + 'static {
         true
     }
 
-    /// Whether a voter with these registers votes only if all voters are there, because it cannot
-    /// tell whether its disk was replaced.
+    /// Whether a voter with these registers votes only if all voters are present, because it cannot
+    /// determine whether its disk was replaced.
     fn abstains(&self, _registers: &Registers) -> bool {
         false
     }
 
-    /// The state of a member was replaced. `change` is the last membership change in it.
+    /// Notifies the engine that the member's state was replaced. `change` is the last membership
+    /// change in the new state.
     fn state_replaced(&self, _engine: &mut Self::Engine, _change: Option<(Zxid, Members)>) {}
 
-    /// How many frames a member may send in the time of [`Subject::patience`] while clients ask for
-    /// nothing, in an ensemble of this size.
+    /// How many frames a member of an idle ensemble of this size may send per
+    /// [`Subject::patience`].
     fn frames_per_unit(&self, _members: u64) -> u64 {
         QUIET_FRAMES
     }
@@ -279,11 +281,11 @@ pub trait Subject: Clone + Send + Sync + 'static {
         false
     }
 
-    /// Replaces the engine's random generator by one that is the same in every state, so that an
-    /// exploration recognises states that it has seen.
+    /// Resets the engine's random generator to the same value in every state, so that an
+    /// exploration recognizes states that it has visited.
     fn becalm(&self, _node: NodeId, _engine: &mut Self::Engine) {}
 
-    /// What the engine shows of itself.
+    /// The state that the engine exposes.
     fn observe(&self, _engine: &Self::Engine) -> Option<Observation> {
         None
     }
@@ -294,17 +296,17 @@ pub trait Subject: Clone + Send + Sync + 'static {
     }
 
     /// The latest period that the member has promised to follow, and the latest whose initial
-    /// history it has, both as its disk has them. Neither may ever become smaller.
+    /// history it has, both as stored on its disk. Neither may ever decrease.
     fn periods(&self, _registers: &Registers) -> Option<(i64, i64)> {
         None
     }
 
-    /// Everything that a frame says about the disk of its sender.
+    /// Everything that a frame asserts about its sender's disk.
     fn claims(&self, _channel: Channel, _frame: &Bytes) -> Vec<Claim> {
         Vec::new()
     }
 
-    /// Makes an entry of the order out of the service's bytes.
+    /// Wraps the service's bytes in a log entry.
     fn item(&self, _at: Zxid, body: Bytes) -> Item {
         body
     }
@@ -314,12 +316,12 @@ pub trait Subject: Clone + Send + Sync + 'static {
         Some(item.clone())
     }
 
-    /// The members that an entry names, if it changes them.
+    /// The new membership, if the entry is a membership change.
     fn change(&self, item: &Item) -> Option<Members> {
         crate::engines::payload::change(&self.contents(item)?)
     }
 
-    /// Makes a message to another service out of the service's bytes.
+    /// Wraps the service's bytes in a message to another service.
     fn letter(&self, _kind: Letter, body: Bytes) -> Bytes {
         body
     }
@@ -340,5 +342,5 @@ pub trait Subject: Clone + Send + Sync + 'static {
     }
 }
 
-/// What [`Subject::frames_per_unit`] allows an engine that sends only heartbeats.
+/// The default of [`Subject::frames_per_unit`], for an engine that sends only heartbeats.
 const QUIET_FRAMES: u64 = 200;

@@ -1,5 +1,5 @@
-//! States that are sent to other members, states that are rebuilt from the disk, and logs that are
-//! read for members that are behind.
+//! State transfers between members, rebuilding the state from disk, and log reads for lagging
+//! members.
 
 use crate::engines::history::State;
 use crate::engines::host::{Host, Scene};
@@ -10,12 +10,12 @@ use base::{Machine, Time, Zxid};
 use broadcast::{Input, Item, LinkId, Output};
 use bytes::Bytes;
 
-/// A state that is arriving from another member.
+/// A state that is being received from another member.
 #[derive(Clone, Debug)]
 pub(crate) struct Fetch {
     at: Zxid,
     bytes: Vec<u8>,
-    /// The state and its length, once all of it is here.
+    /// The state and its length, once all of it has arrived.
     complete: Option<(State, usize)>,
 }
 
@@ -36,8 +36,8 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         self.more(id, &rest, scene)
     }
 
-    /// Takes bytes from a link. They belong to a state if one is expected there, or else to the
-    /// engine.
+    /// Handles bytes from a link. They belong to a state if one is expected there, and otherwise to
+    /// the engine.
     pub(crate) fn received<S: Subject<Engine = E>>(
         &mut self,
         now: Time,
@@ -91,7 +91,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         fetch.is_some_and(|fetch| fetch.complete.is_some())
     }
 
-    /// Gives up the state that was expected on a link, which is closed or down.
+    /// Cancels the state transfer on a link that is closed or down.
     pub(crate) fn cancel(&mut self, id: LinkId) {
         if let Some(link) = self.links.get_mut(&id) {
             link.fetch = None;
@@ -103,7 +103,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         }
     }
 
-    /// Ends the storing of a state from another member, which replaces the log and the member's own
+    /// Finishes storing a state from another member, which replaces the log and the member's own
     /// state.
     pub(crate) fn stored<S>(&mut self, now: Time, id: LinkId, scene: &mut Scene<'_, S>) -> Step
     where
@@ -134,7 +134,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         }
     }
 
-    /// Ends the storing of a state that did not succeed, so that the old state remains.
+    /// Handles a failure to store a state. The old state remains.
     pub(crate) fn not_stored<S>(&mut self, now: Time, id: LinkId, scene: &mut Scene<'_, S>) -> Step
     where
         S: Subject<Engine = E>,
@@ -152,8 +152,8 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         }
     }
 
-    /// Tells the engine that a connection has ended. If a state from it is being stored, that waits
-    /// until the state is stored.
+    /// Notifies the engine that a connection has closed. If a state from that connection is being
+    /// stored, the notification is deferred until the store completes.
     pub(crate) fn link_down<S: Subject<Engine = E>>(
         &mut self,
         now: Time,
@@ -171,7 +171,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         self.handle(now, Input::LinkDown { link: id, reason }, scene)
     }
 
-    /// Rebuilds the state from the disk, as the engine has asked.
+    /// Rebuilds the state from the disk, as the engine has requested.
     pub(crate) fn reset<S>(&mut self, now: Time, scene: &mut Scene<'_, S>) -> Step
     where
         S: Subject<Engine = E>,
@@ -198,7 +198,8 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         }
     }
 
-    /// Reads the log from `from` on. The result is empty if the log does not reach back so far.
+    /// Reads the log starting at `from`. The result is empty if the log does not reach back that
+    /// far.
     pub(crate) fn log_read<S: Subject<Engine = E>>(
         &mut self,
         now: Time,
@@ -227,5 +228,5 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
     }
 }
 
-/// The most entries that the engine gets back after a reset.
+/// The maximum number of recent entries returned to the engine after a reset.
 const RECENT: usize = 100;

@@ -1,8 +1,9 @@
-//! The log of a member that votes slot by slot, and writes a slot again when it votes in a later
-//! ballot: Paxos.
+//! The log of a Paxos member, which votes slot by slot and rewrites a slot when it votes in a later
+//! ballot.
 //!
-//! Checkers read these votes by code of their own. They know a member's log as the items to which it
-//! leads, without those that are void: an item whose slot before holds another proposer's value.
+//! The checkers decode these votes with their own code. They view a member's log as the items that
+//! result from the votes, without the void ones. An item is void if the previous slot holds another
+//! proposer's value.
 
 use crate::engines::disk::{Image, Logged};
 use base::Zxid;
@@ -13,26 +14,26 @@ use std::collections::{BTreeMap, VecDeque};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Vote {
-    /// The ballot in which the value was proposed first, as a number.
+    /// The number of the ballot in which the value was first proposed.
     origin: u64,
     kind: u8,
     at: Zxid,
     item: Item,
-    /// The proposer of the value, unless it is void, and the last item up to this slot.
+    /// The proposer of the value, unless the value is void, and the last item up to this slot.
     after: (Option<u64>, Zxid),
 }
 
-/// An item that counts: the number of its proposer's ballot, its zxid, and its bytes.
+/// A valid item: the number of its proposer's ballot, its zxid, and its bytes.
 pub type Counted = (u64, Zxid, Item);
 
-/// The votes of a member by slot, behind the slot with which its log begins.
+/// A member's votes by slot, after the base slot of its log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Votes {
     slots: BTreeMap<u64, Vote>,
     root: u64,
-    /// What the order has come to there.
+    /// The proposer and the last item at the base slot.
     begins: (Option<u64>, Zxid),
-    /// The slots whose items count.
+    /// The slots whose items are valid.
     counted: VecDeque<u64>,
 }
 
@@ -43,14 +44,13 @@ impl Votes {
         self.slots.last_key_value().map_or(self.root, |(slot, _)| *slot)
     }
 
-    /// How many items count.
+    /// The number of valid items.
     #[must_use]
     pub fn count(&self) -> usize {
         self.counted.len()
     }
 
-    /// Takes a record. Returns how many of the items that count are as before, and those behind
-    /// them.
+    /// Adds a record. Returns how many of the valid items are unchanged, and the items after them.
     pub fn take(&mut self, slot: &Slot) -> (usize, Vec<Counted>) {
         if slot.kind != SlotKind::Control {
             return (self.counted.len(), Vec::new());
@@ -64,7 +64,7 @@ impl Votes {
         self.evaluate(first)
     }
 
-    /// The log begins at this base. Returns the items that count behind it.
+    /// Starts the log at this base. Returns the valid items after it.
     pub fn begin(&mut self, base: &Base) -> Vec<Counted> {
         let state = &base.configuration;
         self.root = word(state, 1);
@@ -74,7 +74,7 @@ impl Votes {
         self.evaluate(0).1
     }
 
-    /// Works out again which items count from this slot on.
+    /// Recomputes which items are valid from this slot on.
     fn evaluate(&mut self, from: u64) -> (usize, Vec<Counted>) {
         while self.counted.pop_back_if(|slot| *slot >= from).is_some() {}
         let same = self.counted.len();
@@ -100,7 +100,7 @@ impl Votes {
 }
 
 impl Image {
-    /// Takes a record of votes. Returns how many entries of the history are as before.
+    /// Adds a record of votes. Returns how many entries of the history are unchanged.
     pub(crate) fn vote(&mut self, slot: &Slot) -> usize {
         let Some(votes) = &mut self.votes else { return self.entries.len() };
         let (same, new) = votes.take(slot);
@@ -109,7 +109,7 @@ impl Image {
         same
     }
 
-    /// The log begins at this base.
+    /// Starts the log at this base.
     pub(crate) fn begin_votes(&mut self, base: &Base) {
         let chain = self.entries.iter().find(|entry| entry.at == base.at).map(|entry| entry.chain);
         self.purged = (base.at, chain.unwrap_or(self.purged.1));
@@ -128,7 +128,7 @@ impl Image {
     }
 }
 
-/// A number for each ballot, in their order. Nodes have small numbers here.
+/// Maps ballots to numbers in the same order. Node ids are small here.
 #[must_use]
 pub fn ballot(round: u64, node: u64) -> u64 {
     round << 8 | node

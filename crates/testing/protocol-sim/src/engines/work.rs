@@ -1,5 +1,4 @@
-//! The clients and operators. They ask any member for entries and reads, and never repeat a
-//! request.
+//! The clients and operators. They send writes and reads to any member, and never retry a request.
 
 use crate::engines::events::{Event, World};
 use crate::engines::heal::Phase;
@@ -31,16 +30,15 @@ impl<S: Subject> World<S> {
             return self.read(primary.unwrap_or(member), first);
         }
         let ids: Vec<u64> = (first..first + count).collect();
-        // Half of the clients are at the primary, so that it has several proposals under way.
+        // Half of the clients use the primary, so that it has several proposals in flight.
         let primary = self.primary().filter(|_| self.rng.one_in(2));
         self.want(primary.unwrap_or(member), &ids)
     }
 
-    /// An operator changes the members: mostly one or two nodes get another role.
+    /// Has an operator change the membership, usually the roles of one or two nodes.
     pub(crate) fn reconfigure(&mut self, rng: &mut Rng) -> Step {
         let Some(primary) = self.primary() else { return Ok(()) };
-        // Some operators ask although the members cannot be changed now. The engine must refuse
-        // that.
+        // Some operators ask although no membership change is possible now. The engine must refuse.
         let is_asked = rng.one_in(4) && S::TURNS_BACK;
         let mut target = self.judge.members().clone();
         let all: Vec<NodeId> = self.members.iter().map(|member| member.host.node).collect();
@@ -57,8 +55,9 @@ impl<S: Subject> World<S> {
         }
         let may_be = |engine| is_asked || self.subject.may_reconfigure(engine, &target);
         let engine = self.members[primary].host.engine.as_ref();
-        // A server counts only connected members with a vote for a new quorum. A member that has
-        // not joined yet will get none, and one on an old copy of its disk loses it when it connects.
+        // For a new quorum, a server counts only connected members that can vote. A member that has
+        // not joined yet will get no vote, and a member on an old copy of its disk loses its vote
+        // when it connects.
         let lacks_vote = |member: usize| {
             let host = &self.members[member].host;
             let is_new = S::READMITS
@@ -80,7 +79,7 @@ impl<S: Subject> World<S> {
         })
     }
 
-    /// Lets an operator ask the primary to hand over to this member.
+    /// Has an operator ask the primary to transfer leadership to this member.
     pub(crate) fn transfer(&mut self, to: usize) -> Step {
         let Some(primary) = self.primary() else { return Ok(()) };
         let to = self.members[to].host.node;
@@ -96,7 +95,7 @@ impl<S: Subject> World<S> {
         Some(index)
     }
 
-    /// Sends a member requests for entries with these numbers.
+    /// Sends write requests with these ids to a member.
     pub(crate) fn want(&mut self, index: usize, ids: &[u64]) -> Step {
         let member = &self.members[index];
         if member.host.engine.is_none() || member.paused {
@@ -127,7 +126,7 @@ impl<S: Subject> World<S> {
         }
     }
 
-    /// Sends a member a request for a read with this number.
+    /// Sends a read request with this id to a member.
     pub(crate) fn read(&mut self, index: usize, id: u64) -> Step {
         let member = &self.members[index];
         if member.host.engine.is_none() || member.paused {

@@ -1,4 +1,4 @@
-//! Faults, and when they end.
+//! Injects faults and ends them.
 
 use crate::gossip::host::Power;
 use crate::gossip::judge::Judge;
@@ -27,28 +27,28 @@ pub(crate) const FAULTS: [Fault; 12] = [
     Fault::Broadcast,
 ];
 
-/// What ends a fault.
+/// A deferred step of a fault, usually the one that ends it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Mend {
-    /// A member starts again, and may still know others.
+    /// A member restarts. The flag says whether it remembers its peers.
     Start(usize, bool),
     Unblock,
     Hear,
     KeepDatagrams,
     Order,
-    /// A member that works in bursts stalls again, so many times.
+    /// A member with repeated pauses stalls again, this many more times.
     StallAgain(usize, u32),
 }
 
-/// The hosts that each member asks first. They always start again.
+/// The seed hosts, which each member contacts first. They are always restarted.
 pub(crate) const SEEDS: [usize; 2] = [0, 1];
 
-/// How long a fault lasts: from moments to far beyond each timer.
+/// Draws the duration of a fault, from very short to far longer than any timer.
 fn lasts(rng: &mut Rng) -> Duration {
     Duration::from_millis(log_uniform(rng, 50, 30_000))
 }
 
-/// Lets a fault happen. Returns what will end it, and when.
+/// Injects a fault. Returns the step that ends it, and when.
 #[expect(
     clippy::wildcard_enum_match_arm,
     reason = "the fault is not modelled, or not possible now"
@@ -83,7 +83,7 @@ pub(crate) fn strike(
         }
         Fault::PacketLoss => {
             swarm.net.loss = log_uniform(&mut rng, 10, 500);
-            // The defaults must stand this much.
+            // The default settings must tolerate this much loss.
             if swarm.net.loss > 50 {
                 everybody(judge, swarm);
             }
@@ -117,7 +117,7 @@ pub(crate) fn strike(
         Fault::Leave if swarm.hosts[host].is_running() => {
             judge.disturb(host, until);
             swarm.give(host, Input::Leave);
-            // Otherwise it would start again before it has gone.
+            // Otherwise the member would restart before it has finished leaving.
             let until = until.max(swarm.now + Duration::from_secs(2));
             Some((until, Mend::Start(host, rng.one_in(2))))
         }
@@ -134,7 +134,7 @@ pub(crate) fn strike(
     }
 }
 
-/// Ends a fault. Some begin again.
+/// Ends a fault. Returns the next step of a fault that repeats.
 pub(crate) fn mend(swarm: &mut Swarm, judge: &mut Judge, mend: Mend) -> Option<(Time, Mend)> {
     match mend {
         Mend::Start(host, remembers) => {

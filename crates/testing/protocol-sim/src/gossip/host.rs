@@ -1,4 +1,4 @@
-//! A host with one member on it, which may stall, crash and start again.
+//! A host with one member, which may stall, crash and restart.
 
 use base::{Rng, Time};
 use bytes::Bytes;
@@ -9,16 +9,16 @@ use std::sync::Arc;
 use std::time::Duration;
 use swim::{Config, Input, Record, State, Swim};
 
-/// How a host is.
+/// The state of a host and its process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Power {
-    /// The process runs.
+    /// The process is running.
     Running,
-    /// The process is there and does nothing until then.
+    /// The process is paused until this time.
     Stalled(Time),
-    /// The process is gone. The host refuses connections.
+    /// The process has exited. The host refuses connections.
     NoProcess,
-    /// The host is gone.
+    /// The host is powered off.
     Off,
 }
 
@@ -27,19 +27,19 @@ pub enum Power {
 pub struct Host {
     /// The member's name.
     pub name: String,
-    /// How the host is.
+    /// The state of the host and its process.
     pub power: Power,
     /// The member, while it runs.
     pub swim: Option<Swim>,
-    /// Counts the starts: what was meant for an earlier process does not reach this one.
+    /// The number of starts. Inputs for an earlier process are dropped.
     pub life: u32,
-    /// What the member has stored: its generation, and whom it knew.
+    /// The member's persistent state: its generation and the members that it knew.
     pub stored: (u64, Vec<Arc<Record>>),
-    /// What came while the process stalled.
+    /// The inputs that arrived while the process was stalled.
     pub inbox: VecDeque<Input>,
-    /// What the process takes for the time.
+    /// The process's clock.
     pub clock: Clock,
-    /// The time for which the world will wake it.
+    /// The time of the next scheduled wake-up.
     pub wakes_at: Option<Time>,
 }
 
@@ -80,13 +80,13 @@ impl Host {
         }
     }
 
-    /// Whether the process runs and does not stall.
+    /// Whether the process is running and not stalled.
     #[must_use]
     pub fn is_running(&self) -> bool {
         self.power == Power::Running
     }
 
-    /// Starts the member. It knows nobody, whatever was stored.
+    /// Starts the member. It knows no peers, regardless of what was stored.
     pub fn start(&mut self, now: Time, at: usize, config: Config, rng: Rng) {
         let record = Record {
             name: self.name.as_str().into(),
@@ -103,7 +103,7 @@ impl Host {
         self.wakes_at = None;
     }
 
-    /// Ends the process, or the whole host.
+    /// Stops the process, or the whole host.
     pub fn stop(&mut self, power: Power) {
         if let Some(swim) = self.swim.take() {
             let living = swim.members().filter(|seen| seen.state == State::Alive);
@@ -114,7 +114,7 @@ impl Host {
         self.wakes_at = None;
     }
 
-    /// Lets the clock jump ahead.
+    /// Moves the clock forward.
     pub fn jump(&mut self, now: Time, ahead: Duration) {
         self.clock.jump(now, ahead);
     }

@@ -1,4 +1,4 @@
-//! What must hold at each moment. The names are those of the invariants in
+//! The invariants that must hold at every moment. Their names are those in
 //! `docs/protocols/swim.md`.
 
 use crate::gossip::swarm::{Said, Swarm, Told};
@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use swim::{DATAGRAM_MAX, Event, Name, SEAL_MAX, State};
 
-/// What a member believed of another when it was last looked at.
+/// A member's view of another member at the last check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Belief {
     version: (u64, u32),
@@ -16,28 +16,28 @@ struct Belief {
     is_private: bool,
 }
 
-/// Looks at the members after each input.
+/// Checks the members after each input.
 #[derive(Debug, Default)]
 pub(crate) struct Judge {
-    /// What each host's process believed, and which life of it.
+    /// For each host, the start count of its process and that process's view.
     beliefs: BTreeMap<usize, (u32, BTreeMap<Name, Belief>)>,
-    /// What each member has said of itself at most.
+    /// The highest generation and incarnation that each member has announced for itself.
     own: BTreeMap<Name, (u64, u32)>,
-    /// Who has heard which rumour in which life.
+    /// How often each broadcast was received, by host, start count and payload.
     heard: BTreeMap<(usize, u32, Vec<u8>), u32>,
-    /// Until when a host was disturbed, or something between it and others.
+    /// Until when each host, or its network, was affected by a fault.
     disturbed: BTreeMap<usize, Time>,
-    /// Whether members forget who has left, in this run. They may then hear of it again.
+    /// Whether members forget departed members in this run. They may then learn of them again.
     pub(crate) forgets: bool,
     pub(crate) breach: Option<Violation>,
 }
 
-/// Who was not disturbed for this long must not be taken for dead: suspicions of a process that
-/// stalls last 15 s at most.
+/// A member unaffected by faults for this long must not be declared dead: suspicions of a stalled
+/// process last at most 15 s.
 const CALM: Duration = Duration::from_secs(20);
 
 impl Judge {
-    /// Something happens to a host until then.
+    /// Records that a fault affects a host until this time.
     pub(crate) fn disturb(&mut self, host: usize, until: Time) {
         let known = self.disturbed.entry(host).or_default();
         *known = until.max(*known);
@@ -52,7 +52,7 @@ impl Judge {
         self.breach.get_or_insert(Violation::new(rule, what));
     }
 
-    /// Looks at all members that have had an input.
+    /// Checks all members that have had an input.
     pub(crate) fn look(&mut self, swarm: &mut Swarm) {
         let mut touched = swarm.touched.as_mut().map(std::mem::take).unwrap_or_default();
         touched.sort_unstable();
@@ -127,14 +127,14 @@ impl Judge {
         }
     }
 
-    /// How many members have heard a rumour.
+    /// How many members have received a broadcast.
     pub(crate) fn heard(&self, rumour: &[u8]) -> usize {
         self.heard.keys().filter(|(_, _, bytes)| bytes == rumour).count()
     }
 }
 
-/// Whether a belief is older than the one before. What a member found while it heard nobody does not
-/// bind it.
+/// Whether a view is older than the previous one. A conclusion that a member reached while it was
+/// isolated does not bind it.
 fn goes_back(before: &Belief, after: &Belief) -> bool {
     let is_free = before.is_private && before.version == after.version;
     !is_free && (after.version, after.state) < (before.version, before.state)

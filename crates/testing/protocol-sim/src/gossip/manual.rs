@@ -34,7 +34,7 @@ impl Simulation for Swarm {
         }
     }
 
-    /// Only datagrams are listed, not the exchanges over connections.
+    /// Only datagrams are listed, not the exchanges over TCP.
     fn in_flight(&self) -> Vec<InFlight> {
         let datagram = |(arrives, id, event): (Time, u64, &Happens)| {
             let Happens::Arrives(to, _, Input::Datagram { from, bytes }) = event else {

@@ -1,5 +1,5 @@
-//! Measurements: how soon all know of a change, what a quiet cluster costs, and who is taken for
-//! dead although it lives.
+//! Measures how fast a change reaches all members, what an idle cluster costs, and how often live
+//! members are declared dead.
 
 use crate::gossip::host::{Host, Power};
 use crate::gossip::swarm::{Said, Swarm, Told};
@@ -9,28 +9,28 @@ use std::fmt::Write;
 use std::time::Duration;
 use swim::{Config, Event, Input};
 
-/// What to measure.
+/// The parameters of a measurement.
 #[derive(Clone, Copy, Debug)]
 pub struct Measure {
     /// The number of members.
     pub members: usize,
     /// How often each kind of change happens.
     pub trials: usize,
-    /// So many datagrams of 1,000 are lost, and packets of connections too.
+    /// The number of packets lost per 1,000, over both UDP and TCP.
     pub loss: u64,
-    /// So many members of 100 stall now and then.
+    /// The percentage of members that stall occasionally.
     pub stalling: usize,
-    /// For the random numbers.
+    /// The seed of the random generator.
     pub seed: u64,
 }
 
-/// Ethernet carries an IPv4 datagram with headers of 28 bytes.
+/// The size of the IPv4 and UDP headers, in bytes.
 const HEADERS: u64 = 28;
-/// How long a quiet cluster is watched.
+/// How long an idle cluster is observed.
 const QUIET: Duration = Duration::from_secs(30);
-/// After this time a change counts as never known by those who do not know it.
+/// A member that has not learned of a change after this time counts as never learning of it.
 const LONGEST: Duration = Duration::from_secs(30);
-/// Members that stall do so for up to this time.
+/// The maximum duration of a stall.
 const STALL: Duration = Duration::from_secs(2);
 
 /// A kind of change.
@@ -53,11 +53,13 @@ const CHANGES: [(Change, &str); 6] = [
     (Change::Leave, "a member leaves"),
 ];
 
-/// Times until half, 99.9 % and all of the others know of one change, without those that stall.
+/// The times until half, 99.9 % and all of the other members know of a change, excluding the
+/// members that stall.
 type Times = [Option<Duration>; 3];
 
 impl Measure {
-    /// Measures, and returns a table. `cpu` says how much time this process has used.
+    /// Runs the measurements and returns a table. `cpu` returns the CPU time that this process has
+    /// used.
     #[must_use]
     pub fn run(&self, cpu: impl Fn() -> Duration) -> String {
         let mut text = String::new();
@@ -99,15 +101,15 @@ impl Measure {
     }
 }
 
-/// A cluster, and what was seen of it.
+/// A cluster and the observations made of it.
 struct Watched {
     swarm: Swarm,
     began: Time,
     stalling: usize,
-    /// Members of the living that were suspected, by name and second.
+    /// The live members that were suspected, by name and second.
     suspected: BTreeSet<(String, u64)>,
     killed: u64,
-    /// Those that have crashed or left.
+    /// The members that have crashed or left.
     gone: BTreeSet<String>,
     count: usize,
 }
@@ -127,12 +129,12 @@ impl Watched {
         }
     }
 
-    /// Lets time pass, in which some members stall, and returns what was said.
+    /// Advances time, stalling some members, and returns the members' notifications.
     fn pass(&mut self, time: Duration) -> Vec<Said> {
         let until = self.swarm.now + time;
         while self.swarm.now < until {
             let step = Duration::from_millis(100).min(until.since(self.swarm.now));
-            // Each of them stalls every ten seconds on average.
+            // Each stalling member stalls every ten seconds on average.
             let turns = self.stalling as u64;
             if turns > 0 && self.swarm.rng.below(100) < turns {
                 for _ in 0..turns.div_ceil(100) {
@@ -159,10 +161,10 @@ impl Watched {
         said
     }
 
-    /// Makes a change, and measures how long it takes until others know.
+    /// Makes a change and measures how long the other members take to learn of it.
     fn time(&mut self, change: Change) -> Times {
         self.count += 1;
-        // Changes should not all fall into the same moment between two pings.
+        // Spread the changes over the interval between two pings.
         let pause = self.swarm.rng.between(0, 1_000);
         self.pass(Duration::from_millis(1_000 + pause));
         let running: Vec<usize> = self.swarm.running().filter(|h| *h >= self.stalling).collect();

@@ -1,5 +1,5 @@
-//! One run by seed: first anything may fail, then all is mended and the members must agree, then
-//! nothing happens and the cluster must be quiet.
+//! One seeded run in three phases. First anything may fail. Then all faults end and the members
+//! must converge. Finally the cluster is idle and must be quiet.
 
 use crate::gossip::chaos::{FAULTS, Mend, SEEDS, mend, strike};
 use crate::gossip::host::Power;
@@ -12,10 +12,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use swim::{Config, Event, Input, Record, State, Swim};
 
-/// How long anything may fail.
+/// The length of the phase in which faults are injected.
 const CHAOS: Duration = Duration::from_secs(60);
-/// How long the members may take to agree. A partition whose dead are forgotten already heals when
-/// a seed is asked, which is every 10 s, and then all that differs is compared.
+/// How long the members may take to converge. If the two sides of a partition have already
+/// forgotten each other, it heals when a member contacts a seed, which happens every 10 s, and
+/// anti-entropy then reconciles the differences.
 const AGREEMENT: Duration = Duration::from_secs(60);
 /// How long the cluster must be quiet.
 const QUIET: Duration = Duration::from_secs(20);
@@ -23,18 +24,18 @@ const QUIET: Duration = Duration::from_secs(20);
 /// The result of one seed.
 pub type Report = sim_kit::Report<Reached>;
 
-/// Sums over runs: they show that what is rare does happen.
+/// Coverage counters, which show that the rare cases do occur.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Reached {
     /// The number of runs.
     pub runs: u64,
-    /// Faults.
+    /// The number of faults injected.
     pub faults: u64,
-    /// What members said of each other to their hosts.
+    /// The number of membership events that members reported to their hosts.
     pub events: u64,
-    /// The longest time that members took to agree, in milliseconds.
+    /// The longest time that members took to converge, in milliseconds.
     pub agreement_ms: u64,
-    /// Datagrams.
+    /// The number of datagrams sent.
     pub datagrams: u64,
 }
 
@@ -80,7 +81,7 @@ struct Run {
     judge: Judge,
     mends: Vec<(Time, Mend)>,
     reached: Reached,
-    /// Events that need a reason.
+    /// The number of membership events that only a fault can justify.
     unrest: u64,
 }
 
@@ -115,8 +116,7 @@ impl Run {
         self.pass(self.swarm.now + Duration::from_secs(1));
     }
 
-    /// Lets time pass until then, ends faults that are over, and looks at all members that do
-    /// something.
+    /// Advances time to `until`, ends the faults that are due, and checks every member that acts.
     fn pass(&mut self, until: Time) {
         loop {
             let first = (0..self.mends.len()).min_by_key(|at| self.mends[*at].0);
@@ -140,7 +140,7 @@ impl Run {
         for said in &self.swarm.said {
             let is_event = matches!(said.what, Told::Event(_));
             self.reached.events += u64::from(is_event);
-            // The dead count as having left after some time.
+            // Dead members are reported as left after some time.
             self.unrest += u64::from(is_event && !matches!(said.what, Told::Event(Event::Left(_))));
         }
         self.judge.look(&mut self.swarm);
@@ -163,7 +163,7 @@ impl Run {
             mend(&mut self.swarm, &mut self.judge, Mend::Start(seed, false));
         }
         self.swarm.net = sim_kit::packets::PacketNet::default();
-        // What stalls goes on by itself, after 30 s at the latest.
+        // Stalled processes resume by themselves within 30 s.
         let stalls = self.swarm.hosts.iter().filter_map(|host| {
             let Power::Stalled(until) = host.power else { return None };
             Some(until)
@@ -172,7 +172,7 @@ impl Run {
         self.pass(until.unwrap_or_default().max(self.swarm.now));
     }
 
-    /// G4 and G5: all members must know who lives.
+    /// Checks convergence (G4 and G5): all members must agree on which members are alive.
     fn agree(&mut self) {
         let since = self.swarm.now;
         while let Some(difference) = self.difference() {
@@ -219,8 +219,8 @@ impl Run {
         })
     }
 
-    /// Without faults nobody is suspected, pings are all that is sent, and a rumour reaches each
-    /// member once.
+    /// Checks that without faults no member is suspected, only pings are sent, and a broadcast
+    /// reaches each member once.
     fn quiet(&mut self) {
         self.pass(self.swarm.now + Duration::from_secs(5));
         let (unrest, traffic) = (self.unrest, self.swarm.traffic);
@@ -228,7 +228,7 @@ impl Run {
         let members = self.swarm.running().count();
         let datagrams = self.swarm.traffic.datagrams - traffic.datagrams;
         let bytes = self.swarm.traffic.bytes - traffic.bytes;
-        // Four pings and their answers in 750 ms, and a dead member is tried now and then.
+        // Four pings and their acks per 750 ms, plus occasional probes of dead members.
         let datagrams_max = members as u64 * (QUIET.as_millis() as u64 * 8 / 750 + 20);
         if unrest != self.unrest {
             self.judge.breaks("G3", "a membership event without a fault".to_owned());

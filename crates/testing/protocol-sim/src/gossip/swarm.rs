@@ -1,7 +1,7 @@
-//! The world: hosts, the network between them, and the time.
+//! The simulated cluster: hosts, the network between them, and the clock.
 //!
-//! It gives each member its inputs, and performs its outputs. Whoever watches the members gets what
-//! they say to their hosts, as [`Said`].
+//! It feeds each member its inputs and performs its outputs. The notifications that members give
+//! their hosts are collected as [`Said`] for tests and checks.
 
 use crate::gossip::host::{Host, Power, address, host_at};
 use base::{Machine, Rng, Time};
@@ -14,26 +14,26 @@ use std::sync::Arc;
 use std::time::Duration;
 use swim::{Call, CallId, Config, Event, Input, Output, Silence, Swim};
 
-/// All members, and what is between them.
+/// All members and the network between them.
 #[derive(Debug)]
 pub struct Swarm {
-    /// The time.
+    /// The current simulated time.
     pub now: Time,
-    /// The hosts. Their places here are their addresses.
+    /// The hosts. A host's index determines its address.
     pub hosts: Vec<Host>,
     /// The network.
     pub net: PacketNet,
-    /// How members behave that start from now on.
+    /// The configuration of members that start from now on.
     pub config: Config,
     /// The only source of randomness.
     pub rng: Rng,
-    /// What members have said to their hosts since this was last emptied.
+    /// The members' notifications to their hosts since this list was last cleared.
     pub said: Vec<Said>,
-    /// What was sent so far.
+    /// The traffic sent so far.
     pub traffic: Traffic,
-    /// A hash of all that was sent. Two runs of one seed have the same.
+    /// A hash of all datagrams sent. Two runs of one seed have the same hash.
     pub hash: u64,
-    /// Which members have had an input since this was last emptied, if anybody wants to know.
+    /// If `Some`, collects the members that have had an input since the list was last cleared.
     pub touched: Option<Vec<usize>>,
     pub(super) trace: Trace,
     pub(super) events: Queue<Happens>,
@@ -41,59 +41,59 @@ pub struct Swarm {
     last_connection: u64,
 }
 
-/// Something that a member has told its host.
+/// A notification from a member to its host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Said {
-    /// When.
+    /// The time of the notification.
     pub at: Time,
-    /// Which member, by its host.
+    /// The index of the member's host.
     pub by: usize,
-    /// What.
+    /// The content of the notification.
     pub what: Told,
 }
 
-/// What members tell their hosts.
+/// The content of a member's notification to its host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Told {
-    /// A change of the membership.
+    /// A membership event.
     Event(Event),
-    /// A rumour.
+    /// A broadcast was received.
     Heard(Bytes),
-    /// It has left.
+    /// The member has finished leaving.
     Gone,
-    /// How a question of the host has ended.
+    /// The result of a request that the host sent.
     Answered(CallId, Result<Bytes, Silence>),
 }
 
-/// What all members together have sent.
+/// The total traffic of all members.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Traffic {
-    /// Datagrams.
+    /// The number of datagrams.
     pub datagrams: u64,
-    /// Their bytes, without headers.
+    /// The bytes of all datagrams, without headers.
     pub bytes: u64,
-    /// The largest of them, in bytes.
+    /// The size of the largest datagram, in bytes.
     pub largest: usize,
-    /// Questions over connections.
+    /// The number of requests over TCP.
     pub questions: u64,
-    /// The bytes of questions and answers.
+    /// The bytes of those requests and their responses.
     pub connection_bytes: u64,
 }
 
 #[derive(Debug)]
 pub(super) enum Happens {
     Command(Command),
-    /// A member may be due.
+    /// A member's timer may be due.
     Wakes(usize),
-    /// A stalled process goes on.
+    /// A stalled process resumes.
     Resumes(usize, u32),
-    /// An input for a process of this life.
+    /// An input arrives for the process with this start count.
     Arrives(usize, u32, Input),
     /// The first packet of a connection reaches the other host.
     Dialled(u64),
-    /// A question reaches the other process.
+    /// A request reaches the other process.
     Asked(u64),
-    /// The asker of a question has waited long enough, or was refused.
+    /// A request times out or its connection is refused.
     Fails(u64, Option<Silence>),
 }
 
@@ -105,7 +105,7 @@ struct Connection {
 }
 
 impl Swarm {
-    /// Hosts whose members have not started.
+    /// Creates hosts whose members have not started.
     #[must_use]
     pub fn new(config: Config, names: impl IntoIterator<Item = String>, seed: u64) -> Swarm {
         Swarm {
@@ -125,13 +125,13 @@ impl Swarm {
         }
     }
 
-    /// Members that are called `m0`, `m1` and so on.
+    /// Creates hosts whose members are named `m0`, `m1` and so on.
     #[must_use]
     pub fn numbered(config: Config, members: usize, seed: u64) -> Swarm {
         Swarm::new(config, (0..members).map(|number| format!("m{number}")), seed)
     }
 
-    /// The same, running, and each knows all others.
+    /// As [`Swarm::numbered`], but all members are running and know each other.
     #[must_use]
     pub fn settled(config: Config, members: usize, seed: u64) -> Swarm {
         let mut swarm = Swarm::numbered(config, members, seed);
@@ -145,7 +145,7 @@ impl Swarm {
         swarm
     }
 
-    /// Starts the member of a host. `seeds` are hosts.
+    /// Starts the member of a host. `seeds` are host indexes.
     pub fn start(&mut self, host: usize, seeds: &[usize]) {
         self.trace.record(self.now, || sim_kit::Event::Started { member: host });
         let rng = self.rng.fork();
@@ -153,13 +153,13 @@ impl Swarm {
         self.give(host, Input::Join(seeds.iter().copied().map(address).collect()));
     }
 
-    /// Ends a process, or the whole host.
+    /// Stops a process, or the whole host.
     pub fn stop(&mut self, host: usize, power: Power) {
         self.trace.record(self.now, || sim_kit::Event::Stopped { member: host });
         self.hosts[host].stop(power);
     }
 
-    /// Lets a process do nothing for this time.
+    /// Pauses a process for this duration.
     pub fn stall(&mut self, host: usize, time: Duration) {
         if self.hosts[host].is_running() {
             let until = self.now + time;
@@ -168,7 +168,7 @@ impl Swarm {
         }
     }
 
-    /// The member of a host, which must run.
+    /// The member of a host, which must be running.
     #[must_use]
     pub fn member(&self, host: usize) -> &Swim {
         self.hosts[host].swim.as_ref().expect("it runs")
@@ -185,13 +185,13 @@ impl Swarm {
         self.events.added()
     }
 
-    /// Lets this much time pass.
+    /// Runs the simulation for this duration.
     pub fn run(&mut self, time: Duration) {
         let until = self.now + time;
         while self.step(until) {}
     }
 
-    /// Does what happens next, unless that is after `until`: then that is the time, and it returns
+    /// Runs the next event. If there is none by `until`, advances the time to `until` and returns
     /// false.
     pub fn step(&mut self, until: Time) -> bool {
         let number = self.events.iter().next().map_or(0, |(_, number, _)| number);
@@ -231,7 +231,7 @@ impl Swarm {
         }
     }
 
-    /// A process that has stalled finds its timers late, and all that came meanwhile.
+    /// Resumes a stalled process, which finds its timers overdue and its inputs queued.
     fn resume(&mut self, host: usize, life: u32) {
         let it = &mut self.hosts[host];
         if it.life != life || it.power != Power::Stalled(self.now) {
@@ -258,7 +258,7 @@ impl Swarm {
         }
     }
 
-    /// Gives a member an input, and performs all that follows.
+    /// Feeds an input to a member and performs its outputs.
     pub fn give(&mut self, host: usize, input: Input) {
         let now = self.hosts[host].clock.local(self.now);
         let Some(swim) = &mut self.hosts[host].swim else { return };
@@ -291,7 +291,7 @@ impl Swarm {
             Output::Event(event) => self.say(by, Told::Event(event)),
             Output::Heard(bytes) => self.say(by, Told::Heard(bytes)),
             Output::Knows { .. } => {}
-            // These hosts answer each other with what they were asked.
+            // Simulated hosts echo each request.
             Output::Asked { call, bytes } => self.give(by, Input::Answer(call, bytes)),
             Output::Answered { call, answer } => self.say(by, Told::Answered(call, answer)),
             Output::Gone => {

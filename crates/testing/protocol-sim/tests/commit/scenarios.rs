@@ -1,5 +1,5 @@
-//! Scenarios of atomic commitment by their numbers: a process dies at every step there is, comes back,
-//! and dies again. What must hold is judged after each step.
+//! Atomic commit scenarios: a process crashes at every possible step, restarts, and crashes again.
+//! The invariants are checked after each step.
 
 use atomic_commit::{Input, Outcome, Protocol, Stage};
 use base::NodeId;
@@ -11,7 +11,7 @@ const STEPS_MAX: usize = 200;
 const A_WHILE: Duration = Duration::from_secs(2);
 const LONG: Duration = Duration::from_secs(60);
 
-/// A transaction after so many steps; `None` if it has fewer.
+/// A transaction after this many steps; `None` if it has fewer.
 fn after(protocol: Protocol, steps: usize) -> Option<World> {
     let mut world = World::new(protocol, 3, 1);
     world.give(COORDINATOR, Input::Begin);
@@ -19,7 +19,8 @@ fn after(protocol: Protocol, steps: usize) -> Option<World> {
     (0..steps).all(|_| world.step(end)).then_some(world)
 }
 
-/// Has this process die after each step, and be back later. Returns which outcomes there were.
+/// For each step, runs a transaction in which `victim` crashes after that step and restarts later.
+/// Returns the outcomes.
 fn dies_everywhere(protocol: Protocol, victim: NodeId, again_after: Option<usize>) -> Vec<Outcome> {
     let mut outcomes = Vec::new();
     for steps in 0..STEPS_MAX {
@@ -45,7 +46,8 @@ fn dies_everywhere(protocol: Protocol, victim: NodeId, again_after: Option<usize
     outcomes
 }
 
-/// Early deaths end in an abort, late ones in a commit, and the change comes once.
+/// Asserts that early crashes end in an abort and late ones in a commit, with a single switch
+/// between them.
 fn changes_once(outcomes: &[Outcome]) {
     let commits = outcomes.iter().position(|outcome| *outcome == Outcome::Commit);
     let commits = commits.expect("a transaction that has ended stays committed");
@@ -85,8 +87,8 @@ fn s34_three_phase_commit_goes_on_without_its_coordinator() {
     }
 }
 
-/// Three-phase commit after so many steps, when the coordinator has died in the middle of its sentence:
-/// only this database still hears it.
+/// Three-phase commit after this many steps, when the coordinator has crashed in the middle of a
+/// broadcast that reaches only the database `hears`.
 fn broken_off(steps: usize, hears: NodeId) -> Option<World> {
     let mut world = after(Protocol::ThreePhase, steps)?;
     world.crash(COORDINATOR);
@@ -113,7 +115,7 @@ fn s35_if_one_knows_that_all_have_voted_yes_the_others_learn_it_and_commit() {
     assert!(times > 0, "it has never died in this moment");
 }
 
-/// Who takes the coordinator's place dies at every step, too.
+/// The replacement coordinator also crashes at every step.
 #[test]
 fn s36_the_next_one_goes_on_where_a_new_coordinator_has_died() {
     for steps in 0..STEPS_MAX {
@@ -143,8 +145,9 @@ fn is_finished(world: &World, id: NodeId) -> bool {
     matches!(world.stage(id), Some(Stage::Finished(_)))
 }
 
-/// Has something happen to the network after each step of a transaction. Returns how often that has
-/// divided the databases. Nobody may be in doubt when the network works again.
+/// For each step, runs a transaction in which a network fault strikes after that step. Returns how
+/// often the databases reached different outcomes. No participant may be in doubt once the network
+/// has healed.
 fn divides(protocol: Protocol, mut strike: impl FnMut(&mut World)) -> usize {
     let mut divided = 0;
     for steps in 0..STEPS_MAX {
@@ -176,7 +179,7 @@ fn s37_a_cut_at_the_wrong_step_divides_three_phase_commit_and_no_other_one() {
     }
 }
 
-/// Each process takes the others for dead while their messages are on the way.
+/// Each process mistakes the others for dead while their messages are in flight.
 #[test]
 fn s38_late_messages_divide_three_phase_commit_and_no_other_one() {
     for protocol in ALL {
@@ -198,7 +201,7 @@ fn s39_after_a_total_failure_all_wait_for_the_one_that_failed_last() {
             let others = [COORDINATOR, NodeId(1), NodeId(2), NodeId(3)];
             let others: Vec<NodeId> = others.into_iter().filter(|id| *id != last).collect();
             others.iter().for_each(|id| world.crash(*id));
-            // It is alone, and decides.
+            // The last process is alone, and decides.
             world.run(A_WHILE);
             assert!(is_finished(&world, last), "{steps}, {last:?}");
             world.crash(last);
@@ -213,7 +216,7 @@ fn s39_after_a_total_failure_all_wait_for_the_one_that_failed_last() {
     assert!(waited > 0, "nobody was ever in doubt");
 }
 
-/// What E3PC promises, the replicated decision keeps.
+/// The replicated decision gives the guarantee of E3PC.
 #[test]
 fn s40_while_partitions_follow_each_other_the_connected_majority_decides() {
     for steps in 0..STEPS_MAX {
@@ -225,7 +228,7 @@ fn s40_while_partitions_follow_each_other_the_connected_majority_decides() {
             world.run(Duration::from_millis(60));
         }
         world.run(A_WHILE);
-        // The last one is still cut off.
+        // The last database is still partitioned.
         assert!(databases[..2].iter().all(|id| is_finished(&world, *id)), "{steps}");
         world.heal();
         world.run(LONG);

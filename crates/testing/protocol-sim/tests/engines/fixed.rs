@@ -1,7 +1,7 @@
-//! An engine with a fixed primary, and variants of it with a flaw that the checkers must find.
+//! An engine with a fixed primary, and flawed variants of it that the checkers must detect.
 //!
-//! The first voter is always the primary. It sends an entry when the entry is durable on its own
-//! disk, and decides it when a majority has it. Each start of the primary begins a new period.
+//! The first voter is always the primary. It sends an entry once the entry is durable on its own
+//! disk, and decides it once a majority has it. Each start of the primary begins a new period.
 
 use base::{Lsn, Machine, NodeId, Rng, Time, Zxid};
 use broadcast::{Channel, Context, Engine, Input, Item, LinkId, Output, ReadLevel, Record, View};
@@ -110,8 +110,8 @@ impl Subject for Fixed {
 struct Peer {
     acked: Zxid,
     /// Whether a state is being sent to this member. The state may hold more entries than its zxid
-    /// says, so no read is allowed there until everything is delivered that was decided when the
-    /// state arrived.
+    /// says, so the member may serve no read until it has delivered everything that was decided
+    /// when the state arrived.
     fetches: bool,
     votes: bool,
     node: NodeId,
@@ -214,8 +214,8 @@ impl Member {
         self.lsn
     }
 
-    /// Writes the registers under the names of ZooKeeper's files. No entry may belong to a later
-    /// period than they say.
+    /// Advances the period to that of `at`, so that no entry belongs to a later period than the
+    /// registers hold. The registers are named after ZooKeeper's files.
     fn follow_period(&mut self, at: Zxid, out: &mut Vec<Output>) {
         if i64::from(at.epoch()) > self.period {
             self.period = i64::from(at.epoch());
@@ -243,7 +243,7 @@ impl Member {
         durable.map_or(self.recovered, |(at, _, _)| *at)
     }
 
-    /// The primary decides all entries that a majority has.
+    /// On the primary, decides all entries that a majority has.
     fn decide(&mut self, out: &mut Vec<Output>) {
         let voters = self.peers.values().filter(|peer| peer.votes);
         let mut acked: Vec<Zxid> = voters.map(|peer| peer.acked).collect();
@@ -302,7 +302,7 @@ impl Member {
     }
 
     fn hello(&mut self, link: LinkId, node: u64, has: Zxid, votes: bool, out: &mut Vec<Output>) {
-        // If a member has two connections, the later one counts, also if its first frame arrives
+        // If a member has two connections, the later one wins, even if its first frame arrives
         // first.
         if self.peers.iter().any(|(other, peer)| peer.node.0 == node && *other > link) {
             return out.push(Output::Close { link });
@@ -393,7 +393,8 @@ impl Member {
             if frame[0] == SNAP {
                 let (at, rest) = (Zxid(number(&frame, 1)), Bytes::from(buffer));
                 self.follow_period(at, out);
-                // Clients would not hear of what changes with the state.
+                // Stop serving, because clients would not be notified of the changes in the new
+                // state.
                 if std::mem::take(&mut self.replica) {
                     out.push(Output::View(View::WithoutQuorum));
                 }

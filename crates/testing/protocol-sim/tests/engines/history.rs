@@ -1,4 +1,4 @@
-//! Tests that a state can be sent and recognised.
+//! Tests the encoding of a state for state transfers.
 
 use base::Zxid;
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! Tests which members are a quorum.
+//! Tests which sets of members are a quorum.
 
 use base::NodeId;
 use protocol_sim::engines::{Quorums, Setup};

@@ -1,4 +1,4 @@
-//! Who is taken for dead, when, and who is not.
+//! Failure detection: which members are declared dead and how soon, and which are not.
 
 use super::{agree, deaths, living, ms, settled, state};
 use base::Rng;
@@ -6,7 +6,7 @@ use protocol_sim::gossip::host::Power;
 use protocol_sim::gossip::{Swarm, Told};
 use swim::{Config, Event, Input, State};
 
-/// Lets time pass in which these members stall for a random time, again and again.
+/// Advances time while these members repeatedly stall for random durations.
 fn stall_for(swarm: &mut Swarm, hosts: std::ops::Range<usize>, stall_ms: u64, total_ms: u64) {
     let mut rng = Rng::new(7);
     for _ in 0..total_ms / 100 {

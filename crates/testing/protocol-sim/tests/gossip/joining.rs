@@ -1,4 +1,4 @@
-//! How clusters come together.
+//! Tests of joining and merging clusters.
 
 use super::{agree, living, ms, settled, state};
 use protocol_sim::gossip::host::{Host, Power};
@@ -119,7 +119,7 @@ fn s23_halves_find_each_other_again() {
     swarm.run(ms(15_000));
     assert_eq!(living(&swarm), (20, 20));
     swarm.net.parts.clear();
-    // Each half tries one dead member in half a second on average.
+    // Each half probes one dead member every half second on average.
     agree(&mut swarm, ms(15_000));
 }
 

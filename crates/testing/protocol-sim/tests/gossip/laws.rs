@@ -1,5 +1,5 @@
-//! News grow as epidemics do. Source: Demers and others, "Epidemic algorithms for replicated database
-//! maintenance", 1987.
+//! Tests that updates spread like an epidemic. Source: Demers et al., "Epidemic algorithms for
+//! replicated database maintenance", 1987.
 
 use super::settled;
 use base::Time;
@@ -8,7 +8,8 @@ use protocol_sim::gossip::Told;
 use std::time::Duration;
 use swim::{Config, Input};
 
-/// How long a message takes until 99.9 % have heard it: the median of some, each from another member.
+/// How long a broadcast takes to reach 99.9 % of the members: the median of several, each from a
+/// different member.
 fn spreads_in(members: usize) -> Duration {
     let mut swarm = settled(members);
     let wanted = (members as f64 * 0.999) as usize - 1;
@@ -30,11 +31,12 @@ fn spreads_in(members: usize) -> Duration {
 #[test]
 fn news_need_as_many_hops_as_an_epidemic_within_a_factor_of_two() {
     let config = Config::lan("test");
-    // Each hop waits a little for other news, and then crosses the network.
+    // Each hop waits briefly to batch other updates, and then crosses the network.
     let hop = config.batch + Duration::from_micros(375);
     for members in [50, 200, 800] {
         let (count, fanout) = (members as f64, config.fanout as f64);
-        // First it grows by this factor with each hop, and then those who are left are hit by chance.
+        // The informed set first grows by a factor of fanout + 1 per hop; the remaining members are
+        // then reached by chance.
         let hops = count.ln() / (fanout + 1.0).ln() + count.ln() / fanout;
         let ratio = spreads_in(members).as_secs_f64() / (hop.as_secs_f64() * hops);
         assert!((0.5..2.0).contains(&ratio), "{ratio} times the law with {members} members");

@@ -1,9 +1,9 @@
-//! Runs by seed.
+//! Seeded runs with random faults.
 
 use protocol_sim::gossip::simulate;
 use sim_kit::Run;
 
-/// More seeds: `quorate sim gossip`.
+/// To run more seeds, use `quorate sim gossip`.
 #[test]
 fn clusters_survive_faults() {
     for seed in 0..40 {

@@ -27,7 +27,8 @@ impl Net {
         self.conns.keys().copied().collect()
     }
 
-    /// Blocks these directions. Each block must be removed by itself: two partitions may overlap.
+    /// Blocks these directions. Blocks are counted and must each be removed, because partitions may
+    /// overlap.
     pub fn block(&mut self, pairs: &[(usize, usize)]) {
         for (from, to) in pairs {
             let pair = self.pair(*from, *to);
@@ -35,8 +36,8 @@ impl Net {
         }
     }
 
-    /// Removes one block from each of these directions. Data that waited behind the last block goes
-    /// on.
+    /// Removes one block from each of these directions. Once the last block is removed, held data
+    /// flows again.
     pub fn unblock(&mut self, now: Time, pairs: &[(usize, usize)]) {
         for (from, to) in pairs {
             let pair = self.pair(*from, *to);
@@ -45,7 +46,7 @@ impl Net {
         self.reflow_all(now);
     }
 
-    /// Makes every direction free and as fast as usual. Data that waited goes on only after
+    /// Removes all blocks, slowdowns and datagram faults. Held data flows again only after
     /// [`Net::reflow_all`].
     pub fn unblock_all(&mut self) {
         self.blocked.fill(0);
@@ -53,7 +54,7 @@ impl Net {
         self.datagram_faults = DatagramFaults::default();
     }
 
-    /// Breaks a connection. Data on its way is lost, and both sides learn of the end.
+    /// Breaks a connection. Data in flight is lost, and both sides get a reset.
     pub fn break_conn(&mut self, now: Time, id: u64, rng: &mut Rng) {
         let patience = self.manners.patience;
         let late = [0, 1].map(|_| if rng.one_in(4) { patience } else { Duration::ZERO });

@@ -5,12 +5,12 @@ use base::{Rng, Time};
 use bytes::Bytes;
 use std::collections::VecDeque;
 
-/// An item on its way in a pipe.
+/// An item in flight in a pipe.
 #[derive(Clone, Debug)]
 pub enum Packet {
-    /// Bytes that a member has sent together.
+    /// Bytes that a member sent in one write.
     Bytes(Bytes),
-    /// The end of the connection, with the reason for people.
+    /// The end of the connection, with a human-readable reason.
     End(&'static str),
 }
 
@@ -24,24 +24,24 @@ pub(super) struct Queued {
     pub(super) is_rest: bool,
 }
 
-/// What one side has sent and the other has not read, oldest first.
+/// The data that one side has sent and the other has not read, oldest first.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Pipe {
     queue: VecDeque<Queued>,
-    /// Whether an event is planned for the arrival of the oldest packet.
+    /// Whether an event is scheduled for the arrival of the oldest packet.
     pub(super) flowing: bool,
     /// When the latest packet arrives. Nothing that is sent after it may arrive earlier.
     pub(super) last: Time,
 }
 
 impl Pipe {
-    /// Loses everything that is on its way.
+    /// Drops all data in flight.
     pub(super) fn clear(&mut self) {
         self.queue.clear();
     }
 
-    /// Adds a packet that would arrive at `at`. Returns the time for which the caller must plan an
-    /// event, if none is planned.
+    /// Adds a packet that would arrive at `at`. Returns the time for which the caller must schedule
+    /// an event, unless one is already scheduled.
     pub(super) fn push(&mut self, at: Time, id: u64, packet: Packet) -> Option<Time> {
         let at = self.last.max(at);
         self.last = at;
@@ -49,8 +49,8 @@ impl Pipe {
         (!std::mem::replace(&mut self.flowing, true)).then_some(at)
     }
 
-    /// Returns the time for which the caller must plan an event, if a packet is left and no event
-    /// is planned.
+    /// Returns the time for which the caller must schedule an event, if a packet remains and no
+    /// event is scheduled.
     pub(super) fn flow_again(&mut self) -> Option<Time> {
         let at = self.queue.front().filter(|_| !self.flowing)?.at;
         self.flowing = true;

@@ -1,5 +1,5 @@
-//! Datagrams between members: they are lost, come twice and overtake each other, and a block drops
-//! them. A datagram may also reach a later process than the one that it was meant for.
+//! Datagrams between members. They can be lost, duplicated and reordered, and a blocked link drops
+//! them. A datagram may also reach a later process than the one that it was sent to.
 
 use super::{Event, Net, News, What};
 use crate::InFlight;
@@ -9,28 +9,28 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The address at which all members hear.
+/// The multicast address on which all members receive.
 pub const GROUP: &str = "group:1";
 
-/// How many datagrams in a thousand meet each fault.
+/// The rate of each fault, per 1,000 datagrams.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DatagramFaults {
-    /// They do not arrive.
+    /// Datagrams that are lost.
     pub lost: u64,
-    /// They arrive twice.
+    /// Datagrams that arrive twice.
     pub doubled: u64,
-    /// They take up to a hundred times as long as others.
+    /// Datagrams that take up to a hundred times the usual latency.
     pub late: u64,
 }
 
-/// The ports for datagrams, and what is on its way to them.
+/// The UDP ports, and the datagrams in flight to them.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Udp {
     /// The open port of each member: its link and its addresses.
     inlets: BTreeMap<usize, (LinkId, Addresses)>,
-    /// Where the links lead that members have dialled.
+    /// The destinations of the links that members have dialled.
     outlets: BTreeMap<(usize, LinkId), Addresses>,
-    /// What members will learn, by the number of its event.
+    /// The pending deliveries to members, by event number.
     flying: BTreeMap<u64, (usize, Flying)>,
     next: u64,
 }

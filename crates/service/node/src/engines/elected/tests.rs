@@ -28,7 +28,7 @@ fn reconfig<'a>(text: &'a str) -> Txn<'a> {
     }
 }
 
-/// The logs of members that began on the hosts `old`.
+/// The durable state of members that were first started on the hosts `old`.
 struct Kept {
     base: Base,
     tree: Tree,

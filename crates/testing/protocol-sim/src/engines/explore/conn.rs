@@ -1,5 +1,5 @@
-//! A connection without latencies: frames wait in it, one by one, until the exploration delivers
-//! them.
+//! A connection without latency: frames are queued until the exploration delivers them, one at a
+//! time.
 
 use broadcast::{Addresses, Channel};
 use sim_kit::net::{End, Packet};
@@ -18,7 +18,7 @@ pub(super) struct Conn {
 }
 
 impl Conn {
-    /// Whether the connection has ended, or its end is on the way.
+    /// Whether the connection is closed, or its close is in flight.
     pub(super) fn is_broken(&self) -> bool {
         let ends = |pipe: &VecDeque<Packet>| matches!(pipe.back(), Some(Packet::End(_)));
         self.pipes.iter().any(ends) || self.ends.iter().any(|end| !end.alive)

@@ -1,8 +1,8 @@
-//! The fingerprint of a state: 128 bits of hash over everything that its future depends on.
+//! The fingerprint of a state: a 128-bit hash of everything that its future depends on.
 //!
-//! Two states that differ only in the time of day have the same future, so times are hashed
-//! relative to now. Clocks begin at [`BEGIN`], so that a time can be recognized by its highest
-//! bits. Counts for reports are left out.
+//! Two states that differ only in absolute time have the same future, so times are hashed relative
+//! to now. Clocks start at [`BEGIN`], so a time can be recognized by its highest bits. Statistics
+//! counters are left out.
 
 use super::small::{Node, Small};
 use crate::engines::disk::{Disk, Image};
@@ -15,11 +15,11 @@ use sim_kit::net::Packet;
 use std::fmt::{Debug, Write};
 use std::hash::{Hash, Hasher};
 
-/// The time at which an exploration begins. No other number of an engine lies between it and its
-/// double.
+/// The time at which an exploration starts. No other number in an engine lies between this value
+/// and twice this value.
 pub(super) const BEGIN: Time = Time(1 << 62);
 
-/// A hash of 128 bits. It does not resist attacks.
+/// A 128-bit hash. It is not cryptographic.
 #[derive(Clone, Debug)]
 pub(super) struct Mixer {
     lanes: [u64; 2],
@@ -41,7 +41,7 @@ impl Mixer {
         u128::from(high) << 64 | u128::from(low)
     }
 
-    /// Adds a value by its debug text, which must show all of it.
+    /// Adds a value by its `Debug` output, which must show all of it.
     fn debug(&mut self, value: &impl Debug) {
         let _infallible = write!(self, "{value:?}|");
     }
@@ -137,7 +137,7 @@ where
 }
 
 impl<E: Hash> Node<E> {
-    /// The fingerprint of one member and its ends of connections.
+    /// The fingerprint of one member and its connection endpoints.
     pub(super) fn fingerprint(&self, now: Time) -> u128 {
         let mut mixer = Mixer::new(now);
         let Node { host, peers, conns, jobs, listening, accepted, print: _ } = self;

@@ -1,4 +1,4 @@
-//! Rules that compare the logs of all members. The exploration checks them in every state.
+//! Invariants that compare the logs of all members. The exploration checks them in every state.
 
 use super::small::Small;
 use crate::engines::judge::{Step, violated};
@@ -11,7 +11,8 @@ impl<S: Subject> Small<S> {
     /// for all.
     pub(super) fn judge_logs(&self, subject: &S, changed: usize) -> Step {
         let slots = |member: usize| &self.nodes[member].host.disk.live.slots;
-        // Records of votes differ from member to member. The judge compares what they lead to.
+        // Vote records differ between members. The checker compares the resulting histories
+        // instead.
         let others = (0..self.nodes.len()).filter(|_| !S::VOTES_BY_SLOT);
         for other in others.filter(|other| *other != changed) {
             if let Some((ours, theirs)) = mismatch(slots(changed), slots(other)) {
@@ -23,7 +24,7 @@ impl<S: Subject> Small<S> {
         self.judge_leader(subject)
     }
 
-    /// Checks that the leader of the latest period that any member knows has all that is decided.
+    /// Checks that the leader of the latest period known to any member has every decided entry.
     fn judge_leader(&self, subject: &S) -> Step {
         let promised = |member: usize| {
             let registers = &self.nodes[member].host.disk.live.registers;
@@ -52,8 +53,8 @@ impl<S: Subject> Small<S> {
     }
 }
 
-/// The first slots that differ although the logs have the same slot there or later. Log matching
-/// forbids that.
+/// The first pair of slots that differ although both logs have the same period at that index or a
+/// later one. Log matching forbids this.
 fn mismatch<'l>(
     ours: &'l VecDeque<Slot>,
     theirs: &'l VecDeque<Slot>,

@@ -10,17 +10,17 @@ use sim_kit::net::Packet;
 /// A step from one state to another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Move {
-    /// A connection comes up, at both ends.
+    /// A connection is established at both ends.
     Connect { conn: u64 },
     /// No member accepts the connection.
     Refuse { conn: u64 },
-    /// The next frame that this side has sent arrives, or the end of the connection.
+    /// The next frame that this side has sent arrives, or its close does.
     Deliver { conn: u64, side: usize },
-    /// The end of a broken connection arrives, and the frames before it are lost.
+    /// The reset of a broken connection arrives, and the frames before it are lost.
     Cut { conn: u64, side: usize },
-    /// A sync ends.
+    /// A sync completes.
     Sync { member: usize },
-    /// The oldest job that the host has asked for is done: a read of its log, or work on its state.
+    /// The host's oldest pending job completes: a read of its log, or an operation on its state.
     Job { member: usize },
     /// The timer that is due first among all members expires.
     Timer { member: usize, at: Time, early: bool },
@@ -37,10 +37,10 @@ pub(super) enum Move {
 }
 
 impl<S: Subject> Small<S> {
-    /// All steps that are possible, or none if the schedule has ended.
+    /// All possible steps; none if the schedule has ended.
     ///
     /// # Errors
-    /// A violation if the members can no longer converge, or take too long.
+    /// Returns a violation if the members can no longer converge, or take too long.
     pub(super) fn moves(&self, subject: &S) -> Result<Vec<Move>, Violation> {
         let mut moves = self.by_itself();
         let is_quiet = moves.is_empty();
@@ -56,7 +56,7 @@ impl<S: Subject> Small<S> {
         Ok(moves)
     }
 
-    /// The steps that happen without a fault and without a client.
+    /// The steps that need neither a fault nor a client.
     fn by_itself(&self) -> Vec<Move> {
         let mut moves = Vec::new();
         let mut waiting = Vec::new();
@@ -131,7 +131,7 @@ impl<S: Subject> Small<S> {
         }
     }
 
-    /// Whether all running members follow one of them, and have applied all that is decided.
+    /// Whether all running members follow one leader and have applied every decided entry.
     fn has_converged(&self) -> bool {
         let frontier = self.judge.frontier();
         let up: Vec<_> = self.nodes.iter().filter(|node| node.is_up()).collect();
@@ -171,5 +171,5 @@ impl<E: Machine> super::small::Node<E> {
     }
 }
 
-/// The reason that members see if a connection breaks, or if the process at its other end is gone.
+/// The reason that members see when a connection breaks or the peer's process has died.
 pub(super) const RESET: &str = "connection reset";

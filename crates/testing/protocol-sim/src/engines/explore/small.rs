@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::hash::Hash;
 use std::sync::Arc;
 
-/// Work that a host has asked for, and that is done in a step of its own.
+/// Work that a host has requested, and that completes in a separate step.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Job {
     Reset,
@@ -25,7 +25,7 @@ pub(super) enum Job {
     ReadLog(LinkId, Zxid),
 }
 
-/// A member, its ends of connections, and the jobs that it waits for.
+/// A member, its connection endpoints, and its pending jobs.
 #[derive(Clone, Debug)]
 pub(super) struct Node<E> {
     pub(super) host: Host<E>,
@@ -33,8 +33,8 @@ pub(super) struct Node<E> {
     pub(super) conns: BTreeMap<LinkId, (u64, usize)>,
     pub(super) jobs: VecDeque<Job>,
     pub(super) listening: BTreeMap<Channel, Addresses>,
-    /// How many connections it has accepted from each member. The number of a link is made from
-    /// that, so that it does not depend on the order in which members connect.
+    /// The number of connections accepted from each member. Link ids are derived from it, so they
+    /// do not depend on the order in which members connect.
     pub(super) accepted: Vec<u64>,
     /// The member's fingerprint, which is computed after each of its steps.
     pub(super) print: u128,
@@ -120,7 +120,7 @@ where
         Ok(small)
     }
 
-    /// Repeats the steps from this state on, and returns all inputs and outputs as text.
+    /// Replays the steps from this state, and returns all inputs and outputs as text.
     pub(super) fn retrace(mut self, subject: &S, moves: &[Move]) -> Vec<String> {
         self.lines = Some(Vec::new());
         for chosen in moves {
@@ -200,7 +200,7 @@ where
         Arc::make_mut(self.conns.get_mut(&id).expect("the caller knows the connection"))
     }
 
-    /// Lets a host take one step, and then performs all effects of the step.
+    /// Runs one step of a host, then performs all its effects.
     fn with(
         &mut self,
         subject: &S,
@@ -229,7 +229,8 @@ where
         self.perform_all(subject, index, effects)
     }
 
-    /// Not part of [`Self::with`], which is compiled once for each closure.
+    /// Performs the effects of a step. Kept out of [`Self::with`], which is compiled once per
+    /// closure.
     fn perform_all(&mut self, subject: &S, index: usize, effects: Vec<Effect>) -> Step {
         for effect in effects {
             self.perform(index, effect)?;
@@ -244,7 +245,7 @@ where
         self.judge_logs(subject, index)
     }
 
-    /// Computes the fingerprints of all members again, since they depend on the time.
+    /// Recomputes the fingerprints of all members, because they depend on the time.
     fn print_all(&mut self) {
         let now = self.now;
         for node in &mut self.nodes {
@@ -329,7 +330,7 @@ where
         }
     }
 
-    /// Closes a side of a connection. What it has sent arrives, and then the end.
+    /// Closes one side of a connection. The data that it has sent arrives before the close.
     fn finish(&mut self, index: usize, link: LinkId) {
         let node = self.node(index);
         node.peers.remove(&link);
@@ -365,7 +366,7 @@ where
                 conn.ends[1 - side].alive = false;
                 conn.pipes.iter_mut().for_each(VecDeque::clear);
                 if conn.ends[side].alive {
-                    // The connection is broken, so the other side learns the same.
+                    // The connection is broken, so the other side gets a reset too.
                     conn.pipes[1 - side].push_back(Packet::End(RESET));
                 }
                 self.forget(id);
@@ -430,7 +431,7 @@ impl<S: Subject> Small<S> {
         })
     }
 
-    /// Whether a connection leads to a member that does not run.
+    /// Whether a connection is addressed to a member that is down.
     pub(super) fn is_down(&self, conn: &Conn) -> bool {
         let host = |address: &str| address.rsplit_once(':').map(|(host, _)| host.to_owned());
         let called = conn.addresses.first().and_then(|address| host(address));

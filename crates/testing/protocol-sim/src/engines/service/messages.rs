@@ -1,4 +1,4 @@
-//! What services send each other through their engines: requests, answers and heartbeats.
+//! The messages that services exchange through their engines: requests, responses and heartbeats.
 
 use crate::engines::host::{Host, Scene};
 use crate::engines::judge::{Step, violated};
@@ -9,7 +9,7 @@ use broadcast::{Context, Input, LinkId, Output, ReadLevel};
 use bytes::Bytes;
 
 impl<E: Machine<Input = Input, Output = Output>> Host<E> {
-    /// Handles a replica's request for a read or an entry. The latter is answered at once.
+    /// Handles a read or a write that a replica has forwarded. A write is answered immediately.
     pub(super) fn forwarded<S: Subject<Engine = E>>(
         &mut self,
         from: LinkId,
@@ -35,7 +35,8 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         self.inputs.push_back(Input::Answer { to: from, letter });
     }
 
-    /// Handles an answer of the primary's service, which must keep its order among the deliveries.
+    /// Handles a response from the primary's service, which must keep its order relative to the
+    /// deliveries.
     pub(super) fn answered<S: Subject<Engine = E>>(
         &mut self,
         letter: &Bytes,
@@ -68,7 +69,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
     }
 }
 
-/// Checks a heartbeat that has come. A follower adds those of the observers behind it to its own.
+/// Checks a received heartbeat. A follower appends the heartbeats of its observers to its own.
 pub(super) fn heard<S: Subject>(subject: &S, letter: &Bytes) -> Step {
     match subject.body(letter) {
         Some(body) if is_made_of(&body, HEARTBEAT) => Ok(()),

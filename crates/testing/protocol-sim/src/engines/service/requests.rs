@@ -1,4 +1,5 @@
-//! What an engine promises whose order holds the requests of all members: see [`Order::Requests`].
+//! Checks the guarantees of an engine that orders the requests of all members: see
+//! [`Order::Requests`].
 //!
 //! [`Order::Requests`]: broadcast::Order::Requests
 
@@ -9,8 +10,9 @@ use base::Zxid;
 use broadcast::{Context, Output};
 
 impl<E> Host<E> {
-    /// Checks the request `id`, which is delivered. A member gets its own ones back with their marks, in
-    /// its own order. Only those from before it lost its quorum may come without.
+    /// Checks the delivery of request `id`. A member's own requests must be delivered with their
+    /// contexts, in the order proposed. Only requests from before it lost its quorum may lack the
+    /// context.
     pub(super) fn match_request<S>(
         &mut self,
         at: Zxid,
@@ -36,13 +38,13 @@ impl<E> Host<E> {
         scene.judge.settled(id, Some(at))
     }
 
-    /// A new view has begun: what this member has proposed and not got back is void.
+    /// Handles a new view, which drops all of this member's undelivered proposals.
     pub(super) fn void_requests<S>(&mut self, scene: &mut Scene<'_, S>) -> Step {
         let void = std::mem::take(&mut self.service.outstanding);
         void.into_keys().try_for_each(|id| scene.judge.settled(id, None))
     }
 
-    /// This member proposes from now on, unless the engine has begun a later view already.
+    /// Lets this member start proposing, unless the engine has already started a later view.
     pub(super) fn take_part<S>(&mut self, last: Zxid, scene: &mut Scene<'_, S>) -> Step {
         if self.state.last < last {
             let evidence = format!("node {} has {}, not {last}", self.node.0, self.state.last);

@@ -1,4 +1,4 @@
-//! Paxos as a subject of the simulator: how it recovers, and what its frames say about the disk.
+//! Adapts Paxos to the simulator: how it recovers, and what its frames assert about the disk.
 
 use crate::engines::change::Members;
 use crate::engines::disk::Durable;
@@ -16,7 +16,7 @@ use sim_kit::Fault;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The engine with the parameters that a seed has drawn.
+/// The Paxos engine with the parameters drawn from a seed.
 #[derive(Clone, Debug)]
 pub struct PaxosSubject {
     stores_identity: bool,
@@ -141,12 +141,13 @@ impl Subject for PaxosSubject {
         self.limits.election_timeout * 100
     }
 
-    /// Every voter tells all others whom it hears, with each heartbeat.
+    /// With each heartbeat, every voter reports to all others which peers it can reach.
     fn frames_per_unit(&self, _members: u64) -> u64 {
         500
     }
 
-    /// The state begins as its snapshot. The engine itself delivers what it knows to be chosen.
+    /// The state starts from the snapshot. The engine itself delivers the entries that it knows to
+    /// be chosen.
     fn replayed(&self, durable: &Durable) -> Zxid {
         durable.snapshot.map_or(Zxid::ZERO, |(at, _)| at)
     }
@@ -162,7 +163,7 @@ impl Subject for PaxosSubject {
             accepted: period,
             current: period,
             established: status.role == Role::Leader,
-            logged: Zxid(i64::MAX), // it does not say what of its open votes counts
+            logged: Zxid(i64::MAX), // the engine does not report this
             committed: status.chosen_at,
         })
     }
@@ -196,7 +197,7 @@ impl Subject for PaxosSubject {
 }
 
 impl PaxosSubject {
-    /// The subject of explorations: the default parameters, with small frames.
+    /// The subject for explorations: the default parameters, with small frames.
     #[must_use]
     pub fn small(setup: &Setup) -> PaxosSubject {
         let limits = Limits { append_size_max: 1, ..Limits::default() };
@@ -212,7 +213,7 @@ impl PaxosSubject {
     }
 }
 
-/// A number for each ballot, in their order. Nodes have small numbers here.
+/// Maps ballots to numbers in the same order. Node ids are small here.
 fn number(ballot: Ballot) -> i64 {
     (ballot.round << 8 | ballot.node.0).cast_signed()
 }

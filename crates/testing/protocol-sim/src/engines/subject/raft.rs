@@ -1,4 +1,4 @@
-//! Raft as a subject of the simulator: how it recovers, and what its frames say about the disk.
+//! Adapts Raft to the simulator: how it recovers, and what its frames assert about the disk.
 
 use crate::engines::change::Members;
 use crate::engines::disk::Durable;
@@ -15,7 +15,7 @@ use sim_kit::Fault;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The engine with the parameters that a seed has drawn.
+/// The Raft engine with the parameters drawn from a seed.
 #[derive(Clone, Debug)]
 pub struct RaftSubject {
     stores_identity: bool,
@@ -110,8 +110,7 @@ impl Subject for RaftSubject {
         self.limits.election_timeout * 100
     }
 
-    /// The log does not say which of its entries are committed, so the state begins as its
-    /// snapshot.
+    /// The log does not record which entries are committed, so the state starts from the snapshot.
     fn replayed(&self, durable: &Durable) -> Zxid {
         durable.snapshot.map_or(Zxid::ZERO, |(at, _)| at)
     }
@@ -160,7 +159,7 @@ impl Subject for RaftSubject {
 }
 
 impl RaftSubject {
-    /// Drawn parameters with which leaders change often and send one entry at a time. Entries of
+    /// Draws parameters with which leaders change often and send one entry at a time. Entries of
     /// earlier terms then often reach a quorum before the leader's own do.
     #[must_use]
     pub fn draw_trickling(setup: &Setup, rng: &mut Rng) -> RaftSubject {
@@ -170,17 +169,17 @@ impl RaftSubject {
         RaftSubject { limits, pre_vote: false, ..drawn }
     }
 
-    /// The subject of explorations: the default parameters, with small frames.
+    /// The subject for explorations: the default parameters, with small frames.
     #[must_use]
     pub fn small(setup: &Setup) -> RaftSubject {
-        // Each entry has a frame of its own, which gives more orders to try.
+        // Each entry gets its own frame, which gives more orders to try.
         let limits = Limits { append_size_max: 1, ..Limits::default() };
         let initial = configuration(setup);
         RaftSubject { stores_identity: false, initial, limits, pre_vote: true, lease: None }
     }
 }
 
-/// The configuration that all members begin with.
+/// The initial configuration of all members.
 pub(super) fn configuration(setup: &Setup) -> Configuration {
     named(&Members {
         voters: setup.voters.iter().copied().collect(),
@@ -197,7 +196,7 @@ pub(super) fn named(members: &Members) -> Configuration {
     Configuration::new(voters.map(member), learners.map(member)).expect("every ensemble has voters")
 }
 
-/// The times of a server whose tick is two seconds.
+/// The timeouts of a server whose tick is two seconds.
 pub(super) fn usual_limits() -> Limits {
     let tick = Duration::from_secs(2);
     Limits {

@@ -1,7 +1,7 @@
-//! Totem's replica as a subject of the simulator.
+//! Adapts Totem's replica to the simulator.
 //!
-//! Its members stay the same here. They follow a change only some entries behind the one that names
-//! it, and the judge counts quorums from that entry on.
+//! The membership is fixed here. Totem applies a membership change only some entries after the one
+//! that contains it, whereas the checker counts the new quorums from that entry on.
 
 use super::raft::{configuration, named, usual_limits};
 use crate::engines::disk::Durable;
@@ -14,13 +14,13 @@ use std::time::Duration;
 use totem::Timing;
 use totem::replica::{self, Config, EPOCH, HISTORY, RING, Replica};
 
-/// The engine with the parameters that a seed has drawn.
+/// The Totem engine with the parameters drawn from a seed.
 #[derive(Clone, Debug)]
 pub struct TotemSubject {
     stores_identity: bool,
     initial: Configuration,
     limits: Limits,
-    /// The largest packet and the window, in bytes.
+    /// The maximum packet size and the window, in bytes.
     sizes: (usize, usize),
 }
 
@@ -106,29 +106,30 @@ impl Subject for TotemSubject {
         engine.take_warning().is_some()
     }
 
-    /// The time after which the token is lost, as a server has it.
+    /// The token timeout, derived as in a server.
     fn patience(&self) -> Duration {
         self.limits.election_timeout / 2
     }
 
     fn frames_per_unit(&self, members: u64) -> u64 {
-        // With each heartbeat, a member reports its live sessions in the ring. Like any message,
-        // the report goes to all members, and each of them tells all others when it has stored it.
+        // With each heartbeat, a member reports its live sessions to the ring. Like any message,
+        // the report goes to all members, and each of them notifies all others when it has stored
+        // it.
         let reports = self.patience().div_duration_f64(self.limits.heartbeat).ceil();
         super::QUIET_FRAMES + reports as u64 * members * members
     }
 
-    /// A member that has held the others up is kept out for a quarter of this.
+    /// A member that has slowed the others down is excluded for a quarter of this time.
     fn settles_within(&self) -> Duration {
         self.patience() * 200
     }
 
-    /// The log does not say which of its entries are decided, so the state begins as its snapshot.
+    /// The log does not record which entries are decided, so the state starts from the snapshot.
     fn replayed(&self, durable: &Durable) -> Zxid {
         durable.snapshot.map_or(Zxid::ZERO, |(at, _)| at)
     }
 
-    /// A ring takes the history of the latest epoch, and of these the longest.
+    /// A ring adopts the longest history of the latest epoch.
     fn rank(&self, registers: &Registers, last: Zxid) -> Option<(i64, Zxid)> {
         Some((epoch(registers), last))
     }
@@ -147,5 +148,5 @@ fn epoch(registers: &Registers) -> i64 {
     registers.get(EPOCH).copied().unwrap_or(0)
 }
 
-/// Those of a ring that connections carry.
+/// The packet size and window of a ring that runs over TCP.
 const USUAL_SIZES: (usize, usize) = (64 << 10, 4 << 20);

@@ -1,4 +1,4 @@
-//! ZAB as a subject of the simulator: how it recovers, and what its packets say about the disk.
+//! Adapts ZAB to the simulator: how it recovers, and what its packets assert about the disk.
 
 use crate::engines::change::Members;
 use crate::engines::disk::Durable;
@@ -17,7 +17,7 @@ use wire::quorum::{
 use wire::{OpCode, Txn, TxnHeader, TxnRecord};
 use zab::{Config, Limits, ReadLogLimit, Safeguards, Zab};
 
-/// The engine with the parameters that a seed has drawn.
+/// The ZAB engine with the parameters drawn from a seed.
 #[derive(Clone, Debug)]
 pub struct ZabSubject {
     membership: Membership,
@@ -25,7 +25,7 @@ pub struct ZabSubject {
     limits: Limits,
     /// Whether the history begins shortly before the counter of its epoch reaches its limit.
     begins_late: bool,
-    /// Whether an entry of the order can change the members.
+    /// Whether log entries can change the membership.
     changes: bool,
     /// Whether members keep an identity, and abstain while they are empty.
     is_guarded: bool,
@@ -35,7 +35,7 @@ impl Subject for ZabSubject {
     type Engine = Zab;
     const NAME: &'static str = "zab";
     const UNIQUE_PLACES: bool = true;
-    /// ZAB needs two members: a server alone has another engine.
+    /// ZAB needs two members: a standalone server uses another engine.
     const VOTERS_MIN: u64 = 2;
     const GROUPS: bool = true;
     const LOST_VOTERS: bool = true;
@@ -103,7 +103,7 @@ impl Subject for ZabSubject {
             last,
             recent: durable.entries.clone(),
             is_lost,
-            configuration: 0, // no state shows one here
+            configuration: 0, // no simulated state has one
         };
         Zab::recover_with(config, durable, safeguards, now, out)
     }
@@ -120,7 +120,7 @@ impl Subject for ZabSubject {
         self.is_guarded && epochs(registers).1 == 0
     }
 
-    /// The conditions that a service must check before it proposes new members.
+    /// Checks the conditions that a service must check before it proposes a new membership.
     fn may_reconfigure(&self, engine: &Zab, target: &Members) -> bool {
         let Some(now) = engine.reconfigurable() else { return false };
         let synced = target.voters.iter().filter(|voter| now.synced.contains(voter)).count();
@@ -132,8 +132,8 @@ impl Subject for ZabSubject {
         Some(self.limits.notify_max)
     }
 
-    /// An observer master does not tell its observers who leads, so they name the leader that their
-    /// election found.
+    /// An observer master does not report the leader to its observers, so they name the leader that
+    /// their election found.
     fn names_primary(&self) -> bool {
         self.observer_port.is_none()
     }
@@ -241,7 +241,7 @@ impl Subject for ZabSubject {
 }
 
 impl ZabSubject {
-    /// The subject of explorations: an election ends with the first quorum that agrees.
+    /// The subject for explorations: an election ends with the first quorum that agrees.
     #[must_use]
     pub fn small(setup: &Setup) -> ZabSubject {
         let limits = Limits { finalize_wait: Duration::ZERO, ..Limits::default() };
@@ -268,7 +268,7 @@ impl ZabSubject {
     }
 }
 
-/// A request that is answered by a packet: a sync.
+/// Encodes a forwarded sync request, which the leader answers with a packet.
 fn request(body: &[u8]) -> Bytes {
     let mut packet = Vec::new();
     put_packet_with_data(&mut packet, PacketKind::Request, -1, |data| {
@@ -277,8 +277,7 @@ fn request(body: &[u8]) -> Bytes {
     Bytes::from(packet)
 }
 
-/// An entry that changes the members. Its header holds the part of the content that all entries
-/// have.
+/// Builds a reconfiguration entry. Its transaction header carries the fields that all entries have.
 fn reconfiguration(at: Zxid, members: &Members, (id, before): (u64, Zxid)) -> Item {
     let text = named(at, members).to_string();
     let data = Some(text.as_bytes());
@@ -292,14 +291,14 @@ fn reconfiguration(at: Zxid, members: &Members, (id, before): (u64, Zxid)) -> It
     item.into()
 }
 
-/// The configuration that an entry at this zxid brings.
+/// The configuration that an entry at this zxid establishes.
 fn named(at: Zxid, members: &Members) -> Membership {
     let voters = members.voters.iter().map(|node| server(*node, true));
     let observers = members.observers.iter().map(|node| server(*node, false));
     parse(&voters.chain(observers).collect::<String>()).with_version(at.0)
 }
 
-/// Reads an entry that [`reconfiguration`] has made; `None` if it is another one.
+/// Decodes an entry built by [`reconfiguration`]; `None` for any other entry.
 fn read_reconfiguration(item: &Item) -> Option<(Members, (u64, Zxid))> {
     let TxnRecord { header, txn, .. } = TxnRecord::decode(item).ok()?;
     let Txn::SetData { data: Some(text), reconfig: true, .. } = txn else { return None };
@@ -311,9 +310,9 @@ fn read_reconfiguration(item: &Item) -> Option<(Members, (u64, Zxid))> {
     Some((members, (header.client_id.cast_unsigned(), Zxid(header.time))))
 }
 
-/// Adds a line for the member itself, which a server needs to join. The result is a configuration
-/// by an operator, so it has no version: with one, others would take it for the decided one of that
-/// version.
+/// Adds a line for the member itself, which a server needs in order to join. The result is an
+/// operator's configuration, so it has no version; otherwise other members would mistake it for the
+/// decided configuration of that version.
 fn with_itself(membership: Membership, node: NodeId) -> Membership {
     if membership.server(node.0.cast_signed()).is_some() {
         return membership;
@@ -332,7 +331,7 @@ fn parse(text: &str) -> Membership {
     Membership::parse(text, &Rules::DEFAULT).expect("the simulator writes valid configurations")
 }
 
-/// The configuration that all members begin with.
+/// The initial configuration of all members.
 #[must_use]
 pub fn membership(setup: &Setup) -> Membership {
     let servers = setup.members().into_iter();
@@ -347,7 +346,7 @@ pub fn membership(setup: &Setup) -> Membership {
     parse(&text)
 }
 
-/// Draws the protocol's times and sizes.
+/// Draws the protocol's timeouts and size limits.
 #[must_use]
 pub fn draw_limits(tick: Duration, rng: &mut Rng) -> Limits {
     let notify_min = Duration::from_millis(*rng.pick(&[20, 200]));
@@ -366,7 +365,7 @@ pub fn draw_limits(tick: Duration, rng: &mut Rng) -> Limits {
     }
 }
 
-/// How long a healed core may take until it has converged.
+/// The longest time that a healed core may take to converge.
 #[must_use]
 pub fn settles_within(limits: &Limits) -> Duration {
     limits.sync_time() * 60
@@ -374,7 +373,7 @@ pub fn settles_within(limits: &Limits) -> Duration {
         + limits.notify_max.min(limits.tick * 100) * 10
 }
 
-/// The promised and the current epoch.
+/// The accepted and the current epoch.
 fn epochs(registers: &Registers) -> (i64, i64) {
     let register = |name| registers.get(name).copied().unwrap_or(0);
     (register("acceptedEpoch"), register("currentEpoch"))

@@ -20,8 +20,8 @@ fn options() -> Options {
     }
 }
 
-/// With a write quorum of one the followers do not slow the leader down. They take one entry for
-/// each sync, so they lag by far more than they can write within the usual bound.
+/// With a write quorum of one, the followers do not slow the leader down. They accept one entry per
+/// sync, so they lag by far more than they can write within the usual time limit.
 #[test]
 fn followers_get_the_time_to_work_off_a_backlog() {
     let options = options();
