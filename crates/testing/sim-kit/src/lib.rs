@@ -32,6 +32,7 @@ pub mod packets;
 pub mod partition;
 mod queue;
 mod run;
+pub mod seeds;
 mod simulation;
 pub mod strikes;
 

@@ -71,7 +71,8 @@ impl PacketNet {
         part(from) == part(to) && !self.blocked.contains(&(from, to))
     }
 
-    fn takes(&self, rng: &mut Rng) -> Duration {
+    /// Draws the latency of one packet.
+    pub fn takes(&self, rng: &mut Rng) -> Duration {
         self.delay + Duration::from_nanos(rng.between(0, self.jitter.as_nanos() as u64))
     }
 

@@ -42,6 +42,11 @@ impl<E> Queue<E> {
         self.events.iter().map(|((at, number), event)| (*at, *number, event))
     }
 
+    /// Removes the events for which `keep` returns `false`.
+    pub fn retain(&mut self, keep: impl Fn(&E) -> bool) {
+        self.events.retain(|_, event| keep(event));
+    }
+
     /// How many events were added so far.
     #[must_use]
     pub fn added(&self) -> u64 {
