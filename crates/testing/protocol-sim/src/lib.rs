@@ -3,3 +3,4 @@
 pub mod commit;
 pub mod engines;
 pub mod gossip;
+pub mod synod;

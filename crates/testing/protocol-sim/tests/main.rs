@@ -6,3 +6,4 @@ mod commit;
 mod engines;
 mod gossip;
 mod manual;
+mod synod;

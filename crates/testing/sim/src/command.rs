@@ -91,6 +91,8 @@ pub enum What {
     Gossip,
     /// How fast gossip spreads a change in a large cluster, and what it costs
     GossipLatency,
+    /// Members that choose one value with Basic Paxos
+    Synod,
 }
 
 #[derive(Clone, Debug)]
@@ -146,6 +148,9 @@ impl Arguments {
                 self.seeded(what, &|run| self.protocol.simulate(run), &|_, n| format!("{n} failed"))
             }
             What::Gossip => self.seeded(what, &protocol_sim::gossip::simulate, &|sum, failed| {
+                format!("{} seeds, {failed} failed", sum.runs)
+            }),
+            What::Synod => self.seeded(what, &protocol_sim::synod::simulate, &|sum, failed| {
                 format!("{} seeds, {failed} failed", sum.runs)
             }),
             What::GossipLatency => {

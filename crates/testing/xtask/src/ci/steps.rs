@@ -194,7 +194,7 @@ impl Simulation {
     }
 }
 
-const SIMULATIONS: [Simulation; 14] = [
+const SIMULATIONS: [Simulation; 15] = [
     Simulation { name: "standalone", command: "standalone --quiet", seeds: 400 },
     Simulation { name: "members", command: "members", seeds: 1000 },
     Simulation { name: "members-totem", command: "members --engine totem", seeds: 1000 },
@@ -209,6 +209,7 @@ const SIMULATIONS: [Simulation; 14] = [
     Simulation { name: "engines-paxos", command: "engines --engine paxos", seeds: 400 },
     Simulation { name: "engines-totem", command: "engines --engine totem", seeds: 400 },
     Simulation { name: "gossip", command: "gossip", seeds: 1300 },
+    Simulation { name: "synod", command: "synod", seeds: 6000 },
 ];
 
 fn clients() -> impl Iterator<Item = Step> {

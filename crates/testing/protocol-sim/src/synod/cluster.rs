@@ -1,0 +1,224 @@
+//! The members of one decision, with their disks and the messages between them.
+
+use super::Checker;
+use super::manual::Scheduled;
+use base::{Machine, NodeId, Rng, Time};
+use bytes::Bytes;
+use paxos::synod::{Config, Input, Message, Output, Record, Synod};
+use sim_kit::disk::RecordDisk;
+use sim_kit::hash::{hash_bytes, mix};
+use sim_kit::packets::PacketNet;
+use sim_kit::{Event, Queue, Trace};
+
+/// A message with the IDs of its sender and receiver.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Envelope {
+    /// The sender.
+    pub from: u64,
+    /// The receiver.
+    pub to: u64,
+    /// The message.
+    pub message: Message,
+}
+
+/// A member's process and disk.
+#[derive(Debug)]
+pub struct Host {
+    config: Config,
+    /// Seeds the member's back-off at its next start.
+    pub seed: u64,
+    pub(super) synod: Option<Synod>,
+    /// The disk, which survives a crash.
+    pub disk: RecordDisk<Record, Envelope>,
+    /// Whether records become durable only through [`Cluster::sync`], rather than at once.
+    pub is_slow: bool,
+    /// How often the member has reported the chosen value.
+    pub learned: usize,
+}
+
+/// The members of one decision. Its methods take node IDs, which start at 1.
+#[derive(Debug)]
+pub struct Cluster {
+    /// The simulated time.
+    pub now: Time,
+    /// Messages that were sent. The caller delivers or drops them, or [`sim_kit::Simulation::step`]
+    /// passes them to `net`.
+    pub sent: Vec<Envelope>,
+    /// The network that [`sim_kit::Simulation::step`] uses.
+    pub net: PacketNet,
+    /// Checks the invariants.
+    pub checker: Checker,
+    pub(super) hosts: Vec<Host>,
+    pub(super) events: Queue<Scheduled>,
+    /// Draws the latencies and losses of `net`.
+    pub(super) rng: Rng,
+    pub(super) trace: Trace,
+    /// A hash of the times of all inputs, and of all messages sent.
+    pub(super) hash: u64,
+}
+
+impl Cluster {
+    /// Starts `count` members with majority quorums.
+    #[must_use]
+    pub fn new(count: u64) -> Cluster {
+        Cluster::with(count, count as usize / 2 + 1, |config| config)
+    }
+
+    /// Starts `count` members with these quorum sizes, which must intersect.
+    #[must_use]
+    pub fn with_quorums(count: u64, prepare: usize, accept: usize) -> Cluster {
+        Cluster::with(count, accept, |config| {
+            config.with_quorums(prepare, accept).expect("the quorums intersect")
+        })
+    }
+
+    /// Starts `count` members with a changed configuration. The checker counts a value as chosen
+    /// when it has `accept` votes.
+    pub fn with(count: u64, accept: usize, change: impl Fn(Config) -> Config) -> Cluster {
+        let host = |id| Host {
+            config: change(Config::new(NodeId(id), (1..=count).map(NodeId)).expect("a member")),
+            seed: id,
+            synod: None,
+            disk: RecordDisk::new(Record::FIRST),
+            is_slow: false,
+            learned: 0,
+        };
+        let mut cluster = Cluster {
+            now: Time::ZERO,
+            sent: Vec::new(),
+            net: PacketNet::default(),
+            checker: Checker::new(count, accept),
+            hosts: (1..=count).map(host).collect(),
+            events: Queue::default(),
+            rng: Rng::new(0),
+            trace: Trace::default(),
+            hash: 0,
+        };
+        (1..=count).for_each(|id| cluster.start(id));
+        cluster
+    }
+
+    /// A member's host.
+    pub fn host(&mut self, id: u64) -> &mut Host {
+        &mut self.hosts[index(id)]
+    }
+
+    /// Starts a member from its disk, unless it is running.
+    pub fn start(&mut self, id: u64) {
+        let host = self.host(id);
+        if host.synod.is_none() {
+            host.seed += 1000;
+            let rng = Rng::new(host.seed);
+            host.synod = Some(Synod::recover(host.config.clone(), host.disk.record.clone(), rng));
+            self.trace.record(self.now, || Event::Started { member: index(id) });
+        }
+    }
+
+    /// Stops a member. Records that are not durable are lost, with the messages that wait for them.
+    pub fn crash(&mut self, id: u64) {
+        self.host(id).disk.crash(0);
+        if self.host(id).synod.take().is_some() {
+            self.trace.record(self.now, || Event::Stopped { member: index(id) });
+        }
+    }
+
+    /// Crashes a member and starts it again.
+    pub fn restart(&mut self, id: u64) {
+        self.crash(id);
+        self.start(id);
+    }
+
+    /// Passes an input to a member, if it is running.
+    pub fn handle(&mut self, id: u64, input: Input) {
+        self.handle_and_send(id, input, Vec::new());
+    }
+
+    /// `ready` has the messages that a sync has just released.
+    fn handle_and_send(&mut self, id: u64, input: Input, mut ready: Vec<Envelope>) {
+        let host = &mut self.hosts[index(id)];
+        let Some(synod) = &mut host.synod else { return };
+        self.trace.detail(self.now, || format!("{id} handles {input:?}"));
+        self.hash = mix(mix(self.hash, self.now.0), id);
+        let mut out = Vec::new();
+        synod.handle(self.now, input, &mut out);
+        for output in out {
+            match output {
+                Output::Persist { lsn, record } => host.disk.writes.append(lsn, record),
+                Output::Send { to, message, after } => {
+                    ready.extend(host.disk.hold(after, Envelope { from: id, to: to.0, message }));
+                }
+                Output::Chosen(value) => {
+                    host.learned += 1;
+                    self.trace.detail(self.now, || format!("{id} learns {value:?}"));
+                    self.checker.learned(id, &value);
+                }
+            }
+        }
+        for envelope in ready {
+            self.hash = mix(mix(self.hash, envelope.to), hash_bytes(&envelope.message.encode()));
+            self.checker.sent(id, &envelope.message, &host.disk.record);
+            self.sent.push(envelope);
+        }
+        if !host.is_slow {
+            self.sync(id, usize::MAX);
+        }
+    }
+
+    /// Makes a member's oldest `count` pending records durable. The last replaces the others on the
+    /// disk, but the checker counts the promises and votes of all of them.
+    pub fn sync(&mut self, id: u64, count: usize) {
+        let disk = &mut self.hosts[index(id)].disk;
+        let mut last = None;
+        for (lsn, record) in disk.writes.pending().iter().take(count) {
+            self.checker.durable(id, record);
+            last = Some(*lsn);
+        }
+        if let Some(lsn) = last {
+            let released = disk.sync(lsn);
+            self.handle_and_send(id, Input::Durable(lsn), released);
+        }
+    }
+
+    /// Makes a member propose a value.
+    pub fn propose(&mut self, id: u64, value: &str) {
+        let value = Bytes::copy_from_slice(value.as_bytes());
+        self.checker.requested.insert(value.clone());
+        self.handle(id, Input::Proposed(value));
+    }
+
+    /// Removes the matching messages from `sent`, and returns them.
+    pub fn take(&mut self, matches: impl Fn(&Envelope) -> bool) -> Vec<Envelope> {
+        self.sent.extract_if(.., |envelope| matches(envelope)).collect()
+    }
+
+    /// Delivers one message.
+    pub fn deliver(&mut self, Envelope { from, to, message }: Envelope) {
+        self.handle(to, Input::Received { from: NodeId(from), message });
+    }
+
+    /// The earliest deadline, and the member that has it.
+    #[must_use]
+    pub fn next_deadline(&self) -> Option<(Time, u64)> {
+        let deadline = |(host, id): (&Host, u64)| Some((host.synod.as_ref()?.deadline()?, id));
+        self.hosts.iter().zip(1..).filter_map(deadline).min()
+    }
+
+    /// Advances the time to the earliest deadline, and fires that timer.
+    pub fn expire(&mut self) {
+        if let Some((at, id)) = self.next_deadline() {
+            self.now = self.now.max(at);
+            self.handle(id, Input::TimerExpired);
+        }
+    }
+
+    /// The value that a running member knows to be chosen.
+    #[must_use]
+    pub fn chosen(&self, id: u64) -> Option<&[u8]> {
+        self.hosts[index(id)].synod.as_ref()?.chosen().map(|value| &value[..])
+    }
+}
+
+/// The index by which the simulation kit names a member.
+pub(super) fn index(id: u64) -> usize {
+    id as usize - 1
+}

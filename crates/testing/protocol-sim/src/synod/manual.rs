@@ -1,0 +1,107 @@
+//! A decision as a [`Simulation`], which a caller steps and injects faults into.
+
+use super::cluster::{Cluster, Envelope, index};
+use base::Time;
+use bytes::Bytes;
+use paxos::synod::Record;
+use sim_kit::{Command, Event, InFlight, MemberState, Process, Simulation, Trace, Violation};
+use std::time::Duration;
+
+/// An event in the cluster's queue.
+#[derive(Debug)]
+pub(super) enum Scheduled {
+    Message { id: u64, envelope: Envelope },
+    Command(Command),
+}
+
+impl Cluster {
+    /// Passes the sent messages to the network, and returns the first violation if there is one.
+    fn transmit(&mut self) -> Result<(), Violation> {
+        for envelope in std::mem::take(&mut self.sent) {
+            let (from, to) = (index(envelope.from), index(envelope.to));
+            for delay in self.net.datagram(from, to, &mut self.rng) {
+                let (id, envelope) = (self.events.added() + 1, envelope.clone());
+                self.trace.record(self.now, || Event::Sent { id, from, to });
+                self.events.push(self.now + delay, Scheduled::Message { id, envelope });
+            }
+        }
+        self.checker.result()
+    }
+}
+
+impl Simulation for Cluster {
+    /// The member's durable record, and the value that it knows to be chosen.
+    type State = (Record, Option<Bytes>);
+
+    fn now(&self) -> Time {
+        self.now
+    }
+
+    fn step(&mut self, until: Time) -> Result<bool, Violation> {
+        self.transmit()?;
+        let timer = self.next_deadline().map(|(at, _)| at).filter(|at| *at <= until);
+        if let Some((at, event)) = self.events.pop(timer.unwrap_or(until)) {
+            self.now = self.now.max(at);
+            match event {
+                Scheduled::Message { id, envelope } => {
+                    self.trace.record(self.now, || Event::Delivered { id });
+                    self.deliver(envelope);
+                }
+                Scheduled::Command(command) => _ = self.apply(command)?,
+            }
+        } else if timer.is_some() {
+            self.expire();
+        } else {
+            self.now = self.now.max(until);
+            return Ok(false);
+        }
+        self.transmit().map(|()| true)
+    }
+
+    fn size(&self) -> usize {
+        self.hosts.len()
+    }
+
+    fn member_state(&self, member: usize) -> MemberState<Self::State> {
+        let host = &self.hosts[member];
+        let chosen = host.synod.as_ref().and_then(|synod| synod.chosen().cloned());
+        MemberState {
+            name: (member + 1).to_string(),
+            process: Process::of(host.synod.is_some(), false),
+            state: (host.disk.record.clone(), chosen),
+        }
+    }
+
+    fn in_flight(&self) -> Vec<InFlight> {
+        let message = |(arrives, _, event): (Time, u64, &Scheduled)| {
+            let Scheduled::Message { id, envelope } = event else { return None };
+            let (from, to) = (index(envelope.from), index(envelope.to));
+            let (bytes, summary) = (envelope.message.encode(), format!("{:?}", envelope.message));
+            Some(InFlight { id: *id, from, to, arrives, bytes, summary })
+        };
+        self.events.iter().filter_map(message).collect()
+    }
+
+    fn trace(&mut self) -> &mut Trace {
+        &mut self.trace
+    }
+
+    /// A request makes member N propose "value N".
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the network performs or refuses the rest")]
+    fn perform_command(&mut self, command: &Command) -> Result<bool, Violation> {
+        let id = |member: usize| member as u64 + 1;
+        match *command {
+            Command::PowerLoss { member } => self.crash(id(member)),
+            Command::Start { member } => self.start(id(member)),
+            Command::Request { member } => {
+                self.propose(id(member), &format!("value {}", id(member)));
+            }
+            _ => return Ok(self.net.perform(command)),
+        }
+        self.transmit().map(|()| true)
+    }
+
+    fn defer(&mut self, delay: Duration, command: Command) {
+        self.events.push(self.now + delay, Scheduled::Command(command));
+    }
+}

@@ -1,0 +1,187 @@
+//! One seeded run. Members propose while messages are lost, duplicated and reordered, and while
+//! members crash and lose their disks. Then the faults end, and all members must learn one value.
+//!
+//! Each step draws from the messages in flight, so leaving a fault out also changes later steps.
+
+use super::Cluster;
+use super::cluster::index;
+use base::Rng;
+use paxos::synod::{Input, Record};
+use sim_kit::{Event, Fault, Run, Violation};
+use std::fmt;
+
+/// The result of one seed.
+pub type Report = sim_kit::Report<Reached>;
+
+/// What the runs have covered.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Reached {
+    /// The number of runs.
+    pub runs: u64,
+    /// Runs in which a value was chosen before the faults ended.
+    pub early: u64,
+    /// Ballots in which a value was proposed.
+    pub ballots: u64,
+    /// Runs in which different values were proposed.
+    pub contested: u64,
+    /// Disks that were lost.
+    pub lost: u64,
+}
+
+/// Runs one seed.
+#[must_use]
+pub fn simulate(run: Run) -> Report {
+    let mut chaos = Chaos::new(run);
+    let result = (0..STEPS).try_for_each(|_| chaos.step()).and_then(|()| chaos.heal());
+    let Chaos { cluster, mut run, mut reached, .. } = chaos;
+    let proposed = &cluster.checker.proposed;
+    reached.ballots = proposed.len() as u64;
+    reached.contested = u64::from(proposed.values().min() != proposed.values().max());
+    run.trace = cluster.trace;
+    run.report(cluster.now, cluster.hash, result.err(), reached)
+}
+
+struct Chaos {
+    cluster: Cluster,
+    run: Run,
+    rng: Rng,
+    count: u64,
+    /// How many members may lose their disks, so that the others still form both quorums.
+    spare: u64,
+    /// The percentages of messages that are lost, and that are duplicated.
+    loss: u64,
+    duplicates: u64,
+    /// The percentage of process events that are crashes rather than starts.
+    crashes: u64,
+    reached: Reached,
+}
+
+impl Chaos {
+    fn new(mut run: Run) -> Chaos {
+        let mut rng = Rng::new(run.seed);
+        let count = rng.between(2, 5);
+        let accept = rng.between(1, count);
+        let prepare = rng.between(count + 1 - accept, count);
+        let mut cluster = Cluster::with_quorums(count, prepare as usize, accept as usize);
+        for id in 1..=count {
+            cluster.host(id).seed = rng.next_u64() >> 1;
+            cluster.restart(id);
+            cluster.host(id).is_slow = !rng.one_in(4);
+        }
+        cluster.trace = std::mem::take(&mut run.trace);
+        let spare = count - prepare.max(accept);
+        let (loss, duplicates) = (*rng.pick(&[0, 30, 70]), *rng.pick(&[0, 10, 40]));
+        let crashes = *rng.pick(&[0, 20, 60]);
+        run.parameters = format!(
+            "{count} members, quorums of {prepare} promises and {accept} votes, {loss}% loss, \
+             {duplicates}% duplicates"
+        );
+        let reached = Reached { runs: 1, ..Reached::default() };
+        Chaos { cluster, run, rng, count, spare, loss, duplicates, crashes, reached }
+    }
+
+    fn step(&mut self) -> Result<(), Violation> {
+        let id = self.rng.between(1, self.count);
+        match self.rng.below(100) {
+            0..50 => self.deliver_any(),
+            50..75 => self.cluster.sync(id, self.rng.between(1, 3) as usize),
+            75..82 => self.cluster.expire(),
+            82..90 => self.propose(id),
+            90 => self.cluster.handle(id, Input::Asked),
+            _ if self.rng.percent(self.crashes) => self.crash(id),
+            _ => self.cluster.start(id),
+        }
+        self.cluster.checker.result()
+    }
+
+    /// Numbers a fault at a member. Returns whether it must happen.
+    fn admits(&mut self, fault: Fault, id: u64) -> bool {
+        let is_admitted = self.run.admits(self.cluster.now, fault);
+        if is_admitted {
+            let event = || Event::Fault { fault, member: index(id) };
+            self.cluster.trace.record(self.cluster.now, event);
+        }
+        is_admitted
+    }
+
+    fn propose(&mut self, id: u64) {
+        let value = *self.rng.pick(&["a", "b", "c", "d", "e"]);
+        self.cluster.propose(id, value);
+    }
+
+    fn crash(&mut self, id: u64) {
+        if self.admits(Fault::PowerLoss, id) {
+            self.cluster.crash(id);
+        }
+        if self.reached.lost < self.spare
+            && self.rng.one_in(4)
+            && self.cluster.host(id).disk.record != Record::Lost
+            && self.admits(Fault::Wipe, id)
+        {
+            self.reached.lost += 1;
+            // The run may have left out the power loss.
+            self.cluster.crash(id);
+            self.cluster.host(id).disk.record = Record::Lost;
+        }
+    }
+
+    /// Delivers, duplicates or drops a random message, regardless of the order of sending.
+    fn deliver_any(&mut self) {
+        if self.cluster.sent.is_empty() {
+            return;
+        }
+        let at = self.rng.below(self.cluster.sent.len() as u64) as usize;
+        let envelope = self.cluster.sent.swap_remove(at);
+        if self.rng.percent(self.duplicates) && self.admits(Fault::Reordering, envelope.to) {
+            self.cluster.sent.push(envelope.clone());
+        }
+        if !(self.rng.percent(self.loss) && self.admits(Fault::PacketLoss, envelope.to)) {
+            self.cluster.deliver(envelope);
+        }
+    }
+
+    /// Ends the faults, and checks that all members learn the chosen value.
+    fn heal(&mut self) -> Result<(), Violation> {
+        self.reached.early = u64::from(!self.cluster.checker.chosen.is_empty());
+        for id in 1..=self.count {
+            self.cluster.host(id).is_slow = false;
+            self.cluster.restart(id);
+        }
+        (1..=self.count).for_each(|id| self.propose(id));
+        let cluster = &mut self.cluster;
+        for _ in 0..ROUNDS_MAX {
+            cluster.take(|_| true).into_iter().for_each(|envelope| cluster.deliver(envelope));
+            cluster.checker.result()?;
+            let value = cluster.checker.chosen.first().map(|value| &value[..]);
+            if value.is_some() && (1..=self.count).all(|id| cluster.chosen(id) == value) {
+                return Ok(());
+            }
+            if cluster.sent.is_empty() {
+                cluster.expire();
+            }
+        }
+        Err(Violation::new("liveness", "a member has not learned a value after the faults ended"))
+    }
+}
+
+impl fmt::Display for Reached {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Reached { early, ballots, contested, lost, .. } = self;
+        write!(
+            f,
+            "{ballots} ballots, {lost} lost disks; {early} runs chose a value during the faults, \
+             {contested} had competing values"
+        )
+    }
+}
+
+impl sim_kit::Counts for Reached {
+    fn add(&mut self, other: &Reached) {
+        sim_kit::add_fields!(self, other: runs early ballots contested lost);
+    }
+}
+
+/// The number of steps with faults.
+const STEPS: usize = 300;
+/// After the faults, all members must learn the value within this many rounds of deliveries.
+const ROUNDS_MAX: usize = 1_000;

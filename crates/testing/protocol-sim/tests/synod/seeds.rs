@@ -1,0 +1,43 @@
+//! Seeded runs, and a run that a caller steps.
+
+use protocol_sim::synod::{Cluster, Reached, simulate};
+use sim_kit::{Command, Counts, Fault, Run, Simulation, Trace, Violation, explain, seeds};
+use std::time::Duration;
+
+/// More seeds: `quorate sim synod`.
+#[test]
+fn random_runs_choose_exactly_one_value() {
+    let mut all = Reached::default();
+    seeds::for_each(0..6_000, |seed| {
+        let report = simulate(Run::new(seed));
+        assert!(report.violation.is_none(), "{}", explain(&report, &simulate));
+        all.add(&report.counts);
+    });
+    println!("{all:?}");
+    let Reached { early, ballots, contested, lost, .. } = all;
+    assert!(early > 1_500 && ballots > 10_000 && contested > 400 && lost > 500, "{all:?}");
+}
+
+#[test]
+fn a_seed_gives_the_same_run_with_a_trace_and_faults_can_be_left_out() {
+    let [plain, traced] = [0, 5].map(|lines| simulate(Run::with(5, None, Trace::last(lines))));
+    assert_eq!((traced.hash, &traced.faults, traced.lines.len()), (plain.hash, &plain.faults, 5));
+    let first = simulate(Run::with(5, Some(vec![0]), Trace::default()));
+    assert_eq!(first.faults, plain.faults[..1]);
+    assert_ne!(first.hash, plain.hash);
+}
+
+#[test]
+fn an_isolated_proposer_learns_the_value_of_the_majority() -> Result<(), Violation> {
+    let (mut cluster, lasts) = (Cluster::new(3), Duration::from_secs(10));
+    assert!(cluster.apply(Command::Inject { fault: Fault::Isolate, member: 0, lasts, seed: 0 })?);
+    cluster.apply(Command::Request { member: 0 })?;
+    cluster.apply(Command::Request { member: 1 })?;
+    let links: Vec<_> = cluster.in_flight().iter().map(|it| (it.from, it.to)).collect();
+    assert_eq!(links, [(1, 2)]);
+    cluster.run_for(lasts / 2)?;
+    assert_eq!(cluster.member_state(0).state.1, None);
+    cluster.run_for(lasts)?;
+    assert_eq!(cluster.member_state(0).state.1.unwrap(), "value 2");
+    Ok(())
+}
