@@ -3,9 +3,10 @@
 //! The tests of the durable log are in `replica/tests`.
 
 mod chaos;
+mod checker;
+mod cluster;
 mod explore;
 mod forming;
-mod judge;
 mod nonsense;
 mod packets;
 mod partitions;
@@ -13,7 +14,6 @@ mod resting;
 mod sharing;
 mod token;
 mod transcripts;
-mod world;
 
 use std::time::Duration;
 

@@ -89,7 +89,7 @@ fn fail(error: Error) -> News {
 #[cfg(test)]
 mod tests {
     use super::Barrier;
-    use crate::recipe::world::{Scenario, World, open, run};
+    use crate::recipe::harness::{Harness, Scenario, open, run};
     use crate::recipe::{News, Recipe};
 
     struct Closed;
@@ -102,7 +102,7 @@ mod tests {
     impl Scenario for Closed {
         const PATIENCE: u64 = 10;
 
-        fn begin(_: &mut World<Closed>, at: usize) -> Box<dyn Recipe> {
+        fn begin(_: &mut Harness<Closed>, at: usize) -> Box<dyn Recipe> {
             match at {
                 0 => Box::new(barrier().set()),
                 1 => Box::new(barrier().remove()),
@@ -110,18 +110,18 @@ mod tests {
             }
         }
 
-        fn told(world: &mut World<Closed>, at: usize, news: &News) {
+        fn told(harness: &mut Harness<Closed>, at: usize, news: &News) {
             if *news == News::Done {
-                world.marks.done += 1;
+                harness.marks.done += 1;
                 let is_wanted = |is_there| is_there == (at == 0);
-                let mut since = world.since_begin(at).map(|tree| tree.contains_key("/a/b"));
+                let mut since = harness.since_begin(at).map(|tree| tree.contains_key("/a/b"));
                 assert!(since.any(is_wanted), "client {at} is done too early");
             }
         }
 
-        fn check(_: &World<Closed>) {}
+        fn check(_: &Harness<Closed>) {}
 
-        fn is_done(_: &World<Closed>, at: usize) -> bool {
+        fn is_done(_: &Harness<Closed>, at: usize) -> bool {
             at > 1
         }
     }

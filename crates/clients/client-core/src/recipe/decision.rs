@@ -101,7 +101,7 @@ fn is_fixed(acl: &[Acl]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::{Decision, LOST_MAX, is_fixed};
-    use crate::recipe::world::{Node, Scenario, World, run};
+    use crate::recipe::harness::{Harness, Node, Scenario, run};
     use crate::recipe::{Fact, Loss, News, Recipe, Step};
     use crate::{Error, Request};
     use wire::ErrorCode;
@@ -115,42 +115,42 @@ mod tests {
     impl Scenario for Once {
         const PATIENCE: u64 = 10;
 
-        fn begin(world: &mut World<Once>, _: usize) -> Box<dyn Recipe> {
-            let value = world.random().to_string().into();
+        fn begin(harness: &mut Harness<Once>, _: usize) -> Box<dyn Recipe> {
+            let value = harness.random().to_string().into();
             Box::new(Decision { path: PATH.to_owned(), value }.recipe())
         }
 
         #[allow(clippy::wildcard_enum_match_arm)] // other updates concern no znode
-        fn told(world: &mut World<Once>, at: usize, news: &News) {
+        fn told(harness: &mut Harness<Once>, at: usize, news: &News) {
             let was_there = |is_wanted: &dyn Fn(&Node) -> bool| {
-                world.since_begin(at).filter_map(|tree| tree.get(PATH)).any(is_wanted)
+                harness.since_begin(at).filter_map(|tree| tree.get(PATH)).any(is_wanted)
             };
             match news {
                 News::Decided(value) => {
                     let holds =
                         |node: &Node| is_fixed(&node.acl) && node.data.as_ref() == Some(value);
                     assert!(was_there(&holds), "client {at} is told a value that did not hold");
-                    world.marks.done += 1;
+                    harness.marks.done += 1;
                 }
                 News::Failed(Loss::Unfit { why, .. }) => {
                     assert!(was_there(&|node| !is_fixed(&node.acl)), "{why}");
-                    world.marks.held += 1;
+                    harness.marks.held += 1;
                 }
                 News::Failed(loss) => assert_eq!(*loss, Loss::Error(Error::SessionExpired)),
                 _ => {}
             }
         }
 
-        fn check(_: &World<Once>) {}
+        fn check(_: &Harness<Once>) {}
 
-        fn meddle(world: &mut World<Once>) {
-            world.delete(PATH);
-            if world.rng.one_in(4) {
-                world.create(PATH);
+        fn meddle(harness: &mut Harness<Once>) {
+            harness.delete(PATH);
+            if harness.rng.one_in(4) {
+                harness.create(PATH);
             }
         }
 
-        fn is_done(_: &World<Once>, _: usize) -> bool {
+        fn is_done(_: &Harness<Once>, _: usize) -> bool {
             false
         }
     }

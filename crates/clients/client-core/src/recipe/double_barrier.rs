@@ -176,7 +176,7 @@ fn fail<T>(error: Error) -> Result<T, News> {
 #[cfg(test)]
 mod tests {
     use super::{DoubleBarrier, is_member};
-    use crate::recipe::world::{Scenario, World, children, open, run};
+    use crate::recipe::harness::{Harness, Scenario, children, open, run};
     use crate::recipe::{Layout, News, Recipe};
     use bytes::Bytes;
 
@@ -187,37 +187,37 @@ mod tests {
     impl Scenario for Together {
         const PATIENCE: u64 = 20;
 
-        fn begin(world: &mut World<Together>, _: usize) -> Box<dyn Recipe> {
+        fn begin(harness: &mut Harness<Together>, _: usize) -> Box<dyn Recipe> {
             let barrier = DoubleBarrier {
                 path: "/a/b".to_owned(),
-                layout: world.judge.0,
+                layout: harness.scenario.0,
                 size: SIZE,
                 data: Bytes::new(),
                 acl: open(),
-                random: world.random(),
+                random: harness.random(),
             };
             Box::new(barrier.recipe())
         }
 
-        fn told(world: &mut World<Together>, at: usize, news: &News) {
+        fn told(harness: &mut Harness<Together>, at: usize, news: &News) {
             if let News::HeldAll { .. } = news {
-                let mut since = world.since_begin(at).map(|tree| children(tree, "/a/b"));
+                let mut since = harness.since_begin(at).map(|tree| children(tree, "/a/b"));
                 assert!(since.any(are_enough), "client {at} is early");
             }
         }
 
-        fn check(_: &World<Together>) {}
+        fn check(_: &Harness<Together>) {}
 
         /// Leaves a stale `ready` znode, as dead members would.
-        fn meddle(world: &mut World<Together>) {
-            if world.names("/a/b").is_empty() {
-                world.create("/a/b/ready");
+        fn meddle(harness: &mut Harness<Together>) {
+            if harness.names("/a/b").is_empty() {
+                harness.create("/a/b/ready");
             }
         }
 
         /// A client is also done if the others have ended and too few members remain.
-        fn is_done(world: &World<Together>, at: usize) -> bool {
-            world.clients[at].held.is_some() || !are_enough(world.names("/a/b"))
+        fn is_done(harness: &Harness<Together>, at: usize) -> bool {
+            harness.clients[at].held.is_some() || !are_enough(harness.names("/a/b"))
         }
     }
 

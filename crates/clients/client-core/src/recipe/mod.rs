@@ -10,6 +10,8 @@ mod cache;
 mod decision;
 mod double_barrier;
 mod flow;
+#[cfg(test)]
+mod harness;
 mod host;
 mod keep;
 mod line;
@@ -24,8 +26,6 @@ mod share;
 #[cfg(test)]
 mod tests;
 mod value;
-#[cfg(test)]
-mod world;
 
 pub use barrier::Barrier;
 pub use cache::{Cache, Depth, Watching};

@@ -126,7 +126,7 @@ fn is_own(stat: &Stat, link: &Link) -> bool {
 #[cfg(test)]
 mod tests {
     use super::Presence;
-    use crate::recipe::world::{Scenario, World, open, run};
+    use crate::recipe::harness::{Harness, Scenario, open, run};
     use crate::recipe::{News, Recipe};
     use bytes::Bytes;
 
@@ -144,28 +144,29 @@ mod tests {
     impl Scenario for Names {
         const CLIENTS: usize = 5;
 
-        fn begin(world: &mut World<Names>, _: usize) -> Box<dyn Recipe> {
-            let path = NAMES[usize::from(world.rng.one_in(2))].to_owned();
+        fn begin(harness: &mut Harness<Names>, _: usize) -> Box<dyn Recipe> {
+            let path = NAMES[usize::from(harness.rng.one_in(2))].to_owned();
             Box::new(Presence { path, data: Bytes::new(), acl: open() }.recipe())
         }
 
-        fn told(world: &mut World<Names>, _: usize, news: &News) {
+        fn told(harness: &mut Harness<Names>, _: usize, news: &News) {
             if let Some((at, token)) = name(news) {
-                assert!(token > world.judge.0[at], "the token {token} does not grow");
-                world.judge.0[at] = token;
+                assert!(token > harness.scenario.0[at], "the token {token} does not grow");
+                harness.scenario.0[at] = token;
             }
         }
 
-        fn check(world: &World<Names>) {
-            let held: Vec<_> = (0..Self::CLIENTS).filter_map(|at| name(world.holds(at)?)).collect();
+        fn check(harness: &Harness<Names>) {
+            let held: Vec<_> =
+                (0..Self::CLIENTS).filter_map(|at| name(harness.holds(at)?)).collect();
             for (at, _) in &held {
                 let holders = held.iter().filter(|(other, _)| other == at).count();
                 assert!(holders == 1, "{holders} are {}", NAMES[*at]);
             }
         }
 
-        fn meddle(world: &mut World<Names>) {
-            world.delete("/g");
+        fn meddle(harness: &mut Harness<Names>) {
+            harness.delete("/g");
         }
     }
 

@@ -191,7 +191,7 @@ fn fail<T>(error: Error) -> Result<T, News> {
 #[cfg(test)]
 mod tests {
     use super::Semaphore;
-    use crate::recipe::world::{Scenario, World, open, run};
+    use crate::recipe::harness::{Harness, Scenario, open, run};
     use crate::recipe::{Layout, News, Recipe};
     use bytes::Bytes;
 
@@ -203,14 +203,14 @@ mod tests {
         const CLIENTS: usize = 5;
         const PATIENCE: u64 = 10;
 
-        fn begin(world: &mut World<Shared>, _: usize) -> Box<dyn Recipe> {
-            Box::new(semaphore(world).recipe())
+        fn begin(harness: &mut Harness<Shared>, _: usize) -> Box<dyn Recipe> {
+            Box::new(semaphore(harness).recipe())
         }
 
-        fn told(_: &mut World<Shared>, _: usize, _: &News) {}
+        fn told(_: &mut Harness<Shared>, _: usize, _: &News) {}
 
-        fn check(world: &World<Shared>) {
-            let leases = |at| match world.holds(at) {
+        fn check(harness: &Harness<Shared>) {
+            let leases = |at| match harness.holds(at) {
                 Some(News::HeldAll { paths, .. }) => paths.len(),
                 _ => 0,
             };
@@ -220,27 +220,27 @@ mod tests {
 
         /// Deletes the first znode in the lock queue or, if there is none, the leases' parent if it
         /// is empty.
-        fn meddle(world: &mut World<Shared>) {
-            let is_kazoo = world.judge.0 == Layout::Kazoo;
+        fn meddle(harness: &mut Harness<Shared>) {
+            let is_kazoo = harness.scenario.0 == Layout::Kazoo;
             let line = if is_kazoo { "/s-__lock__" } else { "/s/locks" };
-            let names = world.names(line);
+            let names = harness.names(line);
             let next = names.iter().min_by_key(|name| name[name.len() - 10..].to_owned());
             match next {
-                Some(name) => world.delete(&format!("{line}/{name}")),
-                None => world.delete(if is_kazoo { "/s" } else { "/s/leases" }),
+                Some(name) => harness.delete(&format!("{line}/{name}")),
+                None => harness.delete(if is_kazoo { "/s" } else { "/s/leases" }),
             }
         }
     }
 
-    fn semaphore(world: &mut World<Shared>) -> Semaphore {
+    fn semaphore(harness: &mut Harness<Shared>) -> Semaphore {
         Semaphore {
             path: "/s".to_owned(),
-            layout: world.judge.0,
+            layout: harness.scenario.0,
             size: SIZE,
-            count: u32::try_from(world.rng.between(1, 3)).unwrap(),
+            count: u32::try_from(harness.rng.between(1, 3)).unwrap(),
             data: Bytes::new(),
             acl: open(),
-            random: world.random(),
+            random: harness.random(),
         }
     }
 

@@ -1,6 +1,6 @@
 //! Contenders in one lock queue: at most one holds the lock, and no waiter starves.
 
-use super::world::{Scenario, World, open, run};
+use super::harness::{Harness, Scenario, open, run};
 use super::{Fact, Layout, Line, Loss, News, Place, Recipe, Role, Step};
 use crate::{Error, Op, Reply, Request};
 use bytes::Bytes;
@@ -13,33 +13,33 @@ const FOLDER: &str = "/a/line";
 struct Alone(i64);
 
 impl Scenario for Alone {
-    fn begin(world: &mut World<Alone>, _: usize) -> Box<dyn Recipe> {
-        let line = Line::new(FOLDER, Layout::Curator, Role::Lock, world.random());
+    fn begin(harness: &mut Harness<Alone>, _: usize) -> Box<dyn Recipe> {
+        let line = Line::new(FOLDER, Layout::Curator, Role::Lock, harness.random());
         Box::new(Place::new(line, Bytes::new(), open()))
     }
 
-    fn told(world: &mut World<Alone>, _: usize, news: &News) {
+    fn told(harness: &mut Harness<Alone>, _: usize, news: &News) {
         assert_ne!(*news, News::Failed(Error::Unknown.into()), "it can look");
         if let News::Held { token, .. } = news {
-            assert!(*token > world.judge.0, "the token {token} does not grow");
-            world.judge.0 = *token;
+            assert!(*token > harness.scenario.0, "the token {token} does not grow");
+            harness.scenario.0 = *token;
         }
     }
 
-    fn check(world: &World<Alone>) {
-        let holders = (0..Self::CLIENTS).filter(|at| world.holds(*at).is_some()).count();
+    fn check(harness: &Harness<Alone>) {
+        let holders = (0..Self::CLIENTS).filter(|at| harness.holds(*at).is_some()).count();
         assert!(holders <= 1, "{holders} hold it");
     }
 
     /// Deletes a waiter's znode, or the parent if it is empty.
-    fn meddle(world: &mut World<Alone>) {
-        let created = |name: &String| world.now()[&format!("{FOLDER}/{name}")].czxid;
-        let mut names = world.names(FOLDER);
+    fn meddle(harness: &mut Harness<Alone>) {
+        let created = |name: &String| harness.now()[&format!("{FOLDER}/{name}")].czxid;
+        let mut names = harness.names(FOLDER);
         names.sort_by_key(created);
         match &names[..] {
-            [] => world.delete(FOLDER),
+            [] => harness.delete(FOLDER),
             [_] => {}
-            [.., last] => world.delete(&format!("{FOLDER}/{last}")),
+            [.., last] => harness.delete(&format!("{FOLDER}/{last}")),
         }
     }
 }

@@ -173,7 +173,7 @@ fn fail<T>(error: Error) -> Result<T, News> {
 mod tests {
     use super::Value;
     use crate::Error;
-    use crate::recipe::world::{Scenario, World, open, run};
+    use crate::recipe::harness::{Harness, Scenario, open, run};
     use crate::recipe::{Loss, News, Recipe};
     use bytes::Bytes;
     use std::collections::BTreeMap;
@@ -195,41 +195,42 @@ mod tests {
     impl Scenario for Count {
         const PATIENCE: u64 = 10;
 
-        fn begin(world: &mut World<Count>, at: usize) -> Box<dyn Recipe> {
-            let random = world.random();
-            if world.clients[at].is_new_session {
-                world.judge.values.insert(at, Value::new("/a/count", open()));
+        fn begin(harness: &mut Harness<Count>, at: usize) -> Box<dyn Recipe> {
+            let random = harness.random();
+            if harness.clients[at].is_new_session {
+                harness.scenario.values.insert(at, Value::new("/a/count", open()));
             }
             let add_one = |data: Option<&Bytes>| Ok((number(data) + 1).to_string().into());
-            Box::new(world.judge.values[&at].clone().update(add_one, random))
+            Box::new(harness.scenario.values[&at].clone().update(add_one, random))
         }
 
         #[allow(clippy::wildcard_enum_match_arm)] // other updates are irrelevant here
-        fn told(world: &mut World<Count>, at: usize, news: &News) {
+        fn told(harness: &mut Harness<Count>, at: usize, news: &News) {
             match news {
                 News::Updated { before, after, .. } => {
-                    world.marks.done += 1;
-                    world.judge.done += 1;
+                    harness.marks.done += 1;
+                    harness.scenario.done += 1;
                     assert_eq!(number(before.as_ref()) + 1, number(Some(after)));
                 }
                 News::Failed(loss) => {
                     assert_eq!(*loss, Loss::Error(Error::SessionExpired));
-                    world.judge.unknown += 1;
+                    harness.scenario.unknown += 1;
                 }
                 // A cancelled increment also has an unknown outcome if the session has ended.
-                News::Left if world.clients[at].is_overdue => world.judge.unknown += 1,
+                News::Left if harness.clients[at].is_overdue => harness.scenario.unknown += 1,
                 _ => {}
             }
         }
 
-        fn check(world: &World<Count>) {
-            let count = world.now().get("/a/count").map_or(0, |node| number(node.data.as_ref()));
-            let running = world.clients.iter().filter(|client| client.recipe.is_some()).count();
-            let (low, high) = (world.judge.done, world.judge.done + world.judge.unknown + running);
+        fn check(harness: &Harness<Count>) {
+            let count = harness.now().get("/a/count").map_or(0, |node| number(node.data.as_ref()));
+            let running = harness.clients.iter().filter(|client| client.recipe.is_some()).count();
+            let (low, high) =
+                (harness.scenario.done, harness.scenario.done + harness.scenario.unknown + running);
             assert!((low..=high).contains(&count), "{count} is not in {low}..={high}");
         }
 
-        fn is_done(_: &World<Count>, _: usize) -> bool {
+        fn is_done(_: &Harness<Count>, _: usize) -> bool {
             false
         }
     }

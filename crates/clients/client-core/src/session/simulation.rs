@@ -16,6 +16,7 @@ use crate::{
 use base::{Machine, Rng, Time};
 use bytes::Bytes;
 use model::{Connection, Tree};
+use sim_kit::{add_fields, seeds};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use wire::{Acl, AddWatchMode};
@@ -62,6 +63,13 @@ struct Marks {
     cancelled: usize,
 }
 
+impl Marks {
+    fn add(&mut self, other: &Marks) {
+        add_fields!(self, other: done_unknown undone_unknown replayed resumed cuts timed_out cancelled);
+        self.chunked = self.chunked.max(other.chunked);
+    }
+}
+
 struct Link {
     id: LinkId,
     connection: Connection,
@@ -69,7 +77,7 @@ struct Link {
     to_client: VecDeque<Bytes>,
 }
 
-struct World {
+struct Harness {
     rng: Rng,
     now: Time,
     step: usize,
@@ -87,8 +95,8 @@ struct World {
     marks: Marks,
 }
 
-impl World {
-    fn new(seed: u64) -> World {
+impl Harness {
+    fn new(seed: u64) -> Harness {
         let mut rng = Rng::new(seed);
         let mut config = Config::new("a,b,c/c".parse::<ConnectString>().unwrap());
         config.session_timeout = Duration::from_secs(4);
@@ -97,7 +105,7 @@ impl World {
         // Names so long that re-registering their watches takes several requests.
         let length = if rng.one_in(8) { 30_000 } else { 1 };
         let paths = (0..8).map(|i| format!("/{}{i}", "n".repeat(length))).collect();
-        World {
+        Harness {
             now: Time::ZERO,
             step: 0,
             session: Session::new(config, Time::ZERO),
@@ -391,29 +399,17 @@ impl World {
 #[test]
 fn no_reply_is_lost_or_duplicated_and_no_watcher_misses_a_change() {
     let mut all = Marks::default();
-    for seed in 0..4000 {
-        // Name the failing seed in the test output.
-        let marks = std::panic::catch_unwind(|| World::new(seed).run());
-        let Ok(marks) = marks else { panic!("seed {seed}") };
-        all.done_unknown += marks.done_unknown;
-        all.undone_unknown += marks.undone_unknown;
-        all.replayed += marks.replayed;
-        all.resumed += marks.resumed;
-        all.chunked = all.chunked.max(marks.chunked);
-        all.cuts += marks.cuts;
-        all.timed_out += marks.timed_out;
-        all.cancelled += marks.cancelled;
-    }
+    seeds::for_each(0..4000, |seed| all.add(&Harness::new(seed).run()));
     // The test proves nothing unless these situations occur.
     assert!(all.done_unknown > 100 && all.undone_unknown > 100, "{all:?}");
     assert!(all.replayed > 1000 && all.resumed > 1000 && all.cuts > 10_000, "{all:?}");
     assert!(all.timed_out > 1000 && all.cancelled > 1000 && all.chunked >= 2, "{all:?}");
 }
 
-/// The number of steps in a run that is cut once. More than `ON_THE_WAY_MAX` frames are rarely in
+/// The number of steps in a run that is cut once. More than `IN_FLIGHT_MAX` frames are rarely in
 /// flight.
 const SHORT_RUN: usize = 60;
-const ON_THE_WAY_MAX: usize = 5;
+const IN_FLIGHT_MAX: usize = 5;
 
 #[test]
 fn a_cut_at_any_point_is_survived() {
@@ -421,39 +417,36 @@ fn a_cut_at_any_point_is_survived() {
     for seed in 0..6 {
         for at in 0..SHORT_RUN {
             for (served, arriving) in
-                (0..ON_THE_WAY_MAX).flat_map(|s| (0..ON_THE_WAY_MAX).map(move |a| (s, a)))
+                (0..IN_FLIGHT_MAX).flat_map(|s| (0..IN_FLIGHT_MAX).map(move |a| (s, a)))
             {
-                let run = || World::new(seed).run_with_cut(at, served, arriving);
+                let run = || Harness::new(seed).run_with_cut(at, served, arriving);
                 let Ok(marks) = std::panic::catch_unwind(run) else {
                     panic!("seed {seed}, cut at {at} after {served} and {arriving}")
                 };
-                all.cuts += marks.cuts;
-                all.done_unknown += marks.done_unknown;
-                all.undone_unknown += marks.undone_unknown;
-                all.resumed += marks.resumed;
+                all.add(&marks);
             }
         }
     }
     // Every step is a cut point, except the first few, before a connection exists.
-    assert!(all.cuts > 6 * (SHORT_RUN - 5) * ON_THE_WAY_MAX * ON_THE_WAY_MAX, "{all:?}");
+    assert!(all.cuts > 6 * (SHORT_RUN - 5) * IN_FLIGHT_MAX * IN_FLIGHT_MAX, "{all:?}");
     assert!(all.done_unknown > 100 && all.undone_unknown > 100 && all.resumed > 1000, "{all:?}");
 }
 
 #[test]
 fn a_seed_gives_the_same_commands_twice() {
     let trace = |seed| {
-        let mut world = World::new(seed);
+        let mut harness = Harness::new(seed);
         let mut trace = String::new();
         for _ in 0..200 {
-            world.step += 1;
-            world.now += Duration::from_millis(world.rng.below(8));
-            if world.rng.one_in(3) {
-                world.submit()
+            harness.step += 1;
+            harness.now += Duration::from_millis(harness.rng.below(8));
+            if harness.rng.one_in(3) {
+                harness.submit()
             } else {
-                world.progress()
+                harness.progress()
             }
-            world.timers();
-            trace += &format!("{:?}", world.session);
+            harness.timers();
+            trace += &format!("{:?}", harness.session);
         }
         trace
     };

@@ -3,8 +3,8 @@
 //! The number of faults thus bounds the search, and every execution within the bound is run to its
 //! end.
 
-use super::judge::{Judge, Name};
-use super::world::id;
+use super::checker::{Checker, Name};
+use super::cluster::id;
 use crate::{Config, Figures, Guarantee, Input, Output, Ring};
 use base::{Machine, Time};
 use bytes::Bytes;
@@ -18,7 +18,7 @@ struct Faults {
     late: u8,
     crashes: u8,
     /// Whether closed ports are detected.
-    tells_closed: bool,
+    detects_closed: bool,
 }
 
 #[derive(Clone, Hash)]
@@ -32,7 +32,7 @@ struct Small {
     now: Time,
     members: Vec<Option<Ring>>,
     queue: VecDeque<Happening>,
-    judge: Judge,
+    checker: Checker,
     /// Whether members have disks. Writes complete immediately.
     stores: bool,
     faults: Faults,
@@ -42,8 +42,8 @@ impl Small {
     /// Three members in one ring, two of which have just been given a message to send.
     fn new(stores: bool, faults: Faults) -> Small {
         let (members, queue) = (vec![None; MEMBERS], VecDeque::new());
-        let (now, judge) = (Time::from_millis(1), Judge::new(MEMBERS));
-        let mut small = Small { now, members, queue, judge, stores, faults };
+        let (now, checker) = (Time::from_millis(1), Checker::new(MEMBERS));
+        let mut small = Small { now, members, queue, checker, stores, faults };
         for node in 0..MEMBERS {
             let mut out = Vec::new();
             let config = Config { stores, ..Config::new(id(node), (0..MEMBERS).map(id)) };
@@ -55,7 +55,7 @@ impl Small {
         }
         for node in 1..MEMBERS {
             let name = Name(node as u64 + 1, 1, 1);
-            small.judge.sends(node, &[name]);
+            small.checker.sends(node, &[name]);
             let message = (name.text(3).into(), Guarantee::Safe);
             small.tell(node, Input::Submitted(vec![message]));
         }
@@ -84,14 +84,14 @@ impl Small {
                 Output::Reserve { number } => self.tell(node, Input::Reserved { number }),
                 Output::Deliver(delivery) => {
                     brought = Some(delivery.seq);
-                    self.judge.delivers(node, &delivery);
+                    self.checker.delivers(node, &delivery);
                 }
-                Output::Safe { seq } => self.judge.safe(node, seq),
+                Output::Safe { seq } => self.checker.safe(node, seq),
                 Output::Confirmed { .. } | Output::Event(_) => {}
-                Output::Transitional { members } => self.judge.transitional(node, &members),
+                Output::Transitional { members } => self.checker.transitional(node, &members),
                 Output::Regular { ring, members } => {
                     brought = None; // it belonged to the previous ring
-                    self.judge.regular(node, ring, &members);
+                    self.checker.regular(node, ring, &members);
                 }
             }
         }
@@ -104,7 +104,7 @@ impl Small {
     fn datagram(&mut self, from: usize, to: usize, datagram: Bytes) {
         if self.members[to].is_some() {
             self.queue.push_back(Happening::Datagram { from, to, datagram });
-        } else if self.faults.tells_closed {
+        } else if self.faults.detects_closed {
             self.queue.push_back(Happening::Closed { to: from, node: to });
         }
     }
@@ -131,7 +131,7 @@ impl Small {
         let count = left.clone().count();
         let rests = |node: usize| {
             let ring = self.members[node].as_ref().expect("it is left");
-            let is_done = ring.backlog() == 0 && self.judge.is_all_safe(node);
+            let is_done = ring.backlog() == 0 && self.checker.is_all_safe(node);
             ring.is_operational() && ring.members().len() == count && is_done
         };
         let is_held = self.members.iter().flatten().any(|ring| ring.held.is_some());
@@ -141,25 +141,25 @@ impl Small {
     /// The states that result from each fault that can occur now.
     fn faults(&self) -> Vec<Small> {
         let mut worlds = Vec::new();
-        let Faults { lost, late, crashes, tells_closed } = self.faults;
+        let Faults { lost, late, crashes, detects_closed } = self.faults;
         if lost > 0 && matches!(self.queue.front(), Some(Happening::Datagram { .. })) {
-            let mut world = self.clone();
-            (world.faults.lost, _) = (lost - 1, world.queue.pop_front());
-            worlds.push(world);
+            let mut cluster = self.clone();
+            (cluster.faults.lost, _) = (lost - 1, cluster.queue.pop_front());
+            worlds.push(cluster);
         }
         if late > 0 && self.queue.len() > 1 {
-            let mut world = self.clone();
-            world.faults.late = late - 1;
-            world.queue.rotate_left(1);
-            worlds.push(world);
+            let mut cluster = self.clone();
+            cluster.faults.late = late - 1;
+            cluster.queue.rotate_left(1);
+            worlds.push(cluster);
         }
         let left = (0..MEMBERS).filter(|node| crashes > 0 && self.members[*node].is_some());
         worlds.extend(left.map(|node| {
-            let mut world = self.clone();
-            (world.faults.crashes, world.members[node]) = (crashes - 1, None);
-            let others = (0..MEMBERS).filter(|to| tells_closed && *to != node);
-            world.queue.extend(others.map(|to| Happening::Closed { to, node }));
-            world
+            let mut cluster = self.clone();
+            (cluster.faults.crashes, cluster.members[node]) = (crashes - 1, None);
+            let others = (0..MEMBERS).filter(|to| detects_closed && *to != node);
+            cluster.queue.extend(others.map(|to| Happening::Closed { to, node }));
+            cluster
         }));
         worlds
     }
@@ -176,17 +176,17 @@ impl Small {
 fn explore(stores: bool, faults: Faults) -> (usize, usize) {
     let (mut seen, mut ends) = (BTreeSet::new(), 0);
     let mut worlds = vec![Small::new(stores, faults)];
-    while let Some(mut world) = worlds.pop() {
+    while let Some(mut cluster) = worlds.pop() {
         let mut steps = 0;
-        while seen.insert(world.hash()) {
-            worlds.extend(world.faults());
-            if world.is_at_rest() {
-                let left = (0..MEMBERS).filter(|node| world.members[*node].is_some());
-                left.for_each(|node| world.judge.ends(node));
+        while seen.insert(cluster.hash()) {
+            worlds.extend(cluster.faults());
+            if cluster.is_at_rest() {
+                let left = (0..MEMBERS).filter(|node| cluster.members[*node].is_some());
+                left.for_each(|node| cluster.checker.ends(node));
                 ends += 1;
                 break;
             }
-            world.go_on();
+            cluster.go_on();
             steps += 1;
             assert!(steps < 5000, "it never comes to rest");
         }
@@ -201,9 +201,10 @@ fn all_executions_with_few_faults_uphold_the_protocol_guarantees() {
     let deep =
         [(2, 0, 1, false), (1, 1, 1, false), (2, 1, 1, true), (1, 2, 1, true), (3, 3, 0, true)];
     let is_deep = std::env::var_os("TOTEM_DEEP").is_some();
-    for &(lost, late, crashes, tells_closed) in all.iter().chain(deep.iter().filter(|_| is_deep)) {
+    for &(lost, late, crashes, detects_closed) in all.iter().chain(deep.iter().filter(|_| is_deep))
+    {
         for stores in [false, true] {
-            let faults = Faults { lost, late, crashes, tells_closed };
+            let faults = Faults { lost, late, crashes, detects_closed };
             let (states, ends) = explore(stores, faults);
             println!("{lost} lost, {late} late, {crashes} crashes: {states} states, {ends} ends");
             assert!(ends > 100, "{ends} ends");

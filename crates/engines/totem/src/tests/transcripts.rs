@@ -1,7 +1,7 @@
 //! Golden transcripts of rings in a network that loses datagrams. `docs/protocols/totem.md` quotes them.
 
+use super::cluster::{Cluster, Fate};
 use super::ms;
-use super::world::{Fate, World};
 use crate::message::Message;
 use crate::replica::transcript::datagram_of_ring;
 use std::cell::RefCell;
@@ -11,12 +11,12 @@ use std::rc::Rc;
 
 /// Records every datagram sent from now on, one per line. `fate` decides whether each one arrives.
 fn record(
-    world: &mut World,
+    cluster: &mut Cluster,
     mut fate: impl FnMut(usize, usize, &Message) -> Fate + 'static,
 ) -> Rc<RefCell<String>> {
     let text = Rc::new(RefCell::new(String::new()));
     let lines = Rc::clone(&text);
-    world.filter = Some(Box::new(move |from, to, message: &Message| {
+    cluster.filter = Some(Box::new(move |from, to, message: &Message| {
         let fate = fate(from, to, message);
         if from != to
             && let Some(said) = datagram_of_ring(message)
@@ -30,38 +30,38 @@ fn record(
 }
 
 fn play(command: &str) -> String {
-    let mut world = World::together(3, 1);
+    let mut cluster = Cluster::together(3, 1);
     let mut left = 1;
     let text = match command {
         "a rotation" => {
-            let text = record(&mut world, |_, _, _| Fate::Arrives);
-            world.send(1, 2, 0);
-            world.run(ms(1));
+            let text = record(&mut cluster, |_, _, _| Fate::Arrives);
+            cluster.send(1, 2, 0);
+            cluster.run(ms(1));
             text
         }
         "a lost message" => {
-            let text = record(&mut world, move |_, to, message| {
+            let text = record(&mut cluster, move |_, to, message| {
                 let is_it = to == 2 && left > 0 && matches!(message, Message::Packet(_));
                 left -= i32::from(is_it);
                 if is_it { Fate::Lost } else { Fate::Arrives }
             });
-            world.send(0, 1, 0);
-            world.run(ms(1));
+            cluster.send(0, 1, 0);
+            cluster.run(ms(1));
             text
         }
         "a lost token" => {
-            let text = record(&mut world, move |from, _, message| {
+            let text = record(&mut cluster, move |from, _, message| {
                 let is_it = from == 1 && left > 0 && matches!(message, Message::Token(_));
                 left -= i32::from(is_it);
                 if is_it { Fate::Lost } else { Fate::Arrives }
             });
-            world.send(0, 1, 0);
-            world.run(world.timing.retransmit + ms(2));
+            cluster.send(0, 1, 0);
+            cluster.run(cluster.timing.retransmit + ms(2));
             text
         }
         _ => panic!("not a command: {command}"),
     };
-    world.filter = None;
+    cluster.filter = None;
     text.take()
 }
 

@@ -76,7 +76,7 @@ fn rumours_alone_are_enough_if_none_is_lost() {
 #[test]
 fn small_responses_resume_in_order_and_starve_no_owner() {
     let mut network = Network::new(12, 4, |config| config.answer_max_bytes = 700);
-    network.loss = 100;
+    network.net.loss = 1000;
     for agent in 0..12 {
         for id in 0..if agent == 0 { 60 } else { 3 } {
             let instance = instance(&name(agent), &format!("i{id}"), "web");
@@ -91,7 +91,7 @@ fn small_responses_resume_in_order_and_starve_no_owner() {
 fn reordered_and_duplicated_rumours_are_harmless() {
     for seed in 0..50 {
         let mut network = Network::new(4, seed, plain);
-        (network.loss, network.repeats) = (10, 50);
+        (network.net.loss, network.net.doubled) = (100, 500);
         for round in 0..40 {
             let agent = network.rng.below(4) as usize;
             let id = format!("i{}", network.rng.below(3));
@@ -235,7 +235,7 @@ fn convergence_time_at_several_sizes_and_loss_rates() {
         for loss in [0, 10, 50] {
             let mut network = Network::new(agents, 11, plain);
             network.settle(MINUTE);
-            network.loss = loss;
+            network.net.loss = loss * 10;
             let mut times: Vec<Duration> = (0..50)
                 .map(|round| {
                     let id = format!("i{round}");

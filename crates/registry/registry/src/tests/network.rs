@@ -7,7 +7,9 @@
 use crate::model::{Check, Key, Node, Service, Status, Value};
 use crate::{Config, Input, Output, Presence, Registry, Topic};
 use base::{Machine, Rng, Time};
-use std::collections::{BTreeMap, BTreeSet};
+use sim_kit::Queue;
+use sim_kit::packets::PacketNet;
+use std::collections::BTreeSet;
 use std::time::Duration;
 use swim::CallId;
 
@@ -15,16 +17,14 @@ pub(super) struct Network {
     pub(super) agents: Vec<Option<Registry>>,
     pub(super) now: Time,
     pub(super) rng: Rng,
-    /// Percentage of rumours that are lost, and that are duplicated.
-    pub(super) loss: u64,
-    pub(super) repeats: u64,
-    /// Pairs (from, to) for which all traffic is dropped.
-    cuts: BTreeSet<(usize, usize)>,
+    /// The blocked links, and the shares of rumours that are lost and duplicated. Its latencies are
+    /// not used.
+    pub(super) net: PacketNet,
     /// Pairs (from, to) where `from` cannot connect, though datagrams pass.
     pub(super) closed: BTreeSet<(usize, usize)>,
     hashes: Vec<u64>,
-    events: BTreeMap<(Time, u64), Event>,
-    count: u64,
+    events: Queue<Event>,
+    starts: u64,
     /// The changed topics that each agent has reported to its host.
     pub(super) changed: Vec<Vec<Topic>>,
     /// Total bytes of all requests and responses, and the number of requests.
@@ -59,13 +59,11 @@ impl Network {
             agents: (0..agents).map(|_| None).collect(),
             now: Time::from_millis(1),
             rng: Rng::new(seed),
-            loss: 0,
-            repeats: 0,
-            cuts: BTreeSet::new(),
+            net: PacketNet::default(),
             closed: BTreeSet::new(),
             hashes: vec![0; agents],
-            events: BTreeMap::new(),
-            count: 0,
+            events: Queue::default(),
+            starts: 0,
             changed: vec![Vec::new(); agents],
             asked: (0, 0),
             rumours: 0,
@@ -81,8 +79,10 @@ impl Network {
 
     /// Starts an agent with empty state, and registers its host.
     pub(super) fn start(&mut self, agent: usize) {
-        self.count += 1; // Several starts may fall into one millisecond.
-        let mut config = Config::new(&name(agent), self.now.as_millis() + self.count);
+        // Several starts may fall into one millisecond, and each needs a higher generation.
+        self.starts += 1;
+        let generation = self.now.as_millis() + self.starts + self.events.added();
+        let mut config = Config::new(&name(agent), generation);
         (self.config)(&mut config);
         let registry = Registry::new(config, self.now, self.rng.fork());
         self.place(agent, registry);
@@ -121,7 +121,7 @@ impl Network {
 
     pub(super) fn deregister(&mut self, agent: usize, key: &Key) {
         let (now, mut out) = (self.now, Vec::new());
-        self.agent(agent).deregister(now, key, &mut out).expect("it is there");
+        self.agent(agent).deregister(now, key, &mut out).expect("the record exists");
         self.perform(agent, out);
     }
 
@@ -155,19 +155,18 @@ impl Network {
     /// Cuts one direction only, which the membership does not detect.
     pub(super) fn cut_link(&mut self, from: usize, to: usize, is_cut: bool) {
         if is_cut {
-            self.cuts.insert((from, to));
+            self.net.blocked.insert((from, to));
         } else {
-            self.cuts.remove(&(from, to));
+            self.net.blocked.remove(&(from, to));
         }
     }
 
     fn links(&self, from: usize, to: usize) -> bool {
-        !self.cuts.contains(&(from, to)) && !self.cuts.contains(&(to, from))
+        self.net.is_open(from, to) && self.net.is_open(to, from)
     }
 
     fn later(&mut self, delay: Duration, event: Event) {
-        self.count += 1;
-        self.events.insert((self.now + delay, self.count), event);
+        self.events.push(self.now + delay, event);
     }
 
     pub(super) fn perform(&mut self, agent: usize, out: Vec<Output>) {
@@ -178,9 +177,9 @@ impl Network {
                 Output::Spread { bytes, .. } => {
                     self.rumours += 1;
                     for to in (0..self.agents.len()).filter(|to| *to != agent) {
-                        let copies = u64::from(!self.rng.percent(self.loss));
-                        for _ in 0..copies + u64::from(self.rng.percent(self.repeats)) {
-                            if !self.cuts.contains(&(agent, to)) {
+                        let copies = u64::from(!self.net.loses(&mut self.rng));
+                        for _ in 0..copies + u64::from(self.rng.below(1000) < self.net.doubled) {
+                            if self.net.is_open(agent, to) {
                                 let delay = Duration::from_millis(self.rng.between(1, 300));
                                 let input = Input::Heard(bytes.clone());
                                 self.later(delay, Event::Input(to, input));
@@ -190,7 +189,7 @@ impl Network {
                 }
                 Output::Ask { call, to, bytes } => {
                     let to = to.strip_prefix("agent-").and_then(|to| to.parse().ok());
-                    let to: usize = to.expect("it is one of ours");
+                    let to: usize = to.expect("the name of an agent");
                     self.asked = (self.asked.0 + bytes.len(), self.asked.1 + 1);
                     let is_cut = !self.links(agent, to) || self.closed.contains(&(agent, to));
                     if is_cut || self.agents[to].is_none() {
@@ -201,7 +200,7 @@ impl Network {
                         self.later(delay, Event::Asked { from: agent, to, call, bytes });
                     }
                 }
-                Output::Answer { .. } => unreachable!("questions are put in `step`"),
+                Output::Answer { .. } => unreachable!("`step` handles requests"),
             }
         }
     }
@@ -212,8 +211,7 @@ impl Network {
             Event::Ping(agent) => {
                 self.later(Duration::from_secs(1), Event::Ping(agent));
                 let to = self.rng.below(self.agents.len() as u64) as usize;
-                if to != agent && self.agents[agent].is_some() && !self.cuts.contains(&(agent, to))
-                {
+                if to != agent && self.agents[agent].is_some() && self.net.is_open(agent, to) {
                     let (name, hash) = (name(agent), self.hashes[agent]);
                     self.give(to, Input::Knows { name, hash });
                 }
@@ -224,7 +222,7 @@ impl Network {
                     let mut out = Vec::new();
                     registry.handle(self.now, Input::Asked { call, bytes }, &mut out);
                     let is_answer = |output: &Output| matches!(output, Output::Answer { .. });
-                    let at = out.iter().position(is_answer).expect("each question is answered");
+                    let at = out.iter().position(is_answer).expect("each request gets a response");
                     if let Output::Answer { bytes, .. } = out.remove(at) {
                         self.asked.0 += bytes.len();
                         answer = Some(bytes);
@@ -245,19 +243,17 @@ impl Network {
             let deadlines = self.agents.iter().enumerate();
             let deadlines = deadlines.filter_map(|(a, r)| Some((r.as_ref()?.deadline()?, a)));
             let timer = deadlines.min().filter(|(at, _)| *at <= until);
-            let event = self.events.first_key_value().map(|(key, _)| *key);
-            let event = event.filter(|(at, _)| *at <= until);
-            match (timer, event) {
-                (Some((at, agent)), event) if event.is_none_or(|(other, _)| at <= other) => {
-                    self.now = self.now.max(at);
-                    self.give(agent, Input::TimerExpired);
-                }
-                (_, Some(key)) => {
-                    self.now = self.now.max(key.0);
-                    let event = self.events.remove(&key).expect("it was the first");
-                    self.step(event);
-                }
-                (_, None) => break,
+            // A timer fires before an event with the same time.
+            let timer =
+                timer.filter(|(at, _)| self.events.next_at().is_none_or(|next| *at <= next));
+            if let Some((at, agent)) = timer {
+                self.now = self.now.max(at);
+                self.give(agent, Input::TimerExpired);
+            } else if let Some((at, event)) = self.events.pop(until) {
+                self.now = self.now.max(at);
+                self.step(event);
+            } else {
+                break;
             }
         }
         self.now = until;

@@ -144,7 +144,7 @@ fn anti_entropy_works_when_only_one_side_can_connect() {
     let mut network = Network::new(2, 6, plain);
     network.settle(MINUTE);
     network.closed.insert((1, 0));
-    network.loss = 100;
+    network.net.loss = 1000;
     network.register(1, &[instance("agent-1", "web", "web")]);
     network.register(0, &[instance("agent-0", "db", "db")]);
     network.run(MINUTE);

@@ -1,7 +1,8 @@
 //! Seeded random simulations of small clusters: whatever faults occur, all agents converge once the
 //! faults end.
 //!
-//! `REGISTRY_SEEDS=10000 cargo nextest run -p registry seeds` runs more of them.
+//! `REGISTRY_SEEDS=10000 cargo nextest run -p registry seeds` runs more of them, and
+//! `REGISTRY_SEED=7` runs one.
 
 use super::comparisons::same_answers;
 use super::network::{Network, check, instance, name};
@@ -9,6 +10,7 @@ use crate::catalogue::Catalogue;
 use crate::model::{Key, Status};
 use crate::{Config, Presence, Registry, State};
 use base::WallTime;
+use sim_kit::seeds;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -25,27 +27,24 @@ fn hasty(config: &mut Config) {
 
 #[test]
 fn all_seeds_agree_once_everything_works_again() {
-    let seeds = std::env::var("REGISTRY_SEEDS").ok().and_then(|seeds| seeds.parse().ok());
-    for seed in 0..seeds.unwrap_or(300) {
-        let result = std::panic::catch_unwind(|| world(seed));
-        assert!(result.is_ok(), "seed {seed}");
-    }
+    seeds::for_each(seeds::from_env("REGISTRY", 300), |seed| _ = simulate(seed));
 }
 
 #[test]
 fn a_seed_gives_the_same_run_each_time() {
     let run = || {
-        let mut network = world(7);
+        let mut network = simulate(7);
         let hash = network.agent(0).hash();
         (hash, network.asked, network.rumours, network.now)
     };
     assert_eq!(run(), run());
 }
 
-fn world(seed: u64) -> Network {
+fn simulate(seed: u64) -> Network {
     let agents = 2 + seed as usize % 5;
     let mut network = Network::new(agents, seed, hasty);
-    (network.loss, network.repeats) = (network.rng.below(60), network.rng.below(60));
+    network.net.loss = network.rng.below(60) * 10;
+    network.net.doubled = network.rng.below(60) * 10;
     let mut seen = BTreeMap::new();
     for _ in 0..60 {
         step(&mut network);

@@ -10,7 +10,7 @@ use std::ops::{Index, IndexMut};
 use wire::quorum::packet_len;
 
 pub(super) struct Ensemble {
-    houses: Vec<Fixture>,
+    members: Vec<Fixture>,
     pub(super) primary: usize,
     epoch: i64,
     /// The messages and deliveries in flight from the primary to each replica, in order.
@@ -40,26 +40,27 @@ impl Ensemble {
                 change(config);
             })
         };
-        let houses = vec![fixture(1), fixture(2), fixture(3)];
-        let mail = vec![VecDeque::new(); houses.len()];
-        let mut ensemble = Ensemble { houses, primary: 0, epoch: -1, mail, reads: VecDeque::new() };
+        let members = vec![fixture(1), fixture(2), fixture(3)];
+        let mail = vec![VecDeque::new(); members.len()];
+        let mut ensemble =
+            Ensemble { members, primary: 0, epoch: -1, mail, reads: VecDeque::new() };
         ensemble.elect(0);
         ensemble
     }
 
     /// All members leave their roles. Undelivered proposals are dropped.
     pub(super) fn part(&mut self) {
-        for of in 0..self.houses.len() {
-            self.houses[of].keeper.lose_quorum();
-            self.houses[of].order.clear();
-            self.houses[of].outgoing = crate::Outgoing::default();
+        for of in 0..self.members.len() {
+            self.members[of].keeper.lose_quorum();
+            self.members[of].order.clear();
+            self.members[of].outgoing = crate::Outgoing::default();
             let mail = std::mem::take(&mut self.mail[of]);
             for mail in mail {
                 if let Downstream::Delivery(at, item) = mail {
-                    self.houses[of].apply(at, &item);
+                    self.members[of].apply(at, &item);
                 }
             }
-            self.houses[of].answer_ready();
+            self.members[of].answer_ready();
         }
         self.reads.clear();
     }
@@ -69,7 +70,7 @@ impl Ensemble {
         self.part();
         self.epoch += 1;
         self.primary = primary;
-        for (of, fixture) in self.houses.iter_mut().enumerate() {
+        for (of, fixture) in self.members.iter_mut().enumerate() {
             if of == primary {
                 fixture.keeper.become_primary(&fixture.tree, Zxid(self.epoch << 32), fixture.now);
             } else {
@@ -86,7 +87,7 @@ impl Ensemble {
 
     fn replicas(&self) -> impl Iterator<Item = usize> + use<> {
         let primary = self.primary;
-        (0..self.houses.len()).filter(move |of| *of != primary)
+        (0..self.members.len()).filter(move |of| *of != primary)
     }
 
     /// Delivers one replica's messages to the primary.
@@ -97,7 +98,7 @@ impl Ensemble {
     /// Delivers one replica's messages over another's link, as an observer master does for an
     /// observer.
     pub(super) fn carry_by(&mut self, of: usize, by: usize) {
-        let bytes = Bytes::from(std::mem::take(&mut self.houses[of].outgoing.messages));
+        let bytes = Bytes::from(std::mem::take(&mut self.members[of].outgoing.messages));
         let (from, node) = (self.link(by), NodeId(by as u64 + 1));
         let mut messages = Vec::new();
         let mut at = 0;
@@ -108,23 +109,23 @@ impl Ensemble {
         }
         let primary = self.primary;
         self.carry_freed();
-        self.houses[primary].forwarded(&messages);
+        self.members[primary].forwarded(&messages);
         self.collect();
     }
 
     /// Delivers the messages that were held for a sync to the primary.
     fn carry_freed(&mut self) {
         let primary = self.primary;
-        let freed = self.houses[primary].keeper.freed();
+        let freed = self.members[primary].keeper.freed();
         if !freed.is_empty() {
-            self.houses[primary].forwarded(&freed);
+            self.members[primary].forwarded(&freed);
         }
     }
 
     /// Queues the primary's messages until the test delivers them, and records its read index
     /// requests.
     pub(super) fn collect(&mut self) {
-        let fixture = &mut self.houses[self.primary];
+        let fixture = &mut self.members[self.primary];
         let decided = fixture.tree.last_zxid();
         let proposed = fixture.order.back().map_or(decided, |last| last.at);
         let must_see = |level| match level {
@@ -143,29 +144,29 @@ impl Ensemble {
     pub(super) fn answer_read(&mut self) {
         self.collect();
         let Some((context, at_least)) = self.reads.pop_front() else { return };
-        let fixture = &mut self.houses[self.primary];
+        let fixture = &mut self.members[self.primary];
         fixture.told(|keeper, section| keeper.read_ready(section, context, at_least));
         self.collect();
     }
 
     /// Commits the next proposal: the primary applies it, and it is queued for the replicas.
     pub(super) fn decide(&mut self) {
-        let fixture = &mut self.houses[self.primary];
+        let fixture = &mut self.members[self.primary];
         let Some(proposal) = fixture.order.pop_front() else { return };
         let (at, item) = (proposal.at, proposal.item);
         for of in self.replicas() {
             self.mail[of].push_back(Downstream::Delivery(at, item.clone()));
         }
-        self.houses[self.primary].apply(at, &item);
+        self.members[self.primary].apply(at, &item);
         self.collect();
     }
 
     /// Delivers the next queued item to a replica.
     pub(super) fn receive(&mut self, of: usize) {
         match self.mail[of].pop_front() {
-            Some(Downstream::Delivery(at, item)) => self.houses[of].apply(at, &item),
+            Some(Downstream::Delivery(at, item)) => self.members[of].apply(at, &item),
             Some(Downstream::Message(message)) => {
-                self.houses[of].told(|keeper, section| keeper.answered(section, &message));
+                self.members[of].told(|keeper, section| keeper.answered(section, &message));
             }
             None => {}
         }
@@ -174,9 +175,9 @@ impl Ensemble {
     /// Sends the replicas' session activity to the primary.
     pub(super) fn heartbeat(&mut self) {
         for of in self.replicas() {
-            let touches = self.houses[of].heartbeat();
-            let (from, now) = (self.link(of), self.houses[of].now);
-            let Fixture { keeper, outgoing, .. } = &mut self.houses[self.primary];
+            let touches = self.members[of].heartbeat();
+            let (from, now) = (self.link(of), self.members[of].now);
+            let Fixture { keeper, outgoing, .. } = &mut self.members[self.primary];
             keeper.heard(from, &touches, now, outgoing);
             assert!(outgoing.refused.is_empty());
         }
@@ -186,7 +187,7 @@ impl Ensemble {
         self.reads.is_empty()
             && self.mail.iter().all(VecDeque::is_empty)
             && self
-                .houses
+                .members
                 .iter()
                 .all(|fixture| fixture.order.is_empty() && fixture.outgoing.is_empty())
     }
@@ -207,44 +208,44 @@ impl Ensemble {
     }
 
     pub(super) fn pass_to(&mut self, now: Time) {
-        self.houses.iter_mut().for_each(|fixture| fixture.now = now);
+        self.members.iter_mut().for_each(|fixture| fixture.now = now);
     }
 
     /// A connection with an open session.
     pub(super) fn session(&mut self, of: usize) -> Client {
-        let slot = self.houses[of].accept();
-        self.houses[of].connect(slot, SessionId::NONE, &[0; 16]);
+        let slot = self.members[of].accept();
+        self.members[of].connect(slot, SessionId::NONE, &[0; 16]);
         self.run();
-        let (id, password) = self.houses[of].established(slot);
+        let (id, password) = self.members[of].established(slot);
         Client { of, slot, id, password }
     }
 
     /// Reconnects the client to another member, asking to resume its session.
     pub(super) fn reconnect(&mut self, client: Client, of: usize) -> Client {
-        let slot = self.houses[of].accept();
-        self.houses[of].connect(slot, client.id, &client.password);
+        let slot = self.members[of].accept();
+        self.members[of].connect(slot, client.id, &client.password);
         Client { of, slot, ..client }
     }
 
     pub(super) fn send(&mut self, client: Client, frame: Vec<u8>) {
-        self.houses[client.of].send(client.slot, frame);
+        self.members[client.of].send(client.slot, frame);
     }
 
     /// The xids and errors that the client received.
     pub(super) fn got(&mut self, client: Client) -> Vec<(i32, i32)> {
-        let got = self.houses[client.of].got(client.slot);
+        let got = self.members[client.of].got(client.slot);
         got.iter().map(|got| (got.xid(), got.err())).collect()
     }
 
     pub(super) fn is_closed(&self, client: Client) -> bool {
-        self.houses[client.of].closed(client.slot)
+        self.members[client.of].closed(client.slot)
     }
 
     /// Asserts that all members have the same tree.
     pub(super) fn check_agreement(&self) {
-        for fixture in &self.houses {
-            assert_eq!(fixture.tree.digest(), self.houses[0].tree.digest());
-            assert_eq!(fixture.tree.last_zxid(), self.houses[0].tree.last_zxid());
+        for fixture in &self.members {
+            assert_eq!(fixture.tree.digest(), self.members[0].tree.digest());
+            assert_eq!(fixture.tree.last_zxid(), self.members[0].tree.last_zxid());
             assert_eq!(fixture.tree.digest_mismatches(), 0);
             assert_eq!(fixture.keeper.outstanding(), 0);
         }
@@ -264,12 +265,12 @@ impl Index<usize> for Ensemble {
     type Output = Fixture;
 
     fn index(&self, of: usize) -> &Fixture {
-        &self.houses[of]
+        &self.members[of]
     }
 }
 
 impl IndexMut<usize> for Ensemble {
     fn index_mut(&mut self, of: usize) -> &mut Fixture {
-        &mut self.houses[of]
+        &mut self.members[of]
     }
 }

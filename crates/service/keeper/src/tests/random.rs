@@ -119,7 +119,7 @@ fn run(seed: u64, locals: LocalSessions) {
     ensemble.run();
     for asker in &mut askers {
         asker.check(&mut ensemble);
-        assert!(asker.waits_for.is_empty() || ensemble.is_closed(asker.client), "seed {seed}");
+        assert!(asker.waits_for.is_empty() || ensemble.is_closed(asker.client));
     }
     ensemble.check_agreement();
 }
@@ -127,6 +127,6 @@ fn run(seed: u64, locals: LocalSessions) {
 #[test]
 fn every_request_is_answered_once_in_order_or_its_connection_is_closed_and_reads_see_all() {
     for locals in [LocalSessions::Off, LocalSessions::Fixed, LocalSessions::Upgradable] {
-        (0..100).for_each(|seed| run(seed, locals));
+        sim_kit::seeds::for_each(0..100, |seed| run(seed, locals));
     }
 }

@@ -593,7 +593,7 @@ fn only_member_1_stops(writer: usize) {
 /// Members agree however their clients' requests interleave.
 #[test]
 fn members_agree_whatever_the_order_and_however_often_the_view_changes() {
-    for seed in 0..200 {
+    sim_kit::seeds::for_each(0..200, |seed| {
         let mut rng = Rng::new(seed);
         let mut ring = Ring::new();
         let mut clients: Vec<Client> = (0..4).map(|n| ring.session(n % 3)).collect();
@@ -621,6 +621,6 @@ fn members_agree_whatever_the_order_and_however_often_the_view_changes() {
             }
         }
         ring.run();
-        assert!(ring.order.len() > 30, "seed {seed}");
-    }
+        assert!(ring.order.len() > 30);
+    });
 }

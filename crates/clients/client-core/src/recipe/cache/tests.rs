@@ -2,7 +2,7 @@
 //! and never shows a znode in an older state than before.
 
 use super::{Cache, Depth, State, Watching};
-use crate::recipe::world::{Scenario, World, run};
+use crate::recipe::harness::{Harness, Scenario, run};
 use crate::recipe::{Change, Fact, News, Nodes, Recipe, Step};
 use crate::{ANY_VERSION, Mode, Op, Request};
 use std::cell::Cell;
@@ -63,26 +63,26 @@ struct Marks {
 const ROOT: &str = "/r";
 
 /// A write that would succeed if it were applied immediately.
-fn op(world: &mut World<Copies>) -> Op {
+fn op(harness: &mut Harness<Copies>) -> Op {
     let paths = ["", "/a", "/b", "/a/a", "/a/b", "/a/a/a"].map(|path| format!("{ROOT}{path}"));
-    let at = usize::try_from(world.rng.below(paths.len() as u64)).unwrap();
+    let at = usize::try_from(harness.rng.below(paths.len() as u64)).unwrap();
     let path = paths[at].clone();
-    let data = Some(world.rng.below(1000).to_string().into());
-    if !world.now().contains_key(&path) {
-        let missing = |path: &&String| !world.now().contains_key(*path);
+    let data = Some(harness.rng.below(1000).to_string().into());
+    if !harness.now().contains_key(&path) {
+        let missing = |path: &&String| !harness.now().contains_key(*path);
         let path = paths.iter().find(missing).unwrap().clone();
         return Op::Create { path, data, acl: Vec::new(), mode: Mode::Persistent };
     }
-    if world.names(&path).is_empty() && world.rng.one_in(2) {
+    if harness.names(&path).is_empty() && harness.rng.one_in(2) {
         return Op::Delete { path, version: ANY_VERSION };
     }
     Op::SetData { path, data, version: ANY_VERSION }
 }
 
 /// Checks that the cache reflects everything the server had when the client connected.
-fn check_current(world: &World<Copies>, at: usize, nodes: &Nodes) {
-    let trees = world.since_connected(at);
-    for (path, node) in trees[0].iter().filter(|(path, _)| world.judge.includes(path)) {
+fn check_current(harness: &Harness<Copies>, at: usize, nodes: &Nodes) {
+    let trees = harness.since_connected(at);
+    for (path, node) in trees[0].iter().filter(|(path, _)| harness.scenario.includes(path)) {
         let is_known = match nodes.get(path) {
             Some(known) => known.stat.mzxid >= node.stat().mzxid,
             None => trees.iter().any(|tree| !tree.contains_key(path)),
@@ -108,22 +108,24 @@ impl Scenario for Copies {
     const CALM: u64 = 50;
     const STEADY: u64 = 4;
 
-    fn begin(world: &mut World<Copies>, at: usize) -> Box<dyn Recipe> {
-        (world.is_old, world.tells_zxids) = (world.judge.is_old, world.judge.tells_zxids);
+    fn begin(harness: &mut Harness<Copies>, at: usize) -> Box<dyn Recipe> {
+        (harness.is_old, harness.tells_zxids) =
+            (harness.scenario.is_old, harness.scenario.tells_zxids);
         if at == 0 {
-            (world.judge.nodes, world.judge.last, world.judge.is_current) = (None, 0, false);
-            return Box::new(Cache::new(ROOT, world.judge.depth, world.judge.watching));
+            (harness.scenario.nodes, harness.scenario.last, harness.scenario.is_current) =
+                (None, 0, false);
+            return Box::new(Cache::new(ROOT, harness.scenario.depth, harness.scenario.watching));
         }
-        let ops: Vec<Op> = (0..=world.rng.below(5)).map(|_| op(world)).collect();
+        let ops: Vec<Op> = (0..=harness.rng.below(5)).map(|_| op(harness)).collect();
         Box::new(Writer { answers: ops.len(), ops })
     }
 
-    fn told(world: &mut World<Copies>, at: usize, news: &News) {
+    fn told(harness: &mut Harness<Copies>, at: usize, news: &News) {
         let News::Copied { nodes, changes, is_current } = news else { return };
-        if *is_current && !world.judge.is_current {
-            check_current(world, at, nodes);
+        if *is_current && !harness.scenario.is_current {
+            check_current(harness, at, nodes);
         }
-        let copies = &mut world.judge;
+        let copies = &mut harness.scenario;
         let was_current = std::mem::replace(&mut copies.is_current, *is_current);
         let Some(before) = copies.nodes.replace(nodes.clone()) else { return };
         let Marks { changes: all, together, recovered } = copies.marks.get();
@@ -168,15 +170,15 @@ impl Scenario for Copies {
         }
     }
 
-    fn check(_: &World<Copies>) {}
+    fn check(_: &Harness<Copies>) {}
 
     /// Whether the copy equals the newest tree.
-    fn is_done(world: &World<Copies>, at: usize) -> bool {
-        let tree = world.now().iter().filter(|(path, _)| world.judge.includes(path));
+    fn is_done(harness: &Harness<Copies>, at: usize) -> bool {
+        let tree = harness.now().iter().filter(|(path, _)| harness.scenario.includes(path));
         let tree = tree.map(|(path, node)| (path.as_str(), node.data.clone().unwrap_or_default()));
-        let copy = world.judge.nodes.iter().flat_map(Nodes::iter);
+        let copy = harness.scenario.nodes.iter().flat_map(Nodes::iter);
         at == 0
-            && world.judge.is_current
+            && harness.scenario.is_current
             && tree.eq(copy.map(|(path, node)| (path, node.data.clone())))
     }
 }

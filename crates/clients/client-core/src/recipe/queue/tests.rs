@@ -3,7 +3,7 @@
 
 use super::{Confirmation, Queue};
 use crate::Error;
-use crate::recipe::world::{Scenario, World, open, run};
+use crate::recipe::harness::{Harness, Scenario, open, run};
 use crate::recipe::{Layout, Loss, News, Recipe};
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -35,88 +35,89 @@ impl Scenario for Work {
     const CLIENTS: usize = 5;
     const PATIENCE: u64 = 10;
 
-    fn begin(world: &mut World<Work>, at: usize) -> Box<dyn Recipe> {
-        let random = world.random();
-        let layout = world.judge.layout;
+    fn begin(harness: &mut Harness<Work>, at: usize) -> Box<dyn Recipe> {
+        let random = harness.random();
+        let layout = harness.scenario.layout;
         let new = || Queue::new("/q", "/q-taken", layout, open());
-        if world.clients[at].is_new_session {
-            world.judge.queues.insert(at, new());
+        if harness.clients[at].is_new_session {
+            harness.scenario.queues.insert(at, new());
         }
-        let queue = world.judge.queues.entry(at).or_insert_with(new).clone();
+        let queue = harness.scenario.queues.entry(at).or_insert_with(new).clone();
         if at < PUTTERS {
-            world.judge.last += 1;
-            let last = world.judge.last;
-            world.judge.putting.insert(at, last);
+            harness.scenario.last += 1;
+            let last = harness.scenario.last;
+            harness.scenario.putting.insert(at, last);
             let priority = last.is_multiple_of(3).then_some(1).filter(|_| layout == Layout::Kazoo);
             return Box::new(queue.put(Bytes::from(last.to_string()), priority, random));
         }
         let confirmation = Confirmation::default();
-        world.judge.confirmations.insert(at, confirmation.clone());
+        harness.scenario.confirmations.insert(at, confirmation.clone());
         Box::new(queue.take(confirmation, random))
     }
 
     #[allow(clippy::wildcard_enum_match_arm)] // other updates are irrelevant here
-    fn told(world: &mut World<Work>, at: usize, news: &News) {
+    fn told(harness: &mut Harness<Work>, at: usize, news: &News) {
         match news {
             News::Done if at < PUTTERS => {
-                let item = world.judge.putting[&at];
-                world.judge.put.push(item);
-                world.marks.done += 1;
+                let item = harness.scenario.putting[&at];
+                harness.scenario.put.push(item);
+                harness.marks.done += 1;
             }
             News::Done => {
-                let item = world.judge.taken.remove(&at).unwrap();
-                assert!(!world.judge.done.contains(&item), "{item} is confirmed twice");
-                world.judge.done.push(item);
+                let item = harness.scenario.taken.remove(&at).unwrap();
+                assert!(!harness.scenario.done.contains(&item), "{item} is confirmed twice");
+                harness.scenario.done.push(item);
             }
             News::Taken { items, .. } => {
                 let item = number(&items[0]);
-                assert!(!world.judge.done.contains(&item), "{item} comes again");
-                world.judge.taken.insert(at, item);
+                assert!(!harness.scenario.done.contains(&item), "{item} comes again");
+                harness.scenario.taken.insert(at, item);
                 // A third of the items are released unconfirmed.
-                if !world.rng.one_in(3) {
-                    world.judge.confirmations[&at].confirm();
+                if !harness.rng.one_in(3) {
+                    harness.scenario.confirmations[&at].confirm();
                 }
             }
             News::Failed(loss) if at < PUTTERS => {
                 assert_eq!(*loss, Loss::Error(Error::SessionExpired));
             }
             News::Left | News::Failed(_) => {
-                let item = world.judge.taken.remove(&at);
-                world.judge.unknown.extend(item.filter(|_| world.clients[at].is_stopped));
+                let item = harness.scenario.taken.remove(&at);
+                harness.scenario.unknown.extend(item.filter(|_| harness.clients[at].is_stopped));
             }
             _ => {}
         }
     }
 
-    fn check(world: &World<Work>) {
-        let held = |at| world.holds(at).and(world.judge.taken.get(&at));
+    fn check(harness: &Harness<Work>) {
+        let held = |at| harness.holds(at).and(harness.scenario.taken.get(&at));
         let mut items: Vec<&u32> = (0..Self::CLIENTS).filter_map(held).collect();
         items.sort_unstable();
         assert!(items.is_sorted_by(|one, other| one < other), "two have the same: {items:?}");
         // Every item that was put and not confirmed exists exactly once.
-        let mut left: Vec<u32> = world.names("/q").iter().map(|name| world.item(name)).collect();
+        let mut left: Vec<u32> =
+            harness.names("/q").iter().map(|name| harness.item(name)).collect();
         left.sort_unstable();
         assert!(left.is_sorted_by(|one, other| one < other), "an item was doubled: {left:?}");
-        let known = || world.judge.done.iter().chain(&world.judge.unknown);
-        let done = |item: &u32| known().any(|done| done == item) || world.is_ending(*item);
-        let lost = world.judge.put.iter().find(|item| !left.contains(item) && !done(item));
+        let known = || harness.scenario.done.iter().chain(&harness.scenario.unknown);
+        let done = |item: &u32| known().any(|done| done == item) || harness.is_ending(*item);
+        let lost = harness.scenario.put.iter().find(|item| !left.contains(item) && !done(item));
         assert_eq!(lost, None, "an item is lost");
     }
 
-    fn is_done(world: &World<Work>, at: usize) -> bool {
-        at >= PUTTERS && (world.clients[at].held.is_some() || world.names("/q").is_empty())
+    fn is_done(harness: &Harness<Work>, at: usize) -> bool {
+        at >= PUTTERS && (harness.clients[at].held.is_some() || harness.names("/q").is_empty())
     }
 }
 
-impl World<Work> {
+impl Harness<Work> {
     fn item(&self, name: &str) -> u32 {
         let data = self.now()[&format!("/q/{name}")].data.clone().unwrap();
-        number(&super::decode(self.judge.layout, &data).unwrap()[0])
+        number(&super::decode(self.scenario.layout, &data).unwrap()[0])
     }
 
     /// Whether a client is confirming this item, and may not know the outcome yet.
     fn is_ending(&self, item: u32) -> bool {
-        let mut taken = self.judge.taken.iter();
+        let mut taken = self.scenario.taken.iter();
         taken.any(|(at, taken)| *taken == item && self.clients[*at].is_stopped)
     }
 }

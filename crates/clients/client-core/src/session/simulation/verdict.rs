@@ -1,10 +1,10 @@
 //! The final checks of a run: outcomes against the writes that the server applied, and watchers
 //! against the changes that happened.
 
-use super::{Asked, Waits, Watcher, World};
+use super::{Asked, Harness, Waits, Watcher};
 use crate::{Error, EventKind};
 
-impl World {
+impl Harness {
     /// Checks a run that has settled; the parent module lists the checks.
     pub(super) fn verdict(&mut self) {
         for (ctx, (asked, _)) in &self.asked {

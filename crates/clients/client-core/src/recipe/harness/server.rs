@@ -2,12 +2,12 @@
 
 use super::client::{Kind, Watch};
 use super::tree::{Tree, apply, children, stat};
-use super::{Scenario, World, open};
+use super::{Harness, Scenario, open};
 use crate::{ANY_VERSION, Error, Op, OpResult, Reply, Request};
 use std::rc::Rc;
 use wire::ErrorCode;
 
-impl<J: Scenario> World<J> {
+impl<S: Scenario> Harness<S> {
     /// Executes a client's request on its server, and returns the response.
     #[expect(clippy::wildcard_enum_match_arm, reason = "recipes make no other requests")]
     pub(super) fn serve(&mut self, at: usize, n: u32, request: &Request) -> Result<Reply, Error> {

@@ -1,57 +1,55 @@
-//! Members of a ring in a simulated network: datagrams are lost, come twice and overtake each other;
-//! members crash, start again, stand still and are cut off. After each step `judge` looks at what was
-//! delivered.
+//! The members of a ring on a simulated network. Datagrams are lost, duplicated and reordered, and
+//! members crash, restart, pause and are partitioned. The checker verifies every delivery.
 
-use super::judge::{Judge, Name};
+use super::checker::{Checker, Name};
 use crate::message::Message;
 use crate::ring::State;
 use crate::{Config, Event, Guarantee, Input, Limits, Output, Ring, RingId, Timing};
 use base::{Machine, NodeId, Rng, Time};
 use bytes::Bytes;
+use sim_kit::Queue;
+use sim_kit::clock::Clock;
+use sim_kit::packets::PacketNet;
+use sim_kit::partition::pairs;
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
-/// A member, as long as its host is there. The number that it has reserved survives crashes.
+/// A member's process, clock and disk. The reserved ring number survives crashes.
+#[derive(Default)]
 pub(super) struct Host {
     pub(super) ring: Option<Ring>,
     reserved: u64,
-    /// Counts its starts.
+    /// The number of starts.
     pub(super) run: u64,
-    /// What it has stored of its present ring.
+    /// The current ring, and the last packet of it that the member has stored.
     pub(super) stored: (RingId, u64),
     paused_until: Time,
-    /// By how many percent its clock runs fast. Set it before the start.
-    pub(super) fast_percent: u64,
-    /// What has come meanwhile.
+    pub(super) clock: Clock,
+    /// Inputs that arrived during a pause.
     waiting: Vec<Input>,
     sent: u64,
 }
 
 impl Host {
-    fn local(&self, now: Time) -> Time {
-        Time(now.0 * (100 + self.fast_percent) / 100)
-    }
-
-    /// The ring's deadline in the time of the world.
+    /// The ring's deadline in simulated time.
     fn deadline(&self) -> Option<Time> {
-        let local = self.ring.as_ref()?.deadline()?;
-        Some(Time((local.0 * 100).div_ceil(100 + self.fast_percent)))
+        Some(self.clock.world(self.ring.as_ref()?.deadline()?))
     }
 }
 
-/// What the network does with a datagram.
+/// A filter's decision about a datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fate {
     Arrives,
     Lost,
     Late(Duration),
-    /// It arrives, and once more after a time.
+    /// The datagram arrives, and a duplicate arrives after this delay.
     Twice(Duration),
 }
 
-/// Decides what becomes of a datagram from one host to another.
+/// Decides the fate of a datagram, given its sender and receiver.
 type Filter = Box<dyn FnMut(usize, usize, &Message) -> Fate>;
 
 /// The token that was sent last on a ring.
@@ -59,11 +57,11 @@ struct LastToken {
     hop: u64,
     seq: u64,
     datagram: Bytes,
-    /// Bytes of packets that were sent since.
+    /// The bytes of packets that were sent after this token.
     sent: usize,
 }
 
-enum Happening {
+enum Scheduled {
     Datagram { from: usize, to: usize, datagram: Bytes },
     Wake { node: usize },
     Stored { node: usize, run: u64, ring: RingId, seq: u64 },
@@ -71,39 +69,25 @@ enum Happening {
     Closed { node: usize, of: usize },
 }
 
-/// How the network treats datagrams.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Manners {
-    /// How many are lost, and come twice, in percent.
-    pub(super) lost: u64,
-    pub(super) doubled: u64,
-    /// How much longer one may take than another.
-    pub(super) jitter: Duration,
-    /// Whether closed ports are noticed.
-    pub(super) tells_closed: bool,
-    /// How long a disk takes.
-    pub(super) disk: Duration,
-}
-
-pub(super) struct World {
+pub(super) struct Cluster {
     pub(super) now: Time,
     pub(super) rng: Rng,
     pub(super) hosts: Vec<Host>,
-    pub(super) manners: Manners,
+    pub(super) net: PacketNet,
+    /// Whether members detect the closed port of a member that is down.
+    pub(super) detects_closed: bool,
+    pub(super) disk_latency: Duration,
     pub(super) timing: Timing,
     pub(super) limits: Limits,
     pub(super) stores: bool,
-    /// Whose disk writes nothing.
+    /// The member whose disk never stores a delivery.
     pub(super) dead_disk: Option<usize>,
-    /// Directions in which nothing gets through.
-    pub(super) cut: BTreeSet<(usize, usize)>,
-    /// For directed tests.
+    /// Lets a test drop, delay or duplicate specific datagrams.
     pub(super) filter: Option<Filter>,
-    queue: BTreeMap<(Time, u64), Happening>,
-    number: u64,
-    pub(super) judge: Judge,
+    queue: Queue<Scheduled>,
+    pub(super) checker: Checker,
     pub(super) events: Vec<(NodeId, Event)>,
-    /// How many questions members were asked, and which they have answered.
+    /// The number of confirmation requests, and the requests that were confirmed.
     asked: u64,
     pub(super) confirmed: Vec<u64>,
     tokens: BTreeMap<RingId, LastToken>,
@@ -119,32 +103,26 @@ fn index(node: NodeId) -> usize {
     usize::try_from(node.0).expect("small") - 1
 }
 
-impl World {
-    pub(super) fn new(count: usize, seed: u64) -> World {
-        let host = |_| Host {
-            ring: None,
-            reserved: 0,
-            run: 0,
-            stored: Default::default(),
-            paused_until: Time::ZERO,
-            fast_percent: 0,
-            waiting: Vec::new(),
-            sent: 0,
-        };
-        World {
+impl Cluster {
+    pub(super) fn new(count: usize, seed: u64) -> Cluster {
+        Cluster {
             now: Time::from_millis(1),
             rng: Rng::new(seed),
-            hosts: (0..count).map(host).collect(),
-            manners: Manners { tells_closed: true, ..Manners::default() },
+            hosts: (0..count).map(|_| Host::default()).collect(),
+            net: PacketNet {
+                delay: Duration::from_micros(40),
+                jitter: Duration::ZERO,
+                ..PacketNet::default()
+            },
+            detects_closed: true,
+            disk_latency: Duration::ZERO,
             timing: Timing::default(),
             limits: Limits::default(),
             stores: false,
             dead_disk: None,
-            cut: BTreeSet::new(),
             filter: None,
-            queue: BTreeMap::new(),
-            number: 0,
-            judge: Judge::new(count),
+            queue: Queue::default(),
+            checker: Checker::new(count),
             events: Vec::new(),
             asked: 0,
             confirmed: Vec::new(),
@@ -153,13 +131,13 @@ impl World {
         }
     }
 
-    /// All of them run, in one ring.
-    pub(super) fn together(count: usize, seed: u64) -> World {
-        let mut world = World::new(count, seed);
-        (0..count).for_each(|node| world.start(node));
-        world.run(Duration::from_secs(1));
-        assert!(world.is_whole(), "a ring of all: {:?}", world.rings());
-        world
+    /// Starts all members, and runs until they form one ring.
+    pub(super) fn together(count: usize, seed: u64) -> Cluster {
+        let mut cluster = Cluster::new(count, seed);
+        (0..count).for_each(|node| cluster.start(node));
+        cluster.run(Duration::from_secs(1));
+        assert!(cluster.is_whole(), "a ring of all: {:?}", cluster.rings());
+        cluster
     }
 
     pub(super) fn start(&mut self, node: usize) {
@@ -172,24 +150,24 @@ impl World {
         host.stored = Default::default();
         host.waiting.clear();
         host.paused_until = Time::ZERO;
-        host.ring = Some(Ring::start(config, host.reserved, host.local(self.now), &mut out));
-        self.judge.starts(node);
+        host.ring = Some(Ring::start(config, host.reserved, host.clock.local(self.now), &mut out));
+        self.checker.starts(node);
         self.perform(node, out);
     }
 
-    /// Its process says that it ends, and does.
+    /// Stops a member gracefully.
     pub(super) fn leave(&mut self, node: usize) {
-        self.tell(node, Input::Leave);
+        self.handle(node, Input::Leave);
         self.hosts[node].ring = None;
     }
 
-    /// Its process ends without a word.
+    /// Crashes a member.
     pub(super) fn kill(&mut self, node: usize) {
         self.hosts[node].ring = None;
-        if self.manners.tells_closed {
+        if self.detects_closed {
             for of in 0..self.hosts.len() {
-                if of != node && !self.cut.contains(&(node, of)) {
-                    self.later(Duration::from_micros(50), Happening::Closed { node: of, of: node });
+                if of != node && self.net.is_open(node, of) {
+                    self.later(Duration::from_micros(50), Scheduled::Closed { node: of, of: node });
                 }
             }
         }
@@ -197,21 +175,16 @@ impl World {
 
     pub(super) fn pause(&mut self, node: usize, time: Duration) {
         self.hosts[node].paused_until = self.now + time;
-        self.later(time, Happening::Wake { node });
+        self.later(time, Scheduled::Wake { node });
     }
 
-    /// No datagram passes between these and the others.
+    /// Partitions these members from the others.
     pub(super) fn split(&mut self, some: &[usize]) {
-        for one in 0..self.hosts.len() {
-            for other in 0..self.hosts.len() {
-                if some.contains(&one) != some.contains(&other) {
-                    self.cut.insert((one, other));
-                }
-            }
-        }
+        let crosses = |(from, to): &(usize, usize)| some.contains(from) != some.contains(to);
+        self.net.blocked.extend(pairs(self.hosts.len()).filter(crosses));
     }
 
-    /// Sends so many messages, and returns their names.
+    /// Sends `count` messages, and returns their names.
     pub(super) fn send(&mut self, node: usize, count: usize, size: usize) -> Vec<Name> {
         let host = &mut self.hosts[node];
         let Some(_) = &host.ring else { return Vec::new() };
@@ -226,22 +199,22 @@ impl World {
             (Bytes::from(name.text(size)), guarantee)
         };
         let messages = names.iter().map(message).collect();
-        self.judge.sends(node, &names);
-        self.tell(node, Input::Submitted(messages));
+        self.checker.sends(node, &names);
+        self.handle(node, Input::Submitted(messages));
         names
     }
 
-    /// Asks a member whether its ring is whole; returns the number of the question.
+    /// Asks a member to confirm its ring, and returns the request's number.
     pub(super) fn ask(&mut self, node: usize) -> u64 {
         self.asked += 1;
-        self.judge.asks(node, self.asked);
-        self.tell(node, Input::Confirm { number: self.asked });
+        self.checker.asks(node, self.asked);
+        self.handle(node, Input::Confirm { number: self.asked });
         self.asked
     }
 
-    pub(super) fn tell(&mut self, node: usize, input: Input) {
+    pub(super) fn handle(&mut self, node: usize, input: Input) {
         let host = &mut self.hosts[node];
-        let local = host.local(self.now);
+        let local = host.clock.local(self.now);
         let Some(ring) = &mut host.ring else { return };
         if self.now < host.paused_until {
             host.waiting.push(input);
@@ -261,7 +234,7 @@ impl World {
         self.check(node);
     }
 
-    /// What only the members' states show, for the one that has just done something.
+    /// Checks the internal state of a member that has just handled an input.
     fn check(&self, node: usize) {
         let Some(ring) = &self.hosts[node].ring else { return };
         let circle = &ring.circle;
@@ -284,7 +257,7 @@ impl World {
                     (recovery.circle.store.aru(), recovery.circle.delivered)
                 }
                 State::Gather(_) | State::Commit(_) | State::Recovery(_) | State::Operational => {
-                    continue; // it has gone on
+                    continue; // the member has left this ring
                 }
             };
             let released = circle.store.released();
@@ -293,21 +266,20 @@ impl World {
         }
     }
 
-    fn later(&mut self, delay: Duration, what: Happening) {
-        self.number += 1;
-        self.queue.insert((self.now + delay, self.number), what);
+    fn later(&mut self, delay: Duration, event: Scheduled) {
+        self.queue.push(self.now + delay, event);
     }
 
-    /// Loses the first datagrams of some kind.
+    /// Drops the first `count` matching datagrams. Returns a counter of the drops.
     pub(super) fn lose(
         &mut self,
         count: usize,
-        is_meant: impl Fn(usize, usize, &Message) -> bool + 'static,
+        matches: impl Fn(usize, usize, &Message) -> bool + 'static,
     ) -> Rc<Cell<usize>> {
         let lost = Rc::new(Cell::new(0));
         let counter = lost.clone();
         self.filter = Some(Box::new(move |from, to, message| {
-            if counter.get() == count || !is_meant(from, to, message) {
+            if counter.get() == count || !matches(from, to, message) {
                 return Fate::Arrives;
             }
             counter.set(counter.get() + 1);
@@ -316,14 +288,14 @@ impl World {
         lost
     }
 
-    /// Loses what a node has sent and is still on its way.
+    /// Drops a member's datagrams that are in flight.
     pub(super) fn lose_all_of(&mut self, node: usize) {
-        let is_its =
-            |what: &Happening| matches!(what, Happening::Datagram { from, .. } if *from == node);
-        self.queue.retain(|_, what| !is_its(what));
+        let is_from_node =
+            |event: &Scheduled| matches!(event, Scheduled::Datagram { from, .. } if *from == node);
+        self.queue.retain(|event| !is_from_node(event));
     }
 
-    /// There is one token on a ring, and its numbers only grow.
+    /// Checks that a ring has one token, whose numbers never decrease.
     fn watch_token(&mut self, datagram: &Bytes) {
         let Ok(Message::Token(token)) = Message::decode(datagram) else { return };
         let (hop, seq, datagram) = (token.hop, token.seq, datagram.clone());
@@ -346,24 +318,27 @@ impl World {
         let fate = self.filter.as_mut().map_or(Fate::Arrives, |filter| {
             filter(from, to, &Message::decode(datagram).expect("members send good datagrams"))
         });
-        let is_lost = self.rng.percent(self.manners.lost);
-        if fate == Fate::Lost || is_lost || self.cut.contains(&(from, to)) {
+        let is_lost = self.net.loses(&mut self.rng);
+        if fate == Fate::Lost || is_lost || !self.net.is_open(from, to) {
             return;
         }
-        let mut arrives = |more: Duration| {
-            let jitter = self.rng.below(self.manners.jitter.as_nanos() as u64 + 1);
-            let delay = Duration::from_micros(40) + Duration::from_nanos(jitter) + more;
-            self.later(delay, Happening::Datagram { from, to, datagram: datagram.clone() });
-        };
-        arrives(if let Fate::Late(more) = fate { more } else { Duration::ZERO });
+        self.transmit(
+            from,
+            to,
+            datagram,
+            if let Fate::Late(more) = fate { more } else { Duration::ZERO },
+        );
         if let Fate::Twice(more) = fate {
-            arrives(more);
+            self.transmit(from, to, datagram, more);
         }
-        if self.rng.percent(self.manners.doubled) {
-            let jitter = self.rng.below(self.manners.jitter.as_nanos() as u64 + 1);
-            let delay = Duration::from_micros(40) + Duration::from_nanos(jitter);
-            self.later(delay, Happening::Datagram { from, to, datagram: datagram.clone() });
+        if self.rng.below(1000) < self.net.doubled {
+            self.transmit(from, to, datagram, Duration::ZERO);
         }
+    }
+
+    fn transmit(&mut self, from: usize, to: usize, datagram: &Bytes, more: Duration) {
+        let delay = self.net.takes(&mut self.rng) + more;
+        self.later(delay, Scheduled::Datagram { from, to, datagram: datagram.clone() });
     }
 
     fn perform(&mut self, node: usize, out: Vec<Output>) {
@@ -371,7 +346,7 @@ impl World {
         for output in out {
             match output {
                 Output::Cast { datagram } => {
-                    let ring = self.hosts[node].ring.as_ref().expect("it has spoken");
+                    let ring = self.hosts[node].ring.as_ref().expect("the member is running");
                     let to: Vec<usize> = ring.audience().iter().map(|id| index(*id)).collect();
                     if let Ok(Message::Packet(_)) = Message::decode(&datagram)
                         && let Some(token) = self.tokens.get_mut(&self.forming(node))
@@ -387,56 +362,56 @@ impl World {
                     let to = index(to);
                     self.watch_token(&datagram);
                     self.datagram(node, to, &datagram);
-                    if self.hosts[to].ring.is_none() && self.manners.tells_closed {
+                    if self.hosts[to].ring.is_none() && self.detects_closed {
                         let delay = Duration::from_micros(80);
-                        self.later(delay, Happening::Closed { node, of: to });
+                        self.later(delay, Scheduled::Closed { node, of: to });
                     }
                 }
                 Output::Reserve { number } => {
-                    let disk = self.manners.disk;
-                    self.later(disk, Happening::Reserved { node, run, number });
+                    self.later(self.disk_latency, Scheduled::Reserved { node, run, number });
                 }
                 Output::Deliver(delivery) => {
-                    let ring = self.hosts[node].ring.as_ref().expect("it has spoken").id();
-                    self.judge.delivers(node, &delivery);
+                    let ring = self.hosts[node].ring.as_ref().expect("the member is running").id();
+                    self.checker.delivers(node, &delivery);
                     if self.stores && self.dead_disk != Some(node) {
                         let seq = delivery.seq;
-                        let disk = self.manners.disk;
-                        self.later(disk, Happening::Stored { node, run, ring, seq });
+                        self.later(self.disk_latency, Scheduled::Stored { node, run, ring, seq });
                     }
                 }
                 Output::Safe { seq } => {
-                    self.judge.safe(node, seq);
+                    self.checker.safe(node, seq);
                     self.check_disks(node, seq);
                 }
                 Output::Confirmed { number } => {
-                    self.judge.confirms(node, number);
+                    self.checker.confirms(node, number);
                     self.confirmed.push(number);
                 }
-                Output::Transitional { members } => self.judge.transitional(node, &members),
+                Output::Transitional { members } => self.checker.transitional(node, &members),
                 Output::Regular { ring, members } => {
                     self.hosts[node].stored = (ring, 0);
-                    self.judge.regular(node, ring, &members);
+                    self.checker.regular(node, ring, &members);
                 }
                 Output::Event(event) => self.events.push((id(node), event)),
             }
         }
         if let Some(deadline) = self.hosts[node].deadline() {
-            self.later(deadline.since(self.now), Happening::Wake { node });
+            self.later(deadline.since(self.now), Scheduled::Wake { node });
         }
     }
 
-    /// The ring that a member is in, or makes.
+    /// The ring that a member has installed, or is forming.
     fn forming(&self, node: usize) -> RingId {
-        let ring = self.hosts[node].ring.as_ref().expect("it has spoken");
+        let ring = self.hosts[node].ring.as_ref().expect("the member is running");
         if let State::Recovery(recovery) = &ring.state { recovery.circle.id } else { ring.id() }
     }
 
-    /// All members have on their disks what one of them calls safe.
+    /// Checks that all members have stored the messages that one member reports as safe.
     fn check_disks(&self, node: usize, seq: u64) {
-        let ring = self.hosts[node].ring.as_ref().expect("it has spoken");
-        // Packets with a part of a message bring nothing to be stored.
-        let Some(seq) = self.judge.last_message(node, seq).filter(|_| self.stores) else { return };
+        let ring = self.hosts[node].ring.as_ref().expect("the member is running");
+        // A packet that completes no message adds nothing to store.
+        let Some(seq) = self.checker.last_message(node, seq).filter(|_| self.stores) else {
+            return;
+        };
         for other in ring.members().iter().map(|member| index(*member)) {
             let host = &self.hosts[other];
             if host.ring.is_some() && host.stored.0 == self.hosts[node].stored.0 {
@@ -450,62 +425,58 @@ impl World {
         self.run_until(time, |_| false);
     }
 
-    /// Runs until something is so; returns whether it was before the time has passed.
-    pub(super) fn run_until(&mut self, time: Duration, is_so: impl Fn(&World) -> bool) -> bool {
+    /// Runs until a condition holds, for at most `time`. Returns whether it held.
+    pub(super) fn run_until(&mut self, time: Duration, holds: impl Fn(&Cluster) -> bool) -> bool {
         let end = self.now + time;
         let mut steps = 0;
-        while let Some(entry) = self.queue.first_entry() {
-            if entry.key().0 > end {
-                break;
-            }
-            self.now = entry.key().0;
-            let what = entry.remove();
-            self.step(what);
-            if is_so(self) {
+        while let Some((at, event)) = self.queue.pop(end) {
+            self.now = at;
+            self.step(event);
+            if holds(self) {
                 return true;
             }
             steps += 1;
-            let is_busy = steps > 500_000 && self.manners.lost == 0;
+            let is_busy = steps > 500_000 && self.net.loss == 0;
             assert!(!is_busy, "too many steps until {:?}: {:?}", self.now, self.rings());
         }
         self.now = end;
         false
     }
 
-    fn step(&mut self, what: Happening) {
-        match what {
-            Happening::Datagram { from, to, datagram } => {
-                self.tell(to, Input::Received { from: id(from), datagram });
+    fn step(&mut self, event: Scheduled) {
+        match event {
+            Scheduled::Datagram { from, to, datagram } => {
+                self.handle(to, Input::Received { from: id(from), datagram });
             }
-            Happening::Wake { node } => {
+            Scheduled::Wake { node } => {
                 let host = &mut self.hosts[node];
                 if self.now < host.paused_until {
                     return;
                 }
                 let waiting = std::mem::take(&mut host.waiting);
                 if host.deadline().is_some_and(|deadline| deadline <= self.now) {
-                    self.tell(node, Input::TimerExpired);
+                    self.handle(node, Input::TimerExpired);
                 }
-                waiting.into_iter().for_each(|input| self.tell(node, input));
+                waiting.into_iter().for_each(|input| self.handle(node, input));
             }
-            Happening::Stored { node, run, ring, seq } => {
+            Scheduled::Stored { node, run, ring, seq } => {
                 if self.hosts[node].run == run {
                     let stored = &mut self.hosts[node].stored;
                     if stored.0 == ring {
                         stored.1 = stored.1.max(seq);
                     }
-                    self.tell(node, Input::Stored { ring, seq });
+                    self.handle(node, Input::Stored { ring, seq });
                 }
             }
-            Happening::Reserved { node, run, number } => {
+            Scheduled::Reserved { node, run, number } => {
                 if self.hosts[node].run == run && self.hosts[node].ring.is_some() {
                     self.hosts[node].reserved = number;
-                    self.tell(node, Input::Reserved { number });
+                    self.handle(node, Input::Reserved { number });
                 }
             }
-            Happening::Closed { node, of } => {
+            Scheduled::Closed { node, of } => {
                 if self.hosts[of].ring.is_none() {
-                    self.tell(node, Input::Closed { node: id(of) });
+                    self.handle(node, Input::Closed { node: id(of) });
                 }
             }
         }
@@ -517,14 +488,14 @@ impl World {
         self.hosts.iter().map(|host| host.ring.as_ref().map(shown)).collect()
     }
 
-    /// Whether all that run are in one ring.
+    /// Whether all running members are in one ring.
     pub(super) fn is_whole(&self) -> bool {
         let running: Vec<usize> =
             (0..self.hosts.len()).filter(|node| self.hosts[*node].ring.is_some()).collect();
         self.is_ring(&running)
     }
 
-    /// Whether these, and no others, are in one ring.
+    /// Whether exactly these members form one ring.
     pub(super) fn is_ring(&self, nodes: &[usize]) -> bool {
         let members: Vec<NodeId> = nodes.iter().map(|node| id(*node)).collect();
         let is_in = |node: &usize| {
@@ -536,25 +507,25 @@ impl World {
         nodes.iter().all(is_in)
     }
 
-    /// A member that runs.
+    /// A running member.
     pub(super) fn member(&self, node: usize) -> &Ring {
         self.hosts[node].ring.as_ref().expect("it runs")
     }
 
-    /// How often members have begun to look for others.
+    /// How often members have entered the gather state.
     pub(super) fn gatherings(&self) -> usize {
         let is_one = |(_, event): &&(NodeId, Event)| matches!(event, Event::Gathering { .. });
         self.events.iter().filter(is_one).count()
     }
 
-    /// All that run have delivered what they have sent, and know that it is safe.
+    /// Checks that every running member has delivered its own messages and knows they are safe.
     pub(super) fn ends(&self) {
         let running = (0..self.hosts.len()).filter(|node| self.hosts[*node].ring.is_some());
-        running.for_each(|node| self.judge.ends(node));
+        running.for_each(|node| self.checker.ends(node));
     }
 }
 
-/// The nodes that a member has heard of while it looks for others, and those that have failed.
+/// The known and the failed nodes of a member in the gather state.
 fn gathered(ring: &Ring) -> Option<(BTreeSet<NodeId>, BTreeSet<NodeId>)> {
     let State::Gather(gather) = &ring.state else { return None };
     Some((gather.nodes.clone(), gather.failed.clone()))

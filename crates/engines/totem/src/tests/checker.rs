@@ -1,6 +1,6 @@
 //! Checks the members' deliveries against the guarantees of extended virtual synchrony.
 
-use super::world::id;
+use super::cluster::id;
 use crate::{Delivery, RingId};
 use base::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -67,7 +67,7 @@ struct Life {
 }
 
 #[derive(Clone, Debug, Default, Hash)]
-pub(super) struct Judge {
+pub(super) struct Checker {
     lives: Vec<Life>,
     /// The ring that each node installed last, in any of its runs.
     newest: Vec<RingId>,
@@ -104,10 +104,10 @@ struct Question {
     delivered: usize,
 }
 
-impl Judge {
-    pub(super) fn new(count: usize) -> Judge {
+impl Checker {
+    pub(super) fn new(count: usize) -> Checker {
         let lives = (0..count).map(|_| Life::default()).collect();
-        Judge { lives, newest: vec![RingId::default(); count], ..Judge::default() }
+        Checker { lives, newest: vec![RingId::default(); count], ..Checker::default() }
     }
 
     pub(super) fn starts(&mut self, node: usize) {

@@ -30,25 +30,25 @@ pub(super) trait Scenario: Sized {
     const STEADY: u64 = 1;
 
     /// Makes the next recipe of a client.
-    fn begin(world: &mut World<Self>, at: usize) -> Box<dyn Recipe>;
+    fn begin(harness: &mut Harness<Self>, at: usize) -> Box<dyn Recipe>;
 
     /// Checks an update to a client. `client.held` has not been updated yet.
-    fn told(world: &mut World<Self>, at: usize, news: &News);
+    fn told(harness: &mut Harness<Self>, at: usize, news: &News);
 
     /// Checks the invariants after each step.
-    fn check(world: &World<Self>);
+    fn check(harness: &Harness<Self>);
 
     /// Makes external changes to the znodes, as an operator would.
-    fn meddle(_: &mut World<Self>) {}
+    fn meddle(_: &mut Harness<Self>) {}
 
     /// Whether a client stops its recipe in the final phase without faults.
-    fn is_done(world: &World<Self>, at: usize) -> bool {
-        world.clients[at].held.is_some()
+    fn is_done(harness: &Harness<Self>, at: usize) -> bool {
+        harness.clients[at].held.is_some()
     }
 }
 
-pub(super) struct World<J> {
-    pub(super) judge: J,
+pub(super) struct Harness<S> {
+    pub(super) scenario: S,
     pub(super) rng: Rng,
     /// The tree after each transaction.
     history: Vec<Rc<Tree>>,
@@ -84,32 +84,25 @@ pub(super) fn open() -> Vec<Acl> {
 }
 
 /// Runs one simulation for each seed, and returns the summed coverage counters.
-pub(super) fn run<J: Scenario>(seeds: u64, steps: usize, judge: impl Fn() -> J) -> Marks {
+pub(super) fn run<S: Scenario>(seeds: u64, steps: usize, scenario: impl Fn() -> S) -> Marks {
     let mut marks = Marks::default();
-    for seed in 0..seeds {
-        let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
-            let mut world = World::new(seed, judge());
-            (0..steps).for_each(|_| world.step());
-            world.settle()
-        }));
-        let reached = outcome.unwrap_or_else(|_| panic!("seed {seed}"));
-        marks.held += reached.held;
-        marks.done += reached.done;
-        marks.doubtful += reached.doubtful;
-        marks.stopped += reached.stopped;
-        marks.unknown += reached.unknown;
-    }
+    sim_kit::seeds::for_each(0..seeds, |seed| {
+        let mut harness = Harness::new(seed, scenario());
+        (0..steps).for_each(|_| harness.step());
+        let reached = harness.settle();
+        sim_kit::add_fields!(marks, reached: held done doubtful stopped unknown);
+    });
     marks
 }
 
-impl<J: Scenario> World<J> {
-    fn new(seed: u64, judge: J) -> World<J> {
-        World {
-            judge,
+impl<S: Scenario> Harness<S> {
+    fn new(seed: u64, scenario: S) -> Harness<S> {
+        Harness {
+            scenario,
             rng: Rng::new(seed),
             history: vec![Rc::default()],
             step: 0,
-            clients: (0..J::CLIENTS).map(|_| Client::new()).collect(),
+            clients: (0..S::CLIENTS).map(|_| Client::new()).collect(),
             marks: Marks::default(),
             is_old: false,
             tells_zxids: true,
@@ -127,8 +120,8 @@ impl<J: Scenario> World<J> {
     }
 
     /// The children of a znode in the newest tree.
-    pub(super) fn names(&self, folder: &str) -> Vec<String> {
-        children(self.now(), folder)
+    pub(super) fn names(&self, parent: &str) -> Vec<String> {
+        children(self.now(), parent)
     }
 
     /// Every tree since the client's recipe started.
@@ -146,7 +139,7 @@ impl<J: Scenario> World<J> {
     }
 
     fn begin(&mut self, at: usize) {
-        let recipe = J::begin(self, at);
+        let recipe = S::begin(self, at);
         let client = &mut self.clients[at];
         client.recipe = Some(recipe);
         client.begun = self.history.len() - 1;
@@ -182,9 +175,9 @@ impl<J: Scenario> World<J> {
             Step::Ask(n, mut request) => {
                 let is_answer =
                     |sent: &Sent| matches!(sent.fact, Fact::Answered(other, _) if other == n);
-                let is_under_way = client.asked.iter().any(|(other, ..)| *other == n)
+                let is_in_flight = client.asked.iter().any(|(other, ..)| *other == n)
                     || client.socket.iter().any(is_answer);
-                assert!(!is_under_way, "{n} is on its way");
+                assert!(!is_in_flight, "{n} is already in flight");
                 if request.watcher_mut().is_some() {
                     // The host removes the watch that an earlier request with this id has set.
                     client.watches.retain(|watch| watch.n != n);
@@ -193,7 +186,7 @@ impl<J: Scenario> World<J> {
                 client.asked.push_back((n, request, client.is_overdue));
             }
             Step::Tell(news) => {
-                J::told(self, at, &news);
+                S::told(self, at, &news);
                 self.note(at, news);
             }
             Step::Over => {
@@ -337,27 +330,27 @@ impl<J: Scenario> World<J> {
 
     fn step(&mut self) {
         self.step += 1;
-        let at = usize::try_from(self.rng.below(J::CLIENTS as u64)).unwrap();
+        let at = usize::try_from(self.rng.below(S::CLIENTS as u64)).unwrap();
         let client = &self.clients[at];
         if client.wakes > self.step {
             return if self.rng.one_in(8) { self.expire(at) } else { self.answer(at) };
         }
         let (is_idle, has_session) = (client.recipe.is_none(), client.has_session);
         match self.rng.below(40) {
-            0 if self.rng.one_in(J::CALM) => {
+            0 if self.rng.one_in(S::CALM) => {
                 self.clients[at].is_overdue = true;
                 self.clients[at].wakes = self.step + usize::try_from(self.rng.below(100)).unwrap();
             }
             1 => self.expire(at),
             2 | 3 => self.renew(at),
-            4 | 5 if has_session && self.rng.one_in(J::STEADY) => self.cut(at),
-            6..=8 if !is_idle && !client.is_stopped && self.rng.one_in(J::CALM) => {
-                if client.held.is_some() || self.rng.one_in(J::PATIENCE) {
+            4 | 5 if has_session && self.rng.one_in(S::STEADY) => self.cut(at),
+            6..=8 if !is_idle && !client.is_stopped && self.rng.one_in(S::CALM) => {
+                if client.held.is_some() || self.rng.one_in(S::PATIENCE) {
                     self.marks.stopped += 1;
                     self.stop(at);
                 }
             }
-            9 if self.rng.one_in(10) => J::meddle(self),
+            9 if self.rng.one_in(10) => S::meddle(self),
             10..=15 => {
                 let steps = usize::try_from(self.rng.below(3)).unwrap();
                 self.advance(at, steps);
@@ -366,7 +359,7 @@ impl<J: Scenario> World<J> {
             21..=30 => self.answer(at),
             _ => self.read(at),
         }
-        J::check(self);
+        S::check(self);
     }
 
     fn stop(&mut self, at: usize) {
@@ -390,10 +383,10 @@ impl<J: Scenario> World<J> {
                 self.read(at);
                 let client = &self.clients[at];
                 let is_running = client.recipe.is_some() && !client.is_stopped;
-                if is_running && (J::is_done(&self, at) || client.is_overdue || client.has_lost) {
+                if is_running && (S::is_done(&self, at) || client.is_overdue || client.has_lost) {
                     self.stop(at);
                 }
-                J::check(&self);
+                S::check(&self);
             }
             if self.clients.iter().all(|client| client.recipe.is_none()) {
                 break;
