@@ -10,3 +10,4 @@
 pub mod commit;
 pub mod engines;
 pub mod gossip;
+pub mod synod;
