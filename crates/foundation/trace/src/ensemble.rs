@@ -259,13 +259,13 @@ impl Ensemble {
             Ensemble::LearnerSynced { .. } => "synchronizing a learner",
             Ensemble::Established { .. } => "leading: a quorum has this member's history",
             Ensemble::LearnerJoined { .. } => "a learner has joined",
-            Ensemble::LearnerLost { .. } => "a learner is lost",
+            Ensemble::LearnerLost { .. } => "lost a learner",
             Ensemble::VoterChangedMind { .. } => {
                 "a voter that elected this member is looking for a leader again"
             }
-            Ensemble::SteppedDown { .. } => "leading no more",
+            Ensemble::SteppedDown { .. } => "stopped leading",
             Ensemble::Joined { .. } => "following: this member has the leader's history",
-            Ensemble::LeaderLost { .. } => "following no more",
+            Ensemble::LeaderLost { .. } => "stopped following",
             Ensemble::LinkRefused { .. } => "refused a connection to the quorum or election port",
             Ensemble::ListenFailed { .. } => "cannot bind the quorum or election port; retrying",
             Ensemble::ConfigurationChanged { .. } => "the ensemble has a new configuration",

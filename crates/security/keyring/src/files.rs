@@ -27,7 +27,8 @@ pub fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
     // Without this, a power loss could undo the rename. The file is already replaced, and some file
     // systems cannot sync a directory, so a failure is not an error.
     let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-    let _ = fs::File::open(directory.unwrap_or(Path::new("."))).and_then(|it| it.sync_all());
+    let directory = directory.unwrap_or(Path::new("."));
+    let _ = OpenOptions::new().read(true).open(directory).and_then(|it| it.sync_all());
     Ok(())
 }
 

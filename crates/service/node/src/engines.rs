@@ -27,7 +27,7 @@ use wire::quorum::{Membership, Status};
 
 pub use paxos::PaxosConfig;
 pub use raft::RaftConfig;
-use solo::Alone;
+use solo::SoloConfig;
 pub use totem::TotemConfig;
 
 /// The engine of a member, with its configuration.
@@ -53,7 +53,7 @@ impl EngineConfig {
         beginning: Beginning<'_>,
     ) -> Result<Box<dyn MemberEngine>, RecoverError> {
         match self {
-            EngineConfig::Solo => Alone.start(beginning),
+            EngineConfig::Solo => SoloConfig.start(beginning),
             EngineConfig::Zab(config) => config.start(beginning),
             EngineConfig::Raft(config) => config.start(beginning),
             EngineConfig::Paxos(config) => config.start(beginning),

@@ -5,7 +5,7 @@
 //! them their inputs, crashes processes, drops unsynced writes and partitions the network.
 //! [`judge`] checks all disks after each step.
 //!
-//! [`run_fleet`] runs the state machines of `quorate-tx`: several processes transfer money between
+//! [`run_applications`] runs the state machines of `quorate-tx`: several processes transfer money between
 //! passive databases, which only vote and apply the decision, and sweep up the transactions that
 //! other processes have abandoned.
 //!
@@ -14,17 +14,17 @@
 //! - The simulation never reads the wall clock.
 //! - The seed is the only source of randomness.
 
+mod application_seeds;
+mod applications;
 mod ensemble;
-mod errands;
-mod fleet;
 pub mod judge;
 mod manual;
-mod scene;
 mod seeds;
-mod shop;
-mod stories;
+mod stores;
+mod world;
+mod worst_cases;
 
-pub use errands::run_fleet;
-pub use scene::{COORDINATOR, World, name};
+pub use application_seeds::run_applications;
 pub use seeds::{Reached, Report, run_seed};
-pub use stories::tell;
+pub use world::{COORDINATOR, World, name};
+pub use worst_cases::describe_worst_cases;

@@ -60,5 +60,5 @@ pub use subject::paxos::PaxosSubject;
 pub use subject::raft::RaftSubject;
 pub use subject::totem::TotemSubject;
 pub use subject::zab::{ZabSubject, draw_limits, membership, settles_within};
-pub use subject::{Changes, Claim, Letter, Observation, Registers, Setup, Subject};
+pub use subject::{Changes, Claim, MessageKind, Observation, Registers, Setup, Subject};
 pub use votes::{Counted, Votes, ballot};

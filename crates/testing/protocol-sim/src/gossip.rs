@@ -19,4 +19,4 @@ mod run;
 mod swarm;
 
 pub use run::{Reached, Report, simulate};
-pub use swarm::{Said, Swarm, Told, Traffic};
+pub use swarm::{Notification, NotificationKind, Swarm, Traffic};

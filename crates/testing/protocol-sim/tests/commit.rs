@@ -3,14 +3,16 @@
 mod scenarios;
 
 use atomic_commit::{Input, Outcome, Protocol, Stage};
-use protocol_sim::commit::{COORDINATOR, Reached, World, run_fleet, run_seed, tell};
+use protocol_sim::commit::{
+    COORDINATOR, Reached, World, describe_worst_cases, run_applications, run_seed,
+};
 use sim_kit::{Campaign, Run};
 use std::time::Duration;
 
 const ALL: [Protocol; 3] = [Protocol::TwoPhase, Protocol::ThreePhase, Protocol::Replicated];
 
 #[test]
-fn what_all_can_do_is_committed_everywhere() {
+fn unanimous_yes_commits_everywhere() {
     for protocol in ALL {
         let mut world = World::new(protocol, 3, 1);
         world.give(COORDINATOR, Input::Begin);
@@ -21,7 +23,7 @@ fn what_all_can_do_is_committed_everywhere() {
 }
 
 #[test]
-fn one_no_aborts_it_for_all() {
+fn one_no_vote_aborts_everywhere() {
     for protocol in ALL {
         let mut world = World::new(protocol, 3, 1);
         let unable = world.participants()[1];
@@ -40,7 +42,7 @@ fn campaign(seeds: u64) -> Campaign {
 }
 
 #[test]
-fn random_faults_break_no_rule() {
+fn random_faults_violate_no_invariant() {
     for protocol in ALL {
         let run = |seed| run_seed(protocol, false, Run::new(seed));
         let (reached, failed) = campaign(1_000).run(run);
@@ -55,7 +57,7 @@ fn random_faults_break_no_rule() {
 
 #[test]
 fn processes_that_share_databases_lose_no_money() {
-    let (reached, failed) = campaign(FLEETS).run(|seed| run_fleet(Run::new(seed)));
+    let (reached, failed) = campaign(FLEETS).run(|seed| run_applications(Run::new(seed)));
     let breaches: Vec<_> = failed.iter().map(|report| (report.seed, &report.violation)).collect();
     assert!(breaches.is_empty(), "{breaches:?}");
     let Reached { commits, aborts, coordinators_lost, crashes, pauses, unknown, .. } = reached;
@@ -64,7 +66,7 @@ fn processes_that_share_databases_lose_no_money() {
 }
 
 #[test]
-fn s37_partitions_divide_three_phase_commit_and_the_judge_sees_it() {
+fn checker_detects_three_phase_commit_split_by_partitions() {
     let run = |seed| run_seed(Protocol::ThreePhase, true, Run::new(seed));
     let (_, failed) = campaign(3_000).run(run);
     let breach = failed.first().and_then(|report| report.violation.as_ref());
@@ -72,7 +74,7 @@ fn s37_partitions_divide_three_phase_commit_and_the_judge_sees_it() {
 }
 
 #[test]
-fn s14_without_its_coordinator_two_phase_commit_waits_and_the_others_do_not() {
+fn only_two_phase_commit_blocks_without_its_coordinator() {
     for (protocol, ends) in ALL.into_iter().zip([false, true, true]) {
         let mut world = World::new(protocol, 3, 1);
         world.give(COORDINATOR, Input::Begin);
@@ -91,9 +93,9 @@ fn s14_without_its_coordinator_two_phase_commit_waits_and_the_others_do_not() {
 }
 
 #[test]
-fn the_manual_has_these_stories() {
+fn documented_traces_match_the_simulation() {
     let manual = include_str!("../../../../docs/protocols/atomic-commit.md");
-    let told = ALL.map(tell).concat();
+    let told = ALL.map(describe_worst_cases).concat();
     let times =
         manual.lines().filter(|line| line.starts_with("     ") && line.contains("database"));
     let times: Vec<&str> = times.collect();
@@ -104,9 +106,9 @@ fn the_manual_has_these_stories() {
 }
 
 #[test]
-fn the_stories_end_as_the_manual_says() {
+fn worst_cases_end_as_documented() {
     let ends = |protocol| {
-        let text = tell(protocol);
+        let text = describe_worst_cases(protocol);
         let ends = text.lines().filter(|line| line.starts_with("After "));
         ends.map(str::to_owned).collect::<Vec<_>>()
     };

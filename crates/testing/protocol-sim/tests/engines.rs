@@ -72,7 +72,7 @@ fn a_reconfiguration_that_was_never_decided_stays_void() {
 /// never decided. It cannot roll back that far, so it must fetch a whole state and keep the old one
 /// until then.
 #[test]
-fn a_state_that_cannot_go_back_is_replaced() {
+fn state_that_cannot_be_rolled_back_is_replaced() {
     let report = run_seed::<ZabSubject>(40_320);
     assert!(report.violation.is_none(), "{}", explain(&report, &simulate::<ZabSubject>));
 }
@@ -114,7 +114,7 @@ fn raft_with_one_entry_in_flight_passes() {
 }
 
 #[test]
-fn an_engine_that_is_right_passes() {
+fn correct_engine_passes() {
     let (counts, failed) = campaign(Flaw::None, 60);
     if let Some(report) = failed.first() {
         panic!("{report}");
@@ -125,7 +125,7 @@ fn an_engine_that_is_right_passes() {
 }
 
 #[test]
-fn what_is_acknowledged_early_is_found() {
+fn early_acknowledgement_is_found() {
     assert_eq!(rule(Flaw::AcknowledgesEarly), "what is acknowledged is durable");
     assert_eq!(rule(Flaw::AcknowledgesEarlyUnseen), "what is decided is durable at a quorum");
     assert_eq!(rule(Flaw::DecidesAlone), "what is decided is durable at a quorum");
@@ -227,7 +227,7 @@ fn fixed_seeds_of_paxos_pass() {
 /// other engines stall under some kinds of partition, as `docs/protocols/engines.md` explains to
 /// operators.
 #[test]
-fn paxos_goes_on_where_others_stop() {
+fn paxos_stays_available_under_partial_connectivity() {
     for damage in Damage::ALL {
         let stopped = outage::<PaxosSubject>(0, damage);
         assert!(stopped < Duration::from_secs(3), "{damage:?}: {stopped:?}");

@@ -1,11 +1,11 @@
 //! Tests of whole gossip clusters.
 
+mod epidemic;
 mod faults;
 mod joining;
-mod laws;
 mod seeds;
 
-use protocol_sim::gossip::{Swarm, Told};
+use protocol_sim::gossip::{NotificationKind, Swarm};
 use std::time::Duration;
 use swim::{Config, Event, State};
 
@@ -46,6 +46,7 @@ fn state(swarm: &Swarm, host: usize, name: &str) -> Option<State> {
 
 /// The number of failure events that members have reported to their hosts.
 fn deaths(swarm: &Swarm) -> usize {
-    let failed = |what: &Told| matches!(what, Told::Event(Event::Failed(_)));
+    let failed =
+        |what: &NotificationKind| matches!(what, NotificationKind::Event(Event::Failed(_)));
     swarm.said.iter().filter(|said| failed(&said.what)).count()
 }

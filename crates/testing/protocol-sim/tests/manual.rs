@@ -127,5 +127,5 @@ fn a_trace_does_not_change_a_run_and_faults_can_be_left_out() {
     check(engines::simulate::<RaftSubject>);
     check(gossip::simulate);
     check(|run| commit::run_seed(Protocol::Replicated, false, run));
-    check(commit::run_fleet);
+    check(commit::run_applications);
 }

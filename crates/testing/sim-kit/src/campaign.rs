@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 /// The report of one seed's run.
-pub trait Ran: Send {
+pub trait SeedReport: Send {
     /// The totals of the counters of many runs.
     type Sum: Default + Send;
     /// The seed.
@@ -45,7 +45,7 @@ impl Campaign {
     /// A long campaign writes its progress to stderr, and reports each failing seed there
     /// immediately.
     #[must_use]
-    pub fn run<R: Ran>(&self, run: impl Fn(u64) -> R + Sync) -> (R::Sum, Vec<R>) {
+    pub fn run<R: SeedReport>(&self, run: impl Fn(u64) -> R + Sync) -> (R::Sum, Vec<R>) {
         let next = AtomicU64::new(self.from);
         let found = Mutex::new((R::Sum::default(), Vec::new(), 0_u64));
         let work = || {
@@ -83,7 +83,7 @@ impl Campaign {
             work();
         });
         let (sum, mut failed, _) = found.into_inner().unwrap_or_else(PoisonError::into_inner);
-        failed.sort_by_key(Ran::seed);
+        failed.sort_by_key(SeedReport::seed);
         (sum, failed)
     }
 }

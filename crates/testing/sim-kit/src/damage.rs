@@ -50,8 +50,8 @@ impl Damage {
             Damage::QuorumLoss => "quorum-loss",
             Damage::Constrained => "constrained election",
             Damage::Chained => "chained",
-            Damage::Deaf => "one-way: the leader hears nobody",
-            Damage::Mute => "one-way: nobody hears the leader",
+            Damage::Deaf => "one-way: the leader cannot receive",
+            Damage::Mute => "one-way: the leader cannot send",
             Damage::Flapping => "flapping",
         }
     }
@@ -92,7 +92,7 @@ impl Damage {
     #[must_use]
     pub fn show(stopped: Duration) -> String {
         if stopped + Duration::from_secs(1) >= Damage::LASTS {
-            return "until it is mended".to_owned();
+            return "until healed".to_owned();
         }
         format!("{:.1} s", stopped.as_secs_f64())
     }

@@ -41,7 +41,7 @@ pub mod seeds;
 mod simulation;
 pub mod strikes;
 
-pub use campaign::{Campaign, Ran};
+pub use campaign::{Campaign, SeedReport};
 pub use checker::Violation;
 pub use command::Command;
 pub use events::{Event, Trace};

@@ -2,7 +2,7 @@
 //!
 //! The network has no clock and no queue of its own. It leaves future events in [`Net::due`], and
 //! the simulator moves them to its queue. When an event is due, the simulator passes it to
-//! [`Net::take`], which returns the resulting [`News`] for a member.
+//! [`Net::take`], which returns the resulting [`LinkNotice`] for a member.
 //!
 //! Invariant: bytes arrive in order and without gaps, or the connection ends.
 
@@ -71,18 +71,18 @@ pub enum Event {
 
 /// A notification to a member about one of its connections.
 #[derive(Clone, Debug)]
-pub struct News {
+pub struct LinkNotice {
     /// The member that is notified.
     pub member: usize,
     /// The id of the connection in the member's engine.
     pub link: LinkId,
     /// What happened to the connection.
-    pub what: What,
+    pub what: LinkEvent,
 }
 
 /// What happened to a connection.
 #[derive(Clone, Debug)]
-pub enum What {
+pub enum LinkEvent {
     /// The connection is up, and this member can send on it.
     Up {
         /// The channel of the connection.
@@ -105,7 +105,7 @@ pub enum What {
 
 /// The settings that apply to all connections.
 #[derive(Clone, Copy, Debug)]
-pub struct Manners {
+pub struct NetConfig {
     /// The mean one-way latency between members.
     pub latency: Duration,
     /// Roughly how long a member takes to detect a lost connection.
@@ -118,7 +118,7 @@ pub struct Manners {
 #[derive(Clone, Debug)]
 pub struct Net {
     members: usize,
-    manners: Manners,
+    manners: NetConfig,
     /// The number of blocks on each direction, indexed by `pair`. A direction with 0 is open.
     blocked: Vec<u16>,
     /// The latency multiplier of each direction, indexed by `pair`.
@@ -148,7 +148,7 @@ pub struct Net {
 impl Net {
     /// Creates a network without connections, in which no link is blocked or slow.
     #[must_use]
-    pub fn new(members: usize, manners: Manners) -> Net {
+    pub fn new(members: usize, manners: NetConfig) -> Net {
         let squared = members * members;
         Net {
             members,
@@ -194,7 +194,7 @@ impl Net {
 
     /// Handles an event from [`Net::due`] that is now due. Returns the resulting notification for a
     /// member, if any.
-    pub fn take(&mut self, now: Time, event: Event, rng: &mut Rng) -> Option<News> {
+    pub fn take(&mut self, now: Time, event: Event, rng: &mut Rng) -> Option<LinkNotice> {
         match event {
             Event::Dialed { conn } => self.dialed(now, conn, rng),
             Event::Up { conn, side } => self.up(conn, side),
@@ -252,7 +252,7 @@ impl Net {
     }
 
     /// Handles the arrival of a connection request, which is accepted, refused or blocked.
-    fn dialed(&mut self, now: Time, id: u64, rng: &mut Rng) -> Option<News> {
+    fn dialed(&mut self, now: Time, id: u64, rng: &mut Rng) -> Option<LinkNotice> {
         let conn = self.conns.get(&id)?;
         let (from, until) = (conn.ends[0].member, conn.until);
         // The first of the addresses on which a member listens.
@@ -286,14 +286,14 @@ impl Net {
         LinkId::accepted(self.accepted[member] - 1)
     }
 
-    fn dial_failed(&mut self, id: u64, reason: &'static str) -> News {
+    fn dial_failed(&mut self, id: u64, reason: &'static str) -> LinkNotice {
         let failed = self.conns.remove(&id).expect("the caller has found the connection");
         let End { member, link, .. } = failed.ends[0];
         self.links[member].remove(&link);
-        News { member, link, what: What::Down { reason, dialled: true } }
+        LinkNotice { member, link, what: LinkEvent::Down { reason, dialled: true } }
     }
 
-    fn up(&mut self, id: u64, side: usize) -> Option<News> {
+    fn up(&mut self, id: u64, side: usize) -> Option<LinkNotice> {
         let conn = self.conns.get(&id)?;
         let (us, them) = (conn.ends[side], conn.ends[1 - side]);
         if !us.alive {
@@ -302,8 +302,8 @@ impl Net {
         if them.alive {
             self.peers[us.member].insert(us.link, them.member);
         }
-        let what = What::Up { channel: conn.channel, accepted: side == 1, peer: them.member };
-        Some(News { member: us.member, link: us.link, what })
+        let what = LinkEvent::Up { channel: conn.channel, accepted: side == 1, peer: them.member };
+        Some(LinkNotice { member: us.member, link: us.link, what })
     }
 
     fn latency(&self, from: usize, to: usize, rng: &mut Rng) -> Duration {
@@ -377,7 +377,7 @@ impl Net {
     /// Drops one side of a connection without closing it. The other side detects that promptly or
     /// after a long delay.
     fn abandon(&mut self, now: Time, id: u64, side: usize, rng: &mut Rng) {
-        let Manners { patience, latency, .. } = self.manners;
+        let NetConfig { patience, latency, .. } = self.manners;
         let lost = rng.one_in(2);
         let late = if rng.one_in(4) { patience * 3 } else { latency };
         let Some(conn) = self.conns.get_mut(&id) else { return };
@@ -404,7 +404,7 @@ impl Net {
 
     /// Delivers all or part of the data that has arrived at one side, unless the direction is
     /// blocked.
-    fn flow(&mut self, now: Time, id: u64, side: usize, rng: &mut Rng) -> Option<News> {
+    fn flow(&mut self, now: Time, id: u64, side: usize, rng: &mut Rng) -> Option<LinkNotice> {
         let cut = self.manners.cuts > 0 && rng.percent(self.manners.cuts);
         let conn = self.conns.get_mut(&id)?;
         let (from, to) = (conn.ends[side].member, conn.ends[1 - side]);
@@ -420,13 +420,13 @@ impl Net {
         let packet = conn.pipes[side].take(now, cut, rng, &mut self.log);
         self.reflow(now, id, side);
         let what = match packet? {
-            Packet::Bytes(bytes) => What::Received(bytes),
+            Packet::Bytes(bytes) => LinkEvent::Received(bytes),
             Packet::End(reason) => {
                 self.lose(id, 1 - side);
-                What::Down { reason, dialled: false }
+                LinkEvent::Down { reason, dialled: false }
             }
         };
-        Some(News { member: to.member, link: to.link, what })
+        Some(LinkNotice { member: to.member, link: to.link, what })
     }
 
     /// Removes a connection from the side that has detected its end.

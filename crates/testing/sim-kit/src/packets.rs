@@ -40,9 +40,9 @@ impl Default for PacketNet {
 }
 
 /// The retransmission timeout of an established connection.
-const AGAIN: Duration = Duration::from_millis(200);
+const RETRANSMIT_TIMEOUT: Duration = Duration::from_millis(200);
 /// The retransmission timeout of a connection's first packet.
-const DIAL_AGAIN: Duration = Duration::from_secs(1);
+const DIAL_RETRANSMIT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of consecutive losses of a packet. The requester has timed out by then.
 const LOST_MAX: u32 = 8;
 
@@ -92,7 +92,7 @@ impl PacketNet {
 
     /// Draws the latency of a packet on a connection, including retransmissions.
     pub fn packet(&self, is_dialling: bool, rng: &mut Rng) -> Duration {
-        let pause = if is_dialling { DIAL_AGAIN } else { AGAIN };
+        let pause = if is_dialling { DIAL_RETRANSMIT_TIMEOUT } else { RETRANSMIT_TIMEOUT };
         let lost = (0..LOST_MAX).take_while(|_| self.loses(rng)).count() as u32;
         // The timeout doubles with each attempt.
         self.takes(rng) + pause * ((1 << lost) - 1)

@@ -2,7 +2,7 @@
 //! fails.
 
 use crate::strikes::Strike;
-use crate::{Fault, Ran, Trace, Violation};
+use crate::{Fault, SeedReport, Trace, Violation};
 use base::Time;
 use std::fmt;
 
@@ -118,7 +118,7 @@ impl<C: Counts> fmt::Display for Report<C> {
     }
 }
 
-impl<C: Counts> Ran for Report<C> {
+impl<C: Counts> SeedReport for Report<C> {
     type Sum = C;
 
     fn seed(&self) -> u64 {

@@ -5,7 +5,7 @@ use sim_kit::clock::{Clock, UNIT};
 use std::time::Duration;
 
 #[test]
-fn both_ways_agree_at_every_speed() {
+fn conversions_agree_at_every_rate() {
     let mut clock = Clock::default();
     for (step, rate) in [(7, UNIT / 2), (13, UNIT * 2), (1001, 1500), (99_991, 777)] {
         let now = Time(step * 1_000_003);

@@ -1,6 +1,6 @@
 //! The command line of the simulators: runs many seeds, or replays one with its trace.
 
-use crate::exploring::Given;
+use crate::exploring::ExploreArgs;
 use crate::options::Options;
 use crate::report::Reached;
 use crate::{commits, gossip, members_damaged, members_over, options, outages, recipes, simulate};
@@ -17,7 +17,7 @@ use std::process::ExitCode;
 #[command(after_help = "Exit code 1 if a seed violated an invariant, 2 for a wrong command line.")]
 pub struct Arguments {
     /// What to simulate
-    what: Option<What>,
+    what: Option<SimulationKind>,
     /// Number of seeds to run
     #[arg(long, value_name = "N", default_value_t = 1000)]
     seeds: u64,
@@ -65,14 +65,14 @@ pub struct Arguments {
     #[arg(long)]
     quiet: bool,
     #[command(flatten)]
-    exploration: Given,
+    exploration: ExploreArgs,
     #[command(flatten)]
     cluster: gossip::Cluster,
 }
 
 /// The simulation to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum What {
+pub enum SimulationKind {
     /// Ensembles of complete servers, with clients
     Members,
     /// Consensus engines alone, without the service on top
@@ -109,7 +109,7 @@ fn indices(text: &str) -> Result<Indices, String> {
 impl Arguments {
     /// Runs the command. `default` is simulated if the command line names nothing.
     #[must_use]
-    pub fn run(&self, default: What) -> ExitCode {
+    pub fn run(&self, default: SimulationKind) -> ExitCode {
         match self.simulate(self.what.unwrap_or(default)) {
             Ok(true) => ExitCode::SUCCESS,
             Ok(false) => ExitCode::FAILURE,
@@ -121,18 +121,18 @@ impl Arguments {
     }
 
     /// Returns whether all invariants held.
-    fn simulate(&self, what: What) -> Result<bool, String> {
+    fn simulate(&self, what: SimulationKind) -> Result<bool, String> {
         let engine = self.engine();
         match what {
-            What::Standalone => self.servers(what, &options),
-            What::Members if self.damage && engine == EngineKind::Zab => {
+            SimulationKind::Standalone => self.servers(what, &options),
+            SimulationKind::Members if self.damage && engine == EngineKind::Zab => {
                 self.servers(what, &members_damaged)
             }
-            What::Members => self.servers(what, &|seed| members_over(engine, seed)),
-            What::Recipes => {
+            SimulationKind::Members => self.servers(what, &|seed| members_over(engine, seed)),
+            SimulationKind::Recipes => {
                 self.servers(what, &|seed| recipes(seed, engine, self.recipe.as_deref()))
             }
-            What::Engines => {
+            SimulationKind::Engines => {
                 let simulate = match engine {
                     EngineKind::Zab => engines::simulate::<ZabSubject>,
                     EngineKind::Raft => engines::simulate::<RaftSubject>,
@@ -141,24 +141,28 @@ impl Arguments {
                 };
                 self.seeded(what, &simulate, &|_, failed| format!("{failed} failed"))
             }
-            What::Commit => {
+            SimulationKind::Commit => {
                 if self.replay.is_none() && !self.quiet {
                     print!("{}", self.protocol.worst_cases());
                 }
                 self.seeded(what, &|run| self.protocol.simulate(run), &|_, n| format!("{n} failed"))
             }
-            What::Gossip => self.seeded(what, &protocol_sim::gossip::simulate, &|sum, failed| {
-                format!("{} seeds, {failed} failed", sum.runs)
-            }),
-            What::Synod => self.seeded(what, &protocol_sim::synod::simulate, &|sum, failed| {
-                format!("{} seeds, {failed} failed", sum.runs)
-            }),
-            What::GossipLatency => {
+            SimulationKind::Gossip => {
+                self.seeded(what, &protocol_sim::gossip::simulate, &|sum, failed| {
+                    format!("{} seeds, {failed} failed", sum.runs)
+                })
+            }
+            SimulationKind::Synod => {
+                self.seeded(what, &protocol_sim::synod::simulate, &|sum, failed| {
+                    format!("{} seeds, {failed} failed", sum.runs)
+                })
+            }
+            SimulationKind::GossipLatency => {
                 print!("{}", self.cluster.measure(self.seed.unwrap_or(1))?);
                 Ok(true)
             }
-            What::Explore => Ok(self.exploration.of(engine)),
-            What::Outages => {
+            SimulationKind::Explore => Ok(self.exploration.of(engine)),
+            SimulationKind::Outages => {
                 outages::print();
                 Ok(true)
             }
@@ -170,7 +174,11 @@ impl Arguments {
         named.expect("the command line takes only these names")
     }
 
-    fn servers(&self, what: What, draw: &(dyn Fn(u64) -> Options + Sync)) -> Result<bool, String> {
+    fn servers(
+        &self,
+        what: SimulationKind,
+        draw: &(dyn Fn(u64) -> Options + Sync),
+    ) -> Result<bool, String> {
         let simulate = |run: Run| {
             let options = draw(run.seed);
             simulate(run, options)
@@ -184,7 +192,7 @@ impl Arguments {
     /// totals of all runs and the number of failures.
     fn seeded<C: Counts>(
         &self,
-        what: What,
+        what: SimulationKind,
         simulate: &(dyn Fn(Run) -> Report<C> + Sync),
         last_line: &dyn Fn(&C, usize) -> String,
     ) -> Result<bool, String> {
@@ -196,7 +204,7 @@ impl Arguments {
             from: self.seed.unwrap_or(self.from),
             seeds: if self.seed.is_some() { 1 } else { self.seeds },
             threads: self.threads.unwrap_or(threads),
-            twice: if what == What::Engines { 100 } else { 50 },
+            twice: if what == SimulationKind::Engines { 100 } else { 50 },
             failures_max: self.failures,
         };
         let (sum, failed) = campaign.run(|seed| simulate(Run::new(seed)));
@@ -213,14 +221,14 @@ impl Arguments {
 
     fn replay<C: Counts>(
         &self,
-        what: What,
+        what: SimulationKind,
         seed: u64,
         simulate: &dyn Fn(Run) -> Report<C>,
     ) -> Result<bool, String> {
         let trace = match self.trace.as_deref() {
             Some(path) => Trace::written(trace_to(path)?),
             // These runs are short, so print the whole trace by default.
-            None if what == What::Commit && self.lines == 0 => Trace::last(usize::MAX),
+            None if what == SimulationKind::Commit && self.lines == 0 => Trace::last(usize::MAX),
             None => Trace::last(self.lines),
         };
         let only = self.strikes.as_ref().map(|Indices(only)| only.clone());
@@ -240,9 +248,9 @@ impl Arguments {
     }
 
     /// The command that replays a seed with the current options.
-    fn replay_command(&self, what: What, seed: u64) -> String {
+    fn replay_command(&self, what: SimulationKind, seed: u64) -> String {
         let mut words = vec!["quorate sim".to_owned(), name_of(&what)];
-        if what == What::Commit {
+        if what == SimulationKind::Commit {
             words.push(format!("--protocol {}", name_of(&self.protocol)));
         }
         words.extend(

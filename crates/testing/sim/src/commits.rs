@@ -2,7 +2,7 @@
 
 use atomic_commit::Protocol;
 use clap::ValueEnum;
-use protocol_sim::commit::{Report, run_fleet, run_seed, tell};
+use protocol_sim::commit::{Report, describe_worst_cases, run_applications, run_seed};
 use sim_kit::Run;
 
 /// The commit protocols that the command line accepts.
@@ -34,13 +34,13 @@ impl Name {
     pub(crate) fn simulate(self, run: Run) -> Report {
         match self.protocol() {
             Some(protocol) => run_seed(protocol, false, run),
-            None => run_fleet(run),
+            None => run_applications(run),
         }
     }
 
     /// Describes what happens if the coordinator crashes, or the network partitions, at the worst
     /// moment.
     pub(crate) fn worst_cases(self) -> String {
-        self.protocol().map(tell).unwrap_or_default()
+        self.protocol().map(describe_worst_cases).unwrap_or_default()
     }
 }

@@ -8,7 +8,7 @@ use node::Served;
 use std::time::Duration;
 
 /// The server's end of a connection.
-pub(crate) struct Wire {
+pub(crate) struct ServerEnd {
     link: u32,
     frames: Frames,
     input: Vec<u8>,
@@ -44,7 +44,8 @@ impl World {
         let fresh = Connection::new(connection, remote, now, &site.keeper_config);
         host.shared.0.borrow_mut().table.connections.insert(connection, fresh);
         let frames = Frames::new(site.keeper_config.frame_size_max);
-        host.wires.insert(connection, Wire { link: id, frames, input: Vec::new(), opened: false });
+        host.wires
+            .insert(connection, ServerEnd { link: id, frames, input: Vec::new(), opened: false });
         Ok(())
     }
 

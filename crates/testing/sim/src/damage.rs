@@ -17,7 +17,7 @@ use wire::{Txn, TxnHeader, TxnRecord};
 impl World {
     /// Whether every configuration still has a quorum with intact disks if this member loses its
     /// own. A member that has lost its disk counts again once it serves.
-    fn bears_loss_of(&self, member: usize) -> bool {
+    fn tolerates_loss_of(&self, member: usize) -> bool {
         if self.options.ensemble.is_none() {
             return true;
         }
@@ -43,7 +43,7 @@ impl World {
     /// Replaces a member's disk with an empty one. A member that votes in no configuration
     /// sometimes loses the database marker too, and rejoins like a new member.
     pub(crate) fn wipe(&mut self, member: usize) -> bool {
-        if !self.bears_loss_of(member) {
+        if !self.tolerates_loss_of(member) {
             return false;
         }
         let power = self.rng.one_in(2);
@@ -91,7 +91,7 @@ impl World {
     /// Makes a follower's tree diverge by changing a znode that no client reads.
     pub(crate) fn diverge(&mut self, member: usize) -> bool {
         let site = &self.sites[member];
-        let is_possible = site.serves() && !site.leads() && self.bears_loss_of(member);
+        let is_possible = site.serves() && !site.leads() && self.tolerates_loss_of(member);
         let Some(host) = site.host.as_ref().filter(|_| is_possible) else { return false };
         let txn = Txn::SetData {
             path: "/zookeeper".into(),
@@ -137,10 +137,10 @@ impl World {
         if self.healed || !self.options.has(Fault::BitFlip) || !self.rng.one_in(3) {
             return;
         }
-        if !self.bears_loss_of(member) {
+        if !self.tolerates_loss_of(member) {
             return;
         }
-        let Some((path, range)) = self.sealed_bytes(member) else { return };
+        let Some((path, range)) = self.durable_range(member) else { return };
         let bit = self.rng.between(range.0 * 8, range.1 * 8 - 1);
         if self.sites[member].disk.inner().flip_bit(&path, bit) {
             self.sites[member].flipped = Some((path.clone(), bit));
@@ -152,7 +152,7 @@ impl World {
 
     /// Picks a file and a byte range that recovery can recognize as having been durable: everything
     /// before the durable mark in the last log, and all of an earlier log or a snapshot.
-    fn sealed_bytes(&mut self, member: usize) -> Option<(PathBuf, (u64, u64))> {
+    fn durable_range(&mut self, member: usize) -> Option<(PathBuf, (u64, u64))> {
         let site = &self.sites[member];
         let disk = site.disk.inner().clone();
         let dir = site.dirs.logs();

@@ -12,7 +12,7 @@ use node::{EngineConfig, RecentLimits};
 use protocol_sim::engines::{Setup, draw_limits, membership};
 use sim_kit::Fault;
 use sim_kit::chance::log_uniform;
-use sim_kit::net::{DatagramFaults, Manners, Net};
+use sim_kit::net::{DatagramFaults, Net, NetConfig};
 use sim_kit::strikes::{self, Strike};
 use std::time::Duration;
 use wire::quorum::Membership;
@@ -229,7 +229,7 @@ impl Ensemble {
     #[must_use]
     pub fn everyone(&self) -> Vec<NodeId> {
         let joiners = self.joiners.iter().map(|(node, _)| *node);
-        self.setup.everybody().into_iter().chain(joiners).collect()
+        self.setup.all_nodes().into_iter().chain(joiners).collect()
     }
 
     /// The server lines in a member's configuration file when the files list `setup`. A node that
@@ -395,17 +395,17 @@ impl Options {
     }
 
     /// The network's latency, timeout and fragmentation settings.
-    pub(crate) fn manners(&self) -> Manners {
+    pub(crate) fn net_config(&self) -> NetConfig {
         let (latency, patience, cuts) = match &self.ensemble {
             None => (Duration::ZERO, Duration::ZERO, 0),
             Some(ensemble) => (ensemble.latency, ensemble.limits.sync_time(), ensemble.cuts),
         };
-        Manners { latency, patience, cuts }
+        NetConfig { latency, patience, cuts }
     }
 
     /// Creates the network for this number of members.
     pub(crate) fn net(&self, members: usize) -> Net {
-        let mut net = Net::new(members, self.manners());
+        let mut net = Net::new(members, self.net_config());
         if let Some(Ensemble { udp: Some(udp), .. }) = &self.ensemble {
             net.datagram_faults = udp.faults;
         }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 /// A deferred step of a fault, usually the one that ends it.
 #[derive(Clone, Debug)]
-pub(crate) enum Mend {
+pub(crate) enum FaultStep {
     Command(Command),
     /// A member is notified of its shutdown, so that it can transfer leadership.
     Leave(usize),
@@ -39,7 +39,7 @@ impl World {
         fault: Fault,
         lasts: Option<Duration>,
     ) -> bool {
-        let patience = self.options.manners().patience;
+        let patience = self.options.net_config().patience;
         let unit = patience.as_nanos() as u64;
         let drawn = Duration::from_nanos(log_uniform(&mut self.rng, unit / 10, unit * 10));
         let hold = lasts.unwrap_or(drawn);
@@ -91,10 +91,10 @@ impl World {
         for member in 0..self.sites.len() {
             let mut at = hold * member as u32;
             if self.options.has_journal() {
-                self.schedule(at, Event::Mend(Mend::Leave(member)));
+                self.schedule(at, Event::FaultStep(FaultStep::Leave(member)));
                 at += Duration::from_micros(self.rng.between(0, 20_000));
             }
-            self.schedule(at, Event::Mend(Mend::Restart(member)));
+            self.schedule(at, Event::FaultStep(FaultStep::Restart(member)));
         }
     }
 
@@ -105,7 +105,7 @@ impl World {
                 self.crash(member, true);
             } else {
                 let at = self.between(Duration::ZERO, patience);
-                self.schedule(at, Event::Mend(Mend::Restart(member)));
+                self.schedule(at, Event::FaultStep(FaultStep::Restart(member)));
             }
         }
     }
@@ -116,20 +116,20 @@ impl World {
         self.wake_for_deadline(member);
     }
 
-    pub(crate) fn mend(&mut self, mend: Mend) -> Step {
+    pub(crate) fn continue_fault(&mut self, step: FaultStep) -> Step {
         if self.healed {
             return Ok(()); // all faults have ended already
         }
-        match mend {
-            Mend::Command(command) => return self.apply(command).map(drop),
+        match step {
+            FaultStep::Command(command) => return self.apply(command).map(drop),
             // A real server does the same on shutdown. With some engines a leader then transfers
             // leadership.
-            Mend::Leave(member) => {
+            FaultStep::Leave(member) => {
                 self.handle(member, node::Input::Leaving)?;
-                self.go_on(member);
+                self.schedule_next(member);
             }
-            Mend::Stutter(member, pause) => self.stutter(member, pause),
-            Mend::Restart(member) => {
+            FaultStep::Stutter(member, pause) => self.stutter(member, pause),
+            FaultStep::Restart(member) => {
                 let power = self.rng.one_in(2);
                 self.crash(member, power);
             }

@@ -27,7 +27,7 @@ impl Epochs {
     ///
     /// # Errors
     /// Returns a description of the violation.
-    pub fn may_be(
+    pub fn check_recovered(
         &self,
         node: NodeId,
         last: i64,

@@ -3,10 +3,10 @@
 //!
 //! A standalone server is a single member without a peer network. Time is simulated and all
 //! randomness is drawn from one generator, so a seed always gives the same run. Member events are
-//! handled in `server`, network events in `peers`, client events in `crowd`, and faults in `chaos`
+//! handled in `server`, network events in `peers`, client events in `client_driver`, and faults in `chaos`
 //! and `ensemble_faults`.
 
-use crate::apps::{Deed, Process};
+use crate::apps::{AppEvent, Process};
 use crate::client::Client;
 use crate::ensemble::Ensemble;
 use crate::ledger::Ledger;
@@ -14,7 +14,7 @@ use crate::options::Options;
 use crate::programs::Program;
 use crate::report::{Reached, Report};
 use crate::scaling::Files;
-use crate::shown::Shown;
+use crate::shown::SeenZxids;
 use crate::site::Site;
 use base::{ConnectionId, NodeId, Rng, Time, WallTime};
 use broadcast::LinkId;
@@ -53,7 +53,7 @@ pub(crate) enum Event {
     Member {
         member: usize,
         start: u64,
-        act: Act,
+        act: Action,
     },
     Start {
         member: usize,
@@ -67,7 +67,7 @@ pub(crate) enum Event {
     App {
         app: usize,
         life: u64,
-        deed: Deed,
+        deed: AppEvent,
     },
     Fault,
     /// The planned fault with this index is injected.
@@ -75,7 +75,7 @@ pub(crate) enum Event {
         index: usize,
     },
     /// A deferred step of a fault, usually its end.
-    Mend(crate::ensemble_faults::Mend),
+    FaultStep(crate::ensemble_faults::FaultStep),
     /// All faults end.
     Heal,
     /// The simulator checks whether all clients have been served, and if so ends the run.
@@ -84,7 +84,7 @@ pub(crate) enum Event {
 
 /// A scheduled action of a member or of the server that hosts it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Act {
+pub(crate) enum Action {
     /// The member handles its inbox and its expired timers.
     Cycle,
     /// The journal's fsync completes.
@@ -156,7 +156,7 @@ pub(crate) struct World {
     /// All entries that any member has logged, and which of them are decided.
     pub(crate) ledger: Ledger,
     pub(crate) trees: Vec<SeenTree>,
-    pub(crate) shown: Shown,
+    pub(crate) shown: SeenZxids,
     /// Sessions that some member has ended, so that any member may refuse them.
     pub(crate) ended: BTreeSet<i64>,
     /// Local sessions that a client tried to resume on another member before their upgrade was
@@ -228,7 +228,7 @@ impl World {
             next_link: 1,
             ledger,
             trees: Vec::new(),
-            shown: Shown::new(options.ensemble.is_none()),
+            shown: SeenZxids::new(options.ensemble.is_none()),
             ended: BTreeSet::new(),
             asked_while_local: BTreeSet::new(),
             refused_unknown: BTreeSet::new(),
@@ -264,7 +264,7 @@ impl World {
     }
 
     /// Schedules an action of a member. It is dropped if the member restarts first.
-    pub(crate) fn schedule_act(&mut self, after: Duration, member: usize, act: Act) {
+    pub(crate) fn schedule_act(&mut self, after: Duration, member: usize, act: Action) {
         let start = self.sites[member].start;
         self.schedule(after, Event::Member { member, start, act });
     }
@@ -329,7 +329,7 @@ impl World {
             }
             Event::Member { .. } => Ok(()), // scheduled before a restart
             Event::Start { member } => self.start(member),
-            Event::Net(event) => self.net_moves(event),
+            Event::Net(event) => self.handle_net_event(event),
             Event::Client { client } => self.client_wakes(client),
             Event::App { app, life, deed } if life == self.apps[app].life => {
                 self.app_acts(app, deed)
@@ -337,21 +337,21 @@ impl World {
             Event::App { .. } => Ok(()), // scheduled by an earlier process or session
             Event::Fault => self.fault(),
             Event::Strike { index } => self.strike_planned(index),
-            Event::Mend(mend) => self.mend(mend),
+            Event::FaultStep(step) => self.continue_fault(step),
             Event::Heal => self.heal(),
             Event::Settle => self.settle(),
         }
     }
 
-    fn act(&mut self, member: usize, act: Act) -> Step {
+    fn act(&mut self, member: usize, act: Action) -> Step {
         match act {
-            Act::Cycle if self.is_due(member) => self.cycle(member),
-            Act::Cycle => Ok(()),
-            Act::Commit => self.commit(member),
-            Act::SnapshotStep => self.snapshot_step(member),
-            Act::Sweep => self.sweep(member),
-            Act::Read => self.read_disk(member),
-            Act::Piece { link } => self.send_piece(member, link),
+            Action::Cycle if self.is_due(member) => self.cycle(member),
+            Action::Cycle => Ok(()),
+            Action::Commit => self.commit(member),
+            Action::SnapshotStep => self.snapshot_step(member),
+            Action::Sweep => self.sweep(member),
+            Action::Read => self.read_disk(member),
+            Action::Piece { link } => self.send_piece(member, link),
         }
     }
 
@@ -370,7 +370,7 @@ impl World {
             | Event::App { .. }
             | Event::Fault
             | Event::Strike { .. }
-            | Event::Mend(_)
+            | Event::FaultStep(_)
             | Event::Heal
             | Event::Settle => None,
         }

@@ -10,7 +10,7 @@ use std::hash::Hash;
 /// The bounds of an exploration. If none is given, the standard explorations of the CI gate run.
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Explorations")]
-pub(crate) struct Given {
+pub(crate) struct ExploreArgs {
     /// Number of voting members
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(2..=7))]
     voters: Option<u64>,
@@ -40,10 +40,19 @@ pub(crate) struct Given {
     cold: bool,
 }
 
-impl Given {
+impl ExploreArgs {
     fn bounds(&self, gate: &[Bounds]) -> Vec<Bounds> {
-        let Given { voters, proposals, crashes, restarts, breaks, timeouts, stalls, limit, cold } =
-            self;
+        let ExploreArgs {
+            voters,
+            proposals,
+            crashes,
+            restarts,
+            breaks,
+            timeouts,
+            stalls,
+            limit,
+            cold,
+        } = self;
         let numbers = [*proposals, *crashes, *restarts, *breaks, *timeouts, *stalls];
         if !cold && voters.or(*limit).is_none() && numbers.iter().all(Option::is_none) {
             return gate.to_vec();

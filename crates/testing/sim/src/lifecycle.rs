@@ -1,11 +1,11 @@
 //! Starts members, checks what they recover from their disks, and crashes or kills them.
 
-use crate::events::{Act, Event, Step, World};
+use crate::events::{Action, Event, Step, World};
 use crate::observe;
 use crate::power::PoweredDisk;
 use crate::server::Host;
+use crate::session_expiry::Contact;
 use crate::shared::Shared;
-use crate::silence::Contact;
 use crate::site::Slots;
 use crate::votes::VotedLog;
 use base::{SessionId, Zxid};
@@ -21,7 +21,7 @@ use storage::{RecoveryOptions, RestoreError, Restored, TxnLog};
 use tree::Tree;
 
 /// The state that recovery read from the disk.
-pub(crate) struct Found {
+pub(crate) struct RecoveredState {
     tree: Tree,
     restored: Restored,
     /// The engine's durable state; `None` for a standalone server.
@@ -71,7 +71,7 @@ impl World {
         }
     }
 
-    fn recover(&self, member: usize) -> Result<Found, node::RecoverError> {
+    fn recover(&self, member: usize) -> Result<RecoveredState, node::RecoverError> {
         let site = &self.sites[member];
         let (disk, dirs, options) = (&site.disk, &site.dirs, RecoveryOptions::default());
         let tree = tree::Config { digest: true, owners: site.keeper_config.owners };
@@ -79,7 +79,7 @@ impl World {
         if self.options.ensemble.is_none() {
             let node::Recovered { tree, restored } =
                 node::recover(disk, dirs, options, tree, snapshot)?;
-            return Ok(Found { tree, restored, durable: None, slots: None });
+            return Ok(RecoveredState { tree, restored, durable: None, slots: None });
         }
         if self.options.has_journal() {
             let identity = Identity { cluster: [1; 16], member: site.node };
@@ -87,7 +87,12 @@ impl World {
             let found =
                 node::recover_slots(disk, dirs, options, tree, snapshot, journal, &mut || {})?;
             let node::RecoveredSlots { tree, restored, journal, log, .. } = found;
-            return Ok(Found { tree, restored, durable: None, slots: Some((journal, log)) });
+            return Ok(RecoveredState {
+                tree,
+                restored,
+                durable: None,
+                slots: Some((journal, log)),
+            });
         }
         let recent = self.options.recent();
         let node::RecoveredMember { tree, restored, durable } = if self.options.forgets(site.node) {
@@ -95,7 +100,7 @@ impl World {
         } else {
             node::recover_member(disk, dirs, options, tree, snapshot, recent, &mut || {})?
         };
-        Ok(Found { tree, restored, durable: Some(durable), slots: None })
+        Ok(RecoveredState { tree, restored, durable: Some(durable), slots: None })
     }
 
     fn not_started(&mut self, member: usize, error: &node::RecoverError) -> Step {
@@ -124,8 +129,8 @@ impl World {
         Err(Violation::new("recovery.refused", error.to_string()))
     }
 
-    fn started(&mut self, member: usize, found: Found) -> Step {
-        let Found { tree, restored, durable, slots } = found;
+    fn started(&mut self, member: usize, found: RecoveredState) -> Step {
+        let RecoveredState { tree, restored, durable, slots } = found;
         self.reached.replayed += restored.replayed;
         self.reached.skipped_snapshots += restored.skipped_snapshots.len() as u64;
         let torn =
@@ -134,10 +139,10 @@ impl World {
         let last = tree.last_zxid().0;
         match &slots {
             Some((_, log)) if self.options.orders_requests() => {
-                self.account_for_requests(member, log)?;
+                self.check_recovered_requests(member, log)?;
             }
-            Some((_, log)) => self.account_for_slots(member, log)?,
-            None => self.account_for(member, last, durable.as_ref())?,
+            Some((_, log)) => self.check_recovered_slots(member, log)?,
+            None => self.check_recovered_log(member, last, durable.as_ref())?,
         }
         if self.options.ensemble.is_some() {
             self.undo_the_flip(member);
@@ -146,22 +151,22 @@ impl World {
             self.trees.push(observe::tree(&tree)?);
         }
         let replayed = restored.replayed > 0;
-        self.begin(member, Found { tree, restored, durable, slots }, replayed)
+        self.begin(member, RecoveredState { tree, restored, durable, slots }, replayed)
     }
 
     /// Checks the recovered transaction log: no durable entry may be lost, and every entry must be
     /// one that the member had logged.
-    fn account_for(&mut self, member: usize, last: i64, durable: Option<&Durable>) -> Step {
+    fn check_recovered_log(&mut self, member: usize, last: i64, durable: Option<&Durable>) -> Step {
         let decided = self.ledger.decided();
         let node = self.sites[member].node.0;
         self.show(|| format!("{node} recovered {last:#x}, decided was {decided:#x}"));
         let site = &mut self.sites[member];
-        let found = site.may_find(&self.ledger, last);
+        let found = site.check_log_end(&self.ledger, last);
         found.map_err(|what| Violation::new("durability", what))?;
         let last = self.ledger.entry_at(last);
         if let Some(durable) = durable {
             let has = (durable.accepted, durable.current);
-            let may_have = site.epochs.may_be(site.node, last, has);
+            let may_have = site.epochs.check_recovered(site.node, last, has);
             may_have.map_err(|what| Violation::new("epoch", what))?;
             (site.epochs.held, site.epochs.written) = (has, (has.1, last));
         } else {
@@ -171,8 +176,8 @@ impl World {
         Ok(())
     }
 
-    /// As [`World::account_for`], for a journal, whose entries are identified by term and index.
-    fn account_for_slots(&mut self, member: usize, log: &Log) -> Step {
+    /// As [`World::check_recovered_log`], for a journal, whose entries are identified by term and index.
+    fn check_recovered_slots(&mut self, member: usize, log: &Log) -> Step {
         let period =
             [raft::TERM, paxos::ROUND].into_iter().find_map(|name| log.registers.get(name));
         let term = period.copied().unwrap_or_default();
@@ -203,7 +208,7 @@ impl World {
         let site = &mut self.sites[member];
         let (node, held) = (site.node.0, site.epochs.held.0);
         site.slots.get_or_insert_default();
-        let found = site.may_find(&self.ledger, end);
+        let found = site.check_log_end(&self.ledger, end);
         found.map_err(|what| Violation::new("durability", what))?;
         if term < held {
             let what = format!("member {node} recovered term {term}, but had {held}");
@@ -215,8 +220,8 @@ impl World {
         Ok(())
     }
 
-    fn begin(&mut self, member: usize, found: Found, replayed: bool) -> Step {
-        let Found { tree, durable, slots, .. } = found;
+    fn begin(&mut self, member: usize, found: RecoveredState, replayed: bool) -> Step {
+        let RecoveredState { tree, durable, slots, .. } = found;
         let contacts = self.contacts(member, &tree);
         let shared = Shared::new(tree);
         let site = &self.sites[member];
@@ -263,7 +268,7 @@ impl World {
         site.host = Some(Host::new(shared, running, journal, contacts));
         site.stalled_at = self.now;
         self.run.trace.record(self.now, || sim_kit::Event::Started { member });
-        self.schedule_act(self.options.tick, member, Act::Sweep);
+        self.schedule_act(self.options.tick, member, Action::Sweep);
         self.perform(member, out)?;
         self.wake_for_deadline(member);
         Ok(())

@@ -12,5 +12,5 @@ struct Cli {
 }
 
 fn main() -> ExitCode {
-    Cli::parse().arguments.run(sim::What::Standalone)
+    Cli::parse().arguments.run(sim::SimulationKind::Standalone)
 }

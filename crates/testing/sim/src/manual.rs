@@ -1,6 +1,6 @@
 //! Complete servers as a [`Simulation`], which a caller steps and injects faults into.
 
-use crate::ensemble_faults::Mend;
+use crate::ensemble_faults::FaultStep;
 use crate::events::{Event, World};
 use crate::options::Options;
 use crate::site::Site;
@@ -89,7 +89,7 @@ impl Simulation for World {
     }
 
     fn defer(&mut self, delay: Duration, command: Command) {
-        self.schedule(delay, Event::Mend(Mend::Command(command)));
+        self.schedule(delay, Event::FaultStep(FaultStep::Command(command)));
     }
 
     fn inject_own(

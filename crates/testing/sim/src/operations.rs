@@ -2,7 +2,7 @@
 //! and persistently slow members. Also the checks that only these faults need.
 
 use crate::ensemble::Ensemble;
-use crate::ensemble_faults::Mend;
+use crate::ensemble_faults::FaultStep;
 use crate::events::{Event, Step, World};
 use crate::site::WALL_AT_START;
 use base::Time;
@@ -31,7 +31,7 @@ impl World {
             config.close_session_txn ^= self.options.apps.is_none();
             config.owners.extended_types |= enables_ttls;
             if !only_some || self.rng.one_in(2) {
-                self.schedule(pause * member as u32, Event::Mend(Mend::Restart(member)));
+                self.schedule(pause * member as u32, Event::FaultStep(FaultStep::Restart(member)));
             }
         }
     }
@@ -99,7 +99,7 @@ impl World {
             site.paused_until = self.now + pause;
             site.stalled_at = site.paused_until;
         }
-        self.schedule(pause + pause / 4, Event::Mend(Mend::Stutter(member, pause)));
+        self.schedule(pause + pause / 4, Event::FaultStep(FaultStep::Stutter(member, pause)));
     }
 
     /// Adds a member's operator notices to the trace.

@@ -1,19 +1,19 @@
 //! A member's work besides serving clients: exchanging messages with its peers, sending state
 //! transfers and reading its own disk.
 
-use crate::events::{Act, Event, Step, World};
+use crate::events::{Action, Event, Step, World};
 use crate::server::Host;
 use base::Zxid;
 use broadcast::LinkId;
 use checker::Violation;
 use node::{Input, Output, Recorder, SnapshotSender};
-use sim_kit::net::{self, News, What};
+use sim_kit::net::{self, LinkEvent, LinkNotice};
 use std::time::Duration;
 use storage::RecoveryOptions;
 use trace::{Ensemble, Event as Happened, SyncMethod};
 
 /// A state transfer in progress on a link, and the link's outputs that are queued after it.
-pub(crate) struct Source {
+pub(crate) struct StateTransfer {
     sender: SnapshotSender,
     behind: Vec<Output>,
 }
@@ -34,7 +34,7 @@ impl World {
         }
     }
 
-    pub(crate) fn net_moves(&mut self, event: net::Event) -> Step {
+    pub(crate) fn handle_net_event(&mut self, event: net::Event) -> Step {
         let news = self.net.take(self.now, event, &mut self.rng);
         self.plan_net();
         let Some(news) = news else { return Ok(()) };
@@ -44,27 +44,27 @@ impl World {
         if host.committing && !overlap {
             return Ok(()); // handled in the cycle after the commit
         }
-        self.hear_news(member)?;
-        self.go_on(member);
+        self.deliver_link_events(member)?;
+        self.schedule_next(member);
         Ok(())
     }
 
     /// Delivers the pending link events to the member.
-    pub(crate) fn hear_news(&mut self, member: usize) -> Step {
+    pub(crate) fn deliver_link_events(&mut self, member: usize) -> Step {
         while let Some(host) = &mut self.sites[member].host
-            && let Some(News { link, what, .. }) = host.news.pop_front()
+            && let Some(LinkNotice { link, what, .. }) = host.news.pop_front()
         {
             let wall = self.wall(member);
             let input = match what {
-                What::Received(bytes) => {
+                LinkEvent::Received(bytes) => {
                     self.note("heard", member as u64, link.0, &bytes);
                     Input::Received { link, bytes, wall }
                 }
-                What::Up { channel, peer, .. } => {
+                LinkEvent::Up { channel, peer, .. } => {
                     self.note("up", member as u64, peer as u64, &[]);
                     Input::LinkUp { link, channel }
                 }
-                What::Down { reason, .. } => {
+                LinkEvent::Down { reason, .. } => {
                     self.note("down", member as u64, link.0, &[]);
                     if let Some(host) = &mut self.sites[member].host {
                         host.sources.remove(&link);
@@ -78,7 +78,7 @@ impl World {
     }
 
     /// Performs an output that concerns other members, or reads the disk.
-    pub(crate) fn among_members(&mut self, member: usize, output: Output) -> Step {
+    pub(crate) fn perform_peer_output(&mut self, member: usize, output: Output) -> Step {
         if matches!(output, Output::Dial { .. }) {
             self.open_firewall_to_leader(member);
         }
@@ -95,9 +95,9 @@ impl World {
             Output::Close { link } => self.net.finish(now, member, link, rng),
             Output::SendSnapshot { link } => {
                 let sender = SnapshotSender::new(&host.shared.0.borrow().tree);
-                let source = Source { sender, behind: Vec::new() };
+                let source = StateTransfer { sender, behind: Vec::new() };
                 host.sources.insert(link, source);
-                self.schedule_act(Duration::from_micros(10), member, Act::Piece { link });
+                self.schedule_act(Duration::from_micros(10), member, Action::Piece { link });
             }
             Output::Dial { link, channel, addresses } => {
                 let is_open = |host: &String| addresses.iter().any(|it| it.starts_with(host));
@@ -148,7 +148,7 @@ impl World {
 
     fn read_soon(&mut self, member: usize) {
         let delay = self.around(Duration::from_millis(3));
-        self.schedule_act(delay, member, Act::Read);
+        self.schedule_act(delay, member, Action::Read);
     }
 
     /// Sends the next chunk of a state transfer.
@@ -164,19 +164,19 @@ impl World {
             self.net.send(self.now, (member, link), bytes, &mut self.rng);
             self.plan_net();
             let delay = self.between(Duration::ZERO, Duration::from_millis(2));
-            self.schedule_act(delay, member, Act::Piece { link });
+            self.schedule_act(delay, member, Action::Piece { link });
             return Ok(());
         }
-        let Some(Source { sender, behind }) = gone else { return Ok(()) };
+        let Some(StateTransfer { sender, behind }) = gone else { return Ok(()) };
         if !sender.is_complete() {
             self.net.finish(self.now, member, link, &mut self.rng);
             self.plan_net();
             let reason = "the tree has been replaced while it was sent".to_owned();
             self.handle(member, Input::LinkDown { link, reason })?;
-            self.go_on(member);
+            self.schedule_next(member);
             return Ok(());
         }
-        behind.into_iter().try_for_each(|output| self.among_members(member, output))
+        behind.into_iter().try_for_each(|output| self.perform_peer_output(member, output))
     }
 
     /// Performs the next disk read that the member requested. The state is reloaded only once all
@@ -191,7 +191,7 @@ impl World {
         let input = match read {
             Read::State { .. } if dirty => {
                 host.reads.push_front(read);
-                self.schedule_act(Duration::from_millis(1), member, Act::Read);
+                self.schedule_act(Duration::from_millis(1), member, Action::Read);
                 return Ok(());
             }
             Read::State { at } => {
@@ -212,12 +212,12 @@ impl World {
             }
         };
         self.handle(member, input)?;
-        self.go_on(member);
+        self.schedule_next(member);
         Ok(())
     }
 
     /// Counts an event of the member, and adds it to the trace.
-    pub(crate) fn happened(&mut self, member: usize, event: &Happened) -> Step {
+    pub(crate) fn record_event(&mut self, member: usize, event: &Happened) -> Step {
         self.run
             .trace
             .record(self.now, || sim_kit::Event::Protocol { member, event: event.clone() });

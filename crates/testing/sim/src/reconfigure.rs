@@ -52,7 +52,7 @@ impl World {
         let asks = |client: &Client| {
             client.operates && !(client.script.is_empty() && client.outstanding.is_empty())
         };
-        let patience = self.options.manners().patience * 2;
+        let patience = self.options.net_config().patience * 2;
         self.clients.iter().any(asks)
             || !self.listed().into_iter().all(|member| self.has_listed_voters(member))
             || (self.changed_at != Time::ZERO && self.now.since(self.changed_at) < patience)

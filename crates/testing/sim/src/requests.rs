@@ -10,7 +10,7 @@ use checker::Violation;
 impl World {
     /// Records the transactions that the member has computed from requests and applied. The
     /// requests were already durable on this member.
-    pub(crate) fn worked_out(&mut self, member: usize, transactions: &[(Zxid, Item)]) -> Step {
+    pub(crate) fn executed(&mut self, member: usize, transactions: &[(Zxid, Item)]) -> Step {
         for (at, record) in transactions {
             if wire_op(record) == wire::OpCode::CloseSession.number() {
                 self.ended.insert(session_of(record));
@@ -22,9 +22,9 @@ impl World {
         Ok(())
     }
 
-    /// As [`World::account_for`], for a journal of requests. The transactions after the snapshot
+    /// As [`World::check_recovered_log`], for a journal of requests. The transactions after the snapshot
     /// are computed again and must be the same.
-    pub(crate) fn account_for_requests(&mut self, member: usize, log: &Log) -> Step {
+    pub(crate) fn check_recovered_requests(&mut self, member: usize, log: &Log) -> Step {
         let logged = log.slots.last().map_or(log.applied, |slot| slot.at.max(log.applied));
         let (has, state) = (self.entry_of_state(logged), self.entry_of_state(log.applied));
         let site = &mut self.sites[member];

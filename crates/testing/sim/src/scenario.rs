@@ -13,7 +13,7 @@ use storage::simulated::Operation;
 
 /// The fault, and the position at which it happens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Blow {
+pub enum ScriptedFault {
     /// The member crashes after this many boundaries between its steps.
     Crash(u64),
     /// The power fails during a mutating disk operation, after this many have succeeded.
@@ -28,7 +28,7 @@ pub enum Blow {
 
 /// Runs the script, then continues with random writes and watches until the faults end.
 #[must_use]
-pub fn play(options: Options, script: Vec<Op>, blow: Blow) -> Report {
+pub fn play(options: Options, script: Vec<Op>, blow: ScriptedFault) -> Report {
     let mut world = World::new(Run::new(SEED), options);
     let mut workload = Workload::draw(&mut Rng::new(3), false, 600);
     (workload.writes, workload.watches) = (70, true);
@@ -40,11 +40,13 @@ pub fn play(options: Options, script: Vec<Op>, blow: Blow) -> Report {
     world.schedule(duration, Event::Heal);
     let site = &mut world.sites[0];
     match blow {
-        Blow::Crash(position) => site.boundary = Some(position),
-        Blow::PowerLoss(position) => site.disk.set_fuse(Some(position)),
-        Blow::PowerLossIn(operation, position) => site.disk.set_fuse_at(operation, position),
-        Blow::Error(operation, position) => site.disk.plan_error(operation, position),
-        Blow::Full(size) => site.disk.inner().set_capacity(Some(size)),
+        ScriptedFault::Crash(position) => site.boundary = Some(position),
+        ScriptedFault::PowerLoss(position) => site.disk.set_fuse(Some(position)),
+        ScriptedFault::PowerLossIn(operation, position) => {
+            site.disk.set_fuse_at(operation, position)
+        }
+        ScriptedFault::Error(operation, position) => site.disk.plan_error(operation, position),
+        ScriptedFault::Full(size) => site.disk.inner().set_capacity(Some(size)),
     }
     world.run()
 }

@@ -8,10 +8,10 @@ mod host;
 
 pub(crate) use host::Host;
 
-use crate::events::{Act, Event, Step, World};
+use crate::events::{Action, Event, Step, World};
 use crate::observe;
 use crate::requests::{PERIOD, session_of};
-use crate::silence::Contact;
+use crate::session_expiry::Contact;
 use crate::site::Done;
 use crate::snapshots::Snapshot;
 use base::{Machine, Time, Zxid};
@@ -43,7 +43,7 @@ impl World {
         let Some(host) = &mut site.host else { return };
         if host.cycle_at.is_none_or(|earlier| at < earlier) {
             host.cycle_at = Some(at);
-            self.schedule_at(at, Event::Member { member, start, act: Act::Cycle });
+            self.schedule_at(at, Event::Member { member, start, act: Action::Cycle });
         }
     }
 
@@ -67,7 +67,7 @@ impl World {
         if defers {
             host.member.defer_applying();
         }
-        self.hear_news(member)?;
+        self.deliver_link_events(member)?;
         let Some(host) = &mut self.sites[member].host else { return Ok(()) };
         let submissions = std::mem::take(&mut host.inbox);
         let wall = self.wall(member);
@@ -91,12 +91,12 @@ impl World {
         if defers {
             self.drive(member, |host, now, out| host.member.apply_deferred(now, wall, out))?;
         }
-        self.go_on(member);
+        self.schedule_next(member);
         Ok(())
     }
 
     /// Schedules the events that follow from a step of the member.
-    pub(crate) fn go_on(&mut self, member: usize) {
+    pub(crate) fn schedule_next(&mut self, member: usize) {
         self.sync_if_dirty(member);
         self.wake_for_inbox(member);
         self.wake_for_deadline(member);
@@ -117,7 +117,7 @@ impl World {
             let site = &mut self.sites[member];
             site.stalled_at = site.stalled_at.max(self.now + delay);
         }
-        self.schedule_act(delay, member, Act::Commit);
+        self.schedule_act(delay, member, Action::Commit);
     }
 
     /// Completes the journal's fsync and notifies the member of what is durable.
@@ -180,13 +180,13 @@ impl World {
         let now = self.local(member);
         let Some(host) = &mut self.sites[member].host else { return Ok(()) };
         step(host, now, &mut out);
-        let worked_out = host.member.take_transactions();
+        let executed = host.member.take_transactions();
         self.sites[member].installs(&out);
-        self.worked_out(member, &worked_out)?;
+        self.executed(member, &executed)?;
         self.check_gate(member)?;
         // Everything that a member has applied now counts as decided, even if no client ever sees
         // it.
-        self.look_at(member)?;
+        self.check_applied(member)?;
         self.note_changes(member);
         self.take_notices(member);
         if self.boundary(member)? {
@@ -213,7 +213,7 @@ impl World {
     }
 
     /// Checks what a serving member has applied against the decided order.
-    fn look_at(&mut self, member: usize) -> Step {
+    fn check_applied(&mut self, member: usize) -> Step {
         let site = &mut self.sites[member];
         let (serves, leads, tip) = (site.serves(), site.leads(), site.tip);
         let Some(host) = &mut site.host else { return Ok(()) };
@@ -334,7 +334,7 @@ impl World {
                 Ok(None) => {
                     site.has_done(&self.ledger, done);
                     if let Done::Installed(_) = done {
-                        let behind = site.votes_behind_state();
+                        let behind = site.votes_after_state();
                         self.logged(member, behind)?;
                         let site = &mut self.sites[member];
                         site.durable = site.tip;
@@ -441,9 +441,9 @@ impl World {
                 if let Happened::SessionExpired { session, .. } = event {
                     self.check_decided_expiry(member, session.0)?;
                 }
-                self.happened(member, &event)
+                self.record_event(member, &event)
             }
-            output => self.among_members(member, output),
+            output => self.perform_peer_output(member, output),
         }
     }
 }

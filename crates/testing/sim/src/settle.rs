@@ -20,7 +20,7 @@ impl World {
         self.net.unblock_all();
         for member in 0..self.sites.len() {
             if self.core.contains(&member) {
-                self.mend_site(member);
+                self.heal_site(member);
             } else {
                 self.freeze(member);
             }
@@ -37,7 +37,7 @@ impl World {
                 client.script.clear();
             }
         }
-        self.leave_some_behind();
+        self.abandon_some_sessions();
         let calm = self.options.duration / 4 + Duration::from_secs(1);
         self.schedule(calm, Event::Settle);
         Ok(())
@@ -74,7 +74,7 @@ impl World {
 
     /// Makes some clients disappear without closing their sessions, which the ensemble must then
     /// expire.
-    fn leave_some_behind(&mut self) {
+    fn abandon_some_sessions(&mut self) {
         if self.options.ensemble.is_none() || self.options.has_journal() {
             return;
         }
@@ -90,7 +90,7 @@ impl World {
         }
     }
 
-    fn mend_site(&mut self, member: usize) {
+    fn heal_site(&mut self, member: usize) {
         let among_others = self.options.ensemble.is_some();
         let rate = if among_others { self.calm_rate() } else { UNIT };
         let site = &mut self.sites[member];
@@ -127,7 +127,7 @@ impl World {
             self.settle_by = self.now + self.options.settles_within();
         }
         self.check_synced_followers()?;
-        let left_behind = self.left_behind()?;
+        let has_abandoned_sessions = self.has_abandoned_sessions()?;
         let quiet = self.links.values().all(|link| {
             link.in_flight == 0 || !link.client_up || !self.core.contains(&link.member)
         });
@@ -144,7 +144,7 @@ impl World {
             self.apps_have_left()
         };
         if settled {
-            if !left_behind {
+            if !has_abandoned_sessions {
                 return self.end();
             }
             // Wait for abandoned sessions to expire, which takes as long as their timeouts.

@@ -6,20 +6,20 @@ use checker::Op;
 
 /// The highest zxid that any client has seen.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Shown {
+pub(crate) struct SeenZxids {
     last: i64,
     /// Whether the server is standalone, so that every read must reflect everything that any client
     /// has seen.
     alone: bool,
 }
 
-impl Shown {
-    pub(crate) fn new(alone: bool) -> Shown {
-        Shown { last: 0, alone }
+impl SeenZxids {
+    pub(crate) fn new(alone: bool) -> SeenZxids {
+        SeenZxids { last: 0, alone }
     }
 
     /// Records that a client has seen this zxid.
-    pub(crate) fn hear(&mut self, ledger: &Ledger, zxid: i64) {
+    pub(crate) fn record_seen(&mut self, ledger: &Ledger, zxid: i64) {
         self.last = self.last.max(ledger.shown_by(zxid));
     }
 

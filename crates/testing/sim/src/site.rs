@@ -190,7 +190,7 @@ impl Site {
     }
 
     /// With Paxos, the transactions that result from the votes after an installed state.
-    pub(crate) fn votes_behind_state(&mut self) -> Vec<Counted> {
+    pub(crate) fn votes_after_state(&mut self) -> Vec<Counted> {
         let Some(slots) = &mut self.slots else { return Vec::new() };
         let (Some(votes), Some(base)) = (&mut slots.votes, &slots.announced) else {
             return Vec::new();
@@ -243,7 +243,7 @@ impl Site {
     }
 
     /// Checks that the log may end with the entry `last` after a crash.
-    pub(crate) fn may_find(&self, ledger: &Ledger, last: i64) -> Result<(), String> {
+    pub(crate) fn check_log_end(&self, ledger: &Ledger, last: i64) -> Result<(), String> {
         let last = if self.slots.is_some() { last } else { ledger.entry_at(last) };
         // With Paxos, votes after the state are kept.
         let has_votes = self.slots.as_ref().is_some_and(|slots| slots.votes.is_some());

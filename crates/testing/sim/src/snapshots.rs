@@ -1,7 +1,7 @@
 //! Takes snapshots of a running member in steps, between which it keeps serving, and then purges
 //! old snapshots.
 
-use crate::events::{Act, Step, World};
+use crate::events::{Action, Step, World};
 use crate::power::PoweredDisk;
 use base::Zxid;
 use node::{Input, SnapshotTask};
@@ -19,7 +19,7 @@ impl World {
     pub(crate) fn snapshot_soon(&mut self, member: usize) {
         let mean = if self.rng.one_in(3) { 200 } else { 10 };
         let delay = self.around(Duration::from_millis(mean));
-        self.schedule_act(delay, member, Act::SnapshotStep);
+        self.schedule_act(delay, member, Action::SnapshotStep);
     }
 
     pub(crate) fn snapshot_step(&mut self, member: usize) -> Step {
@@ -65,12 +65,12 @@ impl World {
             self.crash(member, true);
             return Ok(());
         }
-        self.snapshot_went(member, zxid, step)?;
-        self.go_on(member);
+        self.handle_snapshot_step(member, zxid, step)?;
+        self.schedule_next(member);
         Ok(())
     }
 
-    pub(crate) fn snapshot_went(
+    pub(crate) fn handle_snapshot_step(
         &mut self,
         member: usize,
         zxid: Zxid,

@@ -4,7 +4,6 @@
 // Test helpers may panic, as tests do.
 #![allow(clippy::unwrap_used, missing_docs, unreachable_pub)]
 
-mod alone;
 mod epochs;
 #[expect(dead_code, reason = "its own simulator needs more of it than a member does")]
 #[path = "../../protocol-sim/tests/engines/fixed.rs"]
@@ -15,3 +14,4 @@ mod operations;
 mod recipes;
 mod rounds;
 mod scenarios;
+mod standalone;

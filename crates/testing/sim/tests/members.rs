@@ -16,7 +16,7 @@ fn seeds(from: u64, seeds: u64) -> Reached {
 }
 
 #[test]
-fn ensembles_over_raft_converge_and_reach_what_matters() {
+fn raft_ensembles_converge_and_cover_rare_cases() {
     let campaign = Campaign { from: 0, seeds: 60, threads: 2, twice: 20, failures_max: 1 };
     let (reached, failed) = campaign.run(|seed| run(seed, members_over(EngineKind::Raft, seed)));
     assert!(failed.is_empty(), "{}", failed[0]);
@@ -38,7 +38,7 @@ fn ensembles_over_raft_converge_and_reach_what_matters() {
 
 /// Members serve clients on an engine that is unknown to the product.
 #[test]
-fn a_third_engine_carries_the_whole_service() {
+fn service_runs_on_a_custom_engine() {
     let campaign = Campaign { from: 0, seeds: 60, threads: 2, twice: 10, failures_max: 1 };
     let (reached, failed) = campaign.run(|seed| {
         let mut options = members(seed);
@@ -77,7 +77,7 @@ fn without_a_primary(seed: u64) -> Options {
 /// Every member proposes the requests of its own clients, and all must compute the same
 /// transactions.
 #[test]
-fn members_without_a_primary_agree_on_what_requests_do() {
+fn members_without_a_primary_compute_the_same_transactions() {
     let campaign = Campaign { from: 0, seeds: 60, threads: 2, twice: 10, failures_max: 1 };
     let (reached, failed) = campaign.run(|seed| run(seed, without_a_primary(seed)));
     assert!(failed.is_empty(), "{}", failed[0]);
@@ -99,7 +99,7 @@ fn some_ensembles_converge() {
 }
 
 #[test]
-fn more_ensembles_converge_and_reach_what_matters() {
+fn more_ensembles_converge_and_cover_rare_cases() {
     let reached = seeds(0, 130);
     for fault in sim::faults::ENSEMBLE {
         let is_met = reached.faults.get(&fault).is_some_and(|times| *times >= 5);
@@ -146,7 +146,7 @@ fn calm(seed: u64) -> Report {
 }
 
 #[test]
-fn an_ensemble_without_faults_elects_once_and_loses_nobody() {
+fn ensemble_without_faults_elects_once_and_keeps_sessions() {
     for seed in 0..10 {
         let report = calm(seed);
         assert_eq!(report.violation, None, "{report}");
@@ -158,7 +158,7 @@ fn an_ensemble_without_faults_elects_once_and_loses_nobody() {
 }
 
 #[test]
-fn a_run_does_not_depend_on_whether_it_is_shown() {
+fn tracing_does_not_change_a_run() {
     for seed in [1, 8] {
         let [first, second] = [0, 100]
             .map(|lines| sim::simulate(Run::with(seed, None, Trace::last(lines)), members(seed)));
@@ -169,7 +169,7 @@ fn a_run_does_not_depend_on_whether_it_is_shown() {
 
 /// A planned fault stays the same if others are left out.
 #[test]
-fn planned_faults_can_be_taken_away_one_by_one() {
+fn planned_faults_can_be_omitted_individually() {
     let options: Options = members(5);
     let all = options.strikes().len();
     assert!(all > 3, "{options}");
@@ -198,7 +198,7 @@ fn a_caller_can_kill_the_leader_and_start_it_again() -> Result<(), Violation> {
 }
 
 #[test]
-fn ensembles_over_paxos_converge_and_reach_what_matters() {
+fn paxos_ensembles_converge_and_cover_rare_cases() {
     let campaign = Campaign { from: 0, seeds: 60, threads: 2, twice: 20, failures_max: 1 };
     let (reached, failed) = campaign.run(|seed| run(seed, members_over(EngineKind::Paxos, seed)));
     assert!(failed.is_empty(), "{}", failed[0]);
@@ -217,7 +217,7 @@ fn ensembles_over_paxos_converge_and_reach_what_matters() {
 }
 
 #[test]
-fn ensembles_over_totem_converge_and_reach_what_matters() {
+fn totem_ensembles_converge_and_cover_rare_cases() {
     let campaign = Campaign { from: 0, seeds: 60, threads: 2, twice: 20, failures_max: 1 };
     let (reached, failed) = campaign.run(|seed| run(seed, members_over(EngineKind::Totem, seed)));
     assert!(failed.is_empty(), "{}", failed[0]);

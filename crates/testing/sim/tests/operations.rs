@@ -41,7 +41,7 @@ fn with_only(
 }
 
 #[test]
-fn settings_change_without_changing_the_past() {
+fn changed_settings_do_not_alter_replayed_transactions() {
     let reached = with_only((EngineKind::Totem, 24), Fault::ChangeSetting, 3, |_| {});
     assert!(reached.settings_changed >= 50, "{reached}");
 }

@@ -21,7 +21,7 @@ fn assert_marks(reached: &Reached, marks: &[(&str, u64)]) {
 }
 
 #[test]
-fn locks_are_held_by_one_and_nobody_waits_for_ever() {
+fn locks_are_exclusive_and_no_client_starves() {
     let reached = seeds(0, 80, EngineKind::Zab, "locks");
     for fault in sim::faults::RECIPES {
         let is_met = reached.faults.get(&fault).is_some_and(|times| *times >= 20);
@@ -57,7 +57,7 @@ fn there_are_never_too_many_leases() {
 }
 
 #[test]
-fn copies_are_never_older_than_before_and_end_as_the_tree() {
+fn caches_never_regress_and_converge_to_the_tree() {
     let reached = seeds(0, 30, EngineKind::Zab, "caches");
     assert_marks(&reached, &[("copied", 200), ("followed", 5000), ("caught up", 50)]);
 }

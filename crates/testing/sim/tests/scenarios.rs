@@ -1,7 +1,7 @@
 //! Scenarios that repeat one run with a fault at every possible position.
 
 use checker::{Acl, Mode, Op};
-use sim::scenario::Blow;
+use sim::scenario::ScriptedFault;
 use sim::{Fault, Options, Report, options, run, scenario};
 use std::time::Duration;
 use storage::simulated::Operation;
@@ -64,7 +64,7 @@ fn script() -> Vec<Op> {
     script
 }
 
-fn play(options: Options, blow: Blow) -> Report {
+fn play(options: Options, blow: ScriptedFault) -> Report {
     scenario::play(options, script(), blow)
 }
 
@@ -88,7 +88,7 @@ fn every_position(most: u64, mut at: impl FnMut(u64) -> (Report, bool)) -> u64 {
 #[test]
 fn a_crash_at_every_boundary_of_a_scripted_run_loses_nothing() {
     let positions = every_position(400, |position| {
-        let report = play(calm(), Blow::Crash(position));
+        let report = play(calm(), ScriptedFault::Crash(position));
         let hit = report.counts.crashes_at_boundaries > 0;
         (report, hit)
     });
@@ -96,9 +96,9 @@ fn a_crash_at_every_boundary_of_a_scripted_run_loses_nothing() {
 }
 
 #[test]
-fn the_power_goes_off_in_every_operation_of_the_disk() {
+fn power_loss_in_any_disk_operation_loses_nothing() {
     let positions = every_position(400, |position| {
-        let report = play(calm(), Blow::PowerLoss(position));
+        let report = play(calm(), ScriptedFault::PowerLoss(position));
         let hit = report.counts.starts > 1;
         (report, hit)
     });
@@ -109,7 +109,7 @@ fn the_power_goes_off_in_every_operation_of_the_disk() {
 fn every_sync_can_fail_and_no_acknowledged_write_is_lost() {
     let mut failures = 0;
     for position in 0..40 {
-        let report = play(calm(), Blow::Error(Operation::Sync, position));
+        let report = play(calm(), ScriptedFault::Error(Operation::Sync, position));
         assert_converged(&report, &format!("sync {position}"));
         failures += report.counts.disk_failures + report.counts.snapshots_failed;
     }
@@ -117,10 +117,10 @@ fn every_sync_can_fail_and_no_acknowledged_write_is_lost() {
 }
 
 #[test]
-fn every_write_and_every_name_can_fail() {
+fn every_write_and_directory_operation_can_fail() {
     for operation in [Operation::Write, Operation::Name, Operation::SyncDir] {
         for position in 0..40 {
-            let report = play(calm(), Blow::Error(operation, position));
+            let report = play(calm(), ScriptedFault::Error(operation, position));
             assert_converged(&report, &format!("{operation:?} {position}"));
         }
     }
@@ -130,7 +130,7 @@ fn every_write_and_every_name_can_fail() {
 fn the_disk_can_be_full_at_every_size() {
     let mut failures = 0;
     for size in (0..60).map(|step| step * 1000) {
-        let report = play(calm(), Blow::Full(size));
+        let report = play(calm(), ScriptedFault::Full(size));
         assert_converged(&report, &format!("{size} bytes"));
         failures += report.counts.disk_failures + report.counts.snapshots_failed;
     }
@@ -158,7 +158,7 @@ fn a_flipped_bit_is_refused_or_does_no_harm_but_never_loses_a_write() {
 }
 
 #[test]
-fn a_snapshot_of_many_batches_goes_on_beside_writes() {
+fn large_snapshot_runs_concurrently_with_writes() {
     let mut steps = 0;
     for seed in 0..12 {
         let options = Options {
@@ -196,12 +196,12 @@ fn silent_sessions_expire_and_others_are_renewed() {
 }
 
 #[test]
-fn a_tail_that_the_power_loss_tears_is_cut() {
+fn torn_tail_after_power_loss_is_truncated() {
     let (mut torn, mut losses) = (0, 0);
     for position in 0..80 {
         let preallocation = [0, 4096][position as usize % 2];
         let options = Options { preallocation, window: 16, ..calm() };
-        let report = play(options, Blow::PowerLossIn(Operation::Sync, position));
+        let report = play(options, ScriptedFault::PowerLossIn(Operation::Sync, position));
         assert_converged(&report, &format!("sync {position}"));
         torn += report.counts.torn_tails;
         losses += report.counts.power_losses;

@@ -12,9 +12,9 @@
 
 mod admin;
 mod apply;
-mod backup;
 mod built;
 mod counters;
+mod create;
 mod directory;
 mod disk;
 mod install;
@@ -26,7 +26,7 @@ mod restore;
 mod snapshot;
 mod subtree;
 
-pub use backup::Backup;
+pub use create::Backup;
 pub use restore::Restore;
 
 use crate::connect::Access;
@@ -36,7 +36,7 @@ use std::process::ExitCode;
 /// Runs `backup`; results go to stdout, errors and notices to stderr.
 #[must_use]
 pub fn back_up(arguments: &Backup) -> ExitCode {
-    report(backup::run(arguments))
+    report(create::run(arguments))
 }
 
 /// Runs `restore`; results go to stdout, errors and notices to stderr.

@@ -114,7 +114,7 @@ fn run(command: Command) -> ExitCode {
         Command::Inspect(arguments) => commands::inspect::run(&arguments),
         Command::Bench(arguments) => bench::run(&arguments),
         #[cfg(feature = "simulator")]
-        Command::Sim(arguments) => arguments.run(sim::What::Members),
+        Command::Sim(arguments) => arguments.run(sim::SimulationKind::Members),
         #[cfg(not(feature = "simulator"))]
         Command::Sim(_) => omitted::refuse("sim", "simulator"),
         Command::TestServer(arguments) => test_server::run(&arguments),

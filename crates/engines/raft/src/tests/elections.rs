@@ -431,6 +431,6 @@ fn a_follower_reports_a_silent_leader() {
     cluster.pause(1);
     cluster.run(ms(3_000));
     let told = cluster.take_events(3);
-    let is_lost = |line: &String| line.starts_with("following no more leader=1");
+    let is_lost = |line: &String| line.starts_with("stopped following leader=1");
     assert_eq!(told.iter().filter(|line| is_lost(line)).count(), 1, "{told:?}");
 }

@@ -55,7 +55,7 @@ fn a_leader_reports_how_and_when_a_follower_catches_up() {
     cluster.restart(3);
     cluster.run(ms(500));
     let [lost, synced, joined] = &told(&mut cluster)[..] else { panic!("three things happen") };
-    assert!(lost.starts_with("a learner is lost peer=3"), "{lost}");
+    assert!(lost.starts_with("lost a learner peer=3"), "{lost}");
     assert_eq!(synced, "synchronizing a learner peer=3 method=DIFF from=0xa upto=0xa");
     assert_eq!(joined, "a learner has joined peer=3");
 }

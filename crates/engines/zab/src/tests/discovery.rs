@@ -268,7 +268,7 @@ fn followed_by_nobody(wait: Option<u64>) -> (Cluster, [broadcast::LinkId; 2]) {
 
 #[test]
 fn leader_steps_down_when_a_disloyal_voter_looks_again() {
-    let stepped_down = |cluster: &Cluster| cluster.count(3, "leading no more");
+    let stepped_down = |cluster: &Cluster| cluster.count(3, "stopped leading");
     let (mut cluster, [one, two]) = followed_by_nobody(Some(300));
     cluster.vote(1, one, Looking, (1, 0, 0, 2));
     assert_eq!(stepped_down(&cluster), 0, "not before its time");

@@ -288,7 +288,7 @@ fn a_leader_that_completes_its_own_removal_hands_over() {
     [1, 2].into_iter().for_each(|id| cluster.restart(id));
     cluster.until("one of the others leads", |cluster| matches!(cluster.leader(), Some(1 | 2)));
     assert_eq!(cluster.count(3, "leading: a quorum"), 1, "it was the best one");
-    let reason = "leading no more epoch=0x2 reason=\"the completed reconfiguration makes";
+    let reason = "stopped leading epoch=0x2 reason=\"the completed reconfiguration makes";
     assert_eq!(cluster.count(3, reason), 1, "it does not wait until nobody follows");
     let leader = cluster.elect();
     assert!(leader != 3 && cluster.follows(4, Some(leader)), "who observes finds it");

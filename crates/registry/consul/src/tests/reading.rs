@@ -419,10 +419,10 @@ fn wrong_requests() {
         400 ?stale and ?consistent are mutually exclusive
 
         GET /v1/nothing
-        404 there is no /v1/nothing
+        404 no such endpoint: /v1/nothing
 
         GET /v1/catalog/nodes/more
-        404 there is no /v1/catalog/nodes/more
+        404 no such endpoint: /v1/catalog/nodes/more
 
         POST /v1/catalog/nodes
         405 method POST not allowed

@@ -129,10 +129,10 @@ async fn redirections_lead_to_the_same_server_only() {
     let finding = check(get(format!("http://{address}/here"))).await;
     assert_eq!(finding.status, Status::Passing);
     assert!(finding.output.ends_with("/there: 200 OK Output: /there"), "{}", finding.output);
-    for path in ["away", "round"] {
+    for (path, cause) in [("away", "redirect to"), ("round", "too many redirects")] {
         let finding = check(get(format!("http://{address}/{path}"))).await;
         assert_eq!(finding.status, Status::Critical);
-        assert!(finding.output.contains("redirect to"), "{}", finding.output);
+        assert!(finding.output.contains(cause), "{}", finding.output);
     }
     assert_eq!(visits.load(Ordering::Relaxed), 0, "nobody has asked for the other server");
     let mut kind = get(format!("http://{address}/here"));
@@ -215,7 +215,7 @@ async fn failed_request_reports_the_cause() {
     assert!(finding.output.starts_with(&start), "{}", finding.output);
     let finding = check(get("shop/health")).await;
     assert_eq!(finding.status, Status::Critical);
-    assert!(finding.output.starts_with("HTTP: the URL "), "{}", finding.output);
+    assert!(finding.output.starts_with("HTTP: invalid URL: "), "{}", finding.output);
 }
 
 #[tokio::test]

@@ -24,7 +24,9 @@ use tree::Tree;
 use wire::quorum::{Membership, PeerState, Server, Status};
 
 /// An engine with an elected leader, with the queries that the service needs beyond the contract.
-pub(super) trait Led: Machine<Input = Input, Output = Output> + fmt::Debug + Send {
+pub(super) trait JournalEngine:
+    Machine<Input = Input, Output = Output> + fmt::Debug + Send
+{
     /// Whether the engine orders transactions or requests.
     const ORDER: Order = Order::Transactions;
 
@@ -40,7 +42,7 @@ pub(super) trait Led: Machine<Input = Input, Output = Output> + fmt::Debug + Sen
     }
 
     /// Whether exactly these members are in effect. Only for engines that implement
-    /// [`Led::reconfigure`].
+    /// [`JournalEngine::reconfigure`].
     fn has_members(&self, named: &Configuration) -> bool {
         let _ = named;
         true
@@ -62,7 +64,7 @@ pub(super) trait Led: Machine<Input = Input, Output = Output> + fmt::Debug + Sen
     }
 
     /// The member's current status. It copies the configuration.
-    fn standing(&self) -> Standing;
+    fn standing(&self) -> EngineStatus;
 
     /// The leader, if the member knows one. This may be the member itself.
     fn leader(&self) -> Option<NodeId>;
@@ -96,7 +98,7 @@ pub(super) trait Led: Machine<Input = Input, Output = Output> + fmt::Debug + Sen
 
 /// The engine-independent status of a member.
 #[derive(Clone, Debug)]
-pub(super) struct Standing {
+pub(super) struct EngineStatus {
     pub(super) activity: Activity,
     /// Whether its service may serve clients.
     pub(super) serving: bool,
@@ -133,7 +135,7 @@ pub(super) struct Elected<E> {
     has_followed: bool,
 }
 
-impl<E: Led> Elected<E> {
+impl<E: JournalEngine> Elected<E> {
     /// Starts an engine for the member `me`. `recover` builds it from the log and from addresses
     /// that override those in the log.
     pub(super) fn start<X>(
@@ -230,7 +232,7 @@ impl<E: Led> Elected<E> {
     }
 }
 
-impl<E: Led> MemberEngine for Elected<E> {
+impl<E: JournalEngine> MemberEngine for Elected<E> {
     fn order(&self) -> Order {
         E::ORDER
     }
@@ -370,7 +372,7 @@ impl<E: Led> MemberEngine for Elected<E> {
     }
 }
 
-impl<E: Led> Machine for Elected<E> {
+impl<E: JournalEngine> Machine for Elected<E> {
     type Input = Input;
     type Output = Output;
 

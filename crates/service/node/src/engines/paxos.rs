@@ -1,6 +1,8 @@
 //! The adapter for Paxos.
 
-use super::elected::{Activity, Elected, Led, Standing, addresses, configuration, named};
+use super::elected::{
+    Activity, Elected, EngineStatus, JournalEngine, addresses, configuration, named,
+};
 use super::{Beginning, MemberEngine, StartEngine, StoppedLog};
 use crate::recovery::RecoverError;
 use base::{NodeId, Rng, Time, Zxid};
@@ -47,8 +49,8 @@ impl StartEngine for PaxosConfig {
     }
 }
 
-impl Led for Paxos {
-    fn standing(&self) -> Standing {
+impl JournalEngine for Paxos {
+    fn standing(&self) -> EngineStatus {
         let status = self.status();
         let activity = match status.role {
             Role::Leader => Activity::Leads,
@@ -57,7 +59,7 @@ impl Led for Paxos {
             Role::Silent => Activity::Silent,
         };
         let followers = status.followers.into_iter();
-        Standing {
+        EngineStatus {
             activity,
             serving: status.serving,
             configuration: status.configuration,

@@ -1,6 +1,8 @@
 //! The adapter for Raft.
 
-use super::elected::{Activity, Elected, Led, Standing, addresses, configuration, named};
+use super::elected::{
+    Activity, Elected, EngineStatus, JournalEngine, addresses, configuration, named,
+};
 use super::{Beginning, MemberEngine, StartEngine, StoppedLog, last_entry};
 use crate::recovery::RecoverError;
 use base::{NodeId, Rng, Time, Zxid};
@@ -48,8 +50,8 @@ impl StartEngine for RaftConfig {
     }
 }
 
-impl Led for Raft {
-    fn standing(&self) -> Standing {
+impl JournalEngine for Raft {
+    fn standing(&self) -> EngineStatus {
         let status = self.status();
         let activity = match status.role {
             Role::Leader => Activity::Leads,
@@ -58,7 +60,7 @@ impl Led for Raft {
             Role::Silent => Activity::Silent,
         };
         let followers = status.followers.into_iter();
-        Standing {
+        EngineStatus {
             activity,
             serving: status.serving,
             configuration: status.configuration,

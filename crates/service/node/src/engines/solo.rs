@@ -7,9 +7,9 @@ use tree::Tree;
 
 /// The configuration of [`Solo`], which needs none.
 #[derive(Debug)]
-pub(crate) struct Alone;
+pub(crate) struct SoloConfig;
 
-impl StartEngine for Alone {
+impl StartEngine for SoloConfig {
     fn start(&self, beginning: Beginning<'_>) -> Result<Box<dyn MemberEngine>, RecoverError> {
         let Beginning { tree, out, .. } = beginning;
         Ok(Box::new(Solo::recover(tree.last_zxid(), out)))

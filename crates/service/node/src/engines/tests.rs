@@ -14,7 +14,7 @@ use wire::quorum::Membership;
 type Quiet = OneThread<NoClients>;
 
 /// The position of a reconfiguration, and the new voters.
-type Told = (Zxid, Vec<i64>);
+type Reconfiguration = (Zxid, Vec<i64>);
 
 /// A single-member engine that starts a new view on each timer expiry, and orders a proposal only
 /// then.
@@ -23,7 +23,7 @@ struct Ring {
     last: Zxid,
     waiting: Vec<Proposal>,
     members: Membership,
-    told: Arc<Mutex<Vec<Told>>>,
+    told: Arc<Mutex<Vec<Reconfiguration>>>,
 }
 
 impl StartEngine for Ring {
@@ -83,7 +83,7 @@ impl MemberEngine for Ring {
 }
 
 /// A member with an empty tree, and the reconfigurations reported to its engine.
-fn member(out: &mut Vec<Output>) -> (Member<Quiet>, Quiet, Arc<Mutex<Vec<Told>>>) {
+fn member(out: &mut Vec<Output>) -> (Member<Quiet>, Quiet, Arc<Mutex<Vec<Reconfiguration>>>) {
     let mut keeper = keeper::Config::standalone();
     (keeper.reconfig_enabled, keeper.auth.skip_acl) = (true, true);
     let (keeper, told) = (Arc::new(keeper), Arc::default());
@@ -131,7 +131,7 @@ fn pass(member: &mut Member<Quiet>, lsn: u64, out: &mut Vec<Output>) {
 }
 
 #[test]
-fn requests_are_applied_when_they_are_durable_and_void_ones_are_proposed_again() {
+fn requests_are_applied_once_durable_and_dropped_ones_are_proposed_again() {
     let (wall, mut out) = (WallTime(0), Vec::new());
     let (mut member, shared, _) = member(&mut out);
     assert!(member.keeper().is_serving() && !member.keeper().is_primary());

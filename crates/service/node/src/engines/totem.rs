@@ -1,6 +1,6 @@
 //! The adapter for Totem, in which every member orders its own clients' requests.
 
-use super::elected::{Activity, Elected, Led, Standing, addresses, configuration};
+use super::elected::{Activity, Elected, EngineStatus, JournalEngine, addresses, configuration};
 use super::{Beginning, MemberEngine, StartEngine, StoppedLog, last_entry};
 use crate::recovery::RecoverError;
 use base::{NodeId, Rng, Time, Zxid};
@@ -47,7 +47,7 @@ impl StartEngine for TotemConfig {
     }
 }
 
-impl Led for Replica {
+impl JournalEngine for Replica {
     const ORDER: Order = Order::Requests;
 
     fn reconfigure(&mut self, target: Configuration) {
@@ -74,7 +74,7 @@ impl Led for Replica {
         Some(self)
     }
 
-    fn standing(&self) -> Standing {
+    fn standing(&self) -> EngineStatus {
         let status = self.status();
         let me = self.first_voter().filter(|node| *node == status.me);
         let activity = match status.role {
@@ -84,7 +84,7 @@ impl Led for Replica {
             Role::Silent => Activity::Silent,
         };
         let others = status.members.into_iter().filter(|node| *node != status.me && me.is_some());
-        Standing {
+        EngineStatus {
             activity,
             serving: status.role == Role::Primary,
             configuration: status.configuration,

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 /// One member of the ensemble.
 #[derive(Debug)]
-pub(crate) struct Keeper {
+pub(crate) struct EnsembleMember {
     id: NodeId,
     synod: Synod,
     disk: RecordDisk<Record, (NodeId, Message)>,
@@ -22,19 +22,25 @@ pub(crate) struct Keeper {
 
 /// An effect that a member asks the simulator to perform.
 #[derive(Debug)]
-pub(crate) enum Wants {
+pub(crate) enum EnsembleEffect {
     Send(NodeId, Message),
     Sync(Lsn),
     Tell(NodeId, Outcome),
 }
 
 /// The members of the ensemble.
-pub(crate) const KEEPERS: [NodeId; 3] = [NodeId(101), NodeId(102), NodeId(103)];
+pub(crate) const ENSEMBLE_MEMBERS: [NodeId; 3] = [NodeId(101), NodeId(102), NodeId(103)];
 
-impl Keeper {
-    pub(crate) fn new(id: NodeId, rng: Rng) -> Keeper {
+impl EnsembleMember {
+    pub(crate) fn new(id: NodeId, rng: Rng) -> EnsembleMember {
         let disk = RecordDisk::new(Record::FIRST);
-        Keeper { id, synod: synod(id, Record::FIRST, rng), disk, askers: BTreeSet::new(), life: 0 }
+        EnsembleMember {
+            id,
+            synod: synod(id, Record::FIRST, rng),
+            disk,
+            askers: BTreeSet::new(),
+            life: 0,
+        }
     }
 
     /// Restarts the member after a crash.
@@ -55,36 +61,43 @@ impl Keeper {
     }
 
     /// Proposes `outcome` on behalf of `from`, which is notified of the outcome that is chosen.
-    pub(crate) fn propose(&mut self, now: Time, from: NodeId, outcome: Outcome) -> Vec<Wants> {
+    pub(crate) fn propose(
+        &mut self,
+        now: Time,
+        from: NodeId,
+        outcome: Outcome,
+    ) -> Vec<EnsembleEffect> {
         self.askers.insert(from);
         self.give(now, Input::Proposed(encode(outcome)))
     }
 
-    pub(crate) fn synced(&mut self, now: Time, lsn: Lsn) -> Vec<Wants> {
+    pub(crate) fn synced(&mut self, now: Time, lsn: Lsn) -> Vec<EnsembleEffect> {
         let free = self.disk.sync(lsn);
-        let mut wants: Vec<Wants> =
-            free.into_iter().map(|(to, message)| Wants::Send(to, message)).collect();
+        let mut wants: Vec<EnsembleEffect> =
+            free.into_iter().map(|(to, message)| EnsembleEffect::Send(to, message)).collect();
         wants.extend(self.give(now, Input::Durable(lsn)));
         wants
     }
 
-    pub(crate) fn give(&mut self, now: Time, input: Input) -> Vec<Wants> {
+    pub(crate) fn give(&mut self, now: Time, input: Input) -> Vec<EnsembleEffect> {
         let (mut out, mut wants) = (Vec::new(), Vec::new());
         self.synod.handle(now, input, &mut out);
         for output in out {
             match output {
                 Output::Persist { lsn, record } => {
                     self.disk.writes.append(lsn, record);
-                    wants.push(Wants::Sync(lsn));
+                    wants.push(EnsembleEffect::Sync(lsn));
                 }
                 Output::Send { to, message, after } => {
                     let free = self.disk.hold(after, (to, message));
-                    wants.extend(free.map(|(to, message)| Wants::Send(to, message)));
+                    wants.extend(free.map(|(to, message)| EnsembleEffect::Send(to, message)));
                 }
                 Output::Chosen(value) => {
                     let outcome = decode(&value);
                     let askers = std::mem::take(&mut self.askers);
-                    wants.extend(askers.into_iter().map(|asker| Wants::Tell(asker, outcome)));
+                    wants.extend(
+                        askers.into_iter().map(|asker| EnsembleEffect::Tell(asker, outcome)),
+                    );
                 }
             }
         }
@@ -93,7 +106,7 @@ impl Keeper {
 }
 
 fn synod(id: NodeId, record: Record, rng: Rng) -> Synod {
-    let mut config = Config::new(id, KEEPERS).expect("it is one of them");
+    let mut config = Config::new(id, ENSEMBLE_MEMBERS).expect("it is one of them");
     config.round_trip = Duration::from_millis(20);
     config.back_off_max = Duration::from_millis(200);
     Synod::recover(config, record, rng)

@@ -1,6 +1,6 @@
 //! A transaction as a [`Simulation`], which a caller steps and injects faults into.
 
-use crate::commit::scene::{COORDINATOR, Event, World, name, spoken};
+use crate::commit::world::{COORDINATOR, Event, World, describe_message, name};
 use atomic_commit::{Input, Stage};
 use base::Time;
 use sim_kit::{Command, InFlight, MemberState, Process, Simulation, Trace, Violation};
@@ -32,7 +32,7 @@ impl Simulation for World {
     fn in_flight(&self) -> Vec<InFlight> {
         let message = |(arrives, id, event): (Time, u64, &Event)| {
             let (from, to, summary) = match event {
-                Event::Arrives { from, to, message } => (from, to, spoken(*message)),
+                Event::Arrives { from, to, message } => (from, to, describe_message(*message)),
                 Event::Proposed { from, to, outcome } => (from, to, format!("propose {outcome:?}")),
                 Event::Told { from, to, outcome } => (from, to, format!("chosen {outcome:?}")),
                 Event::Synod { from, to, message } => (from, to, format!("{message:?}")),

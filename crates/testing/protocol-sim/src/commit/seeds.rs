@@ -1,7 +1,7 @@
 //! Seeded runs of one transaction: a phase in which anything may fail, then a phase without faults.
 
-use crate::commit::ensemble::KEEPERS;
-use crate::commit::scene::{COORDINATOR, World};
+use crate::commit::ensemble::ENSEMBLE_MEMBERS;
+use crate::commit::world::{COORDINATOR, World};
 use atomic_commit::{Input, Outcome, Protocol};
 use base::{NodeId, Rng};
 use sim_kit::Violation;
@@ -57,8 +57,11 @@ pub fn run_seed(protocol: Protocol, is_unfair: bool, mut run: Run) -> Report {
     }
     world.heal();
     world.net.loss = 0;
-    let all: Vec<NodeId> =
-        [COORDINATOR].into_iter().chain(world.participants().to_vec()).chain(KEEPERS).collect();
+    let all: Vec<NodeId> = [COORDINATOR]
+        .into_iter()
+        .chain(world.participants().to_vec())
+        .chain(ENSEMBLE_MEMBERS)
+        .collect();
     all.into_iter().for_each(|id| world.restart(id));
     world.run(RECOVERY);
     let mut breach = world.breach.take();
@@ -99,7 +102,7 @@ fn strike(world: &mut World, rng: &mut Rng, is_fair: bool, reached: &mut Reached
         }
         5 => world.heal(),
         _ => {
-            let keeper = *rng.pick(&KEEPERS);
+            let keeper = *rng.pick(&ENSEMBLE_MEMBERS);
             if rng.one_in(2) {
                 crash(world, keeper);
             } else {

@@ -68,7 +68,7 @@ pub(crate) fn draw<S: Subject>(
         );
     }
     let changes = options.setup.changes;
-    let may_strike = |fault| subject.bears(fault) && (changes || fault != Fault::Reconfigure);
+    let may_strike = |fault| subject.tolerates(fault) && (changes || fault != Fault::Reconfigure);
     options.strikes.retain(|strike| may_strike(strike.fault));
     (subject, options, rng)
 }

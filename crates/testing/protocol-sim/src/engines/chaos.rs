@@ -12,7 +12,7 @@ use std::time::Duration;
 
 /// A deferred step of a fault, usually the one that ends it.
 #[derive(Clone, Debug)]
-pub(crate) enum Mend {
+pub(crate) enum FaultStep {
     Command(Command),
     Disk(usize),
     Address(usize),
@@ -61,7 +61,7 @@ impl<S: Subject> World<S> {
             }
             Fault::SlowDisk => {
                 self.members[member].disk_factor = log_uniform(rng, 2, 500);
-                self.schedule(hold, Event::Mend(Mend::Disk(member)));
+                self.schedule(hold, Event::FaultStep(FaultStep::Disk(member)));
             }
             Fault::SyncError => self.members[member].host.disk.fails_next = true,
             Fault::Wipe => self.wipe(member, rng)?,
@@ -83,7 +83,10 @@ impl<S: Subject> World<S> {
         };
         let failover = self.unit * rng.between(2, 5) as u32;
         let seed = rng.next_u64();
-        self.schedule(failover, Event::Mend(Mend::WipeBeside { member, old_primary, seed }));
+        self.schedule(
+            failover,
+            Event::FaultStep(FaultStep::WipeBeside { member, old_primary, seed }),
+        );
         self.inject(Fault::Isolate, old_primary, failover, rng).map(drop)
     }
 
@@ -127,15 +130,15 @@ impl<S: Subject> World<S> {
         self.unwake(member);
     }
 
-    pub(crate) fn mend(&mut self, mend: Mend) -> Step {
+    pub(crate) fn continue_fault(&mut self, step: FaultStep) -> Step {
         if self.phase != Phase::Unsafe {
             return Ok(()); // all faults have ended already
         }
-        match mend {
-            Mend::Command(command) => return self.apply(command).map(drop),
-            Mend::Disk(member) => self.members[member].disk_factor = 1,
-            Mend::Address(member) => return self.return_address(member),
-            Mend::WipeBeside { member, old_primary, seed } => {
+        match step {
+            FaultStep::Command(command) => return self.apply(command).map(drop),
+            FaultStep::Disk(member) => self.members[member].disk_factor = 1,
+            FaultStep::Address(member) => return self.return_address(member),
+            FaultStep::WipeBeside { member, old_primary, seed } => {
                 return self.wipe_beside(member, old_primary, &mut Rng::new(seed));
             }
         }

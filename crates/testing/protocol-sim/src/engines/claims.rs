@@ -1,7 +1,7 @@
 //! Checks what a member claims, in its frames and in its engine's state, against its disk and the
 //! other members.
 
-use crate::engines::host::{Host, Scene};
+use crate::engines::host::{Host, StepContext};
 use crate::engines::judge::{Step, violated};
 use crate::engines::subject::{Claim, Subject};
 use base::{Machine, Zxid};
@@ -10,20 +10,20 @@ use bytes::Bytes;
 
 impl<E: Machine<Input = Input, Output = Output>> Host<E> {
     /// Checks an outgoing frame: everything that it claims about the disk must already be durable.
-    pub(crate) fn judge_claims<S: Subject<Engine = E>>(
+    pub(crate) fn check_claims<S: Subject<Engine = E>>(
         &mut self,
         id: LinkId,
         frame: &Bytes,
-        scene: &mut Scene<'_, S>,
+        scene: &mut StepContext<'_, S>,
     ) -> Step {
         let Some(channel) = self.links.get(&id).map(|link| link.channel) else { return Ok(()) };
         for claim in scene.subject.claims(channel, frame) {
             match claim {
-                Claim::Logged(at) => self.judge_logged(id, at)?,
-                Claim::Slots(index) => self.judge_slots(index)?,
-                Claim::Register(name, value) => self.judge_register(name, value)?,
-                Claim::Promised(period) => self.judge_promised(period, scene)?,
-                Claim::Installed(period) => self.judge_installed(id, period, scene)?,
+                Claim::Logged(at) => self.check_logged(id, at)?,
+                Claim::Slots(index) => self.check_slots(index)?,
+                Claim::Register(name, value) => self.check_register(name, value)?,
+                Claim::Promised(period) => self.check_promised(period, scene)?,
+                Claim::Installed(period) => self.check_installed(id, period, scene)?,
             }
         }
         Ok(())
@@ -31,7 +31,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
 
     /// Checks that an acknowledged entry is durable, and that the member acknowledged the entry's
     /// period first.
-    fn judge_logged(&mut self, id: LinkId, at: Zxid) -> Step {
+    fn check_logged(&mut self, id: LinkId, at: Zxid) -> Step {
         let (last, _) = self.disk.durable.tip();
         if last < at {
             let evidence = format!("node {} acknowledges {at}, durable is {last}", self.node.0);
@@ -44,7 +44,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         Ok(())
     }
 
-    fn judge_slots(&self, index: u64) -> Step {
+    fn check_slots(&self, index: u64) -> Step {
         let durable = self.disk.durable.last_slot();
         if durable >= index {
             return Ok(());
@@ -53,7 +53,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         violated("what is acknowledged is durable", evidence)
     }
 
-    fn judge_register(&self, name: &str, value: i64) -> Step {
+    fn check_register(&self, name: &str, value: i64) -> Step {
         let durable = self.disk.durable.registers.get(name).copied().unwrap_or(0);
         if value <= durable {
             return Ok(());
@@ -62,7 +62,11 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         violated("what is promised is durable", evidence)
     }
 
-    fn judge_promised<S: Subject<Engine = E>>(&self, period: i64, scene: &Scene<'_, S>) -> Step {
+    fn check_promised<S: Subject<Engine = E>>(
+        &self,
+        period: i64,
+        scene: &StepContext<'_, S>,
+    ) -> Step {
         let registers = &self.disk.durable.registers;
         match scene.subject.periods(registers) {
             Some((promised, _)) if promised < period => {
@@ -75,11 +79,11 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
 
     /// Checks a member's claim to have installed a period: its disk must hold the period and the
     /// period's initial history.
-    fn judge_installed<S: Subject<Engine = E>>(
+    fn check_installed<S: Subject<Engine = E>>(
         &mut self,
         id: LinkId,
         period: i64,
-        scene: &Scene<'_, S>,
+        scene: &StepContext<'_, S>,
     ) -> Step {
         if let Some(link) = self.links.get_mut(&id) {
             // The member sends the same message again when the broadcast phase begins.
@@ -106,7 +110,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
     }
 
     /// Checks the state that the engine exposes.
-    pub(crate) fn look<S: Subject<Engine = E>>(&mut self, scene: &mut Scene<'_, S>) -> Step {
+    pub(crate) fn look<S: Subject<Engine = E>>(&mut self, scene: &mut StepContext<'_, S>) -> Step {
         let Some(engine) = &self.engine else { return Ok(()) };
         if self.fuse == Some(0) {
             return Ok(()); // about to lose power; the engine is ahead of its disk

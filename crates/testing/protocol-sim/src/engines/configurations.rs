@@ -3,11 +3,11 @@
 
 use crate::engines::change::Members;
 use crate::engines::history::Chain;
-use crate::engines::judge::{Change, Judge, Step, violated};
+use crate::engines::judge::{Change, Checker, Step, violated};
 use crate::engines::quorums::Quorums;
 use base::NodeId;
 
-impl Judge {
+impl Checker {
     /// Whether a member's vote counts in the configurations in which it is a voter.
     pub(crate) fn has_vote(&self, index: usize) -> bool {
         !self.lost[index] && !self.waiting[index]
@@ -68,7 +68,7 @@ impl Judge {
 
     /// Checks that a decided membership change is also durable on a quorum of the previous
     /// configuration.
-    pub(super) fn judge_change(&self, chain: Chain) -> Step {
+    pub(super) fn check_change(&self, chain: Chain) -> Step {
         let Some(change) = self.changes.get(&chain) else { return Ok(()) };
         let depth = self.entries[&chain].depth;
         let holds =

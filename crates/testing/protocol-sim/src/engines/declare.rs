@@ -1,6 +1,6 @@
 //! Reports to the checker what a member has on its disk, and whether it may vote.
 
-use crate::engines::host::{Host, Scene};
+use crate::engines::host::{Host, StepContext};
 use crate::engines::judge::Step;
 use crate::engines::operator::{has_vote, starts};
 use crate::engines::subject::Subject;
@@ -9,7 +9,10 @@ use broadcast::{Input, Output};
 
 impl<E: Machine<Input = Input, Output = Output>> Host<E> {
     /// Reports the durable contents of the disk to the checker.
-    pub(crate) fn declare<S: Subject<Engine = E>>(&mut self, scene: &mut Scene<'_, S>) -> Step {
+    pub(crate) fn declare<S: Subject<Engine = E>>(
+        &mut self,
+        scene: &mut StepContext<'_, S>,
+    ) -> Step {
         if self.tampering.own_disk.is_some() {
             return Ok(()); // this disk belongs to another ensemble
         }
@@ -34,7 +37,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         scene.judge.holds(self.index, tip, rank, periods)
     }
 
-    fn declare_vote<S: Subject<Engine = E>>(&mut self, scene: &mut Scene<'_, S>) {
+    fn declare_vote<S: Subject<Engine = E>>(&mut self, scene: &mut StepContext<'_, S>) {
         let registers = &self.disk.durable.registers;
         let lost = registers.get("lost");
         self.disk.lost &= lost != Some(&0);

@@ -5,7 +5,7 @@ use crate::engines::host::{Effect, Link};
 use crate::engines::judge::Step;
 use crate::engines::subject::Subject;
 use broadcast::Input;
-use sim_kit::net::{self, News, What};
+use sim_kit::net::{self, LinkEvent, LinkNotice};
 use std::time::Duration;
 
 impl<S: Subject> World<S> {
@@ -61,13 +61,13 @@ impl<S: Subject> World<S> {
         }
     }
 
-    fn news(&mut self, News { member, link, what }: News) -> Step {
+    fn news(&mut self, LinkNotice { member, link, what }: LinkNotice) -> Step {
         match what {
-            What::Received(bytes) => {
+            LinkEvent::Received(bytes) => {
                 self.mix(&[6, member as u64, bytes.len() as u64]);
                 self.with(member, |host, now, scene| host.received(now, link, bytes, scene))
             }
-            What::Up { channel, accepted, peer } => {
+            LinkEvent::Up { channel, accepted, peer } => {
                 let host = &mut self.members[member].host;
                 host.links.entry(link).or_insert_with(|| Link::new(channel));
                 self.mix(&[5, member as u64, peer as u64]);
@@ -79,7 +79,7 @@ impl<S: Subject> World<S> {
                     host.handle(now, Input::LinkUp { link, channel }, scene)
                 })
             }
-            What::Down { reason, dialled } => {
+            LinkEvent::Down { reason, dialled } => {
                 if dialled {
                     self.mix(&[4, member as u64]);
                 }

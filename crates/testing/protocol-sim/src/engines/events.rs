@@ -1,10 +1,10 @@
 //! The simulated world: members, links and clocks, and a queue of events.
 
-use crate::engines::chaos::Mend;
+use crate::engines::chaos::FaultStep;
 use crate::engines::heal::Phase;
 use crate::engines::history::{Chain, State};
-use crate::engines::host::{Effect, Host, Scene};
-use crate::engines::judge::{Judge, Step, violated};
+use crate::engines::host::{Effect, Host, StepContext};
+use crate::engines::judge::{Checker, Step, violated};
 use crate::engines::options::Options;
 use crate::engines::report::{Counts, Report};
 use crate::engines::service::Notice;
@@ -14,7 +14,7 @@ use broadcast::{Input, LinkId};
 use sim_kit::chance;
 use sim_kit::clock::Clock;
 use sim_kit::hash::{hash_bytes, mix};
-use sim_kit::net::{self, Manners, Net};
+use sim_kit::net::{self, Net, NetConfig};
 use sim_kit::{Queue, Run};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -34,13 +34,13 @@ pub(crate) enum Event {
     Resume { member: usize },
     Work,
     Strike { index: usize },
-    Mend(Mend),
+    FaultStep(FaultStep),
     Heal,
     Poll,
 }
 
 /// A member and its current faults.
-pub(crate) struct Member<E> {
+pub(crate) struct SimMember<E> {
     pub(crate) host: Host<E>,
     pub(crate) clock: Clock,
     /// The time of the event scheduled for the engine's deadline.
@@ -71,9 +71,9 @@ pub(crate) struct World<S: Subject> {
     /// The engine's timeout, which is the unit of all durations in the run.
     pub(crate) unit: Duration,
     queue: Queue<Event>,
-    pub(crate) members: Vec<Member<S::Engine>>,
+    pub(crate) members: Vec<SimMember<S::Engine>>,
     pub(crate) net: Net,
-    pub(crate) judge: Judge,
+    pub(crate) judge: Checker,
     /// The end of each member's log, against which the checker verifies other members' claims.
     logs: Vec<Chain>,
     effects: Vec<Effect>,
@@ -95,7 +95,7 @@ impl<S: Subject> World<S> {
     pub(crate) fn new(subject: S, mut options: Options, rng: Rng, mut run: Run) -> World<S> {
         run.parameters = format!("{options}; {}", subject.describe());
         run.select(&mut options.strikes);
-        let nodes = options.setup.everybody();
+        let nodes = options.setup.all_nodes();
         let hosts = nodes.iter().enumerate().map(|(index, node)| {
             let mut host = Host::new(*node, index);
             host.service.window = options.window;
@@ -104,12 +104,12 @@ impl<S: Subject> World<S> {
             }
             host
         });
-        let members: Vec<Member<S::Engine>> = hosts.map(Member::new).collect();
+        let members: Vec<SimMember<S::Engine>> = hosts.map(SimMember::new).collect();
         let count = members.len();
         let unit = subject.patience();
         let Options { latency, cuts, .. } = options;
         let accept = subject.accept_size();
-        let manners = Manners { latency, patience: unit, cuts };
+        let manners = NetConfig { latency, patience: unit, cuts };
         World {
             unit,
             subject,
@@ -118,7 +118,7 @@ impl<S: Subject> World<S> {
             queue: Queue::default(),
             members,
             net: Net::new(count, manners),
-            judge: Judge::new(S::UNIQUE_PLACES, &options.setup, accept),
+            judge: Checker::new(S::UNIQUE_ZXIDS, &options.setup, accept),
             logs: vec![Chain::ROOT; count],
             effects: Vec::new(),
             notices: Vec::new(),
@@ -273,7 +273,7 @@ impl<S: Subject> World<S> {
             Event::Resume { member } => self.resume(member),
             Event::Work => self.work(),
             Event::Strike { index } => self.strike(index),
-            Event::Mend(mend) => self.mend(mend),
+            Event::FaultStep(step) => self.continue_fault(step),
             Event::Heal => self.heal(),
             Event::Poll => self.poll(),
         }
@@ -294,7 +294,7 @@ impl<S: Subject> World<S> {
             | Event::Resume { .. }
             | Event::Work
             | Event::Strike { .. }
-            | Event::Mend(_)
+            | Event::FaultStep(_)
             | Event::Heal
             | Event::Poll => None,
         }
@@ -309,11 +309,11 @@ impl<S: Subject> World<S> {
     pub(crate) fn with(
         &mut self,
         index: usize,
-        act: impl FnOnce(&mut Host<S::Engine>, Time, &mut Scene<'_, S>) -> Step,
+        act: impl FnOnce(&mut Host<S::Engine>, Time, &mut StepContext<'_, S>) -> Step,
     ) -> Step {
         let mut effects = std::mem::take(&mut self.effects);
         let member = &mut self.members[index];
-        let mut scene = Scene {
+        let mut scene = StepContext {
             subject: &self.subject,
             judge: &mut self.judge,
             effects: &mut effects,
@@ -340,13 +340,13 @@ impl<S: Subject> World<S> {
             self.perform(index, effect)?;
         }
         self.effects = effects;
-        self.hear(index);
+        self.handle_notices(index);
         self.begin_sync(index)?;
         self.rewake(index);
         Ok(())
     }
 
-    fn hear(&mut self, index: usize) {
+    fn handle_notices(&mut self, index: usize) {
         let node = self.members[index].host.node.0;
         for notice in std::mem::take(&mut self.notices) {
             match notice {
@@ -439,9 +439,9 @@ impl<S: Subject> World<S> {
     }
 }
 
-impl<E: Machine<Input = Input, Output = broadcast::Output>> Member<E> {
-    fn new(host: Host<E>) -> Member<E> {
-        Member {
+impl<E: Machine<Input = Input, Output = broadcast::Output>> SimMember<E> {
+    fn new(host: Host<E>) -> SimMember<E> {
+        SimMember {
             host,
             clock: Clock::default(),
             wake: None,

@@ -25,7 +25,7 @@ mod small;
 use crate::engines::judge::Violation;
 use crate::engines::subject::{Setup, Subject};
 use moves::Move;
-use small::Small;
+use small::ExploreState;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::hash::Hash;
@@ -151,7 +151,7 @@ where
     let setup = Setup::voters(bounds.members);
     let subject = build(&setup);
     let mut explored = Explored::default();
-    match Small::begin(&subject, &setup, bounds) {
+    match ExploreState::begin(&subject, &setup, bounds) {
         Ok(root) => search(&subject, root, bounds, &mut explored),
         Err(violation) => explored.violation = Some((violation, Vec::new())),
     }
@@ -160,17 +160,18 @@ where
 
 /// A state on the current search path, and its moves. The moves before `next` have been tried.
 struct Fork<S: Subject> {
-    state: Small<S>,
+    state: ExploreState<S>,
     moves: Vec<Move>,
     next: usize,
 }
 
-fn search<S: Subject>(subject: &S, root: Small<S>, bounds: &Bounds, explored: &mut Explored)
+fn search<S: Subject>(subject: &S, root: ExploreState<S>, bounds: &Bounds, explored: &mut Explored)
 where
     S::Engine: Clone + Hash,
 {
     let mut seen = BTreeSet::from([root.fingerprint()]);
-    let fork = |state: Small<S>| state.moves(subject).map(|moves| Fork { state, moves, next: 0 });
+    let fork =
+        |state: ExploreState<S>| state.moves(subject).map(|moves| Fork { state, moves, next: 0 });
     let first = root.clone();
     let mut way = vec![fork(root).expect("the initial state breaks no rule")];
     while let Some(last) = way.last_mut() {

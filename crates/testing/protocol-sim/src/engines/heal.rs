@@ -58,7 +58,7 @@ impl<S: Subject> World<S> {
         self.net.unblock_all();
         for member in 0..self.members.len() {
             if core.contains(&member) {
-                self.mend_member(member)?;
+                self.heal_member(member)?;
             } else {
                 self.freeze(member)?;
             }
@@ -95,7 +95,7 @@ impl<S: Subject> World<S> {
         core
     }
 
-    fn mend_member(&mut self, index: usize) -> Step {
+    fn heal_member(&mut self, index: usize) -> Step {
         let member = &mut self.members[index];
         (member.disk_factor, member.sync_trap, member.crash_loop) = (1, None, 0);
         (member.host.disk.fails_next, member.store_fails, member.host.fuse) = (false, false, None);
@@ -136,7 +136,7 @@ impl<S: Subject> World<S> {
             Phase::Unsafe | Phase::Done => Ok(()),
             Phase::Healing { progress, core, probes } => self.poll_healing(progress, core, probes),
             Phase::Quiet { until, roles, frames, core } => {
-                self.judge_quiet(until, roles, frames, core)
+                self.check_quiet(until, roles, frames, core)
             }
         }
     }
@@ -262,7 +262,7 @@ impl<S: Subject> World<S> {
         core.iter().map(|member| self.members[*member].host.frames).sum()
     }
 
-    fn judge_quiet(&mut self, until: Time, roles: u64, frames: u64, core: Vec<usize>) -> Step {
+    fn check_quiet(&mut self, until: Time, roles: u64, frames: u64, core: Vec<usize>) -> Step {
         assert!(self.now >= until, "the quiet time is judged when it is over");
         // A member remembers its stalls for some seconds, so it may still withdraw because of
         // stalls from before the faults ended. The ensemble must then converge again, and be quiet

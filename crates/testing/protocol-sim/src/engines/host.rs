@@ -7,7 +7,7 @@
 
 use crate::engines::disk::{Disk, Durable};
 use crate::engines::history::State;
-use crate::engines::judge::{Judge, Step, violated};
+use crate::engines::judge::{Checker, Step, violated};
 use crate::engines::operator::Tampering;
 use crate::engines::service::{Notice, Service};
 use crate::engines::subject::Subject;
@@ -86,9 +86,9 @@ impl Link {
 }
 
 /// The parts of the world that a host needs for one step.
-pub(crate) struct Scene<'a, S> {
+pub(crate) struct StepContext<'a, S> {
     pub(crate) subject: &'a S,
-    pub(crate) judge: &'a mut Judge,
+    pub(crate) judge: &'a mut Checker,
     pub(crate) effects: &'a mut Vec<Effect>,
     /// The member at the other end of each link of this host, and the end of each member's log.
     pub(crate) peers: &'a BTreeMap<LinkId, usize>,
@@ -153,7 +153,12 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
     }
 
     /// Starts the engine with what is durable on the member's disk.
-    pub(crate) fn recover<S>(&mut self, now: Time, rng: &mut Rng, scene: &mut Scene<'_, S>) -> Step
+    pub(crate) fn recover<S>(
+        &mut self,
+        now: Time,
+        rng: &mut Rng,
+        scene: &mut StepContext<'_, S>,
+    ) -> Step
     where
         S: Subject<Engine = E>,
     {
@@ -189,7 +194,12 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
     }
 
     /// Feeds one input to the engine, and performs everything that follows from it.
-    pub(crate) fn handle<S>(&mut self, now: Time, input: Input, scene: &mut Scene<'_, S>) -> Step
+    pub(crate) fn handle<S>(
+        &mut self,
+        now: Time,
+        input: Input,
+        scene: &mut StepContext<'_, S>,
+    ) -> Step
     where
         S: Subject<Engine = E>,
     {
@@ -199,7 +209,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
 
     /// Performs all work that needs no further event: the service's outputs, and the inputs that
     /// they cause.
-    pub(crate) fn settle<S>(&mut self, now: Time, scene: &mut Scene<'_, S>) -> Step
+    pub(crate) fn settle<S>(&mut self, now: Time, scene: &mut StepContext<'_, S>) -> Step
     where
         S: Subject<Engine = E>,
     {
@@ -215,7 +225,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         &mut self,
         now: Time,
         input: Input,
-        scene: &mut Scene<'_, S>,
+        scene: &mut StepContext<'_, S>,
     ) -> Step {
         scene.trace.detail(scene.now, || format!("{} <- {}", self.node.0, show_input(&input)));
         self.is_failing = matches!(input, Input::DiskFailed { .. });
@@ -229,7 +239,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
     fn perform<S: Subject<Engine = E>>(
         &mut self,
         mut out: Vec<Output>,
-        scene: &mut Scene<'_, S>,
+        scene: &mut StepContext<'_, S>,
     ) -> Step {
         for output in out.drain(..) {
             scene.trace.record(scene.now, || {
@@ -255,12 +265,12 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
     fn command<S: Subject<Engine = E>>(
         &mut self,
         output: Output,
-        scene: &mut Scene<'_, S>,
+        scene: &mut StepContext<'_, S>,
     ) -> Step {
         match output {
             Output::Persist { lsn, record } => return self.persist(lsn, record, scene),
             Output::Send { link, frame, after } => {
-                if self.silent && !(S::SAYS_FAREWELL && self.is_failing) {
+                if self.silent && !(S::ANNOUNCES_LEAVE && self.is_failing) {
                     let what = format!("node {} sends after its disk has failed", self.node.0);
                     return violated("a member with a failed disk is silent", what);
                 }
@@ -311,7 +321,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         &mut self,
         lsn: Lsn,
         record: Record,
-        scene: &mut Scene<'_, S>,
+        scene: &mut StepContext<'_, S>,
     ) -> Step {
         if self.silent {
             let evidence = format!("node {} persists after its disk has failed", self.node.0);
@@ -345,7 +355,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         };
         let same = self.disk.append(lsn, record);
         match slot {
-            Some(_) if S::VOTES_BY_SLOT => self.judge_votes(same, scene),
+            Some(_) if S::VOTES_BY_SLOT => self.check_votes(same, scene),
             Some(slot) if S::RANKED_BY_LOG || S::ORDER == Order::Requests => {
                 scene.judge.slot(self.node, slot, self.disk.live.tip().1)
             }
@@ -355,7 +365,11 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
 
     /// Reports to the checker the entries that result from the votes, except the first `known`,
     /// which it already has.
-    fn judge_votes<S: Subject<Engine = E>>(&self, known: usize, scene: &mut Scene<'_, S>) -> Step {
+    fn check_votes<S: Subject<Engine = E>>(
+        &self,
+        known: usize,
+        scene: &mut StepContext<'_, S>,
+    ) -> Step {
         let log = &self.disk.live;
         let mut before = match known.checked_sub(1) {
             Some(last) => log.entries[last].chain,
@@ -374,7 +388,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         &mut self,
         id: LinkId,
         what: Held,
-        scene: &mut Scene<'_, S>,
+        scene: &mut StepContext<'_, S>,
     ) -> Step {
         // A frame for a link that is down is lost. The engine will learn that the link is down.
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
@@ -386,7 +400,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
     pub(crate) fn release<S: Subject<Engine = E>>(
         &mut self,
         id: LinkId,
-        scene: &mut Scene<'_, S>,
+        scene: &mut StepContext<'_, S>,
     ) -> Step {
         loop {
             let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
@@ -397,7 +411,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
             }
             match link.held.pop_front().expect("the first item was seen above") {
                 Held::Frame { bytes, .. } => {
-                    self.judge_claims(id, &bytes, scene)?;
+                    self.check_claims(id, &bytes, scene)?;
                     scene.effects.push(Effect::Send { link: id, bytes });
                 }
                 Held::State => {
@@ -414,7 +428,12 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
 
     /// Completes a sync that made everything up to `upto` durable, and releases the outputs that
     /// waited for it.
-    pub(crate) fn durable<S>(&mut self, now: Time, upto: Lsn, scene: &mut Scene<'_, S>) -> Step
+    pub(crate) fn durable<S>(
+        &mut self,
+        now: Time,
+        upto: Lsn,
+        scene: &mut StepContext<'_, S>,
+    ) -> Step
     where
         S: Subject<Engine = E>,
     {

@@ -58,7 +58,7 @@ pub(crate) struct Holding {
 
 /// The checker's record of the run.
 #[derive(Clone, Debug)]
-pub(crate) struct Judge {
+pub(crate) struct Checker {
     unique: bool,
     /// The size of the write quorum; 0 for a majority.
     pub(super) accept: u16,
@@ -87,12 +87,12 @@ pub(crate) struct Judge {
     pub(crate) readmitted: u64,
 }
 
-impl Judge {
+impl Checker {
     /// Creates a checker that numbers the members as the setup does, voters first. If `unique` is
     /// set, a zxid may belong to only one entry. `accept` is the size of the write quorum, or 0 for
     /// a majority.
-    pub(crate) fn new(unique: bool, setup: &Setup, accept: u16) -> Judge {
-        let nodes = setup.everybody();
+    pub(crate) fn new(unique: bool, setup: &Setup, accept: u16) -> Checker {
+        let nodes = setup.all_nodes();
         let members = nodes.len();
         let first = Members {
             voters: setup.voters.iter().copied().collect(),
@@ -100,7 +100,7 @@ impl Judge {
         };
         let (quorums, before) = (Quorums::of(setup).accepting(accept), Chain::ROOT);
         let first = Change { members: first, quorums, before };
-        Judge {
+        Checker {
             unique,
             accept,
             fallback: Fallback::default(),
@@ -254,7 +254,7 @@ impl Judge {
         let decided = self.order.len();
         self.order.extend(path.into_iter().rev());
         for chain in &self.order[decided..] {
-            self.judge_change(*chain)?;
+            self.check_change(*chain)?;
         }
         self.durability()
     }

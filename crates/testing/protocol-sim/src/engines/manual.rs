@@ -1,6 +1,6 @@
 //! An ensemble of bare engines as a [`Simulation`], which a caller steps and injects faults into.
 
-use crate::engines::chaos::Mend;
+use crate::engines::chaos::FaultStep;
 use crate::engines::events::{Event, World};
 use crate::engines::options::Options;
 use crate::engines::subject::{Observation, Setup, Subject};
@@ -98,7 +98,7 @@ impl<S: Subject> Simulation for World<S> {
     }
 
     fn defer(&mut self, delay: Duration, command: Command) {
-        self.schedule(delay, Event::Mend(Mend::Command(command)));
+        self.schedule(delay, Event::FaultStep(FaultStep::Command(command)));
     }
 
     fn inject_own(

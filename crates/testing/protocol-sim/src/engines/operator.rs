@@ -5,7 +5,7 @@
 //! their data can elect a leader.
 
 use crate::engines::change::Members;
-use crate::engines::chaos::Mend;
+use crate::engines::chaos::FaultStep;
 use crate::engines::disk::{Disk, Image};
 use crate::engines::events::{Event, World};
 use crate::engines::judge::{Step, violated};
@@ -118,7 +118,7 @@ impl<S: Subject> World<S> {
         }
         host.tampering.own_disk = Some(Box::new(own));
         self.counts.strangers += 1;
-        self.schedule(hold, Event::Mend(Mend::Address(member)));
+        self.schedule(hold, Event::FaultStep(FaultStep::Address(member)));
         Ok(())
     }
 

@@ -23,11 +23,11 @@ pub fn outage<S: Subject>(seed: u64, damage: Damage) -> Duration {
     let options = Options::calm(setup, Duration::from_millis(20));
     let mut world = World::new(subject, options, Rng::new(seed), Run::new(seed));
     world.begin();
-    world.suffer(damage).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"))
+    world.measure_outage(damage).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"))
 }
 
 impl<S: Subject> World<S> {
-    fn suffer(&mut self, damage: Damage) -> Result<Duration, sim_kit::Violation> {
+    fn measure_outage(&mut self, damage: Damage) -> Result<Duration, sim_kit::Violation> {
         self.run_for(WARM_UP)?;
         let leader = self.primary().expect("an ensemble without faults has a leader");
         let hub = (leader + 1) % self.members.len();

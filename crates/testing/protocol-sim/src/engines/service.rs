@@ -8,10 +8,10 @@ mod messages;
 mod requests;
 
 use crate::engines::change::Members;
-use crate::engines::host::{Effect, Host, Scene};
+use crate::engines::host::{Effect, Host, StepContext};
 use crate::engines::judge::{Step, violated};
 use crate::engines::payload;
-use crate::engines::subject::{Letter, Subject};
+use crate::engines::subject::{MessageKind, Subject};
 use base::{Lsn, Machine, Zxid};
 use broadcast::{
     Context, Decision, Input, Item, LinkId, Order, Output, Proposal, ReadLevel, Refusal, View,
@@ -47,7 +47,7 @@ pub(crate) struct Proposer {
 
 /// A proposal that has no outcome yet.
 #[derive(Clone, Copy, Debug)]
-struct Asked {
+struct PendingProposal {
     at: Zxid,
     /// The service's previous entry. The proposal may be delivered only after that entry.
     before: Zxid,
@@ -80,10 +80,10 @@ pub(crate) struct Service {
     /// The maximum number of outstanding proposals. Further requests are dropped.
     pub(crate) window: usize,
     /// Proposals without an outcome, from this view and from earlier views.
-    outstanding: BTreeMap<u64, Asked>,
-    lapsed: BTreeMap<u64, Asked>,
+    outstanding: BTreeMap<u64, PendingProposal>,
+    lapsed: BTreeMap<u64, PendingProposal>,
     /// Proposals that followed a refused one, and so must be refused as well.
-    void: BTreeMap<u64, Asked>,
+    void: BTreeMap<u64, PendingProposal>,
     reads: BTreeMap<u64, Read>,
     /// On a primary: the reads that replicas have requested, and the links to respond on.
     asked: BTreeMap<u64, LinkId>,
@@ -161,7 +161,7 @@ impl Service {
         self.reads.insert(id, Read { level, bound, ready: None });
         let mut body = id.to_be_bytes().to_vec();
         body.push(u8::from(level == ReadLevel::Linearizable));
-        Input::Forward { letter: subject.letter(Letter::Request, body.into()) }
+        Input::Forward { letter: subject.letter(MessageKind::Request, body.into()) }
     }
 
     fn lapse(&mut self) {
@@ -171,7 +171,7 @@ impl Service {
 
     /// Rolls back a refused proposal of an engine that still accepts others. The next proposal
     /// reuses its zxid.
-    fn turn_back(&mut self, asked: Asked) {
+    fn turn_back(&mut self, asked: PendingProposal) {
         let behind = self.outstanding.extract_if(.., |_, other| other.at > asked.at);
         self.void.extend(behind);
         if let Some(proposer) = &mut self.proposer {
@@ -182,7 +182,7 @@ impl Service {
 
 impl<E: Machine<Input = Input, Output = Output>> Host<E> {
     /// Handles the queued outputs whose gates are open.
-    pub(crate) fn serve<S: Subject<Engine = E>>(&mut self, scene: &mut Scene<'_, S>) -> Step {
+    pub(crate) fn serve<S: Subject<Engine = E>>(&mut self, scene: &mut StepContext<'_, S>) -> Step {
         while self.service.busy.is_none() {
             let upto = self.disk.writes.durable();
             let waits = match self.service.queue.front() {
@@ -196,7 +196,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
                 return Ok(());
             }
             match self.service.queue.pop_front().expect("the first output was seen above") {
-                Queued::Output(output, _) => self.hear(output, scene)?,
+                Queued::Output(output, _) => self.handle_output(output, scene)?,
                 Queued::Install { link, .. } => {
                     self.service.busy = Some(Busy::Store { link });
                     scene.effects.push(Effect::Store { link });
@@ -206,7 +206,11 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         Ok(())
     }
 
-    fn hear<S: Subject<Engine = E>>(&mut self, output: Output, scene: &mut Scene<'_, S>) -> Step {
+    fn handle_output<S: Subject<Engine = E>>(
+        &mut self,
+        output: Output,
+        scene: &mut StepContext<'_, S>,
+    ) -> Step {
         match output {
             Output::Deliver { at, context, item, .. } => self.deliver(at, context, &item, scene),
             Output::View(view) => self.viewed(view, scene),
@@ -217,7 +221,9 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
                 Ok(())
             }
             Output::Answered { letter } => self.answered(&letter, scene),
-            Output::HeartbeatHeard { letter, .. } => messages::heard(scene.subject, &letter),
+            Output::HeartbeatHeard { letter, .. } => {
+                messages::check_heartbeat(scene.subject, &letter)
+            }
             Output::ResetTo { at } => {
                 self.service.busy = Some(Busy::Reset { at });
                 scene.effects.push(Effect::Reset);
@@ -243,7 +249,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         at: Zxid,
         context: Option<Context>,
         item: &Item,
-        scene: &mut Scene<'_, S>,
+        scene: &mut StepContext<'_, S>,
     ) -> Step {
         let node = self.node.0;
         if at <= self.state.last {
@@ -307,7 +313,11 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         }
     }
 
-    fn viewed<S: Subject<Engine = E>>(&mut self, view: View, scene: &mut Scene<'_, S>) -> Step {
+    fn viewed<S: Subject<Engine = E>>(
+        &mut self,
+        view: View,
+        scene: &mut StepContext<'_, S>,
+    ) -> Step {
         if S::ORDER == Order::Requests && matches!(view, View::Primary { .. }) {
             self.void_requests(scene)?;
         }
@@ -348,7 +358,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         &mut self,
         context: Context,
         decision: Decision,
-        scene: &mut Scene<'_, S>,
+        scene: &mut StepContext<'_, S>,
     ) -> Step {
         let (node, id) = (self.node.0, context.0);
         let own = self.service.reads.remove(&id).is_some();
@@ -392,11 +402,11 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         &mut self,
         context: Context,
         at_least: Zxid,
-        scene: &mut Scene<'_, S>,
+        scene: &mut StepContext<'_, S>,
     ) -> Step {
         if let Some(to) = self.service.asked.remove(&context.0) {
             let body = [at_least.0.to_be_bytes(), context.0.to_be_bytes()].concat();
-            let letter = scene.subject.letter(Letter::Answer, body.into());
+            let letter = scene.subject.letter(MessageKind::Answer, body.into());
             self.inputs.push_back(Input::Answer { to, letter });
             return Ok(());
         }
@@ -417,7 +427,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         Ok(())
     }
 
-    pub(crate) fn finish_reads<S>(&mut self, scene: &mut Scene<'_, S>) {
+    pub(crate) fn finish_reads<S>(&mut self, scene: &mut StepContext<'_, S>) {
         let last = self.state.last;
         self.service.reads.retain(|id, read| {
             // A zxid with counter 0 marks the start of a period and is not an entry. A member that
@@ -436,12 +446,12 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
 fn proposal<S: Subject>(
     subject: &S,
     proposer: &mut Proposer,
-    outstanding: &mut BTreeMap<u64, Asked>,
+    outstanding: &mut BTreeMap<u64, PendingProposal>,
     (id, more): (u64, &[u8]),
 ) -> Proposal {
     let (at, before) = (proposer.last.next(), proposer.work);
     let bytes = payload::write(id, before, more);
     (proposer.last, proposer.work) = (at, at);
-    outstanding.insert(id, Asked { at, before });
+    outstanding.insert(id, PendingProposal { at, before });
     Proposal { context: Context(id), at, item: subject.item(at, bytes.into()) }
 }

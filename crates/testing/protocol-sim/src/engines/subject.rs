@@ -60,7 +60,7 @@ impl Setup {
 
     /// All nodes that run: members and spares.
     #[must_use]
-    pub fn everybody(&self) -> Vec<NodeId> {
+    pub fn all_nodes(&self) -> Vec<NodeId> {
         self.members().into_iter().chain(self.spares.iter().copied()).collect()
     }
 
@@ -106,7 +106,7 @@ pub enum Claim {
 /// The kind of a message between two services. Needed by engines that use a different packet for
 /// each kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Letter {
+pub enum MessageKind {
     /// From a replica's service to the primary's.
     Request,
     /// From the primary's service to a replica's.
@@ -125,13 +125,13 @@ pub trait Subject: Clone + Send + Sync + 'static {
 
     /// Whether a zxid permanently belongs to one entry, even if that entry is never delivered. The
     /// checker then verifies that no zxid is used twice.
-    const UNIQUE_PLACES: bool;
+    const UNIQUE_ZXIDS: bool;
 
     /// What the engine orders, which determines the guarantees of the contract that are checked.
     const ORDER: Order = Order::Transactions;
 
     /// Whether a member whose disk fails announces that it is leaving before it goes silent.
-    const SAYS_FAREWELL: bool = false;
+    const ANNOUNCES_LEAVE: bool = false;
 
     /// The smallest number of voters with which the engine works.
     const VOTERS_MIN: u64 = 1;
@@ -155,7 +155,7 @@ pub trait Subject: Clone + Send + Sync + 'static {
 
     /// Whether the engine refuses a membership change that it cannot make now, and continues to
     /// accept other proposals.
-    const TURNS_BACK: bool = false;
+    const REFUSES_CHANGES: bool = false;
 
     /// Whether elections compare the ends of the engine's own logs: the later period wins, then the
     /// longer log. Otherwise [`Subject::rank`] returns what they compare.
@@ -194,7 +194,7 @@ pub trait Subject: Clone + Send + Sync + 'static {
 
     /// Whether the engine guarantees to survive this fault with the drawn parameters. Other faults
     /// are not injected.
-    fn bears(&self, _fault: Fault) -> bool {
+    fn tolerates(&self, _fault: Fault) -> bool {
         true
     }
 
@@ -283,7 +283,7 @@ pub trait Subject: Clone + Send + Sync + 'static {
 
     /// Resets the engine's random generator to the same value in every state, so that an
     /// exploration recognizes states that it has visited.
-    fn becalm(&self, _node: NodeId, _engine: &mut Self::Engine) {}
+    fn reset_rng(&self, _node: NodeId, _engine: &mut Self::Engine) {}
 
     /// The state that the engine exposes.
     fn observe(&self, _engine: &Self::Engine) -> Option<Observation> {
@@ -322,7 +322,7 @@ pub trait Subject: Clone + Send + Sync + 'static {
     }
 
     /// Wraps the service's bytes in a message to another service.
-    fn letter(&self, _kind: Letter, body: Bytes) -> Bytes {
+    fn letter(&self, _kind: MessageKind, body: Bytes) -> Bytes {
         body
     }
 

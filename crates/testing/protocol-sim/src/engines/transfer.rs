@@ -2,7 +2,7 @@
 //! members.
 
 use crate::engines::history::State;
-use crate::engines::host::{Host, Scene};
+use crate::engines::host::{Host, StepContext};
 use crate::engines::judge::{Step, violated};
 use crate::engines::service::{Busy, Queued};
 use crate::engines::subject::Subject;
@@ -26,7 +26,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         id: LinkId,
         at: Zxid,
         rest: Bytes,
-        scene: &mut Scene<'_, S>,
+        scene: &mut StepContext<'_, S>,
     ) -> Step {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         link.fetch = Some(Fetch { at, bytes: Vec::new(), complete: None });
@@ -43,7 +43,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         now: Time,
         id: LinkId,
         bytes: Bytes,
-        scene: &mut Scene<'_, S>,
+        scene: &mut StepContext<'_, S>,
     ) -> Step {
         match self.links.get(&id) {
             None => Ok(()),
@@ -59,7 +59,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         &mut self,
         id: LinkId,
         bytes: &[u8],
-        scene: &mut Scene<'_, S>,
+        scene: &mut StepContext<'_, S>,
     ) -> Step {
         let link = self.links.get_mut(&id).expect("the caller knows the link");
         let fetch = link.fetch.as_mut().expect("the caller knows that a state is expected");
@@ -105,7 +105,12 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
 
     /// Finishes storing a state from another member, which replaces the log and the member's own
     /// state.
-    pub(crate) fn stored<S>(&mut self, now: Time, id: LinkId, scene: &mut Scene<'_, S>) -> Step
+    pub(crate) fn stored<S>(
+        &mut self,
+        now: Time,
+        id: LinkId,
+        scene: &mut StepContext<'_, S>,
+    ) -> Step
     where
         S: Subject<Engine = E>,
     {
@@ -135,7 +140,12 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
     }
 
     /// Handles a failure to store a state. The old state remains.
-    pub(crate) fn not_stored<S>(&mut self, now: Time, id: LinkId, scene: &mut Scene<'_, S>) -> Step
+    pub(crate) fn not_stored<S>(
+        &mut self,
+        now: Time,
+        id: LinkId,
+        scene: &mut StepContext<'_, S>,
+    ) -> Step
     where
         S: Subject<Engine = E>,
     {
@@ -159,7 +169,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         now: Time,
         id: LinkId,
         reason: String,
-        scene: &mut Scene<'_, S>,
+        scene: &mut StepContext<'_, S>,
     ) -> Step {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         if self.service.busy == Some(Busy::Store { link: id }) {
@@ -172,7 +182,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
     }
 
     /// Rebuilds the state from the disk, as the engine has requested.
-    pub(crate) fn reset<S>(&mut self, now: Time, scene: &mut Scene<'_, S>) -> Step
+    pub(crate) fn reset<S>(&mut self, now: Time, scene: &mut StepContext<'_, S>) -> Step
     where
         S: Subject<Engine = E>,
     {
@@ -192,7 +202,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         self.handle(now, Input::ResetDone { recent }, scene)
     }
 
-    fn state_replaced<S: Subject<Engine = E>>(&mut self, scene: &Scene<'_, S>) {
+    fn state_replaced<S: Subject<Engine = E>>(&mut self, scene: &StepContext<'_, S>) {
         if let Some(engine) = &mut self.engine {
             scene.subject.state_replaced(engine, scene.judge.last_change(self.state.chain));
         }
@@ -205,7 +215,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         now: Time,
         link: LinkId,
         from: Zxid,
-        scene: &mut Scene<'_, S>,
+        scene: &mut StepContext<'_, S>,
     ) -> Step {
         let log = &self.disk.durable;
         let entries = if log.purged.0 == Zxid::ZERO || from > log.purged.0 {

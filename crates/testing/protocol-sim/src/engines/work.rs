@@ -4,7 +4,7 @@ use crate::engines::events::{Event, World};
 use crate::engines::heal::Phase;
 use crate::engines::judge::Step;
 use crate::engines::operator::has_identity;
-use crate::engines::subject::{Letter, Subject};
+use crate::engines::subject::{MessageKind, Subject};
 use base::{NodeId, Rng};
 use broadcast::{Input, ReadLevel, View};
 use bytes::Bytes;
@@ -39,7 +39,7 @@ impl<S: Subject> World<S> {
     pub(crate) fn reconfigure(&mut self, rng: &mut Rng) -> Step {
         let Some(primary) = self.primary() else { return Ok(()) };
         // Some operators ask although no membership change is possible now. The engine must refuse.
-        let is_asked = rng.one_in(4) && S::TURNS_BACK;
+        let is_asked = rng.one_in(4) && S::REFUSES_CHANGES;
         let mut target = self.judge.members().clone();
         let all: Vec<NodeId> = self.members.iter().map(|member| member.host.node).collect();
         let edits = if rng.one_in(4) { all.len() as u64 } else { rng.between(1, 2) };
@@ -116,7 +116,7 @@ impl<S: Subject> World<S> {
                 for id in ids {
                     let body = Bytes::copy_from_slice(&id.to_be_bytes());
                     self.with(index, |host, now, scene| {
-                        let letter = scene.subject.letter(Letter::Request, body);
+                        let letter = scene.subject.letter(MessageKind::Request, body);
                         host.handle(now, Input::Forward { letter }, scene)
                     })?;
                 }

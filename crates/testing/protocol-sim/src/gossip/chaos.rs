@@ -1,7 +1,7 @@
 //! Injects faults and ends them.
 
 use crate::gossip::host::Power;
-use crate::gossip::judge::Judge;
+use crate::gossip::judge::Checker;
 use crate::gossip::swarm::Swarm;
 use base::{Rng, Time};
 use sim_kit::Fault;
@@ -29,7 +29,7 @@ pub(crate) const FAULTS: [Fault; 12] = [
 
 /// A deferred step of a fault, usually the one that ends it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Mend {
+pub(crate) enum FaultStep {
     /// A member restarts. The flag says whether it remembers its peers.
     Start(usize, bool),
     Unblock,
@@ -55,15 +55,15 @@ fn lasts(rng: &mut Rng) -> Duration {
 )]
 pub(crate) fn strike(
     swarm: &mut Swarm,
-    judge: &mut Judge,
+    judge: &mut Checker,
     fault: Fault,
     seed: u64,
-) -> Option<(Time, Mend)> {
+) -> Option<(Time, FaultStep)> {
     let mut rng = Rng::new(seed);
     let host = rng.below(swarm.hosts.len() as u64) as usize;
     let until = swarm.now + lasts(&mut rng);
     swarm.trace.record(swarm.now, || sim_kit::Event::Fault { fault, member: host });
-    let everybody = |judge: &mut Judge, swarm: &Swarm| {
+    let disturb_all = |judge: &mut Checker, swarm: &Swarm| {
         (0..swarm.hosts.len()).for_each(|host| judge.disturb(host, until));
     };
     match fault {
@@ -71,7 +71,7 @@ pub(crate) fn strike(
             let power = if fault == Fault::Kill { Power::NoProcess } else { Power::Off };
             swarm.stop(host, power);
             judge.disturb(host, until);
-            Some((until, Mend::Start(host, rng.one_in(2))))
+            Some((until, FaultStep::Start(host, rng.one_in(2))))
         }
         Fault::Pause => {
             swarm.stall(host, until.since(swarm.now));
@@ -79,34 +79,34 @@ pub(crate) fn strike(
             None
         }
         Fault::RepeatedPauses => {
-            Some((swarm.now, Mend::StallAgain(host, rng.between(2, 30) as u32)))
+            Some((swarm.now, FaultStep::StallAgain(host, rng.between(2, 30) as u32)))
         }
         Fault::PacketLoss => {
             swarm.net.loss = log_uniform(&mut rng, 10, 500);
             // The default settings must tolerate this much loss.
             if swarm.net.loss > 50 {
-                everybody(judge, swarm);
+                disturb_all(judge, swarm);
             }
-            Some((until, Mend::KeepDatagrams))
+            Some((until, FaultStep::KeepDatagrams))
         }
         Fault::Reordering => {
             swarm.net.jitter = Duration::from_micros(log_uniform(&mut rng, 1_000, 40_000));
             swarm.net.doubled = rng.between(0, 300);
-            Some((until, Mend::Order))
+            Some((until, FaultStep::Order))
         }
         Fault::AnyPartition => {
             let cuts =
                 [Cut::Isolate, Cut::Halves, Cut::Bridge, Cut::Ring, Cut::OneWay, Cut::OneLink];
             let count = swarm.hosts.len();
             swarm.net.blocked.extend(rng.pick(&cuts).pairs(count, host, 0, &mut rng));
-            everybody(judge, swarm);
-            Some((until, Mend::Unblock))
+            disturb_all(judge, swarm);
+            Some((until, FaultStep::Unblock))
         }
         Fault::DatagramsBlocked => {
             let other = rng.below(swarm.hosts.len() as u64) as usize;
             swarm.net.datagrams_blocked.extend([(host, other), (other, host)]);
-            everybody(judge, swarm);
-            Some((until, Mend::Hear))
+            disturb_all(judge, swarm);
+            Some((until, FaultStep::Hear))
         }
         Fault::ClockJump => {
             let ahead = between(&mut rng, Duration::from_millis(1), Duration::from_secs(100));
@@ -119,7 +119,7 @@ pub(crate) fn strike(
             swarm.give(host, Input::Leave);
             // Otherwise the member would restart before it has finished leaving.
             let until = until.max(swarm.now + Duration::from_secs(2));
-            Some((until, Mend::Start(host, rng.one_in(2))))
+            Some((until, FaultStep::Start(host, rng.one_in(2))))
         }
         Fault::UpdateMetadata if swarm.hosts[host].is_running() => {
             swarm.give(host, Input::Describe(format!("{seed}").into()));
@@ -135,9 +135,13 @@ pub(crate) fn strike(
 }
 
 /// Ends a fault. Returns the next step of a fault that repeats.
-pub(crate) fn mend(swarm: &mut Swarm, judge: &mut Judge, mend: Mend) -> Option<(Time, Mend)> {
-    match mend {
-        Mend::Start(host, remembers) => {
+pub(crate) fn end_fault(
+    swarm: &mut Swarm,
+    judge: &mut Checker,
+    end_fault: FaultStep,
+) -> Option<(Time, FaultStep)> {
+    match end_fault {
+        FaultStep::Start(host, remembers) => {
             if swarm.hosts[host].swim.is_none() {
                 let stored = swarm.hosts[host].stored.1.clone();
                 swarm.start(host, &SEEDS);
@@ -146,19 +150,19 @@ pub(crate) fn mend(swarm: &mut Swarm, judge: &mut Judge, mend: Mend) -> Option<(
                 }
             }
         }
-        Mend::Unblock => swarm.net.blocked = BTreeSet::new(),
-        Mend::Hear => swarm.net.datagrams_blocked = BTreeSet::new(),
-        Mend::KeepDatagrams => swarm.net.loss = 0,
-        Mend::Order => {
+        FaultStep::Unblock => swarm.net.blocked = BTreeSet::new(),
+        FaultStep::Hear => swarm.net.datagrams_blocked = BTreeSet::new(),
+        FaultStep::KeepDatagrams => swarm.net.loss = 0,
+        FaultStep::Order => {
             let calm = sim_kit::packets::PacketNet::default();
             (swarm.net.jitter, swarm.net.doubled) = (calm.jitter, 0);
         }
-        Mend::StallAgain(host, times) => {
+        FaultStep::StallAgain(host, times) => {
             let time = Duration::from_millis(swarm.rng.between(20, 900));
             let pause = Duration::from_millis(swarm.rng.between(1, 300));
             swarm.stall(host, time);
             judge.disturb(host, swarm.now + time);
-            let next = Mend::StallAgain(host, times.checked_sub(1)?);
+            let next = FaultStep::StallAgain(host, times.checked_sub(1)?);
             return Some((swarm.now + time + pause, next));
         }
     }

@@ -1,7 +1,7 @@
 //! The invariants that must hold at every moment. Their names are those in
 //! `docs/protocols/swim.md`.
 
-use crate::gossip::swarm::{Said, Swarm, Told};
+use crate::gossip::swarm::{Notification, NotificationKind, Swarm};
 use base::Time;
 use sim_kit::Violation;
 use std::collections::BTreeMap;
@@ -18,7 +18,7 @@ struct Belief {
 
 /// Checks the members after each input.
 #[derive(Debug, Default)]
-pub(crate) struct Judge {
+pub(crate) struct Checker {
     /// For each host, the start count of its process and that process's view.
     beliefs: BTreeMap<usize, (u32, BTreeMap<Name, Belief>)>,
     /// The highest generation and incarnation that each member has announced for itself.
@@ -36,7 +36,7 @@ pub(crate) struct Judge {
 /// process last at most 15 s.
 const CALM: Duration = Duration::from_secs(20);
 
-impl Judge {
+impl Checker {
     /// Records that a fault affects a host until this time.
     pub(crate) fn disturb(&mut self, host: usize, until: Time) {
         let known = self.disturbed.entry(host).or_default();
@@ -101,9 +101,9 @@ impl Judge {
         self.beliefs.insert(host, (life, beliefs));
     }
 
-    fn listen(&mut self, swarm: &Swarm, said: &Said) {
+    fn listen(&mut self, swarm: &Swarm, said: &Notification) {
         match &said.what {
-            Told::Event(Event::Failed(name)) => {
+            NotificationKind::Event(Event::Failed(name)) => {
                 let subject = swarm.hosts.iter().position(|host| *host.name == **name);
                 let lives = subject.is_some_and(|subject| {
                     swarm.hosts[subject].is_running() && self.is_calm(said.at, subject)
@@ -112,7 +112,7 @@ impl Judge {
                     self.breaks("G3", format!("{} takes {name} for dead", said.by));
                 }
             }
-            Told::Heard(bytes) => {
+            NotificationKind::Heard(bytes) => {
                 let key = (said.by, swarm.hosts[said.by].life, bytes.to_vec());
                 let times = self.heard.entry(key).or_default();
                 *times += 1;
@@ -123,7 +123,9 @@ impl Judge {
                     );
                 }
             }
-            Told::Event(_) | Told::Gone | Told::Answered(..) => {}
+            NotificationKind::Event(_)
+            | NotificationKind::Gone
+            | NotificationKind::Answered(..) => {}
         }
     }
 

@@ -2,7 +2,7 @@
 
 use crate::gossip::chaos::SEEDS;
 use crate::gossip::host::{Power, host_at};
-use crate::gossip::swarm::{Happens, Swarm};
+use crate::gossip::swarm::{Swarm, SwarmEvent};
 use base::Time;
 use sim_kit::{Command, InFlight, MemberState, Process, Simulation, Trace, Violation};
 use std::time::Duration;
@@ -36,8 +36,8 @@ impl Simulation for Swarm {
 
     /// Only datagrams are listed, not the exchanges over TCP.
     fn in_flight(&self) -> Vec<InFlight> {
-        let datagram = |(arrives, id, event): (Time, u64, &Happens)| {
-            let Happens::Arrives(to, _, Input::Datagram { from, bytes }) = event else {
+        let datagram = |(arrives, id, event): (Time, u64, &SwarmEvent)| {
+            let SwarmEvent::Arrives(to, _, Input::Datagram { from, bytes }) = event else {
                 return None;
             };
             let (from, bytes) = (host_at(*from)?, bytes.clone());
@@ -77,6 +77,6 @@ impl Simulation for Swarm {
     }
 
     fn defer(&mut self, delay: Duration, command: Command) {
-        self.events.push(self.now + delay, Happens::Command(command));
+        self.events.push(self.now + delay, SwarmEvent::Command(command));
     }
 }

@@ -2,7 +2,7 @@
 //! members are declared dead.
 
 use crate::gossip::host::{Host, Power};
-use crate::gossip::swarm::{Said, Swarm, Told};
+use crate::gossip::swarm::{Notification, NotificationKind, Swarm};
 use base::Time;
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -63,7 +63,7 @@ impl Measure {
     #[must_use]
     pub fn run(&self, cpu: impl Fn() -> Duration) -> String {
         let mut text = String::new();
-        let mut watched = Watched::new(self);
+        let mut watched = ObservedCluster::new(self);
         watched.pass(Duration::from_secs(5));
         let (before, since) = (watched.swarm.traffic, cpu());
         watched.pass(QUIET);
@@ -102,7 +102,7 @@ impl Measure {
 }
 
 /// A cluster and the observations made of it.
-struct Watched {
+struct ObservedCluster {
     swarm: Swarm,
     began: Time,
     stalling: usize,
@@ -114,11 +114,11 @@ struct Watched {
     count: usize,
 }
 
-impl Watched {
-    fn new(measure: &Measure) -> Watched {
+impl ObservedCluster {
+    fn new(measure: &Measure) -> ObservedCluster {
         let mut swarm = Swarm::settled(Config::lan("measure"), measure.members, measure.seed);
         swarm.net.loss = measure.loss;
-        Watched {
+        ObservedCluster {
             began: swarm.now,
             swarm,
             stalling: measure.members * measure.stalling / 100,
@@ -130,7 +130,7 @@ impl Watched {
     }
 
     /// Advances time, stalling some members, and returns the members' notifications.
-    fn pass(&mut self, time: Duration) -> Vec<Said> {
+    fn pass(&mut self, time: Duration) -> Vec<Notification> {
         let until = self.swarm.now + time;
         while self.swarm.now < until {
             let step = Duration::from_millis(100).min(until.since(self.swarm.now));
@@ -148,14 +148,19 @@ impl Watched {
         let said = std::mem::take(&mut self.swarm.said);
         for said in &said {
             match &said.what {
-                Told::Event(Event::Suspected { name, .. }) if !self.gone.contains(&**name) => {
+                NotificationKind::Event(Event::Suspected { name, .. })
+                    if !self.gone.contains(&**name) =>
+                {
                     let second = said.at.as_millis() / 1000;
                     self.suspected.insert((name.to_string(), second));
                 }
-                Told::Event(Event::Failed(name)) if !self.gone.contains(&**name) => {
+                NotificationKind::Event(Event::Failed(name)) if !self.gone.contains(&**name) => {
                     self.killed += 1;
                 }
-                Told::Event(_) | Told::Heard(_) | Told::Gone | Told::Answered(..) => {}
+                NotificationKind::Event(_)
+                | NotificationKind::Heard(_)
+                | NotificationKind::Gone
+                | NotificationKind::Answered(..) => {}
             }
         }
         said
@@ -176,23 +181,23 @@ impl Watched {
             Change::Describe => {
                 let meta = format!("{}", self.count).into();
                 self.swarm.give(host, Input::Describe(meta));
-                Told::Event(Event::Updated(name.as_str().into()))
+                NotificationKind::Event(Event::Updated(name.as_str().into()))
             }
             Change::Spread => {
                 let bytes = bytes::Bytes::from(format!("rumour {}", self.count));
                 self.swarm.give(host, Input::Spread { subject: 0, bytes: bytes.clone() });
-                Told::Heard(bytes)
+                NotificationKind::Heard(bytes)
             }
             Change::Crash | Change::Exit => {
                 self.gone.insert(name.clone());
                 let power = if change == Change::Crash { Power::Off } else { Power::NoProcess };
                 self.swarm.stop(host, power);
-                Told::Event(Event::Failed(name.as_str().into()))
+                NotificationKind::Event(Event::Failed(name.as_str().into()))
             }
             Change::Leave => {
                 self.gone.insert(name.clone());
                 self.swarm.give(host, Input::Leave);
-                Told::Event(Event::Left(name.as_str().into()))
+                NotificationKind::Event(Event::Left(name.as_str().into()))
             }
         };
         let others = running.len() - 1 + usize::from(change == Change::Join);
@@ -207,11 +212,11 @@ impl Watched {
         [at(0.5), at(0.999), at(1.0)]
     }
 
-    fn join(&mut self) -> Told {
+    fn join(&mut self) -> NotificationKind {
         let (host, name) = (self.swarm.hosts.len(), format!("n{}", self.count));
         let seeds: Vec<usize> = self.swarm.running().take(3).collect();
         self.swarm.hosts.push(Host::new(name.clone()));
         self.swarm.start(host, &seeds);
-        Told::Event(Event::Joined(name.as_str().into()))
+        NotificationKind::Event(Event::Joined(name.as_str().into()))
     }
 }

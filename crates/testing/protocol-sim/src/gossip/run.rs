@@ -1,10 +1,10 @@
 //! One seeded run in three phases. First anything may fail. Then all faults end and the members
 //! must converge. Finally the cluster is idle and must be quiet.
 
-use crate::gossip::chaos::{FAULTS, Mend, SEEDS, mend, strike};
+use crate::gossip::chaos::{FAULTS, FaultStep, SEEDS, end_fault, strike};
 use crate::gossip::host::Power;
-use crate::gossip::judge::Judge;
-use crate::gossip::swarm::{Swarm, Told};
+use crate::gossip::judge::Checker;
+use crate::gossip::swarm::{NotificationKind, Swarm};
 use base::{Rng, Time};
 use sim_kit::strikes;
 use std::fmt;
@@ -78,8 +78,8 @@ pub fn simulate(mut input: sim_kit::Run) -> Report {
 struct Run {
     rng: Rng,
     swarm: Swarm,
-    judge: Judge,
-    mends: Vec<(Time, Mend)>,
+    judge: Checker,
+    mends: Vec<(Time, FaultStep)>,
     reached: Reached,
     /// The number of membership events that only a fault can justify.
     unrest: u64,
@@ -93,13 +93,14 @@ impl Run {
         if rng.one_in(3) {
             config.memory = Duration::from_secs(rng.between(15, 60));
         }
-        let mut judge = Judge::default();
+        let mut judge = Checker::default();
         judge.forgets = config.memory < CHAOS * 2;
         let mut swarm = Swarm::numbered(config, members, rng.next_u64());
         swarm.touched = Some(Vec::new());
         let start = |host| (swarm.now + Duration::from_millis(rng.between(0, 3_000)), host);
         let starts: Vec<(Time, usize)> = (0..members).map(start).collect();
-        let mends = starts.into_iter().map(|(at, host)| (at, Mend::Start(host, false))).collect();
+        let mends =
+            starts.into_iter().map(|(at, host)| (at, FaultStep::Start(host, false))).collect();
         Run { rng, swarm, judge, mends, reached: Reached::default(), unrest: 0 }
     }
 
@@ -131,17 +132,19 @@ impl Run {
             let Some(first) = first else { return };
             let (_, over) = self.mends.swap_remove(first);
             self.swarm.trace.detail(self.swarm.now, || format!("{over:?}"));
-            self.mends.extend(mend(&mut self.swarm, &mut self.judge, over));
+            self.mends.extend(end_fault(&mut self.swarm, &mut self.judge, over));
             self.look();
         }
     }
 
     fn look(&mut self) {
         for said in &self.swarm.said {
-            let is_event = matches!(said.what, Told::Event(_));
+            let is_event = matches!(said.what, NotificationKind::Event(_));
             self.reached.events += u64::from(is_event);
             // Dead members are reported as left after some time.
-            self.unrest += u64::from(is_event && !matches!(said.what, Told::Event(Event::Left(_))));
+            self.unrest += u64::from(
+                is_event && !matches!(said.what, NotificationKind::Event(Event::Left(_))),
+            );
         }
         self.judge.look(&mut self.swarm);
     }
@@ -151,16 +154,19 @@ impl Run {
         self.swarm.trace.detail(self.swarm.now, || "all faults end".to_owned());
         for (_, over) in std::mem::take(&mut self.mends) {
             let stays = match &over {
-                Mend::Start(host, _) => !SEEDS.contains(host) && self.rng.one_in(2),
-                Mend::StallAgain(..) => true,
-                Mend::Unblock | Mend::Hear | Mend::KeepDatagrams | Mend::Order => false,
+                FaultStep::Start(host, _) => !SEEDS.contains(host) && self.rng.one_in(2),
+                FaultStep::StallAgain(..) => true,
+                FaultStep::Unblock
+                | FaultStep::Hear
+                | FaultStep::KeepDatagrams
+                | FaultStep::Order => false,
             };
             if !stays {
-                mend(&mut self.swarm, &mut self.judge, over);
+                end_fault(&mut self.swarm, &mut self.judge, over);
             }
         }
         for seed in SEEDS {
-            mend(&mut self.swarm, &mut self.judge, Mend::Start(seed, false));
+            end_fault(&mut self.swarm, &mut self.judge, FaultStep::Start(seed, false));
         }
         self.swarm.net = sim_kit::packets::PacketNet::default();
         // Stalled processes resume by themselves within 30 s.

@@ -1,7 +1,7 @@
 //! The simulated cluster: hosts, the network between them, and the clock.
 //!
 //! It feeds each member its inputs and performs its outputs. The notifications that members give
-//! their hosts are collected as [`Said`] for tests and checks.
+//! their hosts are collected as [`Notification`] for tests and checks.
 
 use crate::gossip::host::{Host, Power, address, host_at};
 use base::{Machine, Rng, Time};
@@ -28,7 +28,7 @@ pub struct Swarm {
     /// The only source of randomness.
     pub rng: Rng,
     /// The members' notifications to their hosts since this list was last cleared.
-    pub said: Vec<Said>,
+    pub said: Vec<Notification>,
     /// The traffic sent so far.
     pub traffic: Traffic,
     /// A hash of all datagrams sent. Two runs of one seed have the same hash.
@@ -36,25 +36,25 @@ pub struct Swarm {
     /// If `Some`, collects the members that have had an input since the list was last cleared.
     pub touched: Option<Vec<usize>>,
     pub(super) trace: Trace,
-    pub(super) events: Queue<Happens>,
+    pub(super) events: Queue<SwarmEvent>,
     connections: BTreeMap<u64, Connection>,
     last_connection: u64,
 }
 
 /// A notification from a member to its host.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Said {
+pub struct Notification {
     /// The time of the notification.
     pub at: Time,
     /// The index of the member's host.
     pub by: usize,
     /// The content of the notification.
-    pub what: Told,
+    pub what: NotificationKind,
 }
 
 /// The content of a member's notification to its host.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Told {
+pub enum NotificationKind {
     /// A membership event.
     Event(Event),
     /// A broadcast was received.
@@ -81,7 +81,7 @@ pub struct Traffic {
 }
 
 #[derive(Debug)]
-pub(super) enum Happens {
+pub(super) enum SwarmEvent {
     Command(Command),
     /// A member's timer may be due.
     Wakes(usize),
@@ -164,7 +164,7 @@ impl Swarm {
         if self.hosts[host].is_running() {
             let until = self.now + time;
             self.hosts[host].power = Power::Stalled(until);
-            self.events.push(until, Happens::Resumes(host, self.hosts[host].life));
+            self.events.push(until, SwarmEvent::Resumes(host, self.hosts[host].life));
         }
     }
 
@@ -201,18 +201,18 @@ impl Swarm {
         };
         self.now = at;
         match event {
-            Happens::Command(command) => drop(self.apply(command)),
-            Happens::Wakes(host) => self.wake(host),
-            Happens::Resumes(host, life) => self.resume(host, life),
-            Happens::Arrives(host, life, input) => {
+            SwarmEvent::Command(command) => drop(self.apply(command)),
+            SwarmEvent::Wakes(host) => self.wake(host),
+            SwarmEvent::Resumes(host, life) => self.resume(host, life),
+            SwarmEvent::Arrives(host, life, input) => {
                 if let Input::Datagram { .. } = input {
                     self.trace.record(at, || sim_kit::Event::Delivered { id: number });
                 }
                 self.arrive(host, life, input);
             }
-            Happens::Dialled(id) => self.dialled(id),
-            Happens::Asked(id) => self.asked(id),
-            Happens::Fails(id, silence) => self.fail(id, silence),
+            SwarmEvent::Dialled(id) => self.dialled(id),
+            SwarmEvent::Asked(id) => self.asked(id),
+            SwarmEvent::Fails(id, silence) => self.fail(id, silence),
         }
         true
     }
@@ -279,7 +279,7 @@ impl Swarm {
         let at = it.clock.world(due).max(self.now);
         if it.is_running() && it.wakes_at.is_none_or(|planned| planned > at) {
             it.wakes_at = Some(at);
-            self.events.push(at, Happens::Wakes(host));
+            self.events.push(at, SwarmEvent::Wakes(host));
         }
     }
 
@@ -288,22 +288,24 @@ impl Swarm {
             Output::Datagram { to, bytes } => self.send(by, host_at(to), bytes),
             Output::Ask(call) => self.dial(by, call),
             Output::Answer(call, bytes) => self.answer(call, bytes),
-            Output::Event(event) => self.say(by, Told::Event(event)),
-            Output::Heard(bytes) => self.say(by, Told::Heard(bytes)),
+            Output::Event(event) => self.notify(by, NotificationKind::Event(event)),
+            Output::Heard(bytes) => self.notify(by, NotificationKind::Heard(bytes)),
             Output::Knows { .. } => {}
             // Simulated hosts echo each request.
             Output::Asked { call, bytes } => self.give(by, Input::Answer(call, bytes)),
-            Output::Answered { call, answer } => self.say(by, Told::Answered(call, answer)),
+            Output::Answered { call, answer } => {
+                self.notify(by, NotificationKind::Answered(call, answer))
+            }
             Output::Gone => {
-                self.say(by, Told::Gone);
+                self.notify(by, NotificationKind::Gone);
                 self.stop(by, Power::NoProcess);
             }
         }
     }
 
-    fn say(&mut self, by: usize, what: Told) {
+    fn notify(&mut self, by: usize, what: NotificationKind) {
         self.trace.detail(self.now, || format!("{}: {what:?}", self.hosts[by].name));
-        self.said.push(Said { at: self.now, by, what });
+        self.said.push(Notification { at: self.now, by, what });
     }
 
     fn send(&mut self, from: usize, to: Option<usize>, bytes: Bytes) {
@@ -315,7 +317,7 @@ impl Swarm {
         for delay in self.net.datagram(from, to, &mut self.rng) {
             let input = Input::Datagram { from: address(from), bytes: bytes.clone() };
             let life = self.hosts[to].life;
-            let id = self.events.push(self.now + delay, Happens::Arrives(to, life, input));
+            let id = self.events.push(self.now + delay, SwarmEvent::Arrives(to, life, input));
             self.trace.record(self.now, || sim_kit::Event::Sent { id, from, to });
         }
     }
@@ -325,11 +327,11 @@ impl Swarm {
         self.traffic.connection_bytes += call.bytes.len() as u64;
         self.last_connection += 1;
         let id = self.last_connection;
-        self.events.push(self.now + call.within, Happens::Fails(id, None));
+        self.events.push(self.now + call.within, SwarmEvent::Fails(id, None));
         let to = host_at(call.to).filter(|to| *to < self.hosts.len());
         if to.is_some_and(|to| self.connects(by, to)) {
             let takes = self.net.packet(true, &mut self.rng);
-            self.events.push(self.now + takes, Happens::Dialled(id));
+            self.events.push(self.now + takes, SwarmEvent::Dialled(id));
         }
         let asker = (by, self.hosts[by].life);
         self.connections.insert(id, Connection { asker, call, is_open: false });
@@ -346,12 +348,12 @@ impl Swarm {
         match self.hosts[to].power {
             Power::Off => {}
             Power::NoProcess => {
-                self.events.push(self.now + back, Happens::Fails(id, Some(Silence::Refused)));
+                self.events.push(self.now + back, SwarmEvent::Fails(id, Some(Silence::Refused)));
             }
             Power::Running | Power::Stalled(_) => {
                 connection.is_open = true;
                 let takes = back + self.net.packet(false, &mut self.rng);
-                self.events.push(self.now + takes, Happens::Asked(id));
+                self.events.push(self.now + takes, SwarmEvent::Asked(id));
             }
         }
     }
@@ -372,7 +374,7 @@ impl Swarm {
         let takes = self.net.packet(false, &mut self.rng);
         let (host, life) = connection.asker;
         let input = Input::Answered { call: connection.call.id, answer: Ok(bytes) };
-        self.events.push(self.now + takes, Happens::Arrives(host, life, input));
+        self.events.push(self.now + takes, SwarmEvent::Arrives(host, life, input));
     }
 
     fn fail(&mut self, id: u64, silence: Option<Silence>) {

@@ -21,7 +21,11 @@ fn after(protocol: Protocol, steps: usize) -> Option<World> {
 
 /// For each step, runs a transaction in which `victim` crashes after that step and restarts later.
 /// Returns the outcomes.
-fn dies_everywhere(protocol: Protocol, victim: NodeId, again_after: Option<usize>) -> Vec<Outcome> {
+fn crash_at_every_step(
+    protocol: Protocol,
+    victim: NodeId,
+    again_after: Option<usize>,
+) -> Vec<Outcome> {
     let mut outcomes = Vec::new();
     for steps in 0..STEPS_MAX {
         let Some(mut world) = after(protocol, steps) else { break };
@@ -56,29 +60,29 @@ fn changes_once(outcomes: &[Outcome]) {
 }
 
 #[test]
-fn s1_to_s12_the_coordinator_dies_at_every_step() {
+fn coordinator_crashes_at_every_step() {
     for protocol in [Protocol::TwoPhase, Protocol::Replicated] {
-        changes_once(&dies_everywhere(protocol, COORDINATOR, None));
+        changes_once(&crash_at_every_step(protocol, COORDINATOR, None));
     }
 }
 
 #[test]
-fn s13_it_dies_again_while_it_recovers() {
+fn coordinator_crashes_again_during_recovery() {
     for more in [1, 2, 4, 8] {
-        changes_once(&dies_everywhere(Protocol::TwoPhase, COORDINATOR, Some(more)));
+        changes_once(&crash_at_every_step(Protocol::TwoPhase, COORDINATOR, Some(more)));
     }
 }
 
 #[test]
-fn s17_to_s21_a_participant_dies_at_every_step() {
+fn participant_crashes_at_every_step() {
     for protocol in [Protocol::TwoPhase, Protocol::Replicated] {
-        changes_once(&dies_everywhere(protocol, NodeId(2), None));
-        changes_once(&dies_everywhere(protocol, NodeId(2), Some(3)));
+        changes_once(&crash_at_every_step(protocol, NodeId(2), None));
+        changes_once(&crash_at_every_step(protocol, NodeId(2), Some(3)));
     }
 }
 
 #[test]
-fn s34_three_phase_commit_goes_on_without_its_coordinator() {
+fn three_phase_commit_finishes_without_its_coordinator() {
     for steps in 0..STEPS_MAX {
         let Some(mut world) = after(Protocol::ThreePhase, steps) else { break };
         world.crash(COORDINATOR);
@@ -99,7 +103,7 @@ fn broken_off(steps: usize, hears: NodeId) -> Option<World> {
 }
 
 #[test]
-fn s35_if_one_knows_that_all_have_voted_yes_the_others_learn_it_and_commit() {
+fn one_precommitted_participant_makes_all_commit() {
     let mut times = 0;
     for steps in 0..STEPS_MAX {
         let Some(mut world) = broken_off(steps, NodeId(3)) else { break };
@@ -117,7 +121,7 @@ fn s35_if_one_knows_that_all_have_voted_yes_the_others_learn_it_and_commit() {
 
 /// The replacement coordinator also crashes at every step.
 #[test]
-fn s36_the_next_one_goes_on_where_a_new_coordinator_has_died() {
+fn next_participant_takes_over_from_a_crashed_replacement_coordinator() {
     for steps in 0..STEPS_MAX {
         for more in 0..STEPS_MAX {
             let Some(mut world) = broken_off(steps, NodeId(3)) else { return };
@@ -168,7 +172,7 @@ fn divides(protocol: Protocol, mut strike: impl FnMut(&mut World)) -> usize {
 const ALL: [Protocol; 3] = [Protocol::TwoPhase, Protocol::ThreePhase, Protocol::Replicated];
 
 #[test]
-fn s37_a_cut_at_the_wrong_step_divides_three_phase_commit_and_no_other_one() {
+fn partition_splits_only_three_phase_commit() {
     for protocol in ALL {
         let cut_off = |databases: &[u64]| {
             let side: Vec<NodeId> = databases.iter().copied().map(NodeId).collect();
@@ -181,7 +185,7 @@ fn s37_a_cut_at_the_wrong_step_divides_three_phase_commit_and_no_other_one() {
 
 /// Each process mistakes the others for dead while their messages are in flight.
 #[test]
-fn s38_late_messages_divide_three_phase_commit_and_no_other_one() {
+fn late_messages_split_only_three_phase_commit() {
     for protocol in ALL {
         let divided = divides(protocol, |world| {
             let usual = std::mem::replace(&mut world.slowest.0, 600_000);
@@ -193,7 +197,7 @@ fn s38_late_messages_divide_three_phase_commit_and_no_other_one() {
 }
 
 #[test]
-fn s39_after_a_total_failure_all_wait_for_the_one_that_failed_last() {
+fn after_total_failure_all_wait_for_the_last_process_to_fail() {
     let mut waited = 0;
     for steps in 0..STEPS_MAX {
         for last in [1, 2, 3].map(NodeId) {
@@ -218,7 +222,7 @@ fn s39_after_a_total_failure_all_wait_for_the_one_that_failed_last() {
 
 /// The replicated decision gives the guarantee of E3PC.
 #[test]
-fn s40_while_partitions_follow_each_other_the_connected_majority_decides() {
+fn connected_majority_decides_during_successive_partitions() {
     for steps in 0..STEPS_MAX {
         let Some(mut world) = after(Protocol::Replicated, steps) else { break };
         let (databases, members) = (world.participants().to_vec(), world.keepers());
@@ -237,7 +241,7 @@ fn s40_while_partitions_follow_each_other_the_connected_majority_decides() {
 }
 
 #[test]
-fn s44_one_member_of_the_ensemble_changes_nothing_and_two_only_delay() {
+fn one_ensemble_crash_is_harmless_and_two_only_delay() {
     for steps in (0..STEPS_MAX).step_by(3) {
         let Some(mut world) = after(Protocol::Replicated, steps) else { break };
         let members: Vec<NodeId> = world.keepers().collect();
@@ -254,7 +258,7 @@ fn s44_one_member_of_the_ensemble_changes_nothing_and_two_only_delay() {
 }
 
 #[test]
-fn s45_to_s47_nobody_misses_a_coordinator_that_dies_with_a_member_of_the_ensemble() {
+fn transaction_finishes_after_coordinator_and_ensemble_member_crash() {
     for steps in 0..STEPS_MAX {
         for member in 0..3 {
             let Some(mut world) = after(Protocol::Replicated, steps) else { break };

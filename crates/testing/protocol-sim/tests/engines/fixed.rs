@@ -57,9 +57,9 @@ impl Fixed {
 }
 
 impl Subject for Fixed {
-    type Engine = Member;
+    type Engine = FixedEngine;
     const NAME: &'static str = "fixed";
-    const UNIQUE_PLACES: bool = true;
+    const UNIQUE_ZXIDS: bool = true;
 
     fn draw(setup: &Setup, _rng: &mut Rng) -> Self {
         Fixed::of(setup, Flaw::None)
@@ -76,8 +76,8 @@ impl Subject for Fixed {
         now: Time,
         _rng: &mut Rng,
         out: &mut Vec<Output>,
-    ) -> Member {
-        Member::recover(&self.setup, node, durable, self.flaw, now, out)
+    ) -> FixedEngine {
+        FixedEngine::recover(&self.setup, node, durable, self.flaw, now, out)
     }
 
     fn patience(&self) -> Duration {
@@ -119,7 +119,7 @@ struct Peer {
 
 /// The engine of one member.
 #[derive(Clone, Debug, Hash)]
-pub struct Member {
+pub struct FixedEngine {
     flaw: Flaw,
     node: NodeId,
     leader: NodeId,
@@ -149,7 +149,7 @@ pub struct Member {
     dialled: bool,
 }
 
-impl Member {
+impl FixedEngine {
     pub fn recover(
         setup: &Setup,
         node: NodeId,
@@ -157,12 +157,12 @@ impl Member {
         flaw: Flaw,
         now: Time,
         out: &mut Vec<Output>,
-    ) -> Member {
+    ) -> FixedEngine {
         let leader = setup.voters[0];
         let last = durable.last();
         let log = durable.entries.iter().map(|(at, item)| (*at, item.clone(), Lsn::ZERO)).collect();
         let first = durable.entries.first().map_or(last, |(at, _)| Zxid(at.0 - 1));
-        let mut member = Member {
+        let mut member = FixedEngine {
             flaw,
             node,
             leader,
@@ -474,7 +474,7 @@ impl Member {
     }
 }
 
-impl Machine for Member {
+impl Machine for FixedEngine {
     type Input = Input;
     type Output = Output;
 
@@ -546,7 +546,7 @@ impl Machine for Member {
     }
 }
 
-impl Engine for Member {}
+impl Engine for FixedEngine {}
 
 pub fn send(link: LinkId, kind: u8, words: &[i64], body: &[u8], after: Lsn, out: &mut Vec<Output>) {
     let len = 1 + words.len() * 8 + body.len();

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use protocol_sim::engines::State;
 
 #[test]
-fn a_state_is_recognised_however_it_is_cut() {
+fn state_decodes_only_when_complete() {
     let mut state = State::default();
     for at in 1..200 {
         state.apply(Zxid(at), &Bytes::from_static(b"item"), at % 2 == 0);

@@ -18,14 +18,14 @@ fn quorums(groups: &[&[(u64, u64)]]) -> Quorums {
 }
 
 #[test]
-fn more_than_half_of_all_without_groups() {
+fn quorum_without_groups_is_a_majority() {
     let quorums = quorums(&[]);
     assert!(quorums.is_quorum(|member| member < 4));
     assert!(!quorums.is_quorum(|member| !(3..=5).contains(&member)));
 }
 
 #[test]
-fn more_than_half_of_the_groups_that_weigh_anything() {
+fn quorum_is_a_majority_of_groups_with_weight() {
     let quorums = quorums(&[&[(1, 1), (2, 1)], &[(3, 3), (4, 1)], &[(5, 0), (6, 0)]]);
     assert!(quorums.is_quorum(|member| member < 3));
     assert!(!quorums.is_quorum(|member| member != 2), "4 has a quarter of its group");

@@ -3,7 +3,7 @@
 use super::{agree, deaths, living, ms, settled, state};
 use base::Rng;
 use protocol_sim::gossip::host::Power;
-use protocol_sim::gossip::{Swarm, Told};
+use protocol_sim::gossip::{NotificationKind, Swarm};
 use swim::{Config, Event, Input, State};
 
 /// Advances time while these members repeatedly stall for random durations.
@@ -20,7 +20,7 @@ fn stall_for(swarm: &mut Swarm, hosts: std::ops::Range<usize>, stall_ms: u64, to
 }
 
 #[test]
-fn s07_a_crashed_host_is_dead_for_all_within_two_seconds() {
+fn crashed_host_is_detected_by_all_within_two_seconds() {
     let mut swarm = settled(200);
     for host in 0..20 {
         swarm.run(ms(137 * host as u64));
@@ -30,7 +30,7 @@ fn s07_a_crashed_host_is_dead_for_all_within_two_seconds() {
 }
 
 #[test]
-fn s07_a_crashed_process_is_dead_for_all_within_one_second() {
+fn crashed_process_is_detected_by_all_within_one_second() {
     let mut swarm = settled(200);
     for host in 0..20 {
         swarm.run(ms(137 * host as u64));
@@ -40,19 +40,19 @@ fn s07_a_crashed_process_is_dead_for_all_within_one_second() {
 }
 
 #[test]
-fn s07_half_of_a_cluster_crashes_at_once() {
+fn half_of_a_cluster_crashes_at_once() {
     let mut swarm = settled(100);
     (0..50).for_each(|host| swarm.stop(host, Power::Off));
     agree(&mut swarm, ms(10_000));
 }
 
 #[test]
-fn s09_a_farewell_that_nobody_hears_is_a_death() {
+fn undelivered_leave_is_detected_as_a_failure() {
     let mut swarm = settled(10);
     swarm.net.parts = vec![1];
     swarm.give(0, Input::Leave);
     swarm.run(ms(3_000));
-    assert!(swarm.said.iter().any(|said| said.by == 0 && said.what == Told::Gone));
+    assert!(swarm.said.iter().any(|said| said.by == 0 && said.what == NotificationKind::Gone));
     assert_eq!(state(&swarm, 5, "m0"), Some(State::Dead));
 }
 
@@ -69,7 +69,7 @@ fn a_member_that_leaves_is_never_called_dead() {
 }
 
 #[test]
-fn s15_loss_kills_nobody() {
+fn packet_loss_causes_no_false_failures() {
     for loss in [50, 100, 200] {
         let mut swarm = settled(60);
         swarm.net.loss = loss;
@@ -79,7 +79,7 @@ fn s15_loss_kills_nobody() {
 }
 
 #[test]
-fn the_settings_for_far_and_near_hosts_hold() {
+fn wan_and_local_settings_detect_only_real_failures() {
     let settings = [(Config::wan("test"), 80, 15_000), (Config::local("test"), 0, 1_500)];
     for (config, delay, within) in settings {
         let mut swarm = Swarm::settled(config, 20, 1);
@@ -92,7 +92,7 @@ fn the_settings_for_far_and_near_hosts_hold() {
 }
 
 #[test]
-fn s16_one_deaf_line_raises_no_suspicion() {
+fn one_blocked_link_raises_no_suspicion() {
     let mut swarm = settled(10);
     swarm.net.blocked.insert((0, 1));
     swarm.run(ms(30_000));
@@ -100,7 +100,7 @@ fn s16_one_deaf_line_raises_no_suspicion() {
 }
 
 #[test]
-fn s17_a_member_that_only_connections_reach_lives() {
+fn member_reachable_only_over_tcp_stays_alive() {
     let mut swarm = settled(10);
     for other in 1..10 {
         swarm.net.datagrams_blocked.extend([(0, other), (other, 0)]);
@@ -110,19 +110,22 @@ fn s17_a_member_that_only_connections_reach_lives() {
 }
 
 #[test]
-fn s18_a_slow_member_harms_nobody() {
+fn slow_member_causes_no_suspicion_of_others() {
     let mut swarm = settled(30);
     stall_for(&mut swarm, 0..1, 2_000, 60_000);
     assert_eq!(deaths(&swarm), 0);
     let accused = swarm.said.iter().filter_map(|said| match &said.what {
-        Told::Event(Event::Suspected { name, .. }) => Some(&**name),
-        Told::Event(_) | Told::Heard(_) | Told::Gone | Told::Answered(..) => None,
+        NotificationKind::Event(Event::Suspected { name, .. }) => Some(&**name),
+        NotificationKind::Event(_)
+        | NotificationKind::Heard(_)
+        | NotificationKind::Gone
+        | NotificationKind::Answered(..) => None,
     });
     assert!(accused.into_iter().all(|name| name == "m0"), "only it may be suspected");
 }
 
 #[test]
-fn s19_a_quarter_of_all_is_slow() {
+fn slow_quarter_of_the_cluster_causes_no_false_failures() {
     let mut swarm = settled(40);
     swarm.net.loss = 50;
     stall_for(&mut swarm, 0..10, 2_000, 60_000);
@@ -130,14 +133,14 @@ fn s19_a_quarter_of_all_is_slow() {
 }
 
 #[test]
-fn s20_an_observer_that_was_paused_accuses_nobody() {
+fn resumed_member_suspects_no_peer() {
     let mut swarm = settled(20);
     swarm.stall(3, ms(30_000));
     swarm.run(ms(29_900));
     swarm.said.clear();
     swarm.run(ms(20_000));
-    let accused = |name: &str, what: &Told| {
-        matches!(what, Told::Event(Event::Suspected { name: other, .. } | Event::Failed(other))
+    let accused = |name: &str, what: &NotificationKind| {
+        matches!(what, NotificationKind::Event(Event::Suspected { name: other, .. } | Event::Failed(other))
             if **other != *name)
     };
     assert!(!swarm.said.iter().any(|said| accused("m3", &said.what)));
@@ -145,7 +148,7 @@ fn s20_an_observer_that_was_paused_accuses_nobody() {
 }
 
 #[test]
-fn s25_a_member_that_comes_and_goes_makes_few_events() {
+fn flapping_member_causes_few_events() {
     let mut swarm = settled(20);
     for _ in 0..60 {
         swarm.stop(3, Power::NoProcess);
@@ -159,7 +162,7 @@ fn s25_a_member_that_comes_and_goes_makes_few_events() {
 }
 
 #[test]
-fn s26_members_agree_after_churn() {
+fn members_agree_after_churn() {
     let mut swarm = settled(100);
     let mut rng = Rng::new(3);
     for _ in 0..60 {

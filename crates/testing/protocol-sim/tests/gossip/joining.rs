@@ -2,11 +2,11 @@
 
 use super::{agree, living, ms, settled, state};
 use protocol_sim::gossip::host::{Host, Power};
-use protocol_sim::gossip::{Swarm, Told};
+use protocol_sim::gossip::{NotificationKind, Swarm};
 use swim::{Config, Event, Input, State};
 
 #[test]
-fn s01_all_see_all_through_one_seed() {
+fn all_members_discover_each_other_through_one_seed() {
     for (members, within) in [(2, 50), (3, 50), (10, 1_000), (100, 2_000)] {
         let mut swarm = Swarm::numbered(Config::lan("test"), members, 1);
         (0..members).for_each(|host| swarm.start(host, &[0]));
@@ -15,7 +15,7 @@ fn s01_all_see_all_through_one_seed() {
 }
 
 #[test]
-fn s01_one_that_joins_a_thousand_is_known_in_a_moment() {
+fn join_spreads_quickly_to_a_thousand_members() {
     let mut swarm = settled(1_000);
     swarm.hosts.push(Host::new("new".into()));
     swarm.start(1_000, &[5]);
@@ -23,7 +23,7 @@ fn s01_one_that_joins_a_thousand_is_known_in_a_moment() {
 }
 
 #[test]
-fn s02_a_seed_that_is_dead_at_the_start_is_asked_again() {
+fn seed_that_is_down_at_startup_is_retried() {
     let mut swarm = Swarm::numbered(Config::lan("test"), 3, 1);
     swarm.start(1, &[0]);
     swarm.start(2, &[0]);
@@ -34,7 +34,7 @@ fn s02_a_seed_that_is_dead_at_the_start_is_asked_again() {
 }
 
 #[test]
-fn s03_two_clusters_become_one() {
+fn join_merges_two_clusters() {
     let mut swarm = Swarm::numbered(Config::lan("test"), 40, 1);
     (0..40).for_each(|host| swarm.start(host, &[host / 20 * 20]));
     swarm.run(ms(5_000));
@@ -44,7 +44,7 @@ fn s03_two_clusters_become_one() {
 }
 
 #[test]
-fn s04_another_label_keeps_clusters_apart() {
+fn different_labels_keep_clusters_apart() {
     let mut swarm = Swarm::numbered(Config::lan("one"), 4, 1);
     swarm.start(0, &[]);
     swarm.start(1, &[0]);
@@ -57,7 +57,7 @@ fn s04_another_label_keeps_clusters_apart() {
 }
 
 #[test]
-fn s05_a_second_member_of_a_name_waits_until_the_first_is_dead() {
+fn duplicate_name_waits_until_the_first_member_is_dead() {
     let mut swarm = settled(5);
     swarm.hosts.push(Host::new("m1".into()));
     swarm.start(5, &[0]);
@@ -65,7 +65,8 @@ fn s05_a_second_member_of_a_name_waits_until_the_first_is_dead() {
     assert_eq!(swarm.member(0).living(), 5);
     let address = |swarm: &Swarm| swarm.member(0).member("m1").unwrap().record.address;
     assert_eq!(address(&swarm), protocol_sim::gossip::host::address(1));
-    let is_conflict = |what: &Told| matches!(what, Told::Event(Event::Conflict { .. }));
+    let is_conflict =
+        |what: &NotificationKind| matches!(what, NotificationKind::Event(Event::Conflict { .. }));
     assert!(swarm.said.iter().any(|said| is_conflict(&said.what)));
     swarm.stop(1, Power::Off);
     swarm.run(ms(30_000));
@@ -74,7 +75,7 @@ fn s05_a_second_member_of_a_name_waits_until_the_first_is_dead() {
 }
 
 #[test]
-fn s05_clusters_that_share_a_name_do_not_quarrel_for_ever() {
+fn merged_clusters_with_a_duplicate_name_settle() {
     let names = ["a", "b", "c", "same", "d", "e", "f", "same"].map(str::to_owned);
     let mut swarm = Swarm::new(Config::lan("test"), names, 1);
     (0..8).for_each(|host| swarm.start(host, &[host / 4 * 4]));
@@ -90,7 +91,7 @@ fn s05_clusters_that_share_a_name_do_not_quarrel_for_ever() {
 }
 
 #[test]
-fn s06_a_dead_members_name_moves_to_a_new_host() {
+fn dead_members_name_moves_to_a_new_host() {
     let mut swarm = settled(5);
     swarm.stop(1, Power::Off);
     swarm.run(ms(3_000));
@@ -100,7 +101,7 @@ fn s06_a_dead_members_name_moves_to_a_new_host() {
 }
 
 #[test]
-fn s10_a_restart_is_quicker_than_its_detection() {
+fn quick_restart_is_not_reported_as_a_failure() {
     let mut swarm = settled(10);
     swarm.stop(3, Power::NoProcess);
     swarm.start(3, &[0]);
@@ -113,7 +114,7 @@ fn s10_a_restart_is_quicker_than_its_detection() {
 }
 
 #[test]
-fn s23_halves_find_each_other_again() {
+fn partitioned_halves_rejoin() {
     let mut swarm = settled(40);
     swarm.net.parts = (0..40).map(|host| u8::from(host % 2 == 0)).collect();
     swarm.run(ms(15_000));
@@ -124,7 +125,7 @@ fn s23_halves_find_each_other_again() {
 }
 
 #[test]
-fn s23_a_few_members_find_each_other_as_soon_as_many_do() {
+fn small_cluster_rejoins_as_fast_as_a_large_one() {
     let mut swarm = settled(5);
     swarm.net.parts = vec![0, 0, 1, 1, 2];
     swarm.run(ms(15_000));
@@ -134,7 +135,7 @@ fn s23_a_few_members_find_each_other_as_soon_as_many_do() {
 }
 
 #[test]
-fn s24_after_the_dead_are_forgotten_a_seed_is_needed() {
+fn partition_heals_through_a_seed_after_dead_members_are_forgotten() {
     let config = Config { memory: ms(20_000), ..Config::lan("test") };
     let mut swarm = Swarm::numbered(config, 6, 1);
     swarm.start(0, &[]);

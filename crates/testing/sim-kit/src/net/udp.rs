@@ -1,7 +1,7 @@
 //! Datagrams between members. They can be lost, duplicated and reordered, and a blocked link drops
 //! them. A datagram may also reach a later process than the one that it was sent to.
 
-use super::{Event, Net, News, What};
+use super::{Event, LinkEvent, LinkNotice, Net};
 use crate::InFlight;
 use base::{Rng, Time};
 use broadcast::{Addresses, Channel, LinkId};
@@ -54,19 +54,23 @@ impl Udp {
         self.flying.values().filter_map(datagram).collect()
     }
 
-    pub(super) fn arrive(&mut self, number: u64, log: &mut Vec<crate::Event>) -> Option<News> {
+    pub(super) fn arrive(
+        &mut self,
+        number: u64,
+        log: &mut Vec<crate::Event>,
+    ) -> Option<LinkNotice> {
         let (member, flying) = self.flying.remove(&number)?;
         let (inlet, _) = self.inlets.get(&member)?;
         match flying {
             Flying::Up(link, channel) => {
                 let accepted = link == *inlet;
-                let what = What::Up { channel, accepted, peer: member };
+                let what = LinkEvent::Up { channel, accepted, peer: member };
                 let is_open = accepted || self.outlets.contains_key(&(member, link));
-                is_open.then_some(News { member, link, what })
+                is_open.then_some(LinkNotice { member, link, what })
             }
             Flying::Datagram(InFlight { id, bytes, .. }) => {
                 log.push(crate::Event::Delivered { id });
-                Some(News { member, link: *inlet, what: What::Received(bytes) })
+                Some(LinkNotice { member, link: *inlet, what: LinkEvent::Received(bytes) })
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Faults of the processes that run the production client: pauses, clock drift, and connections
 //! that break at critical moments.
 
-use super::UNEVEN_MAX;
+use super::DRIFT_MAX;
 use super::process::Lost;
 use crate::events::{Event, World};
 use sim_kit::Fault;
@@ -53,13 +53,13 @@ impl World {
                 let Some(link) = link.and_then(|link| self.links.get(&link)) else {
                     return Some(false);
                 };
-                let (member, patience) = (link.member, self.options.manners().patience);
+                let (member, patience) = (link.member, self.options.net_config().patience);
                 let hold = self.between(patience, patience * 3);
                 self.inject_common(Fault::Isolate, member, hold);
             }
             Fault::ForeignDelete => {
-                let meddled = self.tell(app, |program, desk| {
-                    program.meddle(app, desk);
+                let meddled = self.call_program(app, |program, cx| {
+                    program.meddle(app, cx);
                     Ok(())
                 });
                 return Some(self.apps[app].recipes.is_some() && meddled.is_ok());
@@ -107,7 +107,7 @@ impl World {
 
     /// Draws the rate of a member's clock for the time after the faults have ended.
     pub(crate) fn calm_rate(&mut self) -> u64 {
-        let off = if self.options.apps.is_some() { UNEVEN_MAX } else { UNIT / 20 };
+        let off = if self.options.apps.is_some() { DRIFT_MAX } else { UNIT / 20 };
         self.rng.between(UNIT - off, UNIT + off)
     }
 }

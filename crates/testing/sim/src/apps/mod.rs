@@ -1,13 +1,13 @@
 //! Simulated processes that run a program of recipes on the production client.
 //!
 //! This module draws their parameters from the seed. `process` holds the state of one process,
-//! `moves` performs its I/O in the simulation, and `faults` injects faults into it.
+//! `driver` performs its I/O in the simulation, and `faults` injects faults into it.
 
+mod driver;
 mod faults;
-mod moves;
 mod process;
 
-pub(crate) use moves::Deed;
+pub(crate) use driver::AppEvent;
 pub(crate) use process::Process;
 
 use crate::events::World;
@@ -92,11 +92,11 @@ impl World {
     /// rates by half of the drift that [`client_core::Session::certain_until`] allows for.
     pub(crate) fn app_rate(&mut self) -> u64 {
         let is_even = self.options.apps.is_none_or(|apps| apps.even_clocks);
-        let off = if is_even { UNEVEN_MAX } else { UNIT / 2 };
+        let off = if is_even { DRIFT_MAX } else { UNIT / 2 };
         self.rng.between(UNIT - off, UNIT + off)
     }
 }
 
 /// The maximum drift of one clock with `even_clocks`: 0.9 percent, because two clocks may differ by
 /// at most 2 percent.
-pub(crate) const UNEVEN_MAX: u64 = UNIT * 9 / 1000;
+pub(crate) const DRIFT_MAX: u64 = UNIT * 9 / 1000;

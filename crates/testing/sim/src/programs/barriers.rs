@@ -1,7 +1,7 @@
 //! Double barriers: no client passes before enough members have entered.
 
 use super::rounds::{Kind, Rounds, random};
-use super::{Change, Changed, Desk, Program, ROOT, Step};
+use super::{Change, Changed, Program, ProgramContext, ROOT, Step};
 use base::Rng;
 use bytes::Bytes;
 use checker::Violation;
@@ -12,27 +12,27 @@ use wire::Acl;
 pub(super) fn program(rng: &mut Rng, clients: usize) -> Box<dyn Program> {
     let layout = *rng.pick(&[Layout::Curator, Layout::Kazoo]);
     let size = u32::try_from(clients).expect("there are few clients");
-    Box::new(Rounds::new(Members { layout, size, inside: Vec::new() }, clients))
+    Box::new(Rounds::new(Barriers { layout, size, inside: Vec::new() }, clients))
 }
 
 #[derive(Debug)]
-struct Members {
+struct Barriers {
     layout: Layout,
     size: u32,
     /// The znodes of all clients that have passed the barrier.
     inside: Vec<String>,
 }
 
-impl Kind for Members {
+impl Kind for Barriers {
     const TOGETHER: bool = true;
 
-    fn start(&mut self, _at: usize, desk: &mut Desk<'_>) -> RecipeId {
+    fn start(&mut self, _at: usize, cx: &mut ProgramContext<'_>) -> RecipeId {
         let (path, data, acl) = (format!("{ROOT}/b"), Bytes::new(), Acl::open());
-        let (layout, size, random) = (self.layout, self.size, random(desk.rng));
-        desk.begin(DoubleBarrier { path, layout, size, data, acl, random }.recipe())
+        let (layout, size, random) = (self.layout, self.size, random(cx.rng));
+        cx.begin(DoubleBarrier { path, layout, size, data, acl, random }.recipe())
     }
 
-    fn got(&mut self, at: usize, news: &News, _desk: &mut Desk<'_>) -> Step {
+    fn got(&mut self, at: usize, news: &News, _desk: &mut ProgramContext<'_>) -> Step {
         let News::HeldAll { paths, .. } = news else {
             return Err(Violation::new("barrier.news", format!("client {at}: {news:?}")));
         };
@@ -42,12 +42,12 @@ impl Kind for Members {
 
     /// Checks that each client that passed was present at a moment when there were enough members.
     fn judge(&self, changes: &[Change]) -> Step {
-        let folder = format!("{ROOT}/b/");
+        let parent_path = format!("{ROOT}/b/");
         // For each member, whether it was present when there were enough members.
         let mut members: BTreeMap<&str, bool> = BTreeMap::new();
         let mut together = Vec::new();
         for Change { path, what, .. } in changes {
-            if !path.starts_with(&folder) || path.ends_with("/ready") {
+            if !path.starts_with(&parent_path) || path.ends_with("/ready") {
                 continue;
             }
             match what {

@@ -11,7 +11,7 @@
 //!   reported as one, at the position of any of them.
 //! - At the end each copy equals the tree.
 
-use super::{Change, Changed, Desk, Program, ROOT, Step};
+use super::{Change, Changed, Program, ProgramContext, ROOT, Step};
 use base::Rng;
 use bytes::Bytes;
 use checker::Violation;
@@ -74,20 +74,20 @@ fn last(at: usize) -> String {
 }
 
 impl Caches {
-    fn write(&mut self, at: usize, desk: &mut Desk<'_>) {
+    fn write(&mut self, at: usize, cx: &mut ProgramContext<'_>) {
         let client = &mut self.clients[at];
-        if desk.is_calm() {
+        if cx.is_calm() {
             // All earlier writes complete before the final one.
             if !client.has_last && client.last.is_none() && client.writes.is_empty() {
                 // Faults may have made every earlier attempt to create the parents fail.
-                desk.ask(create(ROOT.to_owned(), ""));
-                desk.ask(create(tree(), ""));
-                client.last = Some(desk.ask(create(last(at), "")));
+                cx.ask(create(ROOT.to_owned(), ""));
+                cx.ask(create(tree(), ""));
+                client.last = Some(cx.ask(create(last(at), "")));
             }
         } else {
-            let path = format!("{}{}", tree(), desk.rng.pick(&PATHS));
-            let data = desk.rng.below(1000).to_string();
-            let op = match desk.rng.below(5) {
+            let path = format!("{}{}", tree(), cx.rng.pick(&PATHS));
+            let data = cx.rng.below(1000).to_string();
+            let op = match cx.rng.below(5) {
                 0 | 1 => create(path, &data),
                 2 => Request::Write(Op::Delete { path, version: ANY_VERSION }),
                 _ => {
@@ -95,24 +95,24 @@ impl Caches {
                     Request::Write(Op::SetData { path, data, version: ANY_VERSION })
                 }
             };
-            client.writes.insert(desk.ask(op));
+            client.writes.insert(cx.ask(op));
         }
         if !client.has_last {
-            desk.alarm(desk.pace / 4, alarm::WRITE);
+            cx.alarm(cx.pace / 4, alarm::WRITE);
         }
     }
 
     /// Stops the cache once it has the final znodes of all clients.
-    fn finish(&mut self, at: usize, desk: &mut Desk<'_>) {
+    fn finish(&mut self, at: usize, cx: &mut ProgramContext<'_>) {
         let count = self.clients.len();
         let Some(copy) = &self.clients[at].copy else { return };
-        let Some(nodes) = copy.nodes.as_ref().filter(|_| copy.is_current && desk.is_calm()) else {
+        let Some(nodes) = copy.nodes.as_ref().filter(|_| copy.is_current && cx.is_calm()) else {
             return;
         };
         if (0..count).all(|at| nodes.get(&last(at)).is_some()) {
             let (id, nodes) = (copy.id, nodes.clone());
             self.clients[at].result = Some(nodes);
-            desk.stop(id);
+            cx.stop(id);
         }
     }
 }
@@ -148,33 +148,33 @@ impl Copy {
 }
 
 impl Program for Caches {
-    fn begin(&mut self, at: usize, desk: &mut Desk<'_>) -> Step {
+    fn begin(&mut self, at: usize, cx: &mut ProgramContext<'_>) -> Step {
         let client = &mut self.clients[at];
         (client.copy, client.last) = (None, None);
         client.writes.clear();
-        client.writes.insert(desk.ask(create(ROOT.to_owned(), "")));
-        desk.alarm(desk.pace / 4, alarm::OPEN);
-        desk.alarm(desk.pace / 4, alarm::WRITE);
+        client.writes.insert(cx.ask(create(ROOT.to_owned(), "")));
+        cx.alarm(cx.pace / 4, alarm::OPEN);
+        cx.alarm(cx.pace / 4, alarm::WRITE);
         Ok(())
     }
 
     #[allow(clippy::wildcard_enum_match_arm)] // other events belong to other recipes
-    fn news(&mut self, at: usize, id: RecipeId, news: News, desk: &mut Desk<'_>) -> Step {
+    fn news(&mut self, at: usize, id: RecipeId, news: News, cx: &mut ProgramContext<'_>) -> Step {
         let Some(copy) = self.clients[at].copy.as_mut().filter(|copy| copy.id == id) else {
             return Err(Violation::new("cache.news", format!("client {at} hears {news:?}")));
         };
         match news {
             News::Copied { nodes, changes, is_current } => {
-                desk.mark(if copy.nodes.is_none() { "copied" } else { "followed" });
+                cx.mark(if copy.nodes.is_none() { "copied" } else { "followed" });
                 if is_current && !copy.is_current && copy.nodes.is_some() {
-                    desk.mark("caught up");
+                    cx.mark("caught up");
                 }
                 copy.is_current = is_current;
                 let taken = copy.take(nodes, &changes);
                 taken.map_err(|what| {
                     Violation::new("cache.order", format!("client {at}: {what}"))
                 })?;
-                self.finish(at, desk);
+                self.finish(at, cx);
             }
             News::Left | News::Failed(Loss::Error(Error::SessionExpired)) => {}
             other => {
@@ -184,9 +184,9 @@ impl Program for Caches {
         Ok(())
     }
 
-    fn over(&mut self, at: usize, _id: RecipeId, desk: &mut Desk<'_>) -> Step {
+    fn over(&mut self, at: usize, _id: RecipeId, cx: &mut ProgramContext<'_>) -> Step {
         self.clients[at].copy = None;
-        desk.alarm(desk.pace / 4, alarm::OPEN);
+        cx.alarm(cx.pace / 4, alarm::OPEN);
         Ok(())
     }
 
@@ -195,7 +195,7 @@ impl Program for Caches {
         at: usize,
         ask: u64,
         outcome: Result<Reply, Error>,
-        desk: &mut Desk<'_>,
+        cx: &mut ProgramContext<'_>,
     ) -> Step {
         let client = &mut self.clients[at];
         client.writes.remove(&ask);
@@ -204,24 +204,24 @@ impl Program for Caches {
             let exists = Err(Error::Refused(wire::ErrorCode::NodeExists));
             client.has_last = outcome.is_ok() || outcome == exists;
             if !client.has_last {
-                desk.mark("last node again");
+                cx.mark("last node again");
             }
         }
         Ok(())
     }
 
-    fn alarm(&mut self, at: usize, name: u64, desk: &mut Desk<'_>) -> Step {
+    fn alarm(&mut self, at: usize, name: u64, cx: &mut ProgramContext<'_>) -> Step {
         let client = &mut self.clients[at];
         match (name, &client.copy) {
             (alarm::OPEN, None) if client.result.is_none() => {
-                let id = desk.begin(Cache::new(&tree(), Depth::Subtree, self.watching));
+                let id = cx.begin(Cache::new(&tree(), Depth::Subtree, self.watching));
                 client.copy = Some(Copy { id, nodes: None, is_current: false, zxid: 0 });
-                desk.alarm(desk.pace * 20, alarm::LEAVE);
+                cx.alarm(cx.pace * 20, alarm::LEAVE);
             }
-            (alarm::LEAVE, Some(copy)) if !desk.is_calm() && desk.rng.one_in(2) => {
-                desk.stop(copy.id);
+            (alarm::LEAVE, Some(copy)) if !cx.is_calm() && cx.rng.one_in(2) => {
+                cx.stop(copy.id);
             }
-            (alarm::WRITE, _) => self.write(at, desk),
+            (alarm::WRITE, _) => self.write(at, cx),
             _ => {}
         }
         Ok(())
@@ -264,16 +264,16 @@ impl Program for Caches {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Desk, Order, ROOT};
+    use super::super::{Order, ProgramContext, ROOT};
     use super::{alarm, last, program, tree};
     use base::Rng;
     use client_core::{Op, Request};
     use std::time::Duration;
 
     #[test]
-    fn the_last_node_does_not_depend_on_writes_made_during_faults() {
+    fn final_znode_does_not_depend_on_writes_made_during_faults() {
         let mut program = program(&mut Rng::new(0), 1);
-        let mut desk = Desk {
+        let mut cx = ProgramContext {
             rng: &mut Rng::new(0),
             pace: Duration::from_secs(1),
             is_calm: true,
@@ -283,8 +283,8 @@ mod tests {
             orders: Vec::new(),
             marks: Vec::new(),
         };
-        program.alarm(0, alarm::WRITE, &mut desk).unwrap();
-        let created = desk.orders.into_iter().filter_map(|order| {
+        program.alarm(0, alarm::WRITE, &mut cx).unwrap();
+        let created = cx.orders.into_iter().filter_map(|order| {
             let Order::Ask(_, Request::Write(Op::Create { path, .. })) = order else { return None };
             Some(path)
         });

@@ -1,7 +1,7 @@
 //! Counters: the value equals the number of increments, each counted once.
 
 use super::rounds::{Kind, Rounds, random};
-use super::{Change, Changed, Desk, Program, ROOT, Step};
+use super::{Change, Changed, Program, ProgramContext, ROOT, Step};
 use base::Rng;
 use bytes::Bytes;
 use checker::Violation;
@@ -34,14 +34,14 @@ impl Kind for Count {
         self.values[at] = value();
     }
 
-    fn start(&mut self, at: usize, desk: &mut Desk<'_>) -> RecipeId {
-        let random = random(desk.rng);
+    fn start(&mut self, at: usize, cx: &mut ProgramContext<'_>) -> RecipeId {
+        let random = random(cx.rng);
         let add_one =
             |old: Option<&Bytes>| Ok((number(old.map(|old| &old[..])) + 1).to_string().into());
-        desk.begin(self.values[at].clone().update(add_one, random))
+        cx.begin(self.values[at].clone().update(add_one, random))
     }
 
-    fn got(&mut self, _at: usize, _news: &News, _desk: &mut Desk<'_>) -> Step {
+    fn got(&mut self, _at: usize, _news: &News, _desk: &mut ProgramContext<'_>) -> Step {
         self.done += 1;
         Ok(())
     }
@@ -50,9 +50,9 @@ impl Kind for Count {
         self.unknown += u64::from(!is_known);
     }
 
-    fn clean(&mut self, at: usize, desk: &mut Desk<'_>) -> Option<RecipeId> {
+    fn clean(&mut self, at: usize, cx: &mut ProgramContext<'_>) -> Option<RecipeId> {
         let value = self.values[at].clone();
-        (!value.is_clean()).then(|| desk.begin(value.clean()))
+        (!value.is_clean()).then(|| cx.begin(value.clean()))
     }
 
     fn judge(&self, changes: &[Change]) -> Step {

@@ -1,7 +1,7 @@
 //! Decisions: all clients get the same value for a path, and that value was proposed by a client.
 
 use super::rounds::{Kind, Rounds, random};
-use super::{Change, Changed, Desk, Program, ROOT, Step};
+use super::{Change, Changed, Program, ProgramContext, ROOT, Step};
 use base::Rng;
 use bytes::Bytes;
 use checker::Violation;
@@ -25,21 +25,21 @@ struct Decisions {
 }
 
 impl Kind for Decisions {
-    fn start(&mut self, at: usize, desk: &mut Desk<'_>) -> RecipeId {
-        self.last += u32::from(desk.rng.one_in(4));
+    fn start(&mut self, at: usize, cx: &mut ProgramContext<'_>) -> RecipeId {
+        self.last += u32::from(cx.rng.one_in(4));
         let path = format!("{ROOT}/decided-{}", self.last);
-        let value = Bytes::from(random(desk.rng).to_string());
+        let value = Bytes::from(random(cx.rng).to_string());
         self.proposed.push((path.clone(), value.clone()));
         let decision = Decision { path, value };
         self.begun[at] = Some(decision.clone());
-        desk.begin(decision.recipe())
+        cx.begin(decision.recipe())
     }
 
-    fn got(&mut self, at: usize, news: &News, desk: &mut Desk<'_>) -> Step {
+    fn got(&mut self, at: usize, news: &News, cx: &mut ProgramContext<'_>) -> Step {
         let (News::Decided(value), Some(own)) = (news, &self.begun[at]) else {
             return Err(Violation::new("decision.news", format!("client {at}: {news:?}")));
         };
-        desk.mark(if *value == own.value { "first" } else { "second" });
+        cx.mark(if *value == own.value { "first" } else { "second" });
         self.told.push((own.path.clone(), value.clone()));
         Ok(())
     }

@@ -12,7 +12,7 @@
 //!   deletions.
 
 use super::turns::{Due, Turn, Turns};
-use super::{Change, Changed, Desk, Program, ROOT, Step};
+use super::{Change, Changed, Program, ProgramContext, ROOT, Step};
 use base::Rng;
 use bytes::Bytes;
 use checker::Violation;
@@ -55,7 +55,7 @@ struct Locks {
     layouts: &'static [Layout],
     /// The number of locks.
     locks: u64,
-    turns: Turns<Wish>,
+    turns: Turns<LockRequest>,
     /// The pending child listings that look for a znode to delete, each with its parent path.
     looks: BTreeMap<u64, String>,
     /// For each lock, the greatest token that the store has seen from an exclusive holder.
@@ -66,7 +66,7 @@ struct Locks {
 
 /// Which lock a client wants, and in which role.
 #[derive(Clone, Debug)]
-struct Wish {
+struct LockRequest {
     lock: u64,
     role: Role,
     /// Whether the holder makes guarded writes. This changes what the client receives from the
@@ -77,91 +77,87 @@ struct Wish {
     held: Option<(String, i64)>,
 }
 
-impl Wish {
+impl LockRequest {
     fn is_shared(&self) -> bool {
         self.role == Role::Read
     }
 
-    fn is_rival(&self, other: &Wish) -> bool {
+    fn is_rival(&self, other: &LockRequest) -> bool {
         self.lock == other.lock && !(self.is_shared() && other.is_shared())
     }
 }
 
 impl Locks {
-    fn stand_in_line(&mut self, at: usize, desk: &mut Desk<'_>) {
-        let (role, layout) = (*desk.rng.pick(self.roles), *desk.rng.pick(self.layouts));
-        let lock = desk.rng.below(self.locks);
-        let random = u128::from(desk.rng.next_u64()) << 64 | u128::from(desk.rng.next_u64());
-        let line = Line::new(&folder(lock), layout, role, random);
+    fn enqueue(&mut self, at: usize, cx: &mut ProgramContext<'_>) {
+        let (role, layout) = (*cx.rng.pick(self.roles), *cx.rng.pick(self.layouts));
+        let lock = cx.rng.below(self.locks);
+        let random = u128::from(cx.rng.next_u64()) << 64 | u128::from(cx.rng.next_u64());
+        let line = Line::new(&parent_path(lock), layout, role, random);
         let place = Place::new(line, Bytes::from(format!("client {at}")), Acl::open());
-        let is_guarded = desk.rng.one_in(2);
-        self.turns.take(at, place, Wish { lock, role, is_guarded, held: None }, desk);
+        let is_guarded = cx.rng.one_in(2);
+        self.turns.take(at, place, LockRequest { lock, role, is_guarded, held: None }, cx);
     }
 
     /// Makes a guarded write, although the lock may be lost by now, and writes to the store.
-    fn write(&mut self, at: usize, desk: &mut Desk<'_>) -> Step {
+    fn write(&mut self, at: usize, cx: &mut ProgramContext<'_>) -> Step {
         let Some(Turn { what: wish, .. }) = self.turns.turn(at).cloned() else { return Ok(()) };
         let Some((path, token)) = &wish.held else { return Ok(()) };
         if wish.is_guarded {
             let kind = if wish.is_shared() { READS } else { WRITES };
             let data = Some(Bytes::from(format!("{kind} {token}")));
-            desk.ask(Request::Multi(vec![
+            cx.ask(Request::Multi(vec![
                 Op::Check { path: path.clone(), version: ANY_VERSION },
                 Op::SetData { path: notes(wish.lock), data, version: ANY_VERSION },
             ]));
         }
-        self.turns.work_on(at, desk);
+        self.turns.work_on(at, cx);
         if wish.is_shared() {
             return Ok(());
         }
-        let counts = self.holders(desk).iter().any(|(holder, _)| *holder == at);
+        let counts = self.holders(cx).iter().any(|(holder, _)| *holder == at);
         let greatest = self.store.entry(wish.lock).or_default();
         if counts && *token < *greatest {
             let what = format!("client {at} holds {path} with {token:#x} after {greatest:#x}");
             return Err(Violation::new("lock.token", what));
         }
-        desk.mark(if *token < *greatest { "refused by the store" } else { "stored" });
+        cx.mark(if *token < *greatest { "refused by the store" } else { "stored" });
         *greatest = (*greatest).max(*token);
         Ok(())
     }
 
     /// The clients that may rely on a lock, excluding those whose znode was deleted manually.
-    fn holders(&self, desk: &Desk<'_>) -> Vec<(usize, &Wish)> {
+    fn holders(&self, cx: &ProgramContext<'_>) -> Vec<(usize, &LockRequest)> {
         let is_there = |(path, _): &(String, i64)| !self.deleted.contains(path);
-        let holders = self.turns.holders(desk);
+        let holders = self.turns.holders(cx);
         holders.filter(|(_, wish)| wish.held.as_ref().is_some_and(is_there)).collect()
     }
 }
 
 impl Program for Locks {
-    fn begin(&mut self, at: usize, desk: &mut Desk<'_>) -> Step {
+    fn begin(&mut self, at: usize, cx: &mut ProgramContext<'_>) -> Step {
         for path in [ROOT.to_owned(), notes(0), notes(1)] {
             let (data, acl, mode) = (Some(Bytes::new()), Acl::open(), Mode::Persistent);
-            desk.ask(Request::Write(Op::Create { path, data, acl, mode }));
+            cx.ask(Request::Write(Op::Create { path, data, acl, mode }));
         }
-        self.turns.begin(at, desk);
+        self.turns.begin(at, cx);
         Ok(())
     }
 
     #[allow(clippy::wildcard_enum_match_arm)] // other events belong to other recipes
-    fn news(&mut self, at: usize, _: RecipeId, news: News, desk: &mut Desk<'_>) -> Step {
+    fn news(&mut self, at: usize, _: RecipeId, news: News, cx: &mut ProgramContext<'_>) -> Step {
         match news {
             News::Held { path, token } => {
-                if let Some(wish) = self.turns.held(at, desk)? {
+                if let Some(wish) = self.turns.held(at, cx)? {
                     wish.held = Some((path, token));
                 }
             }
-            News::Waiting { .. } => desk.mark("waiting"),
+            News::Waiting { .. } => cx.mark("waiting"),
             News::Left => {}
             News::Lost(loss) => {
-                desk.mark(if loss == Loss::Doubtful {
-                    "lost in doubt"
-                } else {
-                    "lost for certain"
-                });
-                self.turns.lost(at, desk);
+                cx.mark(if loss == Loss::Doubtful { "lost in doubt" } else { "lost for certain" });
+                self.turns.lost(at, cx);
             }
-            News::Failed(loss) if super::may_fail(&loss) => desk.mark("failed"),
+            News::Failed(loss) if super::may_fail(&loss) => cx.mark("failed"),
             other => {
                 return Err(Violation::new("lock.failed", format!("client {at}: {other:?}")));
             }
@@ -169,8 +165,8 @@ impl Program for Locks {
         Ok(())
     }
 
-    fn over(&mut self, at: usize, _: RecipeId, desk: &mut Desk<'_>) -> Step {
-        self.turns.over(at, desk);
+    fn over(&mut self, at: usize, _: RecipeId, cx: &mut ProgramContext<'_>) -> Step {
+        self.turns.over(at, cx);
         Ok(())
     }
 
@@ -179,37 +175,37 @@ impl Program for Locks {
         _: usize,
         ask: u64,
         outcome: Result<Reply, Error>,
-        desk: &mut Desk<'_>,
+        cx: &mut ProgramContext<'_>,
     ) -> Step {
         match (self.looks.remove(&ask), outcome) {
-            (Some(folder), Ok(Reply::Children(names))) if !desk.is_calm() => {
+            (Some(parent_path), Ok(Reply::Children(names))) if !cx.is_calm() => {
                 let mut names: Vec<String> = names.iter().map(|name| name.to_string()).collect();
                 names.sort_unstable();
-                let one = (!names.is_empty()).then(|| desk.rng.pick(&names));
-                let path = one.map_or(folder.clone(), |name| format!("{folder}/{name}"));
+                let one = (!names.is_empty()).then(|| cx.rng.pick(&names));
+                let path = one.map_or(parent_path.clone(), |name| format!("{parent_path}/{name}"));
                 self.deleted.insert(path.clone());
-                desk.ask(Request::Write(Op::Delete { path, version: ANY_VERSION }));
-                desk.mark("deleted by people");
+                cx.ask(Request::Write(Op::Delete { path, version: ANY_VERSION }));
+                cx.mark("deleted by people");
             }
-            (None, Ok(Reply::Multi(_))) => desk.mark("guarded writes"),
-            (None, Err(Error::MultiRefused { .. })) => desk.mark("guarded writes refused"),
+            (None, Ok(Reply::Multi(_))) => cx.mark("guarded writes"),
+            (None, Err(Error::MultiRefused { .. })) => cx.mark("guarded writes refused"),
             _ => {}
         }
         Ok(())
     }
 
-    fn alarm(&mut self, at: usize, name: u64, desk: &mut Desk<'_>) -> Step {
-        match self.turns.alarm(at, name, desk) {
-            Due::Next => self.stand_in_line(at, desk),
-            Due::Work => return self.write(at, desk),
+    fn alarm(&mut self, at: usize, name: u64, cx: &mut ProgramContext<'_>) -> Step {
+        match self.turns.alarm(at, name, cx) {
+            Due::Next => self.enqueue(at, cx),
+            Due::Work => return self.write(at, cx),
             Due::Nothing => {}
         }
         Ok(())
     }
 
-    fn meddle(&mut self, _: usize, desk: &mut Desk<'_>) {
-        let path = folder(desk.rng.below(self.locks));
-        let ask = desk.ask(Request::Children { path: path.clone(), watch: None });
+    fn meddle(&mut self, _: usize, cx: &mut ProgramContext<'_>) {
+        let path = parent_path(cx.rng.below(self.locks));
+        let ask = cx.ask(Request::Children { path: path.clone(), watch: None });
         self.looks.insert(ask, path);
     }
 
@@ -217,8 +213,8 @@ impl Program for Locks {
         self.turns.turn(at).is_some_and(|turn| turn.is_held && !turn.is_stopped)
     }
 
-    fn check(&self, desk: &Desk<'_>) -> Step {
-        let holders = self.holders(desk);
+    fn check(&self, cx: &ProgramContext<'_>) -> Step {
+        let holders = self.holders(cx);
         for (index, (one, wish)) in holders.iter().enumerate() {
             let rival = holders[..index].iter().find(|(_, other)| wish.is_rival(other));
             if let Some((two, other)) = rival {
@@ -262,7 +258,7 @@ impl Program for Locks {
 const READS: &str = "r";
 const WRITES: &str = "w";
 
-fn folder(lock: u64) -> String {
+fn parent_path(lock: u64) -> String {
     format!("{ROOT}/lock{lock}")
 }
 

@@ -24,7 +24,7 @@
 //! - [`Program::answer`]: one of the client's own requests has completed.
 //! - [`Program::alarm`]: an alarm that the client set has fired.
 //!
-//! The program acts through the [`Desk`]: it starts and stops recipes, sends requests and sets
+//! The program acts through the [`ProgramContext`]: it starts and stops recipes, sends requests and sets
 //! alarms. Its orders reach the session a moment later, as if from another task, or after a pause
 //! of the whole process. To model a caller that cancels at a random moment, set an alarm that stops
 //! the recipe.
@@ -32,19 +32,19 @@
 //! Invariants are checked in three places:
 //!
 //! - [`Program::check`], after each step of any client, compares what clients believe *now*. Use
-//!   [`Desk::is_certain`] for what a client believes by its own clock. Do not check anything that
+//!   [`ProgramContext::is_certain`] for what a client believes by its own clock. Do not check anything that
 //!   manual deletions may break (see [`Program::meddle`]), or anything that needs bounded clock
-//!   drift while [`Desk::has_even_clocks`] is false.
+//!   drift while [`ProgramContext::has_even_clocks`] is false.
 //! - [`Program::judge`], at the end, receives all changes under [`ROOT`] in the order in which the
 //!   ensemble decided them, whether or not a client saw them. Check a recipe's guarantees about its
 //!   writes here.
-//! - [`Program::is_done`] checks liveness. After all faults have ended ([`Desk::is_calm`]), every
+//! - [`Program::is_done`] checks liveness. After all faults have ended ([`ProgramContext::is_calm`]), every
 //!   client must succeed once more, stop all its recipes and report that it is done. A client that
 //!   does not finish in time has starved. When all are done, no ephemeral znode may remain.
 //!
 //! The simulator itself checks that no recipe outlives its session.
 //!
-//! [`Desk::mark`] counts occurrences, and the summary prints the counts; use them to verify that
+//! [`ProgramContext::mark`] counts occurrences, and the summary prints the counts; use them to verify that
 //! rare cases are reached. Then put a known bug into the recipe, confirm that a seed finds it, and
 //! keep it as a mutant in `mutants.txt`.
 
@@ -89,32 +89,32 @@ pub(crate) type Step = Result<(), Violation>;
 pub(crate) trait Program {
     /// Called when a client's process has started, or has opened a new session after the last
     /// ended.
-    fn begin(&mut self, at: usize, desk: &mut Desk<'_>) -> Step;
+    fn begin(&mut self, at: usize, cx: &mut ProgramContext<'_>) -> Step;
 
     /// Called when one of the client's recipes reports an event.
-    fn news(&mut self, at: usize, id: RecipeId, news: News, desk: &mut Desk<'_>) -> Step;
+    fn news(&mut self, at: usize, id: RecipeId, news: News, cx: &mut ProgramContext<'_>) -> Step;
 
     /// Called when one of the client's recipes has finished, after its last event.
-    fn over(&mut self, at: usize, id: RecipeId, desk: &mut Desk<'_>) -> Step;
+    fn over(&mut self, at: usize, id: RecipeId, cx: &mut ProgramContext<'_>) -> Step;
 
-    /// Called when a request of the client has completed. `ask` is the id that [`Desk::ask`]
+    /// Called when a request of the client has completed. `ask` is the id that [`ProgramContext::ask`]
     /// returned.
     fn answer(
         &mut self,
         at: usize,
         ask: u64,
         outcome: Result<Reply, Error>,
-        desk: &mut Desk<'_>,
+        cx: &mut ProgramContext<'_>,
     ) -> Step {
         Ok(())
     }
 
-    /// Called when an alarm fires. `name` is the value passed to [`Desk::alarm`].
-    fn alarm(&mut self, at: usize, name: u64, desk: &mut Desk<'_>) -> Step;
+    /// Called when an alarm fires. `name` is the value passed to [`ProgramContext::alarm`].
+    fn alarm(&mut self, at: usize, name: u64, cx: &mut ProgramContext<'_>) -> Step;
 
     /// Deletes one of the recipe's znodes or parent znodes through this client, as a careless
     /// operator might.
-    fn meddle(&mut self, at: usize, desk: &mut Desk<'_>) {}
+    fn meddle(&mut self, at: usize, cx: &mut ProgramContext<'_>) {}
 
     /// Whether the client holds a contended resource. Faults prefer such clients.
     fn holds(&self, at: usize) -> bool {
@@ -122,7 +122,7 @@ pub(crate) trait Program {
     }
 
     /// Checks the invariants that must hold at every moment.
-    fn check(&self, desk: &Desk<'_>) -> Step {
+    fn check(&self, cx: &ProgramContext<'_>) -> Step {
         Ok(())
     }
 
@@ -165,7 +165,7 @@ pub(crate) enum Order {
 
 /// The context through which a program observes the simulation and acts in it, for one client at a
 /// time.
-pub(crate) struct Desk<'a> {
+pub(crate) struct ProgramContext<'a> {
     pub(crate) rng: &'a mut Rng,
     /// The mean time between two actions of a client.
     pub(crate) pace: Duration,
@@ -179,7 +179,7 @@ pub(crate) struct Desk<'a> {
     pub(crate) marks: Vec<&'static str>,
 }
 
-impl Desk<'_> {
+impl ProgramContext<'_> {
     /// Starts a recipe.
     pub(crate) fn begin(&mut self, recipe: impl Recipe + 'static) -> RecipeId {
         let id = RecipeId(self.number());

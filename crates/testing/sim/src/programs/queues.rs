@@ -4,7 +4,7 @@
 //! queue.
 
 use super::rounds::{Kind, Rounds, random};
-use super::{Change, Changed, Desk, Program, ROOT, Step};
+use super::{Change, Changed, Program, ProgramContext, ROOT, Step};
 use base::Rng;
 use bytes::Bytes;
 use checker::Violation;
@@ -51,7 +51,7 @@ struct Client {
 impl Client {
     fn new(layout: Layout) -> Client {
         Client {
-            queue: Queue::new(&folder(), &format!("{ROOT}/taken"), layout, Acl::open()),
+            queue: Queue::new(&parent_path(), &format!("{ROOT}/taken"), layout, Acl::open()),
             putting: None,
             has_put: false,
             taken: None,
@@ -61,7 +61,7 @@ impl Client {
     }
 }
 
-fn folder() -> String {
+fn parent_path() -> String {
     format!("{ROOT}/items")
 }
 
@@ -70,28 +70,28 @@ impl Kind for Items {
         self.clients[at] = Client::new(self.layout);
     }
 
-    fn start(&mut self, at: usize, desk: &mut Desk<'_>) -> RecipeId {
-        let random = random(desk.rng);
+    fn start(&mut self, at: usize, cx: &mut ProgramContext<'_>) -> RecipeId {
+        let random = random(cx.rng);
         let client = &mut self.clients[at];
         client.has_put = !client.has_put;
         if client.has_put {
             self.last += 1;
             let item = Bytes::from(self.last.to_string());
             client.putting = Some(item.clone());
-            return desk.begin(client.queue.clone().put(item, None, random));
+            return cx.begin(client.queue.clone().put(item, None, random));
         }
         client.confirmation = Confirmation::default();
-        desk.begin(client.queue.clone().take(client.confirmation.clone(), random))
+        cx.begin(client.queue.clone().take(client.confirmation.clone(), random))
     }
 
     #[allow(clippy::wildcard_enum_match_arm)] // a queue has no other events
-    fn got(&mut self, at: usize, news: &News, desk: &mut Desk<'_>) -> Step {
+    fn got(&mut self, at: usize, news: &News, cx: &mut ProgramContext<'_>) -> Step {
         let client = &mut self.clients[at];
         match news {
             News::Done => {
                 self.put.extend(client.putting.take());
                 let confirmed = client.taken.take();
-                desk.mark(if confirmed.is_some() { "confirmed" } else { "put" });
+                cx.mark(if confirmed.is_some() { "confirmed" } else { "put" });
                 if let Some(item) = confirmed
                     && !self.confirmed.insert(item.clone())
                 {
@@ -109,8 +109,8 @@ impl Kind for Items {
         Ok(())
     }
 
-    fn leave(&mut self, at: usize, desk: &mut Desk<'_>) {
-        if !desk.rng.one_in(4) {
+    fn leave(&mut self, at: usize, cx: &mut ProgramContext<'_>) {
+        if !cx.rng.one_in(4) {
             self.clients[at].is_confirming = true;
             self.clients[at].confirmation.confirm();
         }
@@ -123,9 +123,9 @@ impl Kind for Items {
         client.putting = None;
     }
 
-    fn clean(&mut self, at: usize, desk: &mut Desk<'_>) -> Option<RecipeId> {
+    fn clean(&mut self, at: usize, cx: &mut ProgramContext<'_>) -> Option<RecipeId> {
         let queue = self.clients[at].queue.clone();
-        (!queue.is_clean()).then(|| desk.begin(queue.clean()))
+        (!queue.is_clean()).then(|| cx.begin(queue.clean()))
     }
 
     fn check(&self, holders: &[usize]) -> Step {
@@ -141,7 +141,7 @@ impl Kind for Items {
     fn judge(&self, changes: &[Change]) -> Step {
         let (mut items, mut left) = (BTreeSet::new(), BTreeMap::new());
         for Change { path, what, .. } in changes {
-            if !path.starts_with(&format!("{}/", folder())) {
+            if !path.starts_with(&format!("{}/", parent_path())) {
                 continue;
             }
             match what {

@@ -3,7 +3,7 @@
 //!
 //! A [`Kind`] supplies the recipe and its invariants.
 
-use super::{Change, Desk, Program, Step};
+use super::{Change, Program, ProgramContext, Step};
 use base::Rng;
 use checker::Violation;
 use client_core::{Error, Loss, News, RecipeId};
@@ -18,21 +18,21 @@ pub(super) trait Kind: Debug {
     fn renew(&mut self, _at: usize) {}
 
     /// Starts the next recipe of a client.
-    fn start(&mut self, at: usize, desk: &mut Desk<'_>) -> RecipeId;
+    fn start(&mut self, at: usize, cx: &mut ProgramContext<'_>) -> RecipeId;
 
     /// Handles an event that grants the client something. Called before the client counts as a
     /// holder.
-    fn got(&mut self, at: usize, news: &News, desk: &mut Desk<'_>) -> Step;
+    fn got(&mut self, at: usize, news: &News, cx: &mut ProgramContext<'_>) -> Step;
 
     /// Called when the client is done with what it holds, just before it stops the recipe.
-    fn leave(&mut self, _at: usize, _desk: &mut Desk<'_>) {}
+    fn leave(&mut self, _at: usize, _desk: &mut ProgramContext<'_>) {}
 
     /// Called when the recipe has finished. `is_known` says whether its last event reported the
     /// outcome.
     fn ended(&mut self, _at: usize, _is_known: bool) {}
 
     /// Starts a recipe that deletes the client's leftover znodes, if there are any.
-    fn clean(&mut self, _at: usize, _desk: &mut Desk<'_>) -> Option<RecipeId> {
+    fn clean(&mut self, _at: usize, _desk: &mut ProgramContext<'_>) -> Option<RecipeId> {
         None
     }
 
@@ -83,53 +83,53 @@ impl<K: Kind> Rounds<K> {
         }
     }
 
-    fn next(&mut self, at: usize, desk: &mut Desk<'_>) {
+    fn next(&mut self, at: usize, cx: &mut ProgramContext<'_>) {
         let is_served = self.is_served(at);
         let id = match is_served {
-            true => self.kind.clean(at, desk),
-            false => Some(self.kind.start(at, desk)),
+            true => self.kind.clean(at, cx),
+            false => Some(self.kind.start(at, cx)),
         };
         let client = &mut self.clients[at];
         client.is_clean = id.is_none();
         let Some(id) = id else { return };
         let (turn, is_cleaning) = (Some(id), is_served);
         *client = Client { turn, is_cleaning, is_served: client.is_served, ..Client::default() };
-        let gives_up = !desk.is_calm() && desk.rng.one_in(3);
+        let gives_up = !cx.is_calm() && cx.rng.one_in(3);
         if !is_served && (gives_up || K::TOGETHER) {
-            let patience = desk.pace * *desk.rng.pick(&[1, 4, 20]);
-            desk.alarm(patience, LEAVE | u64::from(id.0));
+            let patience = cx.pace * *cx.rng.pick(&[1, 4, 20]);
+            cx.alarm(patience, LEAVE | u64::from(id.0));
         }
     }
 
-    fn leave(&mut self, at: usize, desk: &mut Desk<'_>) {
+    fn leave(&mut self, at: usize, cx: &mut ProgramContext<'_>) {
         let Some(id) = self.clients[at].turn.filter(|_| !self.clients[at].is_stopped) else {
             return;
         };
-        if K::TOGETHER && desk.is_calm() && !self.clients[at].has_held && !self.is_served(at) {
+        if K::TOGETHER && cx.is_calm() && !self.clients[at].has_held && !self.is_served(at) {
             // The other clients need this one.
-            return desk.alarm(desk.pace, LEAVE | u64::from(id.0));
+            return cx.alarm(cx.pace, LEAVE | u64::from(id.0));
         }
         if self.clients[at].is_held {
-            self.kind.leave(at, desk);
+            self.kind.leave(at, cx);
         }
         (self.clients[at].is_stopped, self.clients[at].is_held) = (true, false);
-        desk.stop(id);
+        cx.stop(id);
     }
 }
 
 impl<K: Kind> Program for Rounds<K> {
-    fn begin(&mut self, at: usize, desk: &mut Desk<'_>) -> Step {
+    fn begin(&mut self, at: usize, cx: &mut ProgramContext<'_>) -> Step {
         if self.clients[at].turn.is_some() {
             self.kind.ended(at, false);
         }
         self.kind.renew(at);
         self.clients[at] = Client { is_served: self.clients[at].is_served, ..Client::default() };
-        desk.alarm(desk.pace / 4, NEXT);
+        cx.alarm(cx.pace / 4, NEXT);
         Ok(())
     }
 
     #[allow(clippy::wildcard_enum_match_arm)] // all other events grant something
-    fn news(&mut self, at: usize, id: RecipeId, news: News, desk: &mut Desk<'_>) -> Step {
+    fn news(&mut self, at: usize, id: RecipeId, news: News, cx: &mut ProgramContext<'_>) -> Step {
         if self.clients[at].turn != Some(id) {
             return Err(Violation::new("turn.news", format!("client {at} hears {news:?}")));
         }
@@ -137,62 +137,62 @@ impl<K: Kind> Program for Rounds<K> {
             return Ok(());
         }
         match news {
-            News::Waiting { .. } => desk.mark("waiting"),
+            News::Waiting { .. } => cx.mark("waiting"),
             News::Lost(_) => {
-                desk.mark("lost");
+                cx.mark("lost");
                 self.clients[at].is_held = false;
             }
             News::Left => {}
             News::Failed(Loss::Doubtful | Loss::Deleted | Loss::Error(Error::SessionExpired)) => {
-                desk.mark("failed");
+                cx.mark("failed");
             }
             News::Failed(_) | News::Stuck(_) => {
                 return Err(Violation::new("turn.failed", format!("client {at}: {news:?}")));
             }
             news => {
-                self.kind.got(at, &news, desk)?;
+                self.kind.got(at, &news, cx)?;
                 let is_over = matches!(news, News::Done | News::Updated { .. } | News::Decided(_));
                 let client = &mut self.clients[at];
                 client.is_known = is_over;
-                client.is_served |= desk.is_calm();
+                client.is_served |= cx.is_calm();
                 client.is_held = !is_over && !client.is_stopped;
                 client.has_held = true;
-                desk.mark(if is_over { "done" } else { "held" });
+                cx.mark(if is_over { "done" } else { "held" });
                 if !is_over {
-                    let work = desk.pace * *desk.rng.pick(&[0, 1, 1, 4, 20]);
-                    let work = if desk.is_calm() { desk.pace } else { work };
-                    desk.alarm(work, LEAVE | u64::from(id.0));
+                    let work = cx.pace * *cx.rng.pick(&[0, 1, 1, 4, 20]);
+                    let work = if cx.is_calm() { cx.pace } else { work };
+                    cx.alarm(work, LEAVE | u64::from(id.0));
                 }
             }
         }
         Ok(())
     }
 
-    fn over(&mut self, at: usize, _id: RecipeId, desk: &mut Desk<'_>) -> Step {
+    fn over(&mut self, at: usize, _id: RecipeId, cx: &mut ProgramContext<'_>) -> Step {
         if !self.clients[at].is_cleaning {
             self.kind.ended(at, self.clients[at].is_known);
         }
         self.clients[at].turn = None;
-        desk.alarm(desk.pace, NEXT);
+        cx.alarm(cx.pace, NEXT);
         Ok(())
     }
 
-    fn alarm(&mut self, at: usize, name: u64, desk: &mut Desk<'_>) -> Step {
+    fn alarm(&mut self, at: usize, name: u64, cx: &mut ProgramContext<'_>) -> Step {
         let turn = self.clients[at].turn.map(|id| u64::from(id.0));
         if name == NEXT && turn.is_none() {
-            self.next(at, desk);
+            self.next(at, cx);
         } else if name != NEXT && turn == Some(name & !LEAVE) {
-            self.leave(at, desk);
+            self.leave(at, cx);
         }
         Ok(())
     }
 
-    fn check(&self, desk: &Desk<'_>) -> Step {
-        if !desk.has_even_clocks() {
+    fn check(&self, cx: &ProgramContext<'_>) -> Step {
+        if !cx.has_even_clocks() {
             return Ok(());
         }
         let clients = self.clients.iter().enumerate();
-        let holders = clients.filter(|(at, client)| client.is_held && desk.is_certain(*at));
+        let holders = clients.filter(|(at, client)| client.is_held && cx.is_certain(*at));
         self.kind.check(&holders.map(|(at, _)| at).collect::<Vec<_>>())
     }
 

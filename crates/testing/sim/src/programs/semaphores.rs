@@ -7,7 +7,7 @@
 //!   deleted manually.
 
 use super::turns::{Due, Turns};
-use super::{Change, Changed, Desk, Program, ROOT, Step};
+use super::{Change, Changed, Program, ProgramContext, ROOT, Step};
 use base::Rng;
 use bytes::Bytes;
 use checker::Violation;
@@ -45,23 +45,23 @@ impl Semaphores {
 }
 
 impl Program for Semaphores {
-    fn begin(&mut self, at: usize, desk: &mut Desk<'_>) -> Step {
-        self.turns.begin(at, desk);
+    fn begin(&mut self, at: usize, cx: &mut ProgramContext<'_>) -> Step {
+        self.turns.begin(at, cx);
         Ok(())
     }
 
     #[allow(clippy::wildcard_enum_match_arm)] // other events belong to other recipes
-    fn news(&mut self, at: usize, _: RecipeId, news: News, desk: &mut Desk<'_>) -> Step {
+    fn news(&mut self, at: usize, _: RecipeId, news: News, cx: &mut ProgramContext<'_>) -> Step {
         match news {
             News::HeldAll { paths, .. } => {
-                if let Some(leases) = self.turns.held(at, desk)? {
+                if let Some(leases) = self.turns.held(at, cx)? {
                     *leases = paths;
                 }
             }
-            News::Waiting { .. } => desk.mark("waiting"),
+            News::Waiting { .. } => cx.mark("waiting"),
             News::Left => {}
-            News::Lost(_) => self.turns.lost(at, desk),
-            News::Failed(loss) if super::may_fail(&loss) => desk.mark("failed"),
+            News::Lost(_) => self.turns.lost(at, cx),
+            News::Failed(loss) if super::may_fail(&loss) => cx.mark("failed"),
             other => {
                 let what = format!("client {at}: {other:?}");
                 return Err(Violation::new("semaphore.failed", what));
@@ -70,15 +70,15 @@ impl Program for Semaphores {
         Ok(())
     }
 
-    fn over(&mut self, at: usize, _: RecipeId, desk: &mut Desk<'_>) -> Step {
-        self.turns.over(at, desk);
+    fn over(&mut self, at: usize, _: RecipeId, cx: &mut ProgramContext<'_>) -> Step {
+        self.turns.over(at, cx);
         Ok(())
     }
 
-    fn alarm(&mut self, at: usize, name: u64, desk: &mut Desk<'_>) -> Step {
-        if self.turns.alarm(at, name, desk) == Due::Next {
-            let recipe = self.semaphore(desk.rng).recipe();
-            self.turns.take(at, recipe, Vec::new(), desk);
+    fn alarm(&mut self, at: usize, name: u64, cx: &mut ProgramContext<'_>) -> Step {
+        if self.turns.alarm(at, name, cx) == Due::Next {
+            let recipe = self.semaphore(cx.rng).recipe();
+            self.turns.take(at, recipe, Vec::new(), cx);
         }
         Ok(())
     }
@@ -87,10 +87,10 @@ impl Program for Semaphores {
         self.turns.turn(at).is_some_and(|turn| turn.is_held && !turn.is_stopped)
     }
 
-    fn check(&self, desk: &Desk<'_>) -> Step {
-        let held: usize = self.turns.holders(desk).map(|(_, leases)| leases.len()).sum();
+    fn check(&self, cx: &ProgramContext<'_>) -> Step {
+        let held: usize = self.turns.holders(cx).map(|(_, leases)| leases.len()).sum();
         if held > self.size as usize {
-            let holders: Vec<_> = self.turns.holders(desk).collect();
+            let holders: Vec<_> = self.turns.holders(cx).collect();
             let what = format!("{held} leases of {}: {holders:?}", self.size);
             return Err(Violation::new("semaphore.size", what));
         }
@@ -102,10 +102,10 @@ impl Program for Semaphores {
     }
 
     fn judge(&self, changes: &[Change]) -> Step {
-        let folder = format!("{}/", self.semaphore(&mut Rng::new(0)).leases());
+        let parent_path = format!("{}/", self.semaphore(&mut Rng::new(0)).leases());
         let mut leases = BTreeSet::new();
         for Change { zxid, path, what } in changes {
-            if !path.starts_with(&folder) || path[folder.len()..].contains('/') {
+            if !path.starts_with(&parent_path) || path[parent_path.len()..].contains('/') {
                 continue;
             }
             match what {

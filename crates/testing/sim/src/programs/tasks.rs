@@ -8,7 +8,7 @@
 //! - After all faults have ended, every client sees the same group and owns all tasks assigned to
 //!   it.
 
-use super::{Desk, Program, ROOT, Step};
+use super::{Program, ProgramContext, ROOT, Step};
 use base::Rng;
 use bytes::Bytes;
 use checker::Violation;
@@ -74,41 +74,41 @@ fn mark(at: usize) -> String {
 }
 
 impl Tasks {
-    fn enter(&self, path: String, desk: &mut Desk<'_>) -> Turn {
+    fn enter(&self, path: String, cx: &mut ProgramContext<'_>) -> Turn {
         let presence = Presence { path: path.clone(), data: Bytes::new(), acl: Acl::open() };
-        let id = desk.begin(presence.recipe());
+        let id = cx.begin(presence.recipe());
         Turn { id, path, is_held: false, is_stopped: false, is_meddled: false }
     }
 
     /// Starts and stops recipes to match the current view of the group.
-    fn go_on(&mut self, at: usize, desk: &mut Desk<'_>) {
+    fn reconcile_tasks(&mut self, at: usize, cx: &mut ProgramContext<'_>) {
         let count = self.clients.len();
         if self.clients[at].is_done {
             return;
         }
         if self.clients[at].member.is_none() {
             let path = format!("{ROOT}/group/members/{}", member(at));
-            self.clients[at].member = Some(self.enter(path, desk));
+            self.clients[at].member = Some(self.enter(path, cx));
         }
         if self.clients[at].cache.is_none() {
             let cache = Cache::new(&format!("{ROOT}/group"), Depth::Subtree, Watching::Together);
-            self.clients[at].cache = Some(desk.begin(cache));
+            self.clients[at].cache = Some(cx.begin(cache));
         }
         let is_member = self.clients[at].member.as_ref().is_some_and(|member| member.is_held);
         let Some(nodes) = self.clients[at].nodes.clone() else { return };
-        let folder = format!("{ROOT}/group/members");
-        let members: Vec<&str> = nodes.children(&folder).map(|(name, _)| name).collect();
+        let parent_path = format!("{ROOT}/group/members");
+        let members: Vec<&str> = nodes.children(&parent_path).map(|(name, _)| name).collect();
         let own = share(&members, &TASKS).remove(member(at).as_str()).unwrap_or_default();
         for (task, name) in TASKS.iter().enumerate() {
             let is_wanted = is_member && own.contains(name);
             match self.clients[at].tasks.get_mut(&task) {
                 None if is_wanted => {
-                    let turn = self.enter(format!("{ROOT}/group/tasks/{name}"), desk);
+                    let turn = self.enter(format!("{ROOT}/group/tasks/{name}"), cx);
                     self.clients[at].tasks.insert(task, turn);
                 }
                 Some(turn) if !is_wanted && !turn.is_stopped => {
                     turn.is_stopped = true;
-                    desk.stop(turn.id);
+                    cx.stop(turn.id);
                 }
                 _ => {}
             }
@@ -116,20 +116,20 @@ impl Tasks {
         let client = &mut self.clients[at];
         let held = client.tasks.values().filter(|turn| turn.is_held && !turn.is_stopped).count();
         let has_all = is_member && members.len() == count && held == own.len();
-        if desk.is_calm() && has_all && client.mark.is_none() {
+        if cx.is_calm() && has_all && client.mark.is_none() {
             let (data, acl, mode) = (Some(Bytes::new()), Acl::open(), Mode::Persistent);
             let op = Op::Create { path: mark(at), data, acl, mode };
-            client.mark = Some(desk.ask(Request::Write(op)));
+            client.mark = Some(cx.ask(Request::Write(op)));
         }
-        if desk.is_calm() && (0..count).all(|at| nodes.get(&mark(at)).is_some()) {
+        if cx.is_calm() && (0..count).all(|at| nodes.get(&mark(at)).is_some()) {
             client.is_done = true;
-            desk.mark("seen by all");
+            cx.mark("seen by all");
             let turns = client.tasks.values_mut().chain(&mut client.member);
             for turn in turns.filter(|turn| !turn.is_stopped) {
                 turn.is_stopped = true;
-                desk.stop(turn.id);
+                cx.stop(turn.id);
             }
-            client.cache.iter().for_each(|id| desk.stop(*id));
+            client.cache.iter().for_each(|id| cx.stop(*id));
         }
     }
 
@@ -149,33 +149,33 @@ impl Tasks {
 }
 
 impl Turn {
-    fn counts(&self, at: usize, desk: &Desk<'_>) -> bool {
+    fn counts(&self, at: usize, cx: &ProgramContext<'_>) -> bool {
         self.is_held
             && !self.is_stopped
             && !self.is_meddled
-            && desk.is_certain(at)
-            && desk.has_even_clocks()
+            && cx.is_certain(at)
+            && cx.has_even_clocks()
     }
 }
 
 impl Program for Tasks {
-    fn begin(&mut self, at: usize, desk: &mut Desk<'_>) -> Step {
+    fn begin(&mut self, at: usize, cx: &mut ProgramContext<'_>) -> Step {
         let ended = self.deletions.extract_if(.., |(client, _), _| *client == at);
         let ended: Vec<String> = ended.map(|(_, path)| path).collect();
         ended.iter().for_each(|path| self.meddled(path));
         let is_done = self.clients[at].is_done;
         self.clients[at] = Client { is_done, ..Client::default() };
         let (data, acl, mode) = (Some(Bytes::new()), Acl::open(), Mode::Persistent);
-        desk.ask(Request::Write(Op::Create { path: ROOT.to_owned(), data, acl, mode }));
-        desk.alarm(desk.pace, alarm::LOOK);
+        cx.ask(Request::Write(Op::Create { path: ROOT.to_owned(), data, acl, mode }));
+        cx.alarm(cx.pace, alarm::LOOK);
         Ok(())
     }
 
     #[allow(clippy::wildcard_enum_match_arm)] // other events belong to other recipes
-    fn news(&mut self, at: usize, id: RecipeId, news: News, desk: &mut Desk<'_>) -> Step {
+    fn news(&mut self, at: usize, id: RecipeId, news: News, cx: &mut ProgramContext<'_>) -> Step {
         if let News::Copied { nodes, is_current, .. } = news {
             self.clients[at].nodes = Some(nodes).filter(|_| is_current);
-            self.go_on(at, desk);
+            self.reconcile_tasks(at, cx);
             return Ok(());
         }
         let deletions: Vec<String> = self.deletions.values().cloned().collect();
@@ -184,9 +184,9 @@ impl Program for Tasks {
             News::HeldAll { token, .. } => {
                 turn.is_held = true;
                 turn.is_meddled = deletions.contains(&turn.path);
-                let counts = turn.counts(at, desk);
+                let counts = turn.counts(at, cx);
                 if let Some(task) = task {
-                    desk.mark("task begun");
+                    cx.mark("task begun");
                     let greatest = &mut self.store[task];
                     if counts && token < *greatest {
                         let what = format!("client {at} has {token:#x} after {greatest:#x}");
@@ -194,15 +194,15 @@ impl Program for Tasks {
                     }
                     *greatest = token.max(*greatest);
                 }
-                self.go_on(at, desk);
+                self.reconcile_tasks(at, cx);
             }
             News::Lost(_) => {
-                desk.mark("lost");
+                cx.mark("lost");
                 (turn.is_held, turn.is_stopped) = (false, true);
-                desk.stop(turn.id);
-                self.go_on(at, desk);
+                cx.stop(turn.id);
+                self.reconcile_tasks(at, cx);
             }
-            News::Waiting { .. } => desk.mark("waiting"),
+            News::Waiting { .. } => cx.mark("waiting"),
             News::Left | News::Failed(Loss::Deleted | Loss::Doubtful) => {}
             News::Failed(Loss::Error(Error::SessionExpired)) => {}
             other => return Err(Violation::new("task.failed", format!("client {at}: {other:?}"))),
@@ -210,14 +210,14 @@ impl Program for Tasks {
         Ok(())
     }
 
-    fn over(&mut self, at: usize, id: RecipeId, desk: &mut Desk<'_>) -> Step {
+    fn over(&mut self, at: usize, id: RecipeId, cx: &mut ProgramContext<'_>) -> Step {
         let client = &mut self.clients[at];
         client.tasks.retain(|_, turn| turn.id != id);
         client.member.take_if(|member| member.id == id);
         if client.cache.take_if(|cache| *cache == id).is_some() {
             client.nodes = None;
         }
-        desk.alarm(desk.pace / 4, alarm::GO_ON);
+        cx.alarm(cx.pace / 4, alarm::GO_ON);
         Ok(())
     }
 
@@ -226,7 +226,7 @@ impl Program for Tasks {
         at: usize,
         ask: u64,
         outcome: Result<Reply, Error>,
-        desk: &mut Desk<'_>,
+        cx: &mut ProgramContext<'_>,
     ) -> Step {
         // A deletion whose response was lost can still take effect while its session is alive.
         if outcome != Err(Error::Unknown)
@@ -238,34 +238,34 @@ impl Program for Tasks {
         let client = &mut self.clients[at];
         if client.mark == Some(ask) && outcome.is_err() && outcome != exists {
             client.mark = None;
-            desk.alarm(desk.pace / 4, alarm::GO_ON);
+            cx.alarm(cx.pace / 4, alarm::GO_ON);
         }
         Ok(())
     }
 
-    fn alarm(&mut self, at: usize, name: u64, desk: &mut Desk<'_>) -> Step {
+    fn alarm(&mut self, at: usize, name: u64, cx: &mut ProgramContext<'_>) -> Step {
         if name == alarm::LOOK && !self.clients[at].is_done {
-            desk.alarm(desk.pace, alarm::LOOK);
+            cx.alarm(cx.pace, alarm::LOOK);
         }
-        self.go_on(at, desk);
+        self.reconcile_tasks(at, cx);
         Ok(())
     }
 
-    fn meddle(&mut self, at: usize, desk: &mut Desk<'_>) {
-        let path = match desk.rng.one_in(2) {
-            true => format!("{ROOT}/group/tasks/{}", desk.rng.pick(&TASKS)),
+    fn meddle(&mut self, at: usize, cx: &mut ProgramContext<'_>) {
+        let path = match cx.rng.one_in(2) {
+            true => format!("{ROOT}/group/tasks/{}", cx.rng.pick(&TASKS)),
             false => format!("{ROOT}/group/members/{}", member(at)),
         };
         self.meddled(&path);
         let delete = Op::Delete { path: path.clone(), version: ANY_VERSION };
-        self.deletions.insert((at, desk.ask(Request::Write(delete))), path);
+        self.deletions.insert((at, cx.ask(Request::Write(delete))), path);
     }
 
-    fn check(&self, desk: &Desk<'_>) -> Step {
+    fn check(&self, cx: &ProgramContext<'_>) -> Step {
         for task in 0..TASKS.len() {
             let turns = self.clients.iter().enumerate();
             let turns = turns.filter_map(|(at, client)| Some((at, client.tasks.get(&task)?)));
-            let owners: Vec<_> = turns.filter(|(at, turn)| turn.counts(*at, desk)).collect();
+            let owners: Vec<_> = turns.filter(|(at, turn)| turn.counts(*at, cx)).collect();
             if owners.len() > 1 {
                 return Err(Violation::new("task.owners", format!("{owners:?}")));
             }

@@ -5,7 +5,7 @@
 //! resource and keeps working for a while after losing it, as real programs do. After the faults
 //! have ended, every client acquires it once more and is done.
 
-use super::Desk;
+use super::ProgramContext;
 use checker::Violation;
 use client_core::{Recipe, RecipeId};
 
@@ -56,9 +56,9 @@ impl<T> Turns<T> {
     }
 
     /// Resets a client that has opened a new session.
-    pub(super) fn begin(&mut self, at: usize, desk: &mut Desk<'_>) {
+    pub(super) fn begin(&mut self, at: usize, cx: &mut ProgramContext<'_>) {
         self.clients[at].turn = None;
-        desk.alarm(desk.pace / 4, NEXT);
+        cx.alarm(cx.pace / 4, NEXT);
     }
 
     /// Starts a turn, which the client may cancel at any moment.
@@ -67,13 +67,13 @@ impl<T> Turns<T> {
         at: usize,
         recipe: impl Recipe + 'static,
         what: T,
-        desk: &mut Desk<'_>,
+        cx: &mut ProgramContext<'_>,
     ) {
-        let id = desk.begin(recipe);
+        let id = cx.begin(recipe);
         self.clients[at].turn = Some(Turn { id, what, is_held: false, is_stopped: false });
-        if !desk.is_calm() && desk.rng.one_in(3) {
-            let patience = desk.pace * *desk.rng.pick(&[0, 1, 4, 20]);
-            desk.alarm(patience, LEAVE | u64::from(id.0));
+        if !cx.is_calm() && cx.rng.one_in(3) {
+            let patience = cx.pace * *cx.rng.pick(&[0, 1, 4, 20]);
+            cx.alarm(patience, LEAVE | u64::from(id.0));
         }
     }
 
@@ -82,9 +82,9 @@ impl<T> Turns<T> {
     pub(super) fn held(
         &mut self,
         at: usize,
-        desk: &mut Desk<'_>,
+        cx: &mut ProgramContext<'_>,
     ) -> Result<Option<&mut T>, Violation> {
-        if !desk.is_certain(at) {
+        if !cx.is_certain(at) {
             let what =
                 format!("client {at} hears that it is its turn, but its session may be over");
             return Err(Violation::new("recipe.doubt", what));
@@ -95,37 +95,37 @@ impl<T> Turns<T> {
         };
         let number = u64::from(turn.id.0);
         turn.is_held = true;
-        client.is_served |= desk.is_calm();
-        desk.mark("held");
-        desk.alarm(desk.pace / 4, WORK | number);
-        let lasts = desk.pace * *desk.rng.pick(&[0, 1, 1, 4, 20, 100]);
-        desk.alarm(if desk.is_calm() { desk.pace } else { lasts }, LEAVE | number);
+        client.is_served |= cx.is_calm();
+        cx.mark("held");
+        cx.alarm(cx.pace / 4, WORK | number);
+        let lasts = cx.pace * *cx.rng.pick(&[0, 1, 1, 4, 20, 100]);
+        cx.alarm(if cx.is_calm() { cx.pace } else { lasts }, LEAVE | number);
         Ok(Some(&mut turn.what))
     }
 
     /// Schedules the client's next piece of work.
-    pub(super) fn work_on(&self, at: usize, desk: &mut Desk<'_>) {
+    pub(super) fn work_on(&self, at: usize, cx: &mut ProgramContext<'_>) {
         if let Some(turn) = &self.clients[at].turn {
-            desk.alarm(desk.pace, WORK | u64::from(turn.id.0));
+            cx.alarm(cx.pace, WORK | u64::from(turn.id.0));
         }
     }
 
     /// Handles the recipe's report that the resource is lost.
-    pub(super) fn lost(&mut self, at: usize, desk: &mut Desk<'_>) {
-        desk.mark("lost");
+    pub(super) fn lost(&mut self, at: usize, cx: &mut ProgramContext<'_>) {
+        cx.mark("lost");
         if let Some(turn) = &mut self.clients[at].turn {
             turn.is_held = false;
         }
     }
 
     /// Handles the end of the turn's recipe.
-    pub(super) fn over(&mut self, at: usize, desk: &mut Desk<'_>) {
+    pub(super) fn over(&mut self, at: usize, cx: &mut ProgramContext<'_>) {
         self.clients[at].turn = None;
-        desk.alarm(desk.pace, NEXT);
+        cx.alarm(cx.pace, NEXT);
     }
 
     /// Returns the action that is due for an alarm. An alarm that cancels the turn is handled here.
-    pub(super) fn alarm(&mut self, at: usize, name: u64, desk: &mut Desk<'_>) -> Due {
+    pub(super) fn alarm(&mut self, at: usize, name: u64, cx: &mut ProgramContext<'_>) -> Due {
         let is_done = self.is_done(at);
         let Some(turn) = &mut self.clients[at].turn else {
             return if name == NEXT && !is_done { Due::Next } else { Due::Nothing };
@@ -137,7 +137,7 @@ impl<T> Turns<T> {
             WORK => Due::Work,
             LEAVE => {
                 turn.is_stopped = true;
-                desk.stop(turn.id);
+                cx.stop(turn.id);
                 Due::Nothing
             }
             _ => Due::Nothing,
@@ -153,11 +153,11 @@ impl<T> Turns<T> {
     }
 
     /// The clients that can be sure, each by its own clock, that they hold the resource.
-    pub(super) fn holders(&self, desk: &Desk<'_>) -> impl Iterator<Item = (usize, &T)> {
+    pub(super) fn holders(&self, cx: &ProgramContext<'_>) -> impl Iterator<Item = (usize, &T)> {
         let turns = self.clients.iter().enumerate();
         turns.filter_map(|(at, client)| {
             let turn = client.turn.as_ref().filter(|turn| turn.is_held && !turn.is_stopped)?;
-            (desk.has_even_clocks() && desk.is_certain(at)).then_some((at, &turn.what))
+            (cx.has_even_clocks() && cx.is_certain(at)).then_some((at, &turn.what))
         })
     }
 }

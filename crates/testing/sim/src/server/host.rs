@@ -1,10 +1,10 @@
 //! The in-memory state of a server, all of which is lost in a crash.
 
-use crate::connections::Wire;
-use crate::peers::{Read, Source};
+use crate::connections::ServerEnd;
+use crate::peers::{Read, StateTransfer};
 use crate::power::PoweredDisk;
+use crate::session_expiry::Contact;
 use crate::shared::Shared;
-use crate::silence::Contact;
 use crate::snapshots::Snapshot;
 use base::{ConnectionId, Time};
 use broadcast::LinkId;
@@ -20,13 +20,13 @@ pub(crate) struct Host {
     pub(crate) journal: Option<Recorder<PoweredDisk>>,
     pub(crate) inbox: Submissions,
     /// Link events that have not been delivered to the member yet.
-    pub(crate) news: VecDeque<sim_kit::net::News>,
+    pub(crate) news: VecDeque<sim_kit::net::LinkNotice>,
     pub(crate) snapshot: Option<Snapshot>,
     /// State transfers in progress to other members.
-    pub(crate) sources: BTreeMap<LinkId, Source>,
+    pub(crate) sources: BTreeMap<LinkId, StateTransfer>,
     /// Disk reads that the member has requested.
     pub(crate) reads: VecDeque<Read>,
-    pub(crate) wires: BTreeMap<ConnectionId, Wire>,
+    pub(crate) wires: BTreeMap<ConnectionId, ServerEnd>,
     /// The number of accepted connections, from which connection ids are derived.
     pub(crate) generation: u32,
     /// The time of the last contact with each session's client.

@@ -5,7 +5,7 @@
 //! needs beyond the engine contract. It shows what a new engine must provide, and that no other
 //! code needs to know about it.
 
-use crate::fixed::{Flaw, Member};
+use crate::fixed::{FixedEngine, Flaw};
 use base::{Machine, NodeId, Time, Zxid};
 use broadcast::{Input, Order, Output, Store, View};
 use node::{Beginning, EngineConfig, MemberEngine, PeerState, RecoverError, StartEngine, Status};
@@ -53,7 +53,7 @@ impl StartEngine for Config {
             lost: false,
             listed: None,
         };
-        let member = Member::recover(&setup, self.me, &durable, Flaw::None, now, out);
+        let member = FixedEngine::recover(&setup, self.me, &durable, Flaw::None, now, out);
         let (members, leader) = (self.members.clone(), setup.voters[0]);
         let mut sequencer = Sequencer {
             member,
@@ -71,7 +71,7 @@ impl StartEngine for Config {
 /// The engine, and the last view and entry that it has delivered to the service.
 #[derive(Debug)]
 struct Sequencer {
-    member: Member,
+    member: FixedEngine,
     me: NodeId,
     leader: NodeId,
     members: Membership,

@@ -2,7 +2,7 @@
 //! that definition.
 
 use crate::shell::failure::Failure;
-use crate::shell::shell::Shell;
+use crate::shell::state::Shell;
 use std::pin::Pin;
 
 /// The future that a command's handler returns.

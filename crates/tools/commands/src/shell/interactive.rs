@@ -5,8 +5,8 @@
 //! the user types. Piped input gets no prompt and no banner.
 
 use crate::shell::completion::Completion;
-use crate::shell::shell::Shell;
 use crate::shell::show::{say, tell};
+use crate::shell::state::Shell;
 use quorate_client::Client;
 use rustyline::error::ReadlineError;
 use rustyline::history::FileHistory;

@@ -4,7 +4,7 @@
 //! to now. Clocks start at [`BEGIN`], so a time can be recognized by its highest bits. Statistics
 //! counters are left out.
 
-use super::small::{Node, Small};
+use super::small::{ExploreState, Node};
 use crate::engines::disk::{Disk, Image};
 use crate::engines::history::{Chain, State};
 use crate::engines::host::{Held, Host};
@@ -106,7 +106,7 @@ impl Hasher for Mixer {
     }
 }
 
-impl<S: Subject> Small<S>
+impl<S: Subject> ExploreState<S>
 where
     S::Engine: Hash,
 {

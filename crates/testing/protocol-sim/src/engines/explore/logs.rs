@@ -1,15 +1,15 @@
 //! Invariants that compare the logs of all members. The exploration checks them in every state.
 
-use super::small::Small;
+use super::small::ExploreState;
 use crate::engines::judge::{Step, violated};
 use crate::engines::subject::Subject;
 use broadcast::Slot;
 use std::collections::VecDeque;
 
-impl<S: Subject> Small<S> {
+impl<S: Subject> ExploreState<S> {
     /// Checks Raft's log matching for the member that took the last step, and leader completeness
     /// for all.
-    pub(super) fn judge_logs(&self, subject: &S, changed: usize) -> Step {
+    pub(super) fn check_logs(&self, subject: &S, changed: usize) -> Step {
         let slots = |member: usize| &self.nodes[member].host.disk.live.slots;
         // Vote records differ between members. The checker compares the resulting histories
         // instead.
@@ -21,11 +21,11 @@ impl<S: Subject> Small<S> {
                 return violated("logs that share an entry are the same up to it", evidence);
             }
         }
-        self.judge_leader(subject)
+        self.check_leader(subject)
     }
 
     /// Checks that the leader of the latest period known to any member has every decided entry.
-    fn judge_leader(&self, subject: &S) -> Step {
+    fn check_leader(&self, subject: &S) -> Step {
         let promised = |member: usize| {
             let registers = &self.nodes[member].host.disk.live.registers;
             subject.periods(registers).map_or(0, |(promised, _)| promised)

@@ -1,6 +1,6 @@
 //! Finds all steps that are possible in a state of the exploration.
 
-use super::small::Small;
+use super::small::ExploreState;
 use crate::engines::judge::{Violation, violated};
 use crate::engines::subject::Subject;
 use base::{Machine, Time};
@@ -36,7 +36,7 @@ pub(super) enum Move {
     Break { conn: u64 },
 }
 
-impl<S: Subject> Small<S> {
+impl<S: Subject> ExploreState<S> {
     /// All possible steps; none if the schedule has ended.
     ///
     /// # Errors

@@ -6,8 +6,8 @@ use super::Bounds;
 use super::conn::Conn;
 use super::fingerprint::BEGIN;
 use super::moves::{Move, RESET};
-use crate::engines::host::{Effect, Host, Link, Scene};
-use crate::engines::judge::{Judge, Step, Violation, violated};
+use crate::engines::host::{Effect, Host, Link, StepContext};
+use crate::engines::judge::{Checker, Step, Violation, violated};
 use crate::engines::subject::{Setup, Subject};
 use base::{Rng, Time, Zxid};
 use broadcast::{Addresses, Channel, Input, LinkId};
@@ -42,7 +42,7 @@ pub(super) struct Node<E> {
 
 /// How many more proposals and faults of each kind the bounds allow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Left {
+pub(super) struct Budget {
     pub(super) proposals: u32,
     pub(super) crashes: u32,
     pub(super) restarts: u32,
@@ -53,26 +53,26 @@ pub(super) struct Left {
 
 /// A state of the exploration.
 #[derive(Debug)]
-pub(super) struct Small<S: Subject> {
+pub(super) struct ExploreState<S: Subject> {
     pub(super) nodes: Vec<Arc<Node<S::Engine>>>,
     pub(super) conns: BTreeMap<u64, Arc<Conn>>,
-    pub(super) judge: Arc<Judge>,
+    pub(super) judge: Arc<Checker>,
     pub(super) now: Time,
     /// The time of the last fault or proposal, from which the members must converge in time.
     pub(super) since: Time,
-    pub(super) left: Left,
+    pub(super) left: Budget,
     lines: Option<Vec<String>>,
 }
 
-impl<S: Subject> Clone for Small<S> {
+impl<S: Subject> Clone for ExploreState<S> {
     fn clone(&self) -> Self {
         let (nodes, conns, judge) = (self.nodes.clone(), self.conns.clone(), self.judge.clone());
-        let Small { now, since, left, .. } = *self;
-        Small { nodes, conns, judge, now, since, left, lines: self.lines.clone() }
+        let ExploreState { now, since, left, .. } = *self;
+        ExploreState { nodes, conns, judge, now, since, left, lines: self.lines.clone() }
     }
 }
 
-impl<S: Subject> Small<S>
+impl<S: Subject> ExploreState<S>
 where
     S::Engine: Clone + Hash,
 {
@@ -95,13 +95,20 @@ where
             })
         };
         let count = members.len();
-        let mut small = Small {
+        let mut small = ExploreState {
             nodes: members.iter().copied().enumerate().map(node).collect(),
             conns: BTreeMap::new(),
-            judge: Arc::new(Judge::new(S::UNIQUE_PLACES, setup, subject.accept_size())),
+            judge: Arc::new(Checker::new(S::UNIQUE_ZXIDS, setup, subject.accept_size())),
             now: BEGIN,
             since: BEGIN,
-            left: Left { proposals: 0, crashes: 0, restarts: 0, breaks: 0, timeouts: 0, stalls: 0 },
+            left: Budget {
+                proposals: 0,
+                crashes: 0,
+                restarts: 0,
+                breaks: 0,
+                timeouts: 0,
+                stalls: 0,
+            },
             lines: None,
         };
         if !bounds.cold {
@@ -116,7 +123,7 @@ where
         }
         small.since = small.now;
         let Bounds { proposals, crashes, restarts, breaks, timeouts, stalls, .. } = *bounds;
-        small.left = Left { proposals, crashes, restarts, breaks, timeouts, stalls };
+        small.left = Budget { proposals, crashes, restarts, breaks, timeouts, stalls };
         Ok(small)
     }
 
@@ -205,13 +212,13 @@ where
         &mut self,
         subject: &S,
         index: usize,
-        act: impl FnOnce(&mut Host<S::Engine>, Time, &mut Scene<'_, S>) -> Step,
+        act: impl FnOnce(&mut Host<S::Engine>, Time, &mut StepContext<'_, S>) -> Step,
     ) -> Step {
         let logs: Vec<_> = self.nodes.iter().map(|node| node.host.disk.live.tip().1).collect();
         let (mut effects, mut notices) = (Vec::new(), Vec::new());
         let mut trace = sim_kit::Trace::last(if self.lines.is_some() { usize::MAX } else { 0 });
         let node = Arc::make_mut(&mut self.nodes[index]);
-        let mut scene = Scene {
+        let mut scene = StepContext {
             subject,
             judge: Arc::make_mut(&mut self.judge),
             effects: &mut effects,
@@ -238,11 +245,11 @@ where
         let now = self.now;
         let node = self.node(index);
         if let Some(engine) = &mut node.host.engine {
-            subject.becalm(node.host.node, engine);
+            subject.reset_rng(node.host.node, engine);
             node.host.disk.begin_sync();
         }
         node.print = node.fingerprint(now);
-        self.judge_logs(subject, index)
+        self.check_logs(subject, index)
     }
 
     /// Recomputes the fingerprints of all members, because they depend on the time.
@@ -419,7 +426,7 @@ where
     }
 }
 
-impl<S: Subject> Small<S> {
+impl<S: Subject> ExploreState<S> {
     /// The member that would accept a connection, and the channel.
     pub(super) fn acceptor(&self, conn: &Conn) -> Option<(usize, Channel)> {
         conn.addresses.iter().find_map(|address| {

@@ -1,9 +1,9 @@
 //! The messages that services exchange through their engines: requests, responses and heartbeats.
 
-use crate::engines::host::{Host, Scene};
+use crate::engines::host::{Host, StepContext};
 use crate::engines::judge::{Step, violated};
 use crate::engines::payload;
-use crate::engines::subject::{Letter, Subject};
+use crate::engines::subject::{MessageKind, Subject};
 use base::{Machine, Zxid};
 use broadcast::{Context, Input, LinkId, Output, ReadLevel};
 use bytes::Bytes;
@@ -14,7 +14,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         &mut self,
         from: LinkId,
         letter: &Bytes,
-        scene: &mut Scene<'_, S>,
+        scene: &mut StepContext<'_, S>,
     ) {
         let Some(body) = scene.subject.body(letter) else { return };
         let Some(id) = payload::word(&body, 0) else { return };
@@ -31,7 +31,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
             self.inputs.push_back(input);
         }
         let seen = Bytes::copy_from_slice(&self.state.last.0.to_be_bytes());
-        let letter = scene.subject.letter(Letter::Answer, seen);
+        let letter = scene.subject.letter(MessageKind::Answer, seen);
         self.inputs.push_back(Input::Answer { to: from, letter });
     }
 
@@ -40,7 +40,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
     pub(super) fn answered<S: Subject<Engine = E>>(
         &mut self,
         letter: &Bytes,
-        scene: &mut Scene<'_, S>,
+        scene: &mut StepContext<'_, S>,
     ) -> Step {
         let body = scene.subject.body(letter).unwrap_or_default();
         let Some(seen) = payload::word(&body, 0) else {
@@ -62,15 +62,16 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
     pub(crate) fn heartbeat<S: Subject<Engine = E>>(
         &mut self,
         link: LinkId,
-        scene: &mut Scene<'_, S>,
+        scene: &mut StepContext<'_, S>,
     ) {
-        let letter = scene.subject.letter(Letter::Heartbeat, Bytes::from_static(&HEARTBEAT[..]));
+        let letter =
+            scene.subject.letter(MessageKind::Heartbeat, Bytes::from_static(&HEARTBEAT[..]));
         self.inputs.push_back(Input::Heartbeat { link, letter });
     }
 }
 
 /// Checks a received heartbeat. A follower appends the heartbeats of its observers to its own.
-pub(super) fn heard<S: Subject>(subject: &S, letter: &Bytes) -> Step {
+pub(super) fn check_heartbeat<S: Subject>(subject: &S, letter: &Bytes) -> Step {
     match subject.body(letter) {
         Some(body) if is_made_of(&body, HEARTBEAT) => Ok(()),
         other => violated("messages arrive as they were sent", format!("{other:?}")),

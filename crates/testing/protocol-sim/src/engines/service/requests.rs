@@ -4,7 +4,7 @@
 //! [`Order::Requests`]: broadcast::Order::Requests
 
 use super::{Proposer, Queued};
-use crate::engines::host::{Host, Scene};
+use crate::engines::host::{Host, StepContext};
 use crate::engines::judge::{Step, violated};
 use base::Zxid;
 use broadcast::{Context, Output};
@@ -18,7 +18,7 @@ impl<E> Host<E> {
         at: Zxid,
         context: Option<Context>,
         id: Option<u64>,
-        scene: &mut Scene<'_, S>,
+        scene: &mut StepContext<'_, S>,
     ) -> Step {
         let node = self.node.0;
         let Some(id) = id else {
@@ -39,13 +39,13 @@ impl<E> Host<E> {
     }
 
     /// Handles a new view, which drops all of this member's undelivered proposals.
-    pub(super) fn void_requests<S>(&mut self, scene: &mut Scene<'_, S>) -> Step {
+    pub(super) fn void_requests<S>(&mut self, scene: &mut StepContext<'_, S>) -> Step {
         let void = std::mem::take(&mut self.service.outstanding);
         void.into_keys().try_for_each(|id| scene.judge.settled(id, None))
     }
 
     /// Lets this member start proposing, unless the engine has already started a later view.
-    pub(super) fn take_part<S>(&mut self, last: Zxid, scene: &mut Scene<'_, S>) -> Step {
+    pub(super) fn take_part<S>(&mut self, last: Zxid, scene: &mut StepContext<'_, S>) -> Step {
         if self.state.last < last {
             let evidence = format!("node {} has {}, not {last}", self.node.0, self.state.last);
             return violated("a view begins behind all that it has delivered", evidence);

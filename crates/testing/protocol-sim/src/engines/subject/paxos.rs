@@ -32,10 +32,10 @@ impl Subject for PaxosSubject {
     type Engine = Paxos;
     const NAME: &'static str = "paxos";
     /// An item that was never chosen can be replaced by another one with the same zxid.
-    const UNIQUE_PLACES: bool = false;
+    const UNIQUE_ZXIDS: bool = false;
     const READMITS: bool = true;
     const CHANGES: Changes = Changes::Always;
-    const TURNS_BACK: bool = true;
+    const REFUSES_CHANGES: bool = true;
     const READS_AT_REPLICAS: bool = true;
     const VOTES_BY_SLOT: bool = true;
 
@@ -110,7 +110,7 @@ impl Subject for PaxosSubject {
     }
 
     /// A lease is not safe if a clock jumps.
-    fn bears(&self, fault: Fault) -> bool {
+    fn tolerates(&self, fault: Fault) -> bool {
         self.lease.is_none() || fault != Fault::ClockJump
     }
 
@@ -152,7 +152,7 @@ impl Subject for PaxosSubject {
         durable.snapshot.map_or(Zxid::ZERO, |(at, _)| at)
     }
 
-    fn becalm(&self, node: NodeId, engine: &mut Paxos) {
+    fn reset_rng(&self, node: NodeId, engine: &mut Paxos) {
         engine.reseed(Rng::new(node.0));
     }
 

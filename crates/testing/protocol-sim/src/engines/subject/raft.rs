@@ -29,10 +29,10 @@ impl Subject for RaftSubject {
     type Engine = Raft;
     const NAME: &'static str = "raft";
     /// An entry that was never committed can be replaced by another one with the same zxid.
-    const UNIQUE_PLACES: bool = false;
+    const UNIQUE_ZXIDS: bool = false;
     const READMITS: bool = true;
     const CHANGES: Changes = Changes::Always;
-    const TURNS_BACK: bool = true;
+    const REFUSES_CHANGES: bool = true;
     const READS_AT_REPLICAS: bool = true;
     const RANKED_BY_LOG: bool = true;
 
@@ -94,7 +94,7 @@ impl Subject for RaftSubject {
     }
 
     /// A lease is not safe if a clock jumps.
-    fn bears(&self, fault: Fault) -> bool {
+    fn tolerates(&self, fault: Fault) -> bool {
         self.lease.is_none() || fault != Fault::ClockJump
     }
 
@@ -115,7 +115,7 @@ impl Subject for RaftSubject {
         durable.snapshot.map_or(Zxid::ZERO, |(at, _)| at)
     }
 
-    fn becalm(&self, node: NodeId, engine: &mut Raft) {
+    fn reset_rng(&self, node: NodeId, engine: &mut Raft) {
         engine.reseed(Rng::new(node.0));
     }
 

@@ -29,8 +29,8 @@ impl Subject for TotemSubject {
     const NAME: &'static str = "totem";
     const ORDER: Order = Order::Requests;
     /// An entry that was never decided can be replaced by another one with the same zxid.
-    const UNIQUE_PLACES: bool = false;
-    const SAYS_FAREWELL: bool = true;
+    const UNIQUE_ZXIDS: bool = false;
+    const ANNOUNCES_LEAVE: bool = true;
     const READMITS: bool = true;
 
     fn draw(setup: &Setup, rng: &mut Rng) -> TotemSubject {

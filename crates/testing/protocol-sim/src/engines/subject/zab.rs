@@ -3,7 +3,9 @@
 use crate::engines::change::Members;
 use crate::engines::disk::Durable;
 use crate::engines::payload;
-use crate::engines::subject::{Changes, Claim, Letter, Observation, Registers, Setup, Subject};
+use crate::engines::subject::{
+    Changes, Claim, MessageKind, Observation, Registers, Setup, Subject,
+};
 use base::{NodeId, Rng, Time, Zxid};
 use broadcast::{Channel, Item, Output};
 use bytes::Bytes;
@@ -34,7 +36,7 @@ pub struct ZabSubject {
 impl Subject for ZabSubject {
     type Engine = Zab;
     const NAME: &'static str = "zab";
-    const UNIQUE_PLACES: bool = true;
+    const UNIQUE_ZXIDS: bool = true;
     /// ZAB needs two members: a standalone server uses another engine.
     const VOTERS_MIN: u64 = 2;
     const GROUPS: bool = true;
@@ -205,11 +207,11 @@ impl Subject for ZabSubject {
         Some(payload::write(id, before, &members.encode()).into())
     }
 
-    fn letter(&self, kind: Letter, body: Bytes) -> Bytes {
+    fn letter(&self, kind: MessageKind, body: Bytes) -> Bytes {
         let kind = match kind {
-            Letter::Request => return request(&body),
-            Letter::Answer => PacketKind::Sync,
-            Letter::Heartbeat => return body,
+            MessageKind::Request => return request(&body),
+            MessageKind::Answer => PacketKind::Sync,
+            MessageKind::Heartbeat => return body,
         };
         let mut packet = Vec::new();
         put_packet(&mut packet, kind, -1, Some(&body));

@@ -3,8 +3,8 @@
 use super::write::version;
 use crate::shell::command::Parsed;
 use crate::shell::failure::{About, Failure, text};
-use crate::shell::shell::Shell;
 use crate::shell::show::{self, say, tell};
+use crate::shell::state::Shell;
 use crate::shell::subtree;
 use quorate_client::{Acl, Client, Error};
 

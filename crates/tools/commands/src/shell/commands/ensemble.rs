@@ -2,8 +2,8 @@
 
 use crate::shell::command::Parsed;
 use crate::shell::failure::{About, Failure};
-use crate::shell::shell::Shell;
 use crate::shell::show::{self, say};
+use crate::shell::state::Shell;
 use crate::shell::watching::On;
 use quorate_client::Reconfig;
 

@@ -7,8 +7,8 @@
 
 use crate::shell::command::Parsed;
 use crate::shell::failure::{About, Failure};
-use crate::shell::shell::Shell;
 use crate::shell::show::tell;
+use crate::shell::state::Shell;
 use crate::shell::subtree::{self, BATCH};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;

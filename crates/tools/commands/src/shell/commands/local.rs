@@ -2,8 +2,8 @@
 
 use crate::shell::command::Parsed;
 use crate::shell::failure::Failure;
-use crate::shell::shell::Shell;
 use crate::shell::show::say;
+use crate::shell::state::Shell;
 use crate::shell::table::{self, COMMANDS};
 
 pub(crate) async fn connect(shell: &mut Shell, parsed: &Parsed) -> Result<(), Failure> {

@@ -2,8 +2,8 @@
 
 use crate::shell::command::Parsed;
 use crate::shell::failure::{About, Failure};
-use crate::shell::shell::Shell;
 use crate::shell::show::say;
+use crate::shell::state::Shell;
 use base::WallTime;
 
 /// Prints a line for each contender: whether it holds the lock or is waiting, since when, and its

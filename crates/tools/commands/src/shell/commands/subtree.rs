@@ -2,8 +2,8 @@
 
 use crate::shell::command::Parsed;
 use crate::shell::failure::{About, Failure};
-use crate::shell::shell::Shell;
 use crate::shell::show::{say, tell};
+use crate::shell::state::Shell;
 use crate::shell::subtree::{self, BATCH};
 use quorate_client::Error;
 

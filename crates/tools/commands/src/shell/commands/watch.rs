@@ -3,8 +3,8 @@
 
 use crate::shell::command::Parsed;
 use crate::shell::failure::{About, Failure};
-use crate::shell::shell::Shell;
 use crate::shell::show::{say, tell};
+use crate::shell::state::Shell;
 use crate::shell::watching::{On, kind};
 use quorate_client::{Error, WatcherType};
 

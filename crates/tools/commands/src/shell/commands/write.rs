@@ -2,8 +2,8 @@
 
 use crate::shell::command::Parsed;
 use crate::shell::failure::{About, Failure};
-use crate::shell::shell::Shell;
 use crate::shell::show::{self, say, tell};
+use crate::shell::state::Shell;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use quorate_client::{Acl, Mode};

@@ -23,7 +23,7 @@ fn options() -> Options {
 /// With a write quorum of one, the followers do not slow the leader down. They accept one entry per
 /// sync, so they lag by far more than they can write within the usual time limit.
 #[test]
-fn followers_get_the_time_to_work_off_a_backlog() {
+fn followers_get_time_to_drain_a_backlog() {
     let options = options();
     let mut subject = PaxosSubject { accept: 1, ..PaxosSubject::small(&options.setup) };
     (subject.limits.inflight_max, subject.limits.recent_entries) = (1, 100_000);

@@ -3,7 +3,7 @@
 
 use super::process::{Lost, Process, Socket};
 use crate::events::{Event, Owner, Step, World};
-use crate::programs::{Desk, Order, Program};
+use crate::programs::{Order, Program, ProgramContext};
 use base::Time;
 use checker::Violation;
 use client_core::{
@@ -14,7 +14,7 @@ use wire::OpCode;
 
 /// A scheduled event of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Deed {
+pub(crate) enum AppEvent {
     /// The process opens a session.
     Begin,
     /// A timer of the session may have expired.
@@ -28,7 +28,7 @@ pub(crate) enum Deed {
 }
 
 impl World {
-    pub(crate) fn schedule_deed(&mut self, after: Duration, app: usize, deed: Deed) {
+    pub(crate) fn schedule_app_event(&mut self, after: Duration, app: usize, deed: AppEvent) {
         let life = self.apps[app].life;
         self.schedule(after, Event::App { app, life, deed });
     }
@@ -44,20 +44,22 @@ impl World {
         process.running.clear();
         (process.recipes, process.wake_at) = (None, None);
         (process.loses, process.dozes) = (None, None);
-        self.schedule_deed(after, app, Deed::Begin);
+        self.schedule_app_event(after, app, AppEvent::Begin);
     }
 
-    pub(crate) fn app_acts(&mut self, app: usize, deed: Deed) -> Step {
+    pub(crate) fn app_acts(&mut self, app: usize, deed: AppEvent) -> Step {
         match deed {
-            Deed::Begin => self.open_session(app),
-            Deed::Wake if self.apps[app].wake_at.is_some_and(|at| at <= self.now) => {
+            AppEvent::Begin => self.open_session(app),
+            AppEvent::Wake if self.apps[app].wake_at.is_some_and(|at| at <= self.now) => {
                 self.apps[app].wake_at = None;
-                self.give(app, Input::TimerExpired)
+                self.feed_input(app, Input::TimerExpired)
             }
-            Deed::Wake => Ok(()), // superseded by a later event
-            Deed::Dialed { link } => self.dialed(app, link),
-            Deed::Obey => self.obey(app),
-            Deed::Alarm { name } => self.tell(app, |program, desk| program.alarm(app, name, desk)),
+            AppEvent::Wake => Ok(()), // superseded by a later event
+            AppEvent::Dialed { link } => self.dialed(app, link),
+            AppEvent::Obey => self.execute_order(app),
+            AppEvent::Alarm { name } => {
+                self.call_program(app, |program, cx| program.alarm(app, name, cx))
+            }
         }
     }
 
@@ -71,45 +73,45 @@ impl World {
         // Only responses prove that a session is alive, and a ping queues behind a write, which
         // takes up to three token rotations. With a shorter timeout no client could keep a lock.
         let hops = if self.options.is_totem() { self.sites.len() as u32 * 3 } else { 0 };
-        config.session_timeout = drawn.max(self.options.manners().latency * hops * 3);
+        config.session_timeout = drawn.max(self.options.net_config().latency * hops * 3);
         config.seed = self.rng.next_u64();
         let process = &mut self.apps[app];
         let local = process.clock.local(self.now);
         process.recipes = Some(Recipes::new(Session::new(config, local)));
         self.reached.sessions += 1;
-        self.tell(app, |program, desk| program.begin(app, desk))?;
+        self.call_program(app, |program, cx| program.begin(app, cx))?;
         self.plan_wake(app);
         Ok(())
     }
 
     /// Calls the program for one client and schedules the orders that it issues.
-    pub(crate) fn tell(
+    pub(crate) fn call_program(
         &mut self,
         app: usize,
-        call: impl FnOnce(&mut dyn Program, &mut Desk<'_>) -> Step,
+        call: impl FnOnce(&mut dyn Program, &mut ProgramContext<'_>) -> Step,
     ) -> Step {
         let Some(mut program) = self.program.take() else { return Ok(()) };
-        let mut desk = self.desk();
-        let outcome = call(&mut *program, &mut desk).and_then(|()| program.check(&desk));
-        let (orders, marks) = (desk.orders, desk.marks);
+        let mut cx = self.cx();
+        let outcome = call(&mut *program, &mut cx).and_then(|()| program.check(&cx));
+        let (orders, marks) = (cx.orders, cx.marks);
         self.program = Some(program);
         for mark in marks {
             *self.reached.marks.entry(mark).or_default() += 1;
         }
         for order in orders {
             if let Order::Alarm(after, name) = order {
-                self.schedule_deed(after, app, Deed::Alarm { name });
+                self.schedule_app_event(after, app, AppEvent::Alarm { name });
                 continue;
             }
             self.apps[app].orders.push_back(order);
             let delay = self.between(Duration::from_micros(1), Duration::from_micros(50));
-            self.schedule_deed(delay, app, Deed::Obey);
+            self.schedule_app_event(delay, app, AppEvent::Obey);
         }
         outcome
     }
 
-    fn desk(&mut self) -> Desk<'_> {
-        Desk {
+    fn cx(&mut self) -> ProgramContext<'_> {
+        ProgramContext {
             pace: self.options.think,
             is_calm: self.healed,
             has_even_clocks: self.options.apps.is_none_or(|apps| apps.even_clocks),
@@ -121,7 +123,7 @@ impl World {
         }
     }
 
-    fn obey(&mut self, app: usize) -> Step {
+    fn execute_order(&mut self, app: usize) -> Step {
         match self.apps[app].orders.pop_front() {
             Some(Order::Begin(id, recipe)) => {
                 self.apps[app].running.insert(id);
@@ -134,13 +136,13 @@ impl World {
             }
             Some(Order::Ask(number, request)) => {
                 let ctx = Ctx(number);
-                self.give(app, Input::Submitted { ctx, request, deadline: None })
+                self.feed_input(app, Input::Submitted { ctx, request, deadline: None })
             }
             Some(Order::Alarm(..)) | None => Ok(()),
         }
     }
 
-    fn give(&mut self, app: usize, input: Input) -> Step {
+    fn feed_input(&mut self, app: usize, input: Input) -> Step {
         self.take_turn(app, |recipes, now, out, news| recipes.handle(now, input, out, news))
     }
 
@@ -162,9 +164,9 @@ impl World {
             let text = format!("{news:?}");
             self.note("news", app as u64, u64::from(id.0), text.as_bytes());
             self.show(|| format!("client {app}: {text}"));
-            self.tell(app, |program, desk| program.news(app, id, news, desk))?;
+            self.call_program(app, |program, cx| program.news(app, id, news, cx))?;
         }
-        self.tell_of_ends(app)?;
+        self.report_finished_recipes(app)?;
         if self.apps[app].life == life {
             self.end_session(app)?;
         }
@@ -174,13 +176,13 @@ impl World {
 
     /// Notifies the program of the recipes that have finished. Called after their last events were
     /// delivered.
-    fn tell_of_ends(&mut self, app: usize) -> Step {
+    fn report_finished_recipes(&mut self, app: usize) -> Step {
         let Process { recipes: Some(recipes), running, .. } = &mut self.apps[app] else {
             return Ok(());
         };
         let over: Vec<RecipeId> = running.extract_if(.., |id| !recipes.is_running(*id)).collect();
         for id in over {
-            self.tell(app, |program, desk| program.over(app, id, desk))?;
+            self.call_program(app, |program, cx| program.over(app, id, cx))?;
         }
         Ok(())
     }
@@ -200,7 +202,7 @@ impl World {
             Output::Completed { ctx, outcome } => {
                 self.note("answer", app as u64, ctx.0, format!("{outcome:?}").as_bytes());
                 self.show(|| format!("client {app}: request {} has {outcome:?}", ctx.0));
-                self.tell(app, |program, desk| program.answer(app, ctx.0, outcome, desk))?;
+                self.call_program(app, |program, cx| program.answer(app, ctx.0, outcome, cx))?;
             }
             Output::State(state) => {
                 self.note("state", app as u64, state as u64, &[]);
@@ -236,7 +238,7 @@ impl World {
         if let Some(wall) = self.links.get(&link).map(|link| link.walled_until) {
             delay = delay.max(wall.since(self.now));
         }
-        self.schedule_deed(delay, app, Deed::Dialed { link });
+        self.schedule_app_event(delay, app, AppEvent::Dialed { link });
     }
 
     fn dialed(&mut self, app: usize, link: u32) -> Step {
@@ -249,10 +251,10 @@ impl World {
         let id = socket.id;
         if !is_up {
             self.apps[app].socket = None;
-            return self.give(app, Input::ConnectFailed { link: id });
+            return self.feed_input(app, Input::ConnectFailed { link: id });
         }
         socket.is_open = true;
-        self.give(app, Input::Connected { link: id })
+        self.feed_input(app, Input::Connected { link: id })
     }
 
     fn send_for(&mut self, app: usize, id: LinkId, bytes: Vec<u8>) {
@@ -284,7 +286,7 @@ impl World {
         while let Some(socket) = self.apps[app].socket.as_mut().filter(|s| s.link == link) {
             let id = socket.id;
             match socket.frames.next_frame() {
-                Ok(Some(frame)) => self.give(app, Input::Received { link: id, frame })?,
+                Ok(Some(frame)) => self.feed_input(app, Input::Received { link: id, frame })?,
                 Ok(None) => break,
                 Err(error) => return Err(Violation::new("frame", error.to_string())),
             }
@@ -303,7 +305,7 @@ impl World {
         } else {
             Input::ConnectFailed { link: id }
         };
-        self.give(app, input)
+        self.feed_input(app, input)
     }
 
     /// Schedules a wake-up for the session's next deadline.
@@ -314,7 +316,7 @@ impl World {
         if process.wake_at.is_none_or(|earlier| at < earlier) {
             process.wake_at = Some(at);
             let life = process.life;
-            self.schedule_at(at, Event::App { app, life, deed: Deed::Wake });
+            self.schedule_at(at, Event::App { app, life, deed: AppEvent::Wake });
         }
     }
 

@@ -4,7 +4,7 @@
 use super::settled;
 use base::Time;
 use bytes::Bytes;
-use protocol_sim::gossip::Told;
+use protocol_sim::gossip::NotificationKind;
 use std::time::Duration;
 use swim::{Config, Input};
 
@@ -19,7 +19,8 @@ fn spreads_in(members: usize) -> Duration {
             swarm.give(host, Input::Spread { subject: 0, bytes: bytes.clone() });
             swarm.run(Duration::from_secs(2));
             let said = std::mem::take(&mut swarm.said);
-            let heard = said.iter().filter(|said| said.what == Told::Heard(bytes.clone()));
+            let heard =
+                said.iter().filter(|said| said.what == NotificationKind::Heard(bytes.clone()));
             let at: Vec<Time> = heard.map(|said| said.at).collect();
             at[wanted - 1].since(began)
         })
@@ -29,7 +30,7 @@ fn spreads_in(members: usize) -> Duration {
 }
 
 #[test]
-fn news_need_as_many_hops_as_an_epidemic_within_a_factor_of_two() {
+fn broadcast_latency_matches_the_epidemic_model_within_a_factor_of_two() {
     let config = Config::lan("test");
     // Each hop waits briefly to batch other updates, and then crosses the network.
     let hop = config.batch + Duration::from_micros(375);

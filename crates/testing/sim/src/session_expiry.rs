@@ -2,7 +2,7 @@
 //! client was silent.
 
 use crate::client::Phase;
-use crate::events::{Act, Step, World};
+use crate::events::{Action, Step, World};
 use base::{ConnectionId, Time};
 use checker::{Silence, Violation};
 use std::time::Duration;
@@ -34,7 +34,7 @@ impl World {
     }
 
     pub(crate) fn check_expiry(&self, member: usize, session: i64) -> Step {
-        self.check_peace(session)?;
+        self.check_connected_expiry(session)?;
         self.check_silence(member, session)
     }
 
@@ -55,7 +55,7 @@ impl World {
     /// Checks that, once all faults have ended, no session expires while its client is connected. A
     /// leader learns about the clients of other members only through heartbeats, so during faults
     /// it may expire such a session. Without faults it learns about each client within two ticks.
-    fn check_peace(&self, session: i64) -> Step {
+    fn check_connected_expiry(&self, session: i64) -> Step {
         let is_served = |id: u32| {
             let Some(link) = self.links.get(&id).filter(|link| link.server_up) else {
                 return false;
@@ -85,7 +85,7 @@ impl World {
     /// Returns whether abandoned sessions remain, and checks that none lives too long. A session's
     /// timeout runs from its client's last request or from the start of the current leader,
     /// whichever is later. Members need a few more ticks, and their clocks differ.
-    pub(crate) fn left_behind(&self) -> Result<bool, Violation> {
+    pub(crate) fn has_abandoned_sessions(&self) -> Result<bool, Violation> {
         let leader = self.core.iter().find(|member| self.sites[**member].leads());
         let Some(site) = leader.map(|leader| &self.sites[*leader]) else { return Ok(false) };
         // With Raft, the simulator does not know when a leader started.
@@ -133,7 +133,7 @@ impl World {
         }
         self.wake_for_inbox(member);
         self.check_silences(member)?;
-        self.schedule_act(Duration::from_millis(200), member, Act::Sweep);
+        self.schedule_act(Duration::from_millis(200), member, Action::Sweep);
         Ok(())
     }
 

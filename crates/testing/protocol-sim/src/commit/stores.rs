@@ -7,7 +7,7 @@ use sim_kit::Violation;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The index of a database.
-pub(crate) type Place = usize;
+pub(crate) type DatabaseIndex = usize;
 
 /// A database with one balance, and the history of its branches.
 #[derive(Debug, Default)]
@@ -37,7 +37,7 @@ pub(crate) enum Command {
 
 impl Database {
     /// Executes a command and returns the response.
-    pub(crate) fn obey(
+    pub(crate) fn execute(
         &mut self,
         id: Id,
         branch: Branch,
@@ -102,14 +102,14 @@ impl Database {
 
 /// The ensemble, modeled as a store that never loses data. Its replication is tested elsewhere.
 #[derive(Debug)]
-pub(crate) struct Ledger {
-    pub(crate) view: View<Place>,
+pub(crate) struct OutcomeStore {
+    pub(crate) view: View<DatabaseIndex>,
 }
 
-impl Ledger {
-    pub(crate) fn new() -> Ledger {
+impl OutcomeStore {
+    pub(crate) fn new() -> OutcomeStore {
         let (living, records) = (BTreeSet::new(), BTreeMap::new());
-        Ledger { view: View { living, next_epoch: 1, records } }
+        OutcomeStore { view: View { living, next_epoch: 1, records } }
     }
 
     pub(crate) fn open(&mut self) -> u64 {
@@ -123,7 +123,7 @@ impl Ledger {
         self.view.living.remove(&epoch);
     }
 
-    pub(crate) fn record(&mut self, id: Id, branches: Vec<(Branch, Place)>) -> Fact {
+    pub(crate) fn record(&mut self, id: Id, branches: Vec<(Branch, DatabaseIndex)>) -> Fact {
         if !self.view.living.contains(&id.epoch) {
             return Fact::Fenced;
         }

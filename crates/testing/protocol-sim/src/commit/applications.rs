@@ -2,7 +2,7 @@
 //! its sweeps. Processes crash, pause and lose their sessions; databases crash; responses are lost,
 //! and requests arrive late.
 
-use crate::commit::shop::{Command, Database, Ledger, Place, Work};
+use crate::commit::stores::{Command, Database, DatabaseIndex, OutcomeStore, Work};
 use atomic_commit::Outcome;
 use atomic_commit::manager::{Answer, Branch, Fact, Manager, Order};
 use atomic_commit::sweep::{Id, Listed, Step, View, plan};
@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The state of one run.
-pub(crate) struct Fleet {
+pub(crate) struct AppCluster {
     pub(crate) now: Time,
     pub(crate) rng: Rng,
     pub(crate) trace: Trace,
@@ -26,7 +26,7 @@ pub(crate) struct Fleet {
     pub(crate) slowest: u64,
     pub(crate) answers: BTreeMap<Id, Answer>,
     databases: Vec<Database>,
-    ledger: Ledger,
+    ledger: OutcomeStore,
     processes: Vec<Process>,
     events: Queue<Event>,
 }
@@ -50,29 +50,29 @@ struct Process {
 #[derive(Debug)]
 struct Running {
     manager: Manager,
-    places: Vec<Place>,
+    places: Vec<DatabaseIndex>,
     writes: Vec<bool>,
 }
 
 #[derive(Clone, Debug)]
 enum Event {
     /// A request arrives at a database.
-    Tell { by: usize, life: u32, id: Id, branch: Branch, place: Place, command: Command },
+    Tell { by: usize, life: u32, id: Id, branch: Branch, place: DatabaseIndex, command: Command },
     /// A request arrives at the ensemble.
-    Ask { by: usize, life: u32, id: Id, order: Order, branches: Vec<(Branch, Place)> },
+    Ask { by: usize, life: u32, id: Id, order: Order, branches: Vec<(Branch, DatabaseIndex)> },
     /// A process receives a response.
     Heard { by: usize, life: u32, id: Id, fact: Fact },
     /// A sweeping process has read the ensemble's records, and queries the databases next.
-    Viewed { by: usize, life: u32, view: View<Place> },
+    Viewed { by: usize, life: u32, view: View<DatabaseIndex> },
     /// A sweeping process has also listed the prepared branches in the databases.
-    Listed { by: usize, life: u32, view: View<Place>, listed: Listed<Place> },
+    Listed { by: usize, life: u32, view: View<DatabaseIndex>, listed: Listed<DatabaseIndex> },
     /// The ensemble expires the session of a silent process.
     Expires { epoch: u64 },
 }
 
-impl Fleet {
-    pub(crate) fn new(processes: usize, databases: usize, seed: u64) -> Fleet {
-        let mut fleet = Fleet {
+impl AppCluster {
+    pub(crate) fn new(processes: usize, databases: usize, seed: u64) -> AppCluster {
+        let mut fleet = AppCluster {
             now: Time::from_millis(0),
             rng: Rng::new(seed),
             trace: Trace::default(),
@@ -82,7 +82,7 @@ impl Fleet {
             slowest: 1_000,
             answers: BTreeMap::new(),
             databases: (0..databases).map(|_| Database::default()).collect(),
-            ledger: Ledger::new(),
+            ledger: OutcomeStore::new(),
             processes: (0..processes).map(|_| Process::default()).collect(),
             events: Queue::default(),
         };
@@ -99,14 +99,15 @@ impl Fleet {
         let process = &mut self.processes[at];
         process.epoch = epoch;
         process.mine.insert(epoch);
-        self.say(|| format!("process {at} has epoch {epoch}"));
+        self.trace_line(|| format!("process {at} has epoch {epoch}"));
     }
 
     /// Starts a money transfer for a client of this process, and usually asks to commit it.
     pub(crate) fn begin(&mut self, at: usize) {
         let count = self.rng.between(1, self.databases.len() as u64) as usize;
         let first = self.rng.below(self.databases.len() as u64) as usize;
-        let places: Vec<Place> = (0..count).map(|n| (first + n) % self.databases.len()).collect();
+        let places: Vec<DatabaseIndex> =
+            (0..count).map(|n| (first + n) % self.databases.len()).collect();
         let process = &mut self.processes[at];
         process.number += 1;
         let id = Id { epoch: process.epoch, number: process.number };
@@ -125,7 +126,7 @@ impl Fleet {
             let work = Work { amount, is_prepared: false };
             self.databases[*place].branches.insert((id, manager.add()), work);
         }
-        self.say(|| format!("process {at} begins {id:?} in {places:?}"));
+        self.trace_line(|| format!("process {at} begins {id:?} in {places:?}"));
         process_of(&mut self.processes, at).insert(id, Running { manager, places, writes });
         let wish = if self.rng.one_in(10) { Fact::GiveUp } else { Fact::Commit };
         self.give(at, id, wish);
@@ -136,7 +137,7 @@ impl Fleet {
         let mut out = Vec::new();
         running.manager.handle(self.now, fact, &mut out);
         let is_over = running.manager.is_over();
-        self.say(|| format!("process {at}, {id:?}: {fact:?} -> {out:?}"));
+        self.trace_line(|| format!("process {at}, {id:?}: {fact:?} -> {out:?}"));
         out.into_iter().for_each(|order| self.perform(at, id, order));
         if is_over {
             self.processes[at].running.remove(&id);
@@ -184,7 +185,7 @@ impl Fleet {
         if self.rng.one_in(2) {
             // Deliver the request, but address the response to no process.
             let late = self.rng.below(3) as u32 * PATIENCE;
-            self.plan(takes + late, unheard(request));
+            self.plan(takes + late, without_response(request));
         }
     }
 
@@ -208,7 +209,7 @@ impl Fleet {
 
     /// Kills the process and restarts it at once with a new session. The old session expires later.
     pub(crate) fn kill(&mut self, at: usize) {
-        self.say(|| format!("process {at} dies"));
+        self.trace_line(|| format!("process {at} dies"));
         let process = &mut self.processes[at];
         let mine = std::mem::take(&mut process.mine);
         process.life += 1;
@@ -222,7 +223,7 @@ impl Fleet {
 
     /// Pauses the process. Its session may expire before it resumes.
     pub(crate) fn pause(&mut self, at: usize, time: Duration) {
-        self.say(|| format!("process {at} stands still for {time:?}"));
+        self.trace_line(|| format!("process {at} stands still for {time:?}"));
         self.processes[at].paused_until = self.now + time;
         if time > SESSION {
             let epoch = self.processes[at].epoch;
@@ -230,8 +231,8 @@ impl Fleet {
         }
     }
 
-    pub(crate) fn crash_database(&mut self, place: Place) {
-        self.say(|| format!("database {place} dies"));
+    pub(crate) fn crash_database(&mut self, place: DatabaseIndex) {
+        self.trace_line(|| format!("database {place} dies"));
         self.databases[place].crash();
     }
 
@@ -241,7 +242,7 @@ impl Fleet {
             self.databases.iter().flat_map(Database::prepared).map(|(id, _)| id).collect();
         if !ids.is_empty() {
             let id = *self.rng.pick(&ids);
-            self.say(|| format!("a person ends {id:?}"));
+            self.trace_line(|| format!("a person ends {id:?}"));
             self.ledger.resolve(id);
         }
     }
@@ -257,7 +258,7 @@ impl Fleet {
         match (self.events.pop(timer.map_or(end, |(time, ..)| time)), timer) {
             (Some((time, event)), _) => {
                 self.now = self.now.max(time);
-                self.happens(event);
+                self.handle_event(event);
             }
             (None, Some((time, at, id))) => {
                 self.now = self.now.max(time);
@@ -280,11 +281,13 @@ impl Fleet {
         timers.min()
     }
 
-    fn happens(&mut self, event: Event) {
+    fn handle_event(&mut self, event: Event) {
         match event {
             Event::Tell { by, life, id, branch, place, command } => {
-                let answer = self.databases[place].obey(id, branch, command);
-                self.say(|| format!("database {place}: {command:?} of {id:?} -> {answer:?}"));
+                let answer = self.databases[place].execute(id, branch, command);
+                self.trace_line(|| {
+                    format!("database {place}: {command:?} of {id:?} -> {answer:?}")
+                });
                 match answer {
                     Ok(fact) => self.reply(by, life, id, fact),
                     Err(breach) => self.breach = self.breach.take().or(Some(breach)),
@@ -299,7 +302,7 @@ impl Fleet {
                     self.ledger.view.records.remove(&id);
                     return;
                 };
-                self.say(|| format!("ensemble: {order:?} of {id:?} -> {fact:?}"));
+                self.trace_line(|| format!("ensemble: {order:?} of {id:?} -> {fact:?}"));
                 self.reply(by, life, id, fact);
             }
             Event::Expires { epoch } => {
@@ -324,7 +327,7 @@ impl Fleet {
                 let lists = self.databases.iter().map(Database::prepared).enumerate();
                 // A database may be unreachable for a while.
                 let answers = |_: &_| self.loss == 0 || !self.rng.one_in(4);
-                let listed: Listed<Place> = lists.filter(answers).collect();
+                let listed: Listed<DatabaseIndex> = lists.filter(answers).collect();
                 let takes = self.takes();
                 self.plan(takes, Event::Listed { by, life, view, listed });
             }
@@ -337,30 +340,30 @@ impl Fleet {
         self.plan(takes, Event::Heard { by, life, id, fact });
     }
 
-    fn writers(&self, by: usize, id: Id) -> Vec<(Branch, Place)> {
+    fn writers(&self, by: usize, id: Id) -> Vec<(Branch, DatabaseIndex)> {
         let Some(running) = self.processes[by].running.get(&id) else { return Vec::new() };
         let all = running.places.iter().copied().enumerate();
         all.filter(|(branch, _)| running.writes[*branch]).collect()
     }
 
     /// Executes the production sweep plan. Each step reaches its database after its own delay.
-    fn clean(&mut self, by: usize, view: &View<Place>, listed: &Listed<Place>) {
+    fn clean(&mut self, by: usize, view: &View<DatabaseIndex>, listed: &Listed<DatabaseIndex>) {
         let process = &self.processes[by];
         let steps = plan(view, listed, &process.mine, |id| process.running.contains_key(&id));
         self.processes[by].sweeps = false;
         let known = std::mem::take(&mut self.processes[by].strangers);
         for step in steps {
-            self.say(|| format!("process {by} sweeps: {step:?}"));
+            self.trace_line(|| format!("process {by} sweeps: {step:?}"));
             let takes = self.takes();
             match step {
                 Step::Finish(place, id, branch, outcome) => {
                     let command = Command::Finish(outcome);
-                    let (by, life) = (NOBODY, 0);
+                    let (by, life) = (NO_PROCESS, 0);
                     self.plan(takes, Event::Tell { by, life, id, branch, place, command });
                 }
                 Step::Forget(id) => {
                     let (order, branches) = (Order::Forget, Vec::new());
-                    self.plan(takes, Event::Ask { by: NOBODY, life: 0, id, order, branches });
+                    self.plan(takes, Event::Ask { by: NO_PROCESS, life: 0, id, order, branches });
                 }
                 Step::Ask(_, id, _) => {
                     if known.contains(&id) {
@@ -420,7 +423,7 @@ impl Fleet {
         (total != 0).then(|| Violation::new("T14", format!("the sum has changed by {total}")))
     }
 
-    fn say(&mut self, line: impl Fn() -> String) {
+    fn trace_line(&mut self, line: impl Fn() -> String) {
         self.hash = mix(self.hash, hash_bytes(line().as_bytes()) ^ self.now.0);
         self.trace.detail(self.now, line);
     }
@@ -431,13 +434,13 @@ fn process_of(processes: &mut [Process], at: usize) -> &mut BTreeMap<Id, Running
 }
 
 /// The same request, with its response discarded.
-fn unheard(request: Event) -> Event {
+fn without_response(request: Event) -> Event {
     match request {
         Event::Tell { id, branch, place, command, .. } => {
-            Event::Tell { by: NOBODY, life: 0, id, branch, place, command }
+            Event::Tell { by: NO_PROCESS, life: 0, id, branch, place, command }
         }
         Event::Ask { id, order, branches, .. } => {
-            Event::Ask { by: NOBODY, life: 0, id, order, branches }
+            Event::Ask { by: NO_PROCESS, life: 0, id, order, branches }
         }
         Event::Heard { .. }
         | Event::Viewed { .. }
@@ -446,7 +449,7 @@ fn unheard(request: Event) -> Event {
     }
 }
 
-const NOBODY: usize = usize::MAX;
+const NO_PROCESS: usize = usize::MAX;
 /// How long a process waits for a response.
 const PATIENCE: Duration = Duration::from_millis(100);
 /// The session timeout of a process.

@@ -235,7 +235,7 @@ impl World {
             // A read-only server may show entries that are never decided.
             Seen::State { .. } if client.reads_alone() => {}
             Seen::State { zxid, linearizable } => {
-                self.shown.hear(&self.ledger, zxid);
+                self.shown.record_seen(&self.ledger, zxid);
                 self.reached.linearizable_reads += u64::from(linearizable);
             }
             Seen::Closed => {

@@ -1,7 +1,7 @@
-//! Seeded runs of a [`Fleet`]: many transactions while anything may fail, then a phase without
+//! Seeded runs of a [`AppCluster`]: many transactions while anything may fail, then a phase without
 //! faults.
 
-use crate::commit::fleet::Fleet;
+use crate::commit::applications::AppCluster;
 use crate::commit::seeds::{Reached, Report};
 use atomic_commit::manager::Answer;
 use base::Rng;
@@ -10,10 +10,10 @@ use std::time::Duration;
 
 /// Runs processes that transfer money between databases, with random faults.
 #[must_use]
-pub fn run_fleet(mut run: Run) -> Report {
+pub fn run_applications(mut run: Run) -> Report {
     let mut rng = Rng::new(run.seed);
     let (processes, databases) = (rng.between(1, 3) as usize, rng.between(2, 3) as usize);
-    let mut fleet = Fleet::new(processes, databases, rng.next_u64());
+    let mut fleet = AppCluster::new(processes, databases, rng.next_u64());
     fleet.trace = std::mem::take(&mut run.trace);
     run.parameters = format!("{processes} processes, {databases} databases");
     fleet.slowest = rng.between(200, 20_000);
@@ -44,7 +44,7 @@ pub fn run_fleet(mut run: Run) -> Report {
     run.report(fleet.now, fleet.hash, breach, reached)
 }
 
-fn act(fleet: &mut Fleet, rng: &mut Rng, reached: &mut Reached, run: &mut Run) {
+fn act(fleet: &mut AppCluster, rng: &mut Rng, reached: &mut Reached, run: &mut Run) {
     let (processes, databases) = fleet.size();
     let at = rng.below(processes as u64) as usize;
     match rng.below(20) {

@@ -1,6 +1,6 @@
 //! The simulated world: processes, their disks, the network between them, and the clock.
 
-use crate::commit::ensemble::{KEEPERS, Keeper, Wants};
+use crate::commit::ensemble::{ENSEMBLE_MEMBERS, EnsembleEffect, EnsembleMember};
 use crate::commit::judge::{Facts, check};
 use atomic_commit::{
     Config, Coordinator, Input, Message, Outcome, Output, Participant, Protocol, Record, Stage,
@@ -35,7 +35,7 @@ pub struct World {
     pub breach: Option<Violation>,
     config: Config,
     processes: BTreeMap<NodeId, Process>,
-    keepers: BTreeMap<NodeId, Keeper>,
+    keepers: BTreeMap<NodeId, EnsembleMember>,
     pub(super) down: BTreeSet<NodeId>,
     pub(super) events: Queue<Event>,
     answer: Option<Outcome>,
@@ -83,7 +83,7 @@ impl World {
             patience: PATIENCE,
         };
         let now = Time::from_millis(0);
-        let keepers = KEEPERS.map(|id| (id, Keeper::new(id, rng.fork())));
+        let keepers = ENSEMBLE_MEMBERS.map(|id| (id, EnsembleMember::new(id, rng.fork())));
         let mut world = World {
             now,
             rng,
@@ -133,7 +133,7 @@ impl World {
     /// The index by which commands name a process.
     #[must_use]
     pub fn index(&self, id: NodeId) -> usize {
-        let keeper = KEEPERS.iter().position(|keeper| *keeper == id);
+        let keeper = ENSEMBLE_MEMBERS.iter().position(|keeper| *keeper == id);
         keeper.map_or(id.0 as usize, |nth| self.processes.len() + nth)
     }
 
@@ -178,7 +178,7 @@ impl World {
         if !self.down.insert(id) {
             return;
         }
-        self.say(|| format!("{} dies", name(id)));
+        self.trace_line(|| format!("{} dies", name(id)));
         if let Some(process) = self.processes.get_mut(&id) {
             process.disk.crash_randomly(&mut self.rng);
             (process.role, process.life) = (None, process.life + 1);
@@ -190,7 +190,7 @@ impl World {
         if !self.down.remove(&id) {
             return;
         }
-        self.say(|| format!("{} is back", name(id)));
+        self.trace_line(|| format!("{} is back", name(id)));
         if let Some(keeper) = self.keepers.get_mut(&id) {
             return keeper.restart(&mut self.rng);
         }
@@ -208,14 +208,14 @@ impl World {
     /// Partitions the network between the processes in `side` and all others.
     pub fn cut(&mut self, side: &[NodeId]) {
         let names: Vec<String> = side.iter().map(|id| name(*id)).collect();
-        self.say(|| format!("the network is cut: {} on one side", names.join(", ")));
+        self.trace_line(|| format!("the network is cut: {} on one side", names.join(", ")));
         self.net.parts = self.ids().iter().map(|id| u8::from(side.contains(id))).collect();
     }
 
     /// Heals the partition.
     pub fn heal(&mut self) {
         if self.net.parts.contains(&1) {
-            self.say(|| "the network is whole again".to_owned());
+            self.trace_line(|| "the network is whole again".to_owned());
             self.net.parts.clear();
         }
     }
@@ -246,12 +246,12 @@ impl World {
             }
             Output::Propose(outcome) => {
                 // Pick a random member each time, because the previous one may be down.
-                let to = *self.rng.pick(&KEEPERS);
-                self.say(|| format!("{} proposes to {}", name(by), shown(outcome)));
+                let to = *self.rng.pick(&ENSEMBLE_MEMBERS);
+                self.trace_line(|| format!("{} proposes to {}", name(by), shown(outcome)));
                 return self.carry(by, to, Event::Proposed { from: by, to, outcome });
             }
             Output::Finish(outcome) => {
-                return self.say(|| format!("{} {}s its part", name(by), shown(outcome)));
+                return self.trace_line(|| format!("{} {}s its part", name(by), shown(outcome)));
             }
             Output::Send { to, message, after } => (after, Held::Send(to, message)),
             Output::Answer { outcome, after } => (after, Held::Answer(outcome)),
@@ -267,7 +267,7 @@ impl World {
         match held {
             Held::Send(to, message) => self.carry(by, to, Event::Arrives { from: by, to, message }),
             Held::Answer(outcome) => {
-                self.say(|| format!("the client is told: {}", shown(outcome)));
+                self.trace_line(|| format!("the client is told: {}", shown(outcome)));
                 self.answer.get_or_insert(outcome);
             }
         }
@@ -306,14 +306,14 @@ impl World {
         match (next, due) {
             (Some((at, event)), _) => {
                 self.now = self.now.max(at);
-                self.happens(event);
+                self.handle_event(event);
             }
             (_, Some((at, id))) => {
                 self.now = self.now.max(at);
                 match self.keepers.get_mut(&id) {
                     Some(keeper) => {
                         let wants = keeper.give(self.now, synod::Input::TimerExpired);
-                        self.fulfil(id, wants);
+                        self.perform_effects(id, wants);
                     }
                     None => self.give(id, Input::TimerExpired),
                 }
@@ -333,11 +333,13 @@ impl World {
         while self.step(until) {}
     }
 
-    fn happens(&mut self, event: Event) {
+    fn handle_event(&mut self, event: Event) {
         match event {
             Event::Command(command) => drop(self.apply(command)),
             Event::Arrives { from, to, message } if self.reaches(from, to) => {
-                self.say(|| format!("{} -> {}: {}", name(from), name(to), spoken(message)));
+                self.trace_line(|| {
+                    format!("{} -> {}: {}", name(from), name(to), describe_message(message))
+                });
                 self.give(to, Input::Received { from, message });
             }
             Event::Synced { by, life, lsn } => {
@@ -351,24 +353,26 @@ impl World {
             Event::Proposed { from, to, outcome } if self.reaches(from, to) => {
                 let keeper = self.keepers.get_mut(&to).expect("there is an ensemble");
                 let wants = keeper.propose(self.now, from, outcome);
-                self.fulfil(to, wants);
+                self.perform_effects(to, wants);
             }
             Event::Told { from, to, outcome } if self.reaches(from, to) => {
                 let (ensemble, to_whom) = ("the ensemble", name(to));
-                self.say(|| format!("{ensemble} -> {to_whom}: {} is chosen", shown(outcome)));
+                self.trace_line(|| {
+                    format!("{ensemble} -> {to_whom}: {} is chosen", shown(outcome))
+                });
                 self.give(to, Input::Chosen(outcome));
             }
             Event::Synod { from, to, message } if self.reaches(from, to) => {
                 let keeper = self.keepers.get_mut(&to).expect("there is an ensemble");
                 let wants = keeper.give(self.now, synod::Input::Received { from, message });
-                self.fulfil(to, wants);
+                self.perform_effects(to, wants);
             }
             Event::SynodSynced { by, lsn, life } => {
                 let is_same = self.keepers.get(&by).is_some_and(|keeper| keeper.life() == life);
                 if is_same && !self.down.contains(&by) {
                     let keeper = self.keepers.get_mut(&by).expect("it is there");
                     let wants = keeper.synced(self.now, lsn);
-                    self.fulfil(by, wants);
+                    self.perform_effects(by, wants);
                 }
             }
             Event::Arrives { .. }
@@ -378,17 +382,17 @@ impl World {
         }
     }
 
-    fn fulfil(&mut self, by: NodeId, wants: Vec<Wants>) {
+    fn perform_effects(&mut self, by: NodeId, wants: Vec<EnsembleEffect>) {
         for want in wants {
             match want {
-                Wants::Send(to, message) => {
+                EnsembleEffect::Send(to, message) => {
                     self.carry(by, to, Event::Synod { from: by, to, message });
                 }
-                Wants::Sync(lsn) => {
+                EnsembleEffect::Sync(lsn) => {
                     let (takes, life) = (self.takes(self.slowest.1), self.keepers[&by].life());
                     self.plan(takes, Event::SynodSynced { by, lsn, life });
                 }
-                Wants::Tell(to, outcome) => {
+                EnsembleEffect::Tell(to, outcome) => {
                     self.carry(by, to, Event::Told { from: by, to, outcome });
                 }
             }
@@ -405,12 +409,12 @@ impl World {
         if self.breach.is_none()
             && let Err(breach) = check(&facts)
         {
-            self.say(|| format!("broken: {breach}"));
+            self.trace_line(|| format!("broken: {breach}"));
             self.breach = Some(breach);
         }
     }
 
-    fn say(&mut self, line: impl Fn() -> String) {
+    fn trace_line(&mut self, line: impl Fn() -> String) {
         self.hash = mix(self.hash, sim_kit::hash::hash_bytes(line().as_bytes()) ^ self.now.0);
         self.trace.detail(self.now, line);
     }
@@ -433,7 +437,7 @@ const fn shown(outcome: Outcome) -> &'static str {
     }
 }
 
-pub(super) fn spoken(message: Message) -> String {
+pub(super) fn describe_message(message: Message) -> String {
     match message {
         Message::Prepare => "prepare".to_owned(),
         Message::Vote(true) => "yes".to_owned(),

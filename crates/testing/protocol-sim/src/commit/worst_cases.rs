@@ -1,6 +1,6 @@
 //! The worst-case scenarios in which the protocols differ, and their traces.
 
-use crate::commit::scene::{COORDINATOR, World, name};
+use crate::commit::world::{COORDINATOR, World, name};
 use atomic_commit::{Input, Outcome, Protocol, Stage};
 use base::NodeId;
 use sim_kit::Trace;
@@ -11,11 +11,11 @@ use std::time::Duration;
 /// the worst moment, and when the network partitions at the worst moment. Times are in
 /// milliseconds.
 #[must_use]
-pub fn tell(protocol: Protocol) -> String {
+pub fn describe_worst_cases(protocol: Protocol) -> String {
     let mut text = String::new();
     for (title, story) in [
-        ("The coordinator dies when all have voted yes", dies as fn(&mut World)),
-        ("The network is cut when the first one knows that all have voted yes", is_cut),
+        ("The coordinator dies when all have voted yes", crash_coordinator as fn(&mut World)),
+        ("The network is cut when the first one knows that all have voted yes", partition_network),
     ] {
         let mut world = World::new(protocol, 3, 1);
         world.trace = Trace::last(LINES_MAX);
@@ -28,7 +28,7 @@ pub fn tell(protocol: Protocol) -> String {
     text
 }
 
-fn dies(world: &mut World) {
+fn crash_coordinator(world: &mut World) {
     let all = world.participants().to_vec();
     until(world, |world| all.iter().all(|id| world.stage(*id) == Some(Stage::Prepared)));
     world.crash(COORDINATOR);
@@ -37,7 +37,7 @@ fn dies(world: &mut World) {
 
 /// Partitions the most advanced participant, together with a minority of the ensemble, from the
 /// others. The coordinator crashes, so no participant can ask it.
-fn is_cut(world: &mut World) {
+fn partition_network(world: &mut World) {
     let all = world.participants().to_vec();
     let knows = |world: &World, id: NodeId| {
         matches!(world.stage(id), Some(Stage::PreCommitted | Stage::Finished(Outcome::Commit)))

@@ -15,7 +15,7 @@ fn seeds(range: std::ops::Range<u64>) -> Reached {
 }
 
 #[test]
-fn fixed_seeds_converge_and_reach_what_matters() {
+fn fixed_seeds_converge_and_cover_rare_cases() {
     let reached = seeds(0..150);
     for fault in sim::faults::STANDALONE {
         let is_met = reached.faults.get(&fault).is_some_and(|times| *times >= 10);
@@ -51,7 +51,7 @@ fn more_fixed_seeds_converge() {
 }
 
 #[test]
-fn a_seed_is_a_run_byte_for_byte() {
+fn same_seed_gives_identical_run() {
     for seed in [3, 32, 77, 191] {
         let [first, second] = [(); 2].map(|()| run(seed, options(seed)));
         assert_eq!((first.hash, first.at), (second.hash, second.at), "seed {seed}");
@@ -60,7 +60,7 @@ fn a_seed_is_a_run_byte_for_byte() {
 }
 
 #[test]
-fn a_world_without_faults_converges_and_loses_no_connection() {
+fn run_without_faults_converges_and_loses_no_connection() {
     for seed in 0..10 {
         // With shorter timeouts a session could expire while its client waits between two requests.
         let tick = std::time::Duration::from_secs(1);
