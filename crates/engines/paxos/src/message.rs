@@ -91,7 +91,8 @@ pub(crate) enum Message {
     /// From the primary's service to a replica's, which gets it after the slot `behind` is
     /// delivered.
     Answer { ballot: Ballot, behind: u64, letter: Bytes },
-    /// From a replica's service to the primary's, in answer to a `Lead` with `beat`.
+    /// The reply to a `Lead` message that has `beat` set. It carries the heartbeat of a follower's
+    /// service to the leader's service.
     Touch { ballot: Ballot, letter: Bytes },
 }
 

@@ -66,9 +66,9 @@ pub struct Limits {
     /// The leader refuses proposals that do not fit. If a follower has a smaller limit than its
     /// leader, it closes the connection at the first larger entry, each time, and never catches up.
     pub frame_size_max: usize,
-    /// The maximum number of unacknowledged frames of entries per follower. Default: 256. With
-    /// `inflight_bytes_max` it forms the window, whose size divided by the acknowledgement latency
-    /// bounds the replication rate.
+    /// The maximum number of unacknowledged frames of entries per follower. Default: 256. This
+    /// limit and `inflight_bytes_max` define the window. The replication rate is at most the window
+    /// size divided by the acknowledgement latency.
     pub inflight_max: usize,
     /// The maximum bytes of unacknowledged entries per follower. Default: 64 MiB. This is the
     /// memory that a slow follower can cost its leader; the last frame may exceed it.

@@ -38,7 +38,7 @@ impl Resting {
         self.keeper = Some(packet.sender).filter(|_| self.is_lone);
     }
 
-    /// Records a visit of the token. Returns whether another member has requested it.
+    /// Records a visit of the token. Returns whether another member has requested the token.
     pub(crate) fn ends(&mut self) -> bool {
         self.has_asked = false;
         std::mem::take(&mut self.is_wanted)
@@ -101,7 +101,8 @@ impl Ring {
         self.pass(now, next, Message::Token(token).encode(), out);
     }
 
-    /// Releases the token, because the hold time has expired or another member has requested it.
+    /// Releases the token, because the hold time has expired or another member has requested the
+    /// token.
     pub(crate) fn release(&mut self, now: Time, out: &mut Vec<Output>) {
         self.rest.is_wanted = true;
         self.go_on(now, out);

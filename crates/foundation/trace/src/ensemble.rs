@@ -195,7 +195,7 @@ pub enum Ensemble {
         peer: NodeId,
         /// The address in the journal, which is not used.
         journal: String,
-        /// The address in the file, which is used.
+        /// The address in the configuration file. This address takes precedence.
         file: String,
     },
     /// The configuration file and the journal have different addresses for a member. The journal

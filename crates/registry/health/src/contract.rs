@@ -33,8 +33,8 @@ pub enum Input {
     Seen {
         /// The node or instance.
         subject: Subject,
-        /// The worst result among the subject's checks and its host's checks; `None` if the subject
-        /// does not exist.
+        /// The worst result among the checks of the alias's target and of the target's node; `None`
+        /// if the target does not exist.
         finding: Option<Finding>,
     },
 }

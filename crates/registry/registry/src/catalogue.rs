@@ -95,7 +95,7 @@ impl Catalogue {
         self.update(name, generation, changes, |owner, changed| owner.merge(delta, changed));
     }
 
-    /// Edits an owner's state and updates the hashes. An unknown owner is created with
+    /// Edits an owner's state and updates the hashes. If the owner does not exist, creates it with
     /// `generation`.
     pub(crate) fn edit<R>(
         &mut self,

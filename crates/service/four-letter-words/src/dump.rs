@@ -22,7 +22,7 @@ impl<T> Default for Buckets<T> {
 pub enum Sessions {
     /// This server tracks their expiry: it is standalone or the leader.
     Tracked(Buckets<SessionId>),
-    /// The leader tracks their expiry. Holds each session's timeout in milliseconds, by id.
+    /// The id of each session, and its timeout in milliseconds. The leader tracks their expiry.
     Known(Vec<(SessionId, i32)>),
 }
 

@@ -83,7 +83,7 @@ enum Cause {
     Time,
     /// The tree has no settings record.
     FirstSettings,
-    /// The members of the view are configured with different settings than those in force.
+    /// The settings in the members' files differ from the settings that are in effect.
     OtherSettings,
 }
 

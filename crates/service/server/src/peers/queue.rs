@@ -1,8 +1,8 @@
 //! The length and wait time of the send queue for another member: ZooKeeper's
 //! `learner_handler_qp_size` and `learner_handler_qp_time_ms`.
 //!
-//! Each frame records the number of frames queued before it. Frames that the socket accepts
-//! immediately record 0, so for a member that keeps up, each batch costs only one addition.
+//! Each frame records the number of frames queued before it. If the socket accepts a frame at once,
+//! that number is 0. While a member keeps up, a batch therefore needs only one counter update.
 //! ZooKeeper samples the queue when a packet leaves it; over time both methods see the same
 //! lengths. As in ZooKeeper, wait times are measured for the first frame and then for one in a
 //! thousand.

@@ -263,8 +263,8 @@ impl Task {
         })
     }
 
-    /// Decrypts the bytes that were read. TLS control messages yield no bytes for the member, and
-    /// one of them ends the stream.
+    /// Decrypts the bytes that were read. TLS control messages yield no application data, and
+    /// `close_notify` ends the stream.
     fn decrypt(&mut self, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<Bytes>> {
         if bytes.is_empty() || self.is_at_end {
             return Poll::Ready(Ok(Bytes::new()));

@@ -46,7 +46,7 @@ pub(super) struct CacheRead {
     pub(super) zxid: i64,
     /// Whether the znode's descendants must be visited too.
     pub(super) walks: bool,
-    /// How many times the response was older than the event.
+    /// The number of reads that returned data older than the watch event that triggered them.
     pub(super) stale_reads: u32,
 }
 

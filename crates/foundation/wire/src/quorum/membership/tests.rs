@@ -112,7 +112,7 @@ fn errors_name_the_invalid_key() {
         assert_eq!(wrong(text), says, "{text}");
     }
     let total = format!("group.1=1:2\nweight.1={0}\nweight.2={0}", i64::MAX);
-    assert!(wrong(&total).starts_with("group.1: weights"));
+    assert!(wrong(&total).starts_with("group.1: each weight and the sum"));
     let alone = Rules { standalone: false, ..Rules::DEFAULT };
     assert!(Membership::parse("server.1=a:2:3\nserver.2=a:4:5:observer", &alone).is_ok());
     assert_eq!(Membership::parse("", &alone).unwrap_err().problem, Problem::NoParticipants);
