@@ -163,7 +163,7 @@ impl RaftStateMachine<Types> for State {
     }
 
     async fn begin_receiving_snapshot(&mut self) -> Result<Box<Cursor<Vec<u8>>>, Failed> {
-        unreachable!("nobody falls behind")
+        unreachable!("no member falls behind")
     }
 
     async fn install_snapshot(
@@ -171,7 +171,7 @@ impl RaftStateMachine<Types> for State {
         _meta: &SnapshotMeta<u64, BasicNode>,
         _snapshot: Box<Cursor<Vec<u8>>>,
     ) -> Result<(), Failed> {
-        unreachable!("nobody falls behind")
+        unreachable!("no member falls behind")
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<Types>>, Failed> {
@@ -215,7 +215,7 @@ impl RaftNetwork<Types> for Link {
         request: AppendEntriesRequest<Types>,
         _option: RPCOption,
     ) -> Called<AppendEntriesResponse<u64>> {
-        Ok(self.handle().append_entries(request).await.expect("nobody fails"))
+        Ok(self.handle().append_entries(request).await.expect("no member fails"))
     }
 
     async fn install_snapshot(
@@ -223,7 +223,7 @@ impl RaftNetwork<Types> for Link {
         _request: InstallSnapshotRequest<Types>,
         _option: RPCOption,
     ) -> Called<InstallSnapshotResponse<u64>, InstallSnapshotError> {
-        unreachable!("nobody falls behind")
+        unreachable!("no member falls behind")
     }
 
     async fn vote(
@@ -231,7 +231,7 @@ impl RaftNetwork<Types> for Link {
         request: VoteRequest<u64>,
         _option: RPCOption,
     ) -> Called<VoteResponse<u64>> {
-        Ok(self.handle().vote(request).await.expect("nobody fails"))
+        Ok(self.handle().vote(request).await.expect("no member fails"))
     }
 }
 

@@ -80,7 +80,7 @@ impl<E: Machine<Input = Input, Output = Output>> Members<E> {
         while all.members.iter().all(|member| member.primary.is_none()) {
             let due = all.members.iter().enumerate();
             let due = due.filter_map(|(id, member)| Some((member.engine.deadline()?, id))).min();
-            let (at, id) = due.expect("somebody waits for something");
+            let (at, id) = due.expect("a member has a deadline");
             all.now = all.now.max(at);
             all.inbox.push_back((id, Input::TimerExpired));
             all.flow(&nothing);
@@ -133,7 +133,7 @@ impl<E: Machine<Input = Input, Output = Output>> Members<E> {
                 }
                 Output::Send { link, frame: bytes, .. } => {
                     let end = member.links.iter().find(|(own, _, _)| *own == link);
-                    let (_, to, link) = *end.expect("nobody goes");
+                    let (_, to, link) = *end.expect("no member is removed");
                     self.inbox.push_back((to, Input::Received { link, bytes }));
                 }
                 Output::Deliver { item, .. } => member.applied.apply(&item),

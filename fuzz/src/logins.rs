@@ -34,7 +34,7 @@ fn packets(data: &[u8]) {
         let all = run(&mut |inbound| whole.step(inbound), &[data]);
         let pieces = run(&mut |inbound| cut.step(inbound), &[start, end]);
         assert_eq!(all, pieces);
-        assert!(!required || all.is_none(), "nobody has logged in");
+        assert!(!required || all.is_none(), "the client is not authenticated");
     }
     let dialling = || Dialling::new(Box::new(client())).0;
     let (mut whole, mut cut) = (dialling(), dialling());

@@ -19,7 +19,7 @@ pub enum Error {
     /// The znode has children.
     #[error("the node has children")]
     NotEmpty,
-    /// The access list does not allow it.
+    /// The ACL does not allow the operation.
     #[error("the ACL does not allow this operation")]
     NoAuth,
     /// The server rejected the request for another reason; it had no effect.

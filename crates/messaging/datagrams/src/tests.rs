@@ -123,12 +123,12 @@ fn datagram_after_a_port_unreachable_error_is_not_lost() {
     let [mut one, two] = group([1, 2].map(options));
     let members = BTreeMap::from([(NodeId(2), two.address())]);
     drop(two);
-    one.send_all(&[b"to nobody"]).unwrap();
+    one.send_all(&[b"to a closed port"]).unwrap();
     one.flush();
     let mut two = Port::open(Options { bind: members[&NodeId(2)], ..options(2) }).unwrap();
-    one.send_all(&[b"to somebody"]).unwrap();
+    one.send_all(&[b"to an open port"]).unwrap();
     one.flush();
-    receive_until(&mut two, is("to somebody"));
+    receive_until(&mut two, is("to an open port"));
 }
 
 #[test]
@@ -142,7 +142,7 @@ fn another_thread_ends_the_wait() {
     }
     let begin = Instant::now();
     port.wait(Some(begin + Duration::from_micros(2_500)));
-    assert!(begin.elapsed() >= Duration::from_micros(2_500), "nobody has called");
+    assert!(begin.elapsed() >= Duration::from_micros(2_500), "nothing woke the port early");
     assert!(begin.elapsed() < PATIENCE);
 }
 

@@ -248,7 +248,7 @@ fn async_api_needs_no_particular_runtime() {
             let mut count = 0;
             while count < 100 {
                 let event = tokio::time::timeout(PATIENCE, program.events.recv()).await;
-                let event = event.expect("it is alone, so it waits for nobody");
+                let event = event.expect("the only member does not wait for others");
                 count += usize::from(matches!(event, Some(Event::Message { .. })));
             }
         };

@@ -43,7 +43,7 @@ pub enum StartError {
     /// A bridge is configured without an ensemble.
     #[error("the bridge to {0} needs an ensemble: specify one")]
     Bridge(crate::bridge::Target),
-    /// The data folder cannot be used.
+    /// The data directory cannot be used.
     #[error("cannot store data in {0}: {1}")]
     Data(String, io::Error),
     /// The ensemble's connect string is invalid.

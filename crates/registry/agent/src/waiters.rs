@@ -80,6 +80,6 @@ mod tests {
         shop.changed().await;
         assert!(timeout(Duration::from_millis(10), mail.changed()).await.is_err());
         drop((shop, mail));
-        assert!(waiters.0.lock().expect("nobody panicked").waiting.is_empty());
+        assert!(waiters.0.lock().expect("the lock is not poisoned").waiting.is_empty());
     }
 }

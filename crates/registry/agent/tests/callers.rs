@@ -160,7 +160,7 @@ async fn a_file_may_define_script_checks_if_the_operator_allows_it() {
         Agent::start(Options { http: Some(any), services, runs_programs, ..Options::new("a", any) })
             .await
     };
-    let refused = start(false).await.expect_err("nobody has allowed it").to_string();
+    let refused = start(false).await.expect_err("scripts are not enabled").to_string();
     assert!(refused.contains("script checks are disabled"), "{refused}");
     let agent = start(true).await.expect("it is allowed");
     let end = Instant::now() + Duration::from_secs(20);

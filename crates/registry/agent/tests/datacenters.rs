@@ -123,13 +123,13 @@ async fn a_key_is_rotated_in_all_datacenters_without_downtime() {
         let (head, why) = ask(&inner, method, "/v1/operator/keyring", &key(text)).await;
         if head.starts_with("HTTP/1.1 200") { Ok(()) } else { Err(why) }
     };
-    let why = order("PUT", &new).await.expect_err("nobody has it");
+    let why = order("PUT", &new).await.expect_err("the key is not installed");
     assert!(why.contains("0 of 2 agents") && why.contains("install it first"), "{why}");
     order("POST", &new).await.expect("all take it");
     let why = order("DELETE", &old).await.expect_err("it is in use");
     assert!(why.contains("make another key the primary first"), "{why}");
     order("PUT", &new).await.expect("all have it");
-    order("DELETE", &old).await.expect("nobody uses it");
+    order("DELETE", &old).await.expect("no agent uses the old key");
     for name in ["gate", "inner", "far"] {
         let kept = std::fs::read_to_string(folder.path().join(name)).expect("it is there");
         assert_eq!(kept.trim(), new, "{name}");
@@ -142,5 +142,8 @@ async fn a_key_is_rotated_in_all_datacenters_without_downtime() {
     drop(far);
     gate.leave().await;
     let (_, left) = ask(&inner, "GET", "/v1/operator/keyring", "").await;
-    assert!(left.contains("east") && !left.contains("west"), "nobody leads there any more: {left}");
+    assert!(
+        left.contains("east") && !left.contains("west"),
+        "west has no reachable gateway: {left}"
+    );
 }

@@ -160,7 +160,7 @@ mod tests {
                 all[at].put(Actor(at as u64), &seen, value);
                 let kept = before.values.iter().filter(|(dot, _)| !seen.has(**dot));
                 for (dot, _) in kept {
-                    assert!(all[at].values.contains_key(dot), "nobody has seen it");
+                    assert!(all[at].values.contains_key(dot), "an unseen value is kept");
                 }
             } else {
                 let other = all[from % 3].clone();

@@ -280,8 +280,8 @@ mod tests {
         assert_eq!(kept(), only);
         assert!(matches!(ring.obey(&Order::Install("x".to_owned())), Err(Disobeyed::Bad)));
         std::fs::write(&file, &both[0]).expect("there is room");
-        assert!(ring.reload().expect("it has a key"), "somebody has changed the file");
-        assert!(!ring.reload().expect("it has a key"), "nobody has");
+        assert!(ring.reload().expect("it has a key"), "the file has changed");
+        assert!(!ring.reload().expect("it has a key"), "the file is unchanged");
         assert_eq!(ring.obey(&Order::List).expect("all"), both[..1]);
         std::fs::write(&file, "").expect("there is room");
         assert!(ring.reload().is_err());

@@ -257,7 +257,7 @@ fn after_a_disk_failure_writes_fail_and_reads_continue() {
     let (a, b) = (fixture.session(), fixture.session());
     fixture.send(a, request(1, OpCode::Create, create("/x", b"", 0)));
     fixture.fail_disk();
-    assert!(fixture.closed(a), "nobody knows what became of its write");
+    assert!(fixture.closed(a), "the outcome of its write is unknown");
     fixture.send(b, request(1, OpCode::Create, create("/y", b"", 0)));
     fixture.send(b, request(2, OpCode::Exists, get("/", false)));
     let got = fixture.got(b);

@@ -1,5 +1,4 @@
-//! Translates the server's configuration into the engine's. This is the only place where the server
-//! refers to engines by name.
+//! Translates the server's configuration into the engine's.
 //!
 //! One table ([`EngineKind::capabilities`]) defines where each engine stores its data and what it
 //! supports. A server refuses to start if its directories hold only another engine's data, because

@@ -74,7 +74,7 @@ mod tests {
                 assert!(!wakes.leave(waker()));
                 assert!(!wakes.leave(waker()));
                 yield_now().await;
-                assert_eq!(count.0.load(Ordering::SeqCst), expected - 3, "nobody has signalled");
+                assert_eq!(count.0.load(Ordering::SeqCst), expected - 3, "no signal was sent");
                 wakes.signal();
                 while count.0.load(Ordering::SeqCst) < expected {
                     yield_now().await;

@@ -145,7 +145,7 @@ mod tests {
         let disk = SimulatedDisk::default();
         let dirs = Dirs { data: "/data".into(), log: "/log".into() };
         disk.install(&in_dir("snapshot.5"), b"");
-        assert!(!is_database_lost(&disk, &dirs).unwrap(), "nobody knows that there were logs");
+        assert!(!is_database_lost(&disk, &dirs).unwrap(), "nothing shows that logs existed");
         mark_database(&disk, &dirs).unwrap();
         assert!(matches!(is_database_lost(&disk, &dirs), Err(Error::LostLogs(_))));
         make_dir(&disk, &dirs.logs()).unwrap();

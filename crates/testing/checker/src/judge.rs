@@ -157,7 +157,7 @@ impl<'a> HistoryChecker<'a> {
             }
             Work::Renew { timeout_ms } => {
                 let Some(known) = self.model.sessions.get_mut(&session) else {
-                    let what = format!("session {session:#x} goes on, but is not open");
+                    let what = format!("session {session:#x} was renewed, but is not open");
                     return Err(Violation::new("session.renewed", what));
                 };
                 *known = *timeout_ms;
@@ -380,7 +380,7 @@ impl Lane<'_> {
                 return Err(self.violation("reply.unasked", at, format!("{:?}", frames[made_up])));
             };
             if asked.xid != *xid {
-                let what = format!("xid {xid} came instead of {}: {:?}", asked.xid, asked.op);
+                let what = format!("received xid {xid} instead of {}: {:?}", asked.xid, asked.op);
                 return Err(self.violation("reply.order", at, what));
             }
             if *zxid < at {
@@ -388,7 +388,10 @@ impl Lane<'_> {
             }
             if asked.op.is_write() {
                 if !self.is_answered_outside(asked, *err, model) {
-                    let what = format!("no transaction: {:?} to {:?}", frames[made_up], asked.op);
+                    let what = format!(
+                        "no transaction exists for the reply {:?} to {:?}",
+                        frames[made_up], asked.op
+                    );
                     return Err(self.violation("write.uncommitted", at, what));
                 }
                 counts.answered_outside += 1;
@@ -474,7 +477,7 @@ impl Lane<'_> {
         came: &Frame,
     ) -> Result<(), Violation> {
         if asked.told > at {
-            let what = format!("{:?} had to show at least {:#x}", asked.op, asked.told);
+            let what = format!("{:?} must see at least zxid {:#x}", asked.op, asked.told);
             return Err(self.violation("stale", at, what));
         }
         let (err, body) = match expected {

@@ -189,21 +189,29 @@ fn local_session_opens_and_closes_without_a_transaction() {
         let created = reply(1, 2, Body::Path("/a".into()));
         h.connections[0].frames = vec![created, reply(3, 2, Body::Empty)];
     };
-    assert_eq!(local(opened), "write.uncommitted", "that one's end is for all to know");
+    assert_eq!(
+        local(opened),
+        "write.uncommitted",
+        "the close of a global session must be committed"
+    );
     let refused = |h: &mut History| h.commits[0].work = Work::Asked { err: -112 };
     assert_eq!(local(refused), "reply.wrong");
     let made = |h: &mut History| {
         h.connections[0].frames[1] = reply(2, 2, Body::Path("/e".into()));
         h.commits.push(commit(2, 2, Work::Asked { err: 0 }));
     };
-    assert_eq!(local(made), "order.error", "an ephemeral node is of a session that all know");
+    assert_eq!(local(made), "order.error", "an ephemeral node needs a global session");
     let denied = |h: &mut History| {
         h.commits.clear();
         h.connections[0].frames.truncate(1);
         h.connections[0].frames[0] = Frame::Reply { xid: 1, zxid: 0, err: -119, body: Body::Empty };
         h.connections[0].fate = Fate::Broken;
     };
-    assert_eq!(local(denied), "write.uncommitted", "it serves more than reads");
+    assert_eq!(
+        local(denied),
+        "write.uncommitted",
+        "a read-write server must not refuse a write as read-only"
+    );
     let read_only = |h: &mut History| {
         denied(h);
         h.connections[0].read_only = true;

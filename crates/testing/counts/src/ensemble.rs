@@ -115,7 +115,7 @@ impl<E: Engine> Ensemble<E> {
 
     fn next_timer(&mut self) {
         let due = self.members.iter().filter_map(|(id, m)| Some((m.engine.deadline()?, *id)));
-        let (at, id) = due.min().expect("somebody waits for something");
+        let (at, id) = due.min().expect("a member has a deadline");
         self.now = self.now.max(at);
         self.events.push_back((id, Input::TimerExpired));
         self.flow();
@@ -124,7 +124,7 @@ impl<E: Engine> Ensemble<E> {
     /// Handles all events until none is left.
     fn flow(&mut self) {
         while let Some((id, input)) = self.events.pop_front() {
-            let member = self.members.get_mut(&id).expect("nobody goes");
+            let member = self.members.get_mut(&id).expect("no member is removed");
             member.engine.handle(self.now, input, &mut self.outputs);
             self.perform(id);
         }
@@ -132,7 +132,7 @@ impl<E: Engine> Ensemble<E> {
 
     /// Performs the outputs of a member. Each record is durable at once, so no gate is ever closed.
     fn perform(&mut self, id: u64) {
-        let member = self.members.get_mut(&id).expect("nobody goes");
+        let member = self.members.get_mut(&id).expect("no member is removed");
         let written = member.written;
         let mut outputs = std::mem::take(&mut self.outputs);
         for output in &outputs {
@@ -149,7 +149,7 @@ impl<E: Engine> Ensemble<E> {
 
     #[allow(clippy::wildcard_enum_match_arm)] // other outputs do not occur or need no action
     fn act(&mut self, id: u64, output: Output) {
-        let member = self.members.get_mut(&id).expect("nobody goes");
+        let member = self.members.get_mut(&id).expect("no member is removed");
         match output {
             Output::Send { link, frame, .. } => self.send((id, link), frame),
             Output::Deliver { .. } => member.delivered += 1,

@@ -225,7 +225,7 @@ impl Bank {
                     .is_ok_and(|survey| survey.branches.is_empty() && survey.records.is_empty())
                 {
                     let reports = survey.map(|survey| survey.reports).unwrap_or_default();
-                    ensure!(reports.is_empty(), "nobody has interfered: {reports:?}");
+                    ensure!(reports.is_empty(), "unexpected heuristic reports: {reports:?}");
                     return Ok(());
                 }
                 ensure!(begun.elapsed() < RECOVERY_MAX, "in doubt: {swept:?} {survey:?}");

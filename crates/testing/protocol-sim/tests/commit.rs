@@ -101,7 +101,7 @@ fn documented_traces_match_the_simulation() {
     let times: Vec<&str> = times.collect();
     assert!(times.len() > 9, "{times:?}");
     for line in times {
-        assert!(told.lines().any(|told| told == line), "nobody tells this any more: {line}");
+        assert!(told.lines().any(|told| told == line), "the simulation no longer prints: {line}");
     }
 }
 

@@ -126,34 +126,34 @@ fn correct_engine_passes() {
 
 #[test]
 fn early_acknowledgement_is_found() {
-    assert_eq!(rule(Flaw::AcknowledgesEarly), "what is acknowledged is durable");
-    assert_eq!(rule(Flaw::AcknowledgesEarlyUnseen), "what is decided is durable at a quorum");
-    assert_eq!(rule(Flaw::DecidesAlone), "what is decided is durable at a quorum");
+    assert_eq!(rule(Flaw::AcknowledgesEarly), "acknowledged entries are durable");
+    assert_eq!(rule(Flaw::AcknowledgesEarlyUnseen), "decided entries are durable on a quorum");
+    assert_eq!(rule(Flaw::DecidesAlone), "decided entries are durable on a quorum");
 }
 
 #[test]
 fn a_wrong_order_is_found() {
     for flaw in [Flaw::SwapsEntries, Flaw::SkipsAnEntry] {
         let rule = rule(flaw);
-        let expected = ["a position names one entry, for ever", "positions follow one another"];
+        let expected = ["the entry at a position never changes", "positions are consecutive"];
         assert!(expected.contains(&rule), "{rule}");
     }
-    assert_eq!(rule(Flaw::ForgetsItsPeriod), "a position names one entry, for ever");
-    assert_eq!(rule(Flaw::DeliversTwice), "what is delivered never shrinks");
+    assert_eq!(rule(Flaw::ForgetsItsPeriod), "the entry at a position never changes");
+    assert_eq!(rule(Flaw::DeliversTwice), "the delivered sequence never shrinks");
 }
 
 #[test]
 fn wrong_outputs_for_the_service_are_found() {
-    assert_eq!(rule(Flaw::ReadsStale), "a read sees what was decided before");
+    assert_eq!(rule(Flaw::ReadsStale), "a read sees all previously decided entries");
     assert_eq!(rule(Flaw::AnswersTwice), "a proposal has one outcome");
     assert_eq!(rule(Flaw::SpeaksAfterFailure), "a member with a failed disk is silent");
-    assert_eq!(rule(Flaw::ServesUndecided), "what is decided is durable at a quorum");
+    assert_eq!(rule(Flaw::ServesUndecided), "decided entries are durable on a quorum");
 }
 
 #[test]
 fn an_ensemble_that_never_converges_or_is_never_quiet_is_found() {
-    assert_eq!(rule(Flaw::NeverDialsAgain), "a healed core works");
-    assert_eq!(rule(Flaw::IsLoud), "a quiet ensemble is quiet");
+    assert_eq!(rule(Flaw::NeverDialsAgain), "a healed quorum makes progress");
+    assert_eq!(rule(Flaw::IsLoud), "an idle ensemble sends few messages");
 }
 
 fn explored<S: Subject>(bounds: Bounds, build: fn(&Setup) -> S) -> Explored

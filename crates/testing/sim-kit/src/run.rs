@@ -112,7 +112,7 @@ impl<C: Counts> fmt::Display for Report<C> {
         writeln!(f, "seed {}: {}", self.seed, self.parameters)?;
         self.lines.iter().try_for_each(|line| writeln!(f, "{line}"))?;
         for (number, at, fault) in &self.faults {
-            writeln!(f, "strike {number} at {} ms: {fault:?}", at.as_millis())?;
+            writeln!(f, "fault {number} at {} ms: {fault:?}", at.as_millis())?;
         }
         write!(f, "{}\n{}", self.counts, self.verdict())
     }

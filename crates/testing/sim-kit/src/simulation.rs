@@ -6,7 +6,8 @@ use base::{Rng, Time};
 use bytes::Bytes;
 use std::time::Duration;
 
-/// A simulator that a caller can drive. Seeded runs inject their faults through the same methods.
+/// A simulator that a caller can drive. The seeded runs of engines and of servers inject their
+/// faults through the same methods.
 ///
 /// A method that returns a [`Violation`] has found a broken invariant. The simulation must not be
 /// stepped after that.

@@ -223,7 +223,8 @@ impl Client {
         }
         let reads_alone = response.read_only == Some(true);
         if reads_alone && !self.takes_read_only {
-            let what = format!("{:#x} is read-only unasked", response.session_id);
+            let what =
+                format!("{:#x} is read-only against the client's request", response.session_id);
             return Err(Violation::new("session.read_only", what));
         }
         let renewed = self.session != 0;

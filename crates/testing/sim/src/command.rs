@@ -161,7 +161,7 @@ impl Arguments {
                 print!("{}", self.cluster.measure(self.seed.unwrap_or(1))?);
                 Ok(true)
             }
-            SimulationKind::Explore => Ok(self.exploration.of(engine)),
+            SimulationKind::Explore => self.exploration.of(engine),
             SimulationKind::Outages => {
                 outages::print();
                 Ok(true)
@@ -171,7 +171,7 @@ impl Arguments {
 
     fn engine(&self) -> EngineKind {
         let named = EngineKind::ALL.into_iter().find(|engine| engine.name() == self.engine);
-        named.expect("the command line takes only these names")
+        named.expect("the command line accepts only these names")
     }
 
     fn servers(

@@ -42,7 +42,9 @@ impl Epochs {
         let (epoch, tip) = self.written;
         let is_written = self.stated == epoch || last >> 32 < epoch;
         if begun == epoch && is_written && last < tip {
-            return Err(format!("member {node} has epoch {epoch}, but {last:#x} and not {tip:#x}"));
+            return Err(format!(
+                "member {node} has epoch {epoch}, but ends at {last:#x}, not {tip:#x}"
+            ));
         }
         Ok(())
     }

@@ -70,17 +70,16 @@ impl ExploreArgs {
     }
 
     /// Explores an engine. Returns whether every schedule within the bounds was tried without
-    /// violating an invariant.
-    pub(crate) fn of(&self, engine: EngineKind) -> bool {
-        match engine {
+    /// violating an invariant, or a usage error for an engine that cannot be explored here.
+    pub(crate) fn of(&self, engine: EngineKind) -> Result<bool, String> {
+        Ok(match engine {
             EngineKind::Zab => run(&self.bounds(&Bounds::GATE), ZabSubject::small),
             EngineKind::Raft => run(&self.bounds(&Bounds::GATE_RAFT), RaftSubject::small),
             EngineKind::Paxos => run(&self.bounds(&Bounds::GATE_PAXOS), PaxosSubject::small),
             EngineKind::Totem => {
-                eprintln!("sim: a ring is explored by the tests of its crate");
-                false
+                return Err("explore does not support totem: run `cargo test -p totem`".to_owned());
             }
-        }
+        })
     }
 }
 

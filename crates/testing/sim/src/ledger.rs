@@ -262,7 +262,7 @@ impl Ledger {
     pub fn decide(&mut self, last: i64) -> Result<(), Violation> {
         if last <= self.decided {
             if last != 0 && !self.order.contains(&last) {
-                let what = format!("{last:#x} is applied, but others have decided otherwise");
+                let what = format!("{last:#x} is applied, but a different entry was decided");
                 return Err(Violation::new("order.agreement", what));
             }
             return Ok(());

@@ -255,7 +255,7 @@ impl World {
         let mut out = Vec::new();
         let (now, wall, rng) = (self.local(member), self.wall(member), self.rng.fork());
         let mut running = Member::recover(shared.clone(), &config, start, now, wall, rng, &mut out)
-            .expect("only Raft may refuse what it finds, and these disks are good");
+            .expect("only Raft may refuse its stored state, and these disks are intact");
         if self.options.orders_requests() {
             running.keep_transactions();
         }

@@ -109,6 +109,6 @@ impl fmt::Display for Options {
         let Some(Ensemble { strikes, .. }) = &self.ensemble else { return write!(f, "{self:?}") };
         let mut others = self.clone();
         others.ensemble.iter_mut().for_each(|ensemble| ensemble.strikes = Vec::new());
-        write!(f, "{others:?}, {} strikes", strikes.len())
+        write!(f, "{others:?}, {} faults", strikes.len())
     }
 }

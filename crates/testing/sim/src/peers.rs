@@ -124,7 +124,7 @@ impl World {
                 self.crash(member, true);
             }
             Output::Fatal { reason } => {
-                let what = format!("member {} ended by itself: {reason}", site.node.0);
+                let what = format!("member {} exited unexpectedly: {reason}", site.node.0);
                 return Err(Violation::new("member.ended", what));
             }
             // Journal outputs reach this point only after the disk has failed.

@@ -101,9 +101,9 @@ impl fmt::Display for Reached {
         )?;
         writeln!(
             f,
-            "starts {}, power losses {}, kills {}, crashes at boundaries {}, torn tails {}, disk \
-             failures {}, ends because of a state that was not stored {}, disks replaced {}, replayed {}, \
-             observers begun in memory {}",
+            "starts {}, power losses {}, kills {}, crashes at boundaries {}, torn tails {}, \
+             disk failures {}, exits after a failed snapshot install {}, disks replaced {}, \
+             replayed {}, observers started in memory {}",
             self.starts,
             self.power_losses,
             self.kills,
@@ -126,8 +126,8 @@ impl fmt::Display for Reached {
         )?;
         writeln!(
             f,
-            "sessions {}, renewals {}, refusals {}, reconnects {}, upgrades {}, left behind {}; \
-             linearizable reads {}, read-only sessions {}, of those not judged {}",
+            "sessions {}, renewals {}, refusals {}, reconnects {}, upgrades {}, left behind \
+             {}; linearizable reads {}, read-only sessions {}, of which unchecked {}",
             self.sessions,
             self.renewals,
             self.refusals,

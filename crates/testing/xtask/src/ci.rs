@@ -125,7 +125,7 @@ fn perform_together(steps: &[Step]) -> Vec<Result<()>> {
         writeln!(out, "ci: {}: {}", step.name, step.line)?;
         out.write_all(&output.stdout)?;
         out.write_all(&output.stderr)?;
-        writeln!(out, "ci: {} took {seconds} s beside others", step.name)?;
+        writeln!(out, "ci: {} took {seconds} s in parallel with other steps", step.name)?;
         if !output.status.success() {
             bail!("{} failed: {}", step.name, step.line);
         }
@@ -133,7 +133,7 @@ fn perform_together(steps: &[Step]) -> Vec<Result<()>> {
     };
     std::thread::scope(|scope| {
         let threads: Vec<_> = steps.iter().map(|step| scope.spawn(|| run(step))).collect();
-        threads.into_iter().map(|thread| thread.join().expect("it does not panic")).collect()
+        threads.into_iter().map(|thread| thread.join().expect("the step does not panic")).collect()
     })
 }
 

@@ -22,7 +22,7 @@ pub(crate) fn run(args: &[&str]) -> Result<()> {
     let batches = counter.batches()?;
     let names: Vec<&str> = batches.iter().map(|batch| &*batch.name).collect();
     if let Some(unknown) = only.iter().find(|name| !names.contains(name)) {
-        bail!("no such batch: {unknown}; there are: {}", names.join(", "));
+        bail!("no such batch: {unknown}; available: {}", names.join(", "));
     }
     let text = std::fs::read_to_string(BASELINE).unwrap_or_default(); // it may not exist yet
     let old = Baseline::parse(&text)?;
@@ -42,17 +42,18 @@ pub(crate) fn run(args: &[&str]) -> Result<()> {
     }
     if is_update {
         std::fs::write(BASELINE, new.text())?;
-        println!("counts: {BASELINE} is written");
+        println!("counts: wrote {BASELINE}");
         return Ok(());
     }
     let gone = old.counts.iter().filter(|(name, _)| !names.contains(&&**name));
-    complaints.extend(gone.map(|(name, _)| format!("{name} is in the baseline and no batch")));
+    complaints
+        .extend(gone.map(|(name, _)| format!("{name} is in the baseline, but is not a batch")));
     settle(&complaints, &old.made_with, &new.made_with)
 }
 
 fn settle(complaints: &[String], made_with: &str, tools: &str) -> Result<()> {
     if made_with != tools {
-        println!("counts: the baseline was made with {made_with}\ncounts: this is {tools}");
+        println!("counts: the baseline was made with {made_with}\ncounts: this run uses {tools}");
     }
     if complaints.is_empty() {
         println!("counts: all within {TOLERANCE_PERCENT} % of {BASELINE}");
@@ -61,14 +62,14 @@ fn settle(complaints: &[String], made_with: &str, tools: &str) -> Result<()> {
     complaints.iter().for_each(|complaint| eprintln!("counts: {complaint}"));
     if made_with != tools {
         eprintln!(
-            "counts: with other tools counts differ by themselves; crates/testing/counts/README.md says \
-             how to compare all the same"
+            "counts: different tool versions give different counts; see \
+             crates/testing/counts/README.md for how to compare them"
         );
     }
     bail!(
-        "{} batches are not as the baseline says. `callgrind_annotate target/counts/NAME.out` \
-         shows where the instructions are; `cargo xtask counts --update` writes the baseline, \
-         and the commit says why",
+        "{} batches differ from the baseline. `callgrind_annotate target/counts/NAME.out` \
+         shows where the instructions are spent; run `cargo xtask counts --update` to update \
+         the baseline, and explain the change in the commit message",
         complaints.len()
     )
 }
@@ -164,14 +165,14 @@ fn total(text: &str) -> Result<f64> {
     let line = text.lines().rev().find_map(|line| line.strip_prefix("totals:"));
     let total: f64 = line.context("no totals")?.trim().parse()?;
     if total == 0.0 {
-        bail!("nothing was counted: is there no function `measured` any more?");
+        bail!("nothing was counted: was the function `measured` renamed?");
     }
     Ok(total)
 }
 
 fn output(command: &mut Command) -> Result<String> {
     let name = command.get_program().to_string_lossy().into_owned();
-    let run = command.output().with_context(|| format!("{name}: .ci/install installs it"))?;
+    let run = command.output().with_context(|| format!("{name}: install it with .ci/install"))?;
     if !run.status.success() {
         bail!("{name} failed: {}", String::from_utf8_lossy(&run.stderr).trim());
     }

@@ -31,7 +31,10 @@ pub(crate) fn run(args: &[&str]) -> Result<()> {
     // These tests mostly wait for other processes.
     command.args(["--test-threads", "3"]);
     command.args(["-E", &format!("test(/(^|::)({})$/)", names.join("|"))]).args(&args[1..]);
-    ensure!(command.status()?.success(), "tests failed; `.ci/install --full` installs their needs");
+    ensure!(
+        command.status()?.success(),
+        "tests failed; `.ci/install --full` installs their prerequisites"
+    );
     Ok(())
 }
 
@@ -66,7 +69,7 @@ fn parse(source: &str) -> Result<Vec<Ignored>> {
     let mut lines = source.lines().map(str::trim);
     while let Some(line) = lines.next() {
         let is_conditional = line.starts_with("#[cfg_attr(") && line.contains("ignore");
-        ensure!(!is_conditional, "{line}: a test is ignored always or never");
+        ensure!(!is_conditional, "{line}: a test must not be ignored conditionally");
         let Some(rest) = line.strip_prefix("#[ignore") else { continue };
         let reason = rest.split('"').nth(1).with_context(|| format!("{line} has no reason"))?;
         let name = lines.find_map(|line| line.split_once("fn ")?.1.split('(').next());
@@ -80,7 +83,7 @@ fn parse(source: &str) -> Result<Vec<Ignored>> {
             }
         }
         if let Some(unknown) = test.needs.iter().find(|need| !NEEDS.contains(&need.as_str())) {
-            bail!("{line}: {unknown} is none of: {}", NEEDS.join(", "));
+            bail!("{line}: {unknown} is not one of: {}", NEEDS.join(", "));
         }
         tests.push(test);
     }

@@ -94,7 +94,7 @@ pub(crate) fn check(complaints: &mut Vec<String>) -> Result<()> {
 /// The source text with the mutant applied.
 fn place(text: &str, mutant: &Mutant) -> Result<String> {
     if text.matches(&mutant.old).count() != 1 {
-        bail!("the old text must stand exactly once in {}", mutant.file);
+        bail!("the old text must occur exactly once in {}", mutant.file);
     }
     Ok(text.replacen(&mutant.old, &mutant.new, 1))
 }

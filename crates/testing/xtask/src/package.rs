@@ -66,7 +66,7 @@ impl Stage {
     /// Creates the parent directory of a file, and returns the file's path.
     fn path(&self, name: &str) -> Result<PathBuf> {
         let path = self.0.join(name);
-        fs::create_dir_all(path.parent().context("a file lies in a folder")?)?;
+        fs::create_dir_all(path.parent().context("a file has a parent directory")?)?;
         Ok(path)
     }
 

@@ -35,7 +35,7 @@ fn scale() -> Result<()> {
         .env("QUORATE_READERS", "scale")
         .status()?;
     if !status.success() {
-        bail!("two readers did not show that they do clearly more than one");
+        bail!("two readers were not clearly faster than one");
     }
     Ok(())
 }
@@ -49,7 +49,7 @@ fn lines() -> Result<()> {
         .stdout(Stdio::null())
         .stderr(Stdio::piped())
         .spawn()?;
-    let mut stderr = BufReader::new(child.stderr.take().context("it was asked for")?);
+    let mut stderr = BufReader::new(child.stderr.take().context("stderr is piped")?);
     let mut trace = Trace::default();
     let mut line = Vec::new();
     while stderr.read_until(b'\n', &mut line)? > 0 {
@@ -61,9 +61,9 @@ fn lines() -> Result<()> {
     }
     for reader in 0..READERS {
         let (written, seen) = trace.sizes(reader);
-        println!("readers: reader {} writes {written} pairs of lines of {seen}", reader + 1);
+        println!("readers: reader {} writes {written} of {seen} cache line pairs", reader + 1);
         if written == 0 || seen < LINES_MIN {
-            bail!("the readers were not seen at work");
+            bail!("the trace shows too little reader activity");
         }
     }
     let shared = trace.shared();
@@ -71,9 +71,12 @@ fn lines() -> Result<()> {
         eprintln!("readers: {}", trace.tell(shared));
     }
     if !shared.is_empty() {
-        bail!("{} pairs of lines are written by one reader and needed by another", shared.len());
+        bail!(
+            "{} cache line pairs are written by one reader and accessed by another",
+            shared.len()
+        );
     }
-    println!("readers: nothing that one reader writes is looked at by another");
+    println!("readers: no reader accesses memory that another reader writes");
     Ok(())
 }
 
@@ -187,7 +190,8 @@ impl Trace {
         let address = line << LINE_SHIFT;
         let (written, seen) = (self.place(written), self.place(seen));
         format!(
-            "{address:#x}: one reader writes it\n  in {written},\n  another needs it\n  in {seen}"
+            "{address:#x}: one reader writes it\n  in {written},\n  another accesses it\n  in \
+             {seen}"
         )
     }
 

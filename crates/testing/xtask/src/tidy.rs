@@ -17,7 +17,7 @@ pub(crate) fn run() -> Result<()> {
         complaints.extend(complain.into_iter().map(|c| format!("{}: {c}", path.display())));
     }
     for manifest in tree::files(Path::new("crates"), "Cargo.toml")? {
-        let dir = manifest.parent().context("a manifest lies in a folder")?;
+        let dir = manifest.parent().context("a manifest has a parent directory")?;
         check_crate_directory(dir, &mut complaints)?;
     }
     for name in PAGES {
@@ -31,17 +31,17 @@ pub(crate) fn run() -> Result<()> {
     ignored::check(&mut complaints);
     mutants::check(&mut complaints)?;
     if complaints.is_empty() {
-        println!("tidy: nothing to complain about");
+        println!("tidy: no problems found");
         return Ok(());
     }
     complaints.iter().for_each(|complaint| eprintln!("tidy: {complaint}"));
-    bail!("{} complaints", complaints.len())
+    bail!("{} problems", complaints.len())
 }
 
 fn source(path: &Path, text: &str) -> Vec<String> {
     let mut complaints = Vec::new();
     if !text.starts_with("//!") {
-        complaints.push("does not open with what it is (//!)".to_owned());
+        complaints.push("does not start with a module comment (//!)".to_owned());
     }
     let code = text.split("#[cfg(test)]").next().unwrap_or_default().lines().count();
     let is_test = path.components().any(|c| c.as_os_str() == "tests")
@@ -51,7 +51,7 @@ fn source(path: &Path, text: &str) -> Vec<String> {
     }
     let stem = path.file_stem().unwrap_or_default().to_string_lossy();
     if ["util", "utils", "common", "misc", "helpers"].contains(&&*stem) {
-        complaints.push("a name that says nothing".to_owned());
+        complaints.push("the file name is too generic".to_owned());
     }
     if !path.ends_with("tidy/words.rs") {
         complaints.extend(words::in_source(text));

@@ -8,7 +8,7 @@ use std::process::Command;
 /// The directory with the workspace manifest.
 pub(crate) fn root() -> PathBuf {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-    here.ancestors().nth(3).expect("a crate lies three folders below the root").to_owned()
+    here.ancestors().nth(3).expect("the crate is three directories below the root").to_owned()
 }
 
 /// Cargo's target directory.

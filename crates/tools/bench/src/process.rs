@@ -86,7 +86,7 @@ mod tests {
     fn more_connections_than_files_are_refused() {
         raise_file_limit();
         assert!(require_files(10).is_ok());
-        let error = require_files(usize::MAX / 2).expect_err("nobody may open so many");
+        let error = require_files(usize::MAX / 2).expect_err("the limit is lower than that");
         assert!(error.to_string().contains("ulimit -n"), "{error}");
     }
 

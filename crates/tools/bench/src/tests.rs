@@ -247,7 +247,7 @@ fn a_rate_is_kept() {
 fn unreachable_server_is_an_error() {
     let unused = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let target = Target::parse("", &unused.to_string()).unwrap();
-    let error = measure("get", &SHORT, &target).expect_err("nobody listens");
+    let error = measure("get", &SHORT, &target).expect_err("no server is listening");
     assert!(format!("{error:#}").contains("cannot connect"), "{error:#}");
 }
 

@@ -105,7 +105,11 @@ fn outcome_chosen_by_the_ensemble_overrides_the_proposal() {
     give(&mut coordinator, message_from(1, Message::Vote(true)));
     let proposed = give(&mut coordinator, message_from(2, Message::Vote(true)));
     assert_eq!(proposed, [Output::Propose(Outcome::Commit)]);
-    assert_eq!(give(&mut coordinator, message_from(1, Message::Inquiry)), [], "nobody knows yet");
+    assert_eq!(
+        give(&mut coordinator, message_from(1, Message::Inquiry)),
+        [],
+        "the outcome is not chosen yet"
+    );
     let told = give(&mut coordinator, Input::Chosen(Outcome::Abort));
     assert_eq!(told[0], Output::Answer { outcome: Outcome::Abort, after: Lsn::ZERO });
 }

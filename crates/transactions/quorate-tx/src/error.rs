@@ -62,7 +62,7 @@ pub enum Abort {
     /// The session with the ensemble was lost. A retry of the transaction may succeed.
     #[error("the session with the ensemble was lost")]
     Fenced,
-    /// Somebody has ended it from outside.
+    /// Another process or an operator ended the transaction.
     #[error("it was resolved externally")]
     Resolved,
 }

@@ -100,7 +100,7 @@ async fn another_process_finishes_a_recorded_commit() {
     assert_eq!((house.prepared(), house.balances(1)), (0, (90, 110)));
     // The witness's in-memory state is lost with its process, so other processes cannot query it.
     let kept = other.sweep().await.unwrap();
-    assert_eq!(kept.forgotten, 0, "nobody knows whether the witness has committed: {kept:?}");
+    assert_eq!(kept.forgotten, 0, "the witness's outcome is unknown: {kept:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

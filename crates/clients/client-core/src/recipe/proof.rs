@@ -82,7 +82,7 @@ mod tests {
         assert_eq!((proof.until(), proof.next()), (at(4920), Some(at(2000))));
         proof.asks(at(2000), &session);
         proof.answered(false, &session);
-        assert_eq!(proof.until(), at(4920), "nobody has answered");
+        assert_eq!(proof.until(), at(4920), "the server has not responded");
         proof.asks(at(3500), &session);
         proof.answered(true, &session);
         assert_eq!(proof.until(), at(4920), "it was silent for too long");

@@ -123,7 +123,7 @@ fn mutated_datagram_round_trips_if_it_decodes() {
 #[test]
 fn invalid_field_values_are_rejected() {
     let refused =
-        |message: Message| Message::decode(&message.encode()).expect_err("nobody says it");
+        |message: Message| Message::decode(&message.encode()).expect_err("the message is invalid");
     let high = "a number is out of range";
     let wrong = RingId { seq: NUMBER_MAX + 1, ..RING };
     assert_eq!(refused(Message::Presence(wrong)), high);

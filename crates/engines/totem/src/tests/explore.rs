@@ -118,7 +118,8 @@ impl Small {
             Some(Happening::Closed { to, node }) => self.tell(to, Input::Closed { node: id(node) }),
             None => {
                 let due = |node: usize| Some((self.members[node].as_ref()?.deadline()?, node));
-                let (time, node) = (0..MEMBERS).filter_map(due).min().expect("somebody waits");
+                let (time, node) =
+                    (0..MEMBERS).filter_map(due).min().expect("a member has a deadline");
                 self.now = self.now.max(time);
                 self.tell(node, Input::TimerExpired);
             }

@@ -57,7 +57,7 @@ fn both_partitions_continue_and_merge_again() {
     assert_eq!(
         cluster.checker.count(2, &there) + cluster.checker.count(3, &here),
         0,
-        "nobody is told late"
+        "no member receives the other partition's messages later"
     );
     assert_eq!(cluster.member(0).figures().rings, 3, "{:?}", cluster.events);
     cluster.ends();

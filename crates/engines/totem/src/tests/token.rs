@@ -74,7 +74,7 @@ fn token_timeout_costs_one_new_ring_and_no_message() {
         assert!(cluster.checker.has(node, &names));
     }
     let lost: u64 = (0..3).map(|node| cluster.member(node).figures().tokens_lost).sum();
-    assert!(lost >= 1, "somebody says why");
+    assert!(lost >= 1, "a member counts the lost token");
     cluster.ends();
 }
 

@@ -120,7 +120,7 @@ fn ack_of_an_unknown_zxid_is_ignored() {
     cluster.ack(1, link, i64::MAX);
     cluster.ack(1, link, -1);
     cluster.propose(3, &["b"]);
-    assert_eq!(cluster.state(3), ["a"], "nobody but 3 has it");
+    assert_eq!(cluster.state(3), ["a"], "only member 3 has the entry");
     cluster.ack(1, link, z(1, 2));
     assert_eq!(cluster.state(3), ["a", "b"]);
 }

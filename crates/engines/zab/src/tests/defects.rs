@@ -58,7 +58,7 @@ fn zk_3911_newleader_is_acknowledged_when_the_history_is_durable() {
     cluster.restart(3);
     cluster.run(ms(500));
     cluster.sync_disk(1, 1); // the promise
-    assert_eq!(cluster.leader(), None, "nobody serves what one disk has");
+    assert_eq!(cluster.leader(), None, "no leader serves while only one disk has the history");
     cluster.sync_disk(1, 1); // the entry, but not the epoch
     assert_eq!(cluster.leader(), None);
     cluster.sync_disk(1, 1);

@@ -145,7 +145,7 @@ fn an_observer_without_a_master_goes_to_the_leader() {
     cluster.crash(4);
     cluster.restart(4);
     cluster.elect();
-    assert_eq!(master(&cluster, 4), Some(3), "nobody has that port");
+    assert_eq!(master(&cluster, 4), Some(3), "no follower has that port");
     cluster.propose(3, &["a"]);
     cluster.assert_all(&["a"]);
 }

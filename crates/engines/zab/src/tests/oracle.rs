@@ -81,7 +81,7 @@ fn a_member_that_starts_gives_the_other_time_to_start() {
     let mut cluster = Cluster::empty(&ensemble_text(2, 0));
     cluster.restart(2);
     cluster.oracle_says(2, true);
-    assert_eq!(cluster.elect_among(&[2]), 2, "but not for ever");
+    assert_eq!(cluster.elect_among(&[2]), 2, "but not forever");
 }
 
 #[test]

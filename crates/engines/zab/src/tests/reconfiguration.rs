@@ -289,7 +289,7 @@ fn a_leader_that_completes_its_own_removal_hands_over() {
     cluster.until("one of the others leads", |cluster| matches!(cluster.leader(), Some(1 | 2)));
     assert_eq!(cluster.count(3, "leading: a quorum"), 1, "it was the best one");
     let reason = "stopped leading epoch=0x2 reason=\"the completed reconfiguration makes";
-    assert_eq!(cluster.count(3, reason), 1, "it does not wait until nobody follows");
+    assert_eq!(cluster.count(3, reason), 1, "it steps down before its followers leave");
     let leader = cluster.elect();
     assert!(leader != 3 && cluster.follows(4, Some(leader)), "who observes finds it");
     cluster.propose(leader, &["a"]);
@@ -345,10 +345,10 @@ fn added_member_opens_its_election_port() {
     cluster.crash(4);
     cluster.restart(4);
     cluster.run(ms(2_000));
-    assert!(!cluster.listens(4, ELECTION), "nobody outside is called");
+    assert!(!cluster.listens(4, ELECTION), "a non-member does not listen for elections");
     cluster.reconfigure(3, &members(&[1, 2, 3, 4]));
     cluster.run(ms(1_000));
-    assert!(cluster.listens(4, ELECTION), "before anybody looks for a leader");
+    assert!(cluster.listens(4, ELECTION), "it listens before an election starts");
     cluster.crash(3);
     assert_eq!(cluster.elect(), 4, "it calls those with smaller ids");
     cluster.crash(1);

@@ -27,7 +27,7 @@ fn plan(tree: &Tree, operations: &[Operation]) -> Plan {
             Err(reads) => reads.into_iter().for_each(|read| tree.answer(read, &mut view)),
         }
     }
-    panic!("{operations:?} reads for ever");
+    panic!("{operations:?} never stops reading");
 }
 
 fn set(key: &str, value: &str) -> Operation {

@@ -459,7 +459,7 @@ fn other_hosts() {
 
         "#]],
     );
-    assert!(agent.acts.is_empty(), "nobody runs the checks of other hosts");
+    assert!(agent.acts.is_empty(), "the agent does not run other hosts' checks");
 }
 
 /// The body that the Go client sends for a registration in which only some fields are set.

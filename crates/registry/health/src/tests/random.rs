@@ -167,7 +167,7 @@ impl Model {
                     }
                     self.known.get_mut(&check).expect("it is defined").status = finding.status;
                 }
-                Output::Deregister { .. } => panic!("nobody has asked for that"),
+                Output::Deregister { .. } => panic!("no check requests deregistration"),
             }
         }
     }

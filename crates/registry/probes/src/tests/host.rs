@@ -39,7 +39,7 @@ impl Host {
                 }
             }
             Output::Found { finding, .. } => self.found.push(finding),
-            Output::Deregister { .. } => panic!("nobody has asked for that"),
+            Output::Deregister { .. } => panic!("no check requests deregistration"),
         }
     }
 

@@ -72,7 +72,7 @@ async fn a_request_is_as_defined() {
     let seen = Arc::new(Mutex::new(String::new()));
     let note = Arc::clone(&seen);
     let address = answers(move |request| {
-        request.clone_into(&mut note.lock().expect("nobody panics"));
+        request.clone_into(&mut note.lock().expect("the lock is not poisoned"));
         status("200 OK", request)
     });
     let address = address.await;
@@ -87,7 +87,7 @@ async fn a_request_is_as_defined() {
     };
     let finding = check(kind).await;
     assert_eq!(finding.status, Status::Passing, "{}", finding.output);
-    let request = seen.lock().expect("nobody panics").to_ascii_lowercase();
+    let request = seen.lock().expect("the lock is not poisoned").to_ascii_lowercase();
     for line in [
         "put /health?key=abcdef http/1.1\r\n",
         "\r\nx-token: s3cr3t\r\n",
@@ -134,7 +134,7 @@ async fn redirections_lead_to_the_same_server_only() {
         assert_eq!(finding.status, Status::Critical);
         assert!(finding.output.contains(cause), "{}", finding.output);
     }
-    assert_eq!(visits.load(Ordering::Relaxed), 0, "nobody has asked for the other server");
+    assert_eq!(visits.load(Ordering::Relaxed), 0, "the redirect is not followed");
     let mut kind = get(format!("http://{address}/here"));
     if let Kind::Http { follows, .. } = &mut kind {
         *follows = false;

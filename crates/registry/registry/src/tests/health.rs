@@ -55,7 +55,7 @@ fn critical_instance_on_a_live_host_is_not_offered() {
     }
     report(&mut network, 2, Status::Warning);
     network.run(SECOND / 2);
-    assert_eq!(network.offered(0, "web").len(), 5, "it works, and somebody should look");
+    assert_eq!(network.offered(0, "web").len(), 5, "an instance with a warning is still offered");
 }
 
 #[test]
@@ -279,7 +279,7 @@ fn newly_started_agent_reports_partial_state() {
     alone.run(9 * SECOND);
     assert!(alone.agent(0).is_partial());
     alone.run(SECOND);
-    assert!(!alone.agent(0).is_partial(), "there is nobody to ask");
+    assert!(!alone.agent(0).is_partial(), "there is no other agent to query");
 }
 
 #[test]

@@ -77,7 +77,7 @@ fn all_agents_restart_from_their_disks() {
     let before = network.asked;
     for (agent, file) in files.iter().enumerate() {
         resume(&mut network, agent, file);
-        assert_eq!(network.offered(agent, "web").len(), 9, "before it has found anybody");
+        assert_eq!(network.offered(agent, "web").len(), 9, "before it has found a peer");
         assert!(network.agent(agent).is_partial());
         assert_eq!(network.agent(agent).saved(), Some(saved), "and says how old that is");
     }

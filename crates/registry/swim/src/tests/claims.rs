@@ -105,7 +105,7 @@ fn stale_claims_do_not_revive_dead_members() {
         lab.receive_claim(claim(name, 2, State::Alive));
         assert_eq!(lab.state(name), Some(State::Dead));
     }
-    assert_eq!(lab.events(), [Event::Failed("b".into())], "nobody knew the other one");
+    assert_eq!(lab.events(), [Event::Failed("b".into())], "the other member was unknown");
 }
 
 #[test]

@@ -199,7 +199,7 @@ fn isolated_member_does_not_gossip_its_suspicions() {
     })));
     lab.receive_claim(claim("b", 0, State::Alive));
     assert_eq!(lab.state("a"), Some(State::Alive), "it was heard");
-    assert_eq!(lab.state("b"), Some(State::Alive), "somebody else has heard it");
+    assert_eq!(lab.state("b"), Some(State::Alive), "another member has reached it");
     assert_eq!(lab.state("c"), Some(State::Dead));
 }
 

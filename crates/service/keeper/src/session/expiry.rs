@@ -350,7 +350,7 @@ mod tests {
         let (here, there) = (Owner::Here, Owner::Link(LinkId(3)));
         assert_eq!(expiry.check(SessionId(7), here), Err(ErrorCode::SessionExpired));
         expiry.track(SessionId(7), TIMEOUT, Place::default(), Time::ZERO);
-        assert_eq!(expiry.check(SessionId(7), there), Ok(()), "nobody had it");
+        assert_eq!(expiry.check(SessionId(7), there), Ok(()), "the session had no owner");
         assert_eq!(expiry.check(SessionId(7), there), Ok(()));
         assert_eq!(expiry.check(SessionId(7), here), Err(ErrorCode::SessionMoved));
         expiry.track(SessionId(7), TIMEOUT, Place::on(ON), Time::ZERO);

@@ -262,7 +262,7 @@ fn a_primary_that_knows_of_no_local_sessions_refuses_their_writes() {
     ensemble.send(client, request(2, OpCode::Create, create("/e", b"", 1)));
     ensemble.send(client, request(3, OpCode::Create, create("/p", b"", 0)));
     ensemble.run();
-    assert_eq!(ensemble.got(client), [(1, EXPIRED), (2, 0), (3, 0)], "it is everybody's then");
+    assert_eq!(ensemble.got(client), [(1, EXPIRED), (2, 0), (3, 0)], "the session is now global");
 }
 
 #[test]

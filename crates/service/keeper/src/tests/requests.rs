@@ -538,7 +538,7 @@ fn deliveries_continue_while_a_member_has_no_role() {
     ring.take(1);
     ring.houses[1].keeper.lose_quorum();
     ring.houses[1].answer_ready();
-    assert!(ring.is_closed(client), "nobody can say yet what becomes of its request");
+    assert!(ring.is_closed(client), "the outcome of its request is still unknown");
     ring.send(other, request(1, OpCode::SetData, set("/x", b"seen")));
     ring.run();
     assert_eq!(ring.got(other), [(1, OK)]);

@@ -87,7 +87,7 @@ fn a_session_that_is_over_or_has_another_password_is_refused_on_a_replica() {
     let mut ensemble = Ensemble::new();
     let client = ensemble.session(2);
     let thief = ensemble.reconnect(Client { password: [7; 16], ..client }, 1);
-    assert!(ensemble[1].outgoing.is_empty(), "nobody is asked");
+    assert!(ensemble[1].outgoing.is_empty(), "no request is sent to the primary");
     assert!(ensemble[1].is_refused(thief.slot) && !ensemble.is_closed(client));
     ensemble.send(client, request(1, OpCode::CloseSession, |_| {}));
     ensemble.run();

@@ -86,7 +86,7 @@ pub enum SnapshotFault {
         /// The limit, in bytes.
         max: usize,
     },
-    /// An access list that is null.
+    /// An ACL is null.
     #[error("a null ACL")]
     NullAcl,
     /// The end of the stream is not the signature.

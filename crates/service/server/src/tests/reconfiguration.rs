@@ -118,7 +118,7 @@ impl Ensemble {
             if let Some(leader) = ids.iter().find(leads) {
                 return *leader;
             }
-            assert!(Instant::now() < until, "nobody leads");
+            assert!(Instant::now() < until, "no leader was elected");
             std::thread::sleep(PAUSE);
         }
     }

@@ -241,6 +241,6 @@ fn a_batch_ends_at_its_limits_and_never_within_a_pair() {
     assert_eq!(batch_len(&steps, 10, 100), 1, "one step always fits");
     assert_eq!(batch_len(&steps, 10, 1500), 1);
     assert_eq!(batch_len(&steps, 2, 1 << 20), 3, "the pair stays together");
-    assert_eq!(batch_len(&steps, 10, 1 << 20), 3, "an access list is changed by itself");
+    assert_eq!(batch_len(&steps, 10, 1 << 20), 3, "an ACL change needs its own batch");
     assert_eq!(batch_len(&steps[3..], 10, 1 << 20), 1);
 }

@@ -53,7 +53,7 @@ impl Seen {
         self.next = index + 1;
         let zxid = operation.zxid;
         if zxid < self.last {
-            let what = format!("zxid {zxid:#x} came after {:#x}: {operation:?}", self.last);
+            let what = format!("zxid {zxid:#x} was received after {:#x}: {operation:?}", self.last);
             return Err(Violation::new("session.back", what));
         }
         if let (Asked::Read { register, .. }, Answer::Read(_, shown)) =
@@ -81,7 +81,7 @@ impl Seen {
         writes: &Writes,
     ) -> Result<(), Violation> {
         if shown > operation.zxid {
-            let what = format!("{register:?} shows the later {shown:#x}: {operation:?}");
+            let what = format!("{register:?} shows the future write {shown:#x}: {operation:?}");
             return Err(Violation::new("session.ahead", what));
         }
         if let Some(missed) = writes.first_between(register, shown, self.last) {
@@ -91,8 +91,10 @@ impl Seen {
         }
         match self.notified.remove(&register) {
             Some(since) if shown <= since => {
-                let what =
-                    format!("an event came, but {register:?} is as at {since:#x}: {operation:?}");
+                let what = format!(
+                    "an event fired, but {register:?} has not changed since {since:#x}: \
+                     {operation:?}"
+                );
                 Err(Violation::new("watch.untrue", what))
             }
             Some(_) | None => Ok(()),
@@ -104,7 +106,7 @@ impl Seen {
         for (register, since) in &self.armed {
             if let Some(change) = writes.first_between(*register, *since, zxid) {
                 let what = format!(
-                    "a reply of {zxid:#x} came before the event of {register:?} at {change:#x}"
+                    "a reply at {zxid:#x} preceded the event of {register:?} at {change:#x}"
                 );
                 return Err(Violation::new("watch.order", what));
             }
@@ -120,7 +122,7 @@ impl Seen {
                 Ok(())
             }
             None => {
-                let what = format!("an event came for {register:?}, which has no watch");
+                let what = format!("an event fired for {register:?}, which has no watch");
                 Err(Violation::new("watch.unasked", what))
             }
         }

@@ -188,7 +188,7 @@ fn there_and_back() -> Result<()> {
         // denies other clients.
         renew(&mut owner, &ensemble, (round + 1) % 3)?;
         ensure!(set(&mut owner, "/mine", "still")? == 0, "the ephemeral node is gone");
-        ensure!(set(&mut owner, "/guarded", "")? == NO_AUTH, "the access list is lost");
+        ensure!(set(&mut owner, "/guarded", "")? == NO_AUTH, "the ACL is lost");
         let last = before.values().map(|node| node.stat.mzxid).max().context("no node")?;
         let written = create(&mut owner, &format!("/written-{round}"), "")?;
         ensure!(written > last, "{written:#x} is not behind {last:#x}");

@@ -161,7 +161,11 @@ impl Fleet<'_> {
                 fates.next();
                 last = Instant::now();
             }
-            ensure!(last.elapsed() < GAP_MAX, "nobody comes next; holder: {:?}", self.holder);
+            ensure!(
+                last.elapsed() < GAP_MAX,
+                "no client acquired the lock; holder: {:?}",
+                self.holder
+            );
             for (number, program) in &self.programs {
                 let is_late = program.is_late_from.is_some_and(|from| from.elapsed() > END_MAX);
                 ensure!(!is_late, "{number} goes on without the lock (ours: {})", program.is_ours);

@@ -209,7 +209,7 @@ impl AppCluster {
 
     /// Kills the process and restarts it at once with a new session. The old session expires later.
     pub(crate) fn kill(&mut self, at: usize) {
-        self.trace_line(|| format!("process {at} dies"));
+        self.trace_line(|| format!("process {at} crashes"));
         let process = &mut self.processes[at];
         let mine = std::mem::take(&mut process.mine);
         process.life += 1;
@@ -223,7 +223,7 @@ impl AppCluster {
 
     /// Pauses the process. Its session may expire before it resumes.
     pub(crate) fn pause(&mut self, at: usize, time: Duration) {
-        self.trace_line(|| format!("process {at} stands still for {time:?}"));
+        self.trace_line(|| format!("process {at} pauses for {time:?}"));
         self.processes[at].paused_until = self.now + time;
         if time > SESSION {
             let epoch = self.processes[at].epoch;
@@ -232,7 +232,7 @@ impl AppCluster {
     }
 
     pub(crate) fn crash_database(&mut self, place: DatabaseIndex) {
-        self.trace_line(|| format!("database {place} dies"));
+        self.trace_line(|| format!("database {place} crashes"));
         self.databases[place].crash();
     }
 
@@ -242,7 +242,7 @@ impl AppCluster {
             self.databases.iter().flat_map(Database::prepared).map(|(id, _)| id).collect();
         if !ids.is_empty() {
             let id = *self.rng.pick(&ids);
-            self.trace_line(|| format!("a person ends {id:?}"));
+            self.trace_line(|| format!("an operator resolves {id:?}"));
             self.ledger.resolve(id);
         }
     }
@@ -367,8 +367,10 @@ impl AppCluster {
                 }
                 Step::Ask(_, id, _) => {
                     if known.contains(&id) {
-                        let breach =
-                            Violation::new("T11", format!("{id:?} is taken for a stranger's"));
+                        let breach = Violation::new(
+                            "T11",
+                            format!("a sweep treats its own {id:?} as foreign"),
+                        );
                         self.breach.get_or_insert(breach);
                     }
                     self.processes[by].strangers.insert(id);
@@ -387,7 +389,7 @@ impl AppCluster {
                 if *outcomes.entry(*id).or_insert(*outcome) != *outcome {
                     self.breach = Some(Violation::new(
                         "AC1",
-                        format!("one part of {id:?} is committed, one is not"),
+                        format!("only some branches of {id:?} committed"),
                     ));
                 }
             }
@@ -400,7 +402,7 @@ impl AppCluster {
             };
             if is_wrong {
                 self.breach =
-                    Some(Violation::new("T7", format!("the client of {id:?} was told {answer:?}")));
+                    Some(Violation::new("T7", format!("the client of {id:?} received {answer:?}")));
             }
         }
     }

@@ -106,7 +106,7 @@ impl EnsembleMember {
 }
 
 fn synod(id: NodeId, record: Record, rng: Rng) -> Synod {
-    let mut config = Config::new(id, ENSEMBLE_MEMBERS).expect("it is one of them");
+    let mut config = Config::new(id, ENSEMBLE_MEMBERS).expect("the member is in the ensemble");
     config.round_trip = Duration::from_millis(20);
     config.back_off_max = Duration::from_millis(200);
     Synod::recover(config, record, rng)

@@ -29,7 +29,7 @@ pub fn check(facts: &Facts) -> Result<(), Violation> {
     let outcomes: BTreeSet<Outcome> =
         finished.chain(facts.answer).chain(recorded.then_some(Outcome::Commit)).collect();
     if outcomes.len() > 1 {
-        return Err(Violation::new("AC1", "some have committed, and others have aborted"));
+        return Err(Violation::new("AC1", "some processes committed and others aborted"));
     }
     let has_voted = |record: &Option<Record>| {
         matches!(
@@ -40,7 +40,7 @@ pub fn check(facts: &Facts) -> Result<(), Violation> {
         )
     };
     if outcomes.contains(&Outcome::Commit) && !facts.participants.iter().all(has_voted) {
-        return Err(Violation::new("AC3", "there is a commit, and not all parts are durable"));
+        return Err(Violation::new("AC3", "committed although not all branches are prepared"));
     }
     Ok(())
 }

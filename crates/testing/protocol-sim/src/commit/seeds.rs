@@ -66,7 +66,8 @@ pub fn run_seed(protocol: Protocol, is_unfair: bool, mut run: Run) -> Report {
     world.run(RECOVERY);
     let mut breach = world.breach.take();
     if breach.is_none() && !world.is_over() {
-        breach = Some(Violation::new("AC5", "somebody is in doubt though everything works again"));
+        breach =
+            Some(Violation::new("AC5", "a participant is still in doubt after all faults ended"));
     }
     match world.outcome() {
         Some(Outcome::Commit) => reached.commits += 1,
@@ -115,11 +116,8 @@ fn strike(world: &mut World, rng: &mut Rng, is_fair: bool, reached: &mut Reached
 impl fmt::Display for Reached {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Reached { commits, aborts, coordinators_lost, crashes, cuts, pauses, unknown } = self;
-        write!(
-            f,
-            "{commits} commits, {aborts} aborts; {coordinators_lost} crashes of coordinators, "
-        )?;
-        write!(f, "{crashes} of databases, {cuts} partitions")?;
+        write!(f, "{commits} commits, {aborts} aborts; {coordinators_lost} coordinator crashes, ")?;
+        write!(f, "{crashes} database crashes, {cuts} partitions")?;
         if pauses + unknown > 0 {
             write!(f, ", {pauses} pauses; {unknown} clients did not learn the outcome")?;
         }

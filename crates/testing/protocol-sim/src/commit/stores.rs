@@ -56,7 +56,7 @@ impl Database {
                 Ok(Fact::Prepared(branch))
             }
             Command::Finish(Outcome::Commit) if !work.is_prepared => {
-                Err(Violation::new("AC3", "a branch is to commit that is not prepared"))
+                Err(Violation::new("AC3", "commit of a branch that is not prepared"))
             }
             Command::CommitAlone | Command::Finish(Outcome::Commit) => {
                 self.end(id, branch, Outcome::Commit);

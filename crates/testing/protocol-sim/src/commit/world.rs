@@ -178,7 +178,7 @@ impl World {
         if !self.down.insert(id) {
             return;
         }
-        self.trace_line(|| format!("{} dies", name(id)));
+        self.trace_line(|| format!("{} crashes", name(id)));
         if let Some(process) = self.processes.get_mut(&id) {
             process.disk.crash_randomly(&mut self.rng);
             (process.role, process.life) = (None, process.life + 1);
@@ -190,7 +190,7 @@ impl World {
         if !self.down.remove(&id) {
             return;
         }
-        self.trace_line(|| format!("{} is back", name(id)));
+        self.trace_line(|| format!("{} restarts", name(id)));
         if let Some(keeper) = self.keepers.get_mut(&id) {
             return keeper.restart(&mut self.rng);
         }
@@ -208,14 +208,14 @@ impl World {
     /// Partitions the network between the processes in `side` and all others.
     pub fn cut(&mut self, side: &[NodeId]) {
         let names: Vec<String> = side.iter().map(|id| name(*id)).collect();
-        self.trace_line(|| format!("the network is cut: {} on one side", names.join(", ")));
+        self.trace_line(|| format!("the network partitions: {} on one side", names.join(", ")));
         self.net.parts = self.ids().iter().map(|id| u8::from(side.contains(id))).collect();
     }
 
     /// Heals the partition.
     pub fn heal(&mut self) {
         if self.net.parts.contains(&1) {
-            self.trace_line(|| "the network is whole again".to_owned());
+            self.trace_line(|| "the partition heals".to_owned());
             self.net.parts.clear();
         }
     }
@@ -238,7 +238,7 @@ impl World {
     fn perform(&mut self, by: NodeId, output: Output) {
         let held = match output {
             Output::Persist { lsn, record } => {
-                let process = self.processes.get_mut(&by).expect("it runs");
+                let process = self.processes.get_mut(&by).expect("the process is running");
                 process.disk.writes.append(lsn, Some(record));
                 let life = process.life;
                 let takes = self.takes(self.slowest.1);
@@ -251,12 +251,12 @@ impl World {
                 return self.carry(by, to, Event::Proposed { from: by, to, outcome });
             }
             Output::Finish(outcome) => {
-                return self.trace_line(|| format!("{} {}s its part", name(by), shown(outcome)));
+                return self.trace_line(|| format!("{} {}s its branch", name(by), shown(outcome)));
             }
             Output::Send { to, message, after } => (after, Held::Send(to, message)),
             Output::Answer { outcome, after } => (after, Held::Answer(outcome)),
         };
-        let disk = &mut self.processes.get_mut(&by).expect("it runs").disk;
+        let disk = &mut self.processes.get_mut(&by).expect("the process is running").disk;
         if let Some(free) = disk.hold(held.0, held.1) {
             self.release(by, free);
         }
@@ -267,7 +267,7 @@ impl World {
         match held {
             Held::Send(to, message) => self.carry(by, to, Event::Arrives { from: by, to, message }),
             Held::Answer(outcome) => {
-                self.trace_line(|| format!("the client is told: {}", shown(outcome)));
+                self.trace_line(|| format!("the client receives: {}", shown(outcome)));
                 self.answer.get_or_insert(outcome);
             }
         }
@@ -343,7 +343,7 @@ impl World {
                 self.give(to, Input::Received { from, message });
             }
             Event::Synced { by, life, lsn } => {
-                let process = self.processes.get_mut(&by).expect("nobody is removed");
+                let process = self.processes.get_mut(&by).expect("processes are never removed");
                 if process.life == life {
                     let free = process.disk.sync(lsn);
                     self.give(by, Input::Durable(lsn));
@@ -370,7 +370,7 @@ impl World {
             Event::SynodSynced { by, lsn, life } => {
                 let is_same = self.keepers.get(&by).is_some_and(|keeper| keeper.life() == life);
                 if is_same && !self.down.contains(&by) {
-                    let keeper = self.keepers.get_mut(&by).expect("it is there");
+                    let keeper = self.keepers.get_mut(&by).expect("the process exists");
                     let wants = keeper.synced(self.now, lsn);
                     self.perform_effects(by, wants);
                 }
@@ -409,7 +409,7 @@ impl World {
         if self.breach.is_none()
             && let Err(breach) = check(&facts)
         {
-            self.trace_line(|| format!("broken: {breach}"));
+            self.trace_line(|| format!("violated: {breach}"));
             self.breach = Some(breach);
         }
     }
@@ -442,17 +442,17 @@ pub(super) fn describe_message(message: Message) -> String {
         Message::Prepare => "prepare".to_owned(),
         Message::Vote(true) => "yes".to_owned(),
         Message::Vote(false) => "no".to_owned(),
-        Message::PreCommit => "all have voted yes".to_owned(),
+        Message::PreCommit => "pre-commit".to_owned(),
         Message::PreCommitted => "noted".to_owned(),
         Message::Decision(outcome) => shown(outcome).to_owned(),
         Message::Done => "done".to_owned(),
-        Message::Inquiry => "what has become of it?".to_owned(),
+        Message::Inquiry => "outcome inquiry".to_owned(),
         Message::Tells(stage) => match stage {
-            Stage::Working => "I have not voted".to_owned(),
-            Stage::Prepared => "I am in doubt, too".to_owned(),
-            Stage::PreCommitted => "all have voted yes".to_owned(),
+            Stage::Working => "state: not voted".to_owned(),
+            Stage::Prepared => "state: in doubt".to_owned(),
+            Stage::PreCommitted => "state: pre-committed".to_owned(),
             Stage::Finished(outcome) => format!(
-                "it was {}ed",
+                "state: {}ed",
                 match outcome {
                     Outcome::Commit => "committ",
                     Outcome::Abort => "abort",

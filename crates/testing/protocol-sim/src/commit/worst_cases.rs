@@ -14,8 +14,11 @@ use std::time::Duration;
 pub fn describe_worst_cases(protocol: Protocol) -> String {
     let mut text = String::new();
     for (title, story) in [
-        ("The coordinator dies when all have voted yes", crash_coordinator as fn(&mut World)),
-        ("The network is cut when the first one knows that all have voted yes", partition_network),
+        ("The coordinator crashes after all votes are yes", crash_coordinator as fn(&mut World)),
+        (
+            "The network partitions once one database knows that all votes are yes",
+            partition_network,
+        ),
     ] {
         let mut world = World::new(protocol, 3, 1);
         world.trace = Trace::last(LINES_MAX);
@@ -23,7 +26,7 @@ pub fn describe_worst_cases(protocol: Protocol) -> String {
         story(&mut world);
         let end = summary(&world);
         let lines = world.trace.take_lines().join("\n");
-        writeln!(text, "{title}:\n\n{lines}\n\n{end}\n").expect("memory never fails");
+        writeln!(text, "{title}:\n\n{lines}\n\n{end}\n").expect("writing to a string cannot fail");
     }
     text
 }
@@ -60,7 +63,7 @@ fn until(world: &mut World, holds: impl Fn(&World) -> bool) {
 fn summary(world: &World) -> String {
     let state = |id: &NodeId| {
         let state = match world.stage(*id) {
-            Some(Stage::Working) => "still works",
+            Some(Stage::Working) => "is still active",
             Some(Stage::Prepared | Stage::PreCommitted) => "is in doubt, and keeps its locks",
             Some(Stage::Finished(Outcome::Commit)) => "has committed",
             Some(Stage::Finished(Outcome::Abort)) => "has aborted",

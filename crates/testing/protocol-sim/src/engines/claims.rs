@@ -35,7 +35,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         let (last, _) = self.disk.durable.tip();
         if last < at {
             let evidence = format!("node {} acknowledges {at}, durable is {last}", self.node.0);
-            return violated("what is acknowledged is durable", evidence);
+            return violated("acknowledged entries are durable", evidence);
         }
         if self.links.get(&id).is_some_and(|link| !link.installed) {
             let evidence = format!("node {} acknowledges {at} on {id:?}", self.node.0);
@@ -50,7 +50,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
             return Ok(());
         }
         let evidence = format!("node {} acknowledges {index}, durable is {durable}", self.node.0);
-        violated("what is acknowledged is durable", evidence)
+        violated("acknowledged entries are durable", evidence)
     }
 
     fn check_register(&self, name: &str, value: i64) -> Step {
@@ -58,8 +58,8 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         if value <= durable {
             return Ok(());
         }
-        let evidence = format!("node {} says {value}, durable {name} is {durable}", self.node.0);
-        violated("what is promised is durable", evidence)
+        let evidence = format!("node {} reports {value}, durable {name} is {durable}", self.node.0);
+        violated("promises are durable", evidence)
     }
 
     fn check_promised<S: Subject<Engine = E>>(
@@ -70,8 +70,9 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         let registers = &self.disk.durable.registers;
         match scene.subject.periods(registers) {
             Some((promised, _)) if promised < period => {
-                let evidence = format!("node {} says {period}, durable is {promised}", self.node.0);
-                violated("what is promised is durable", evidence)
+                let evidence =
+                    format!("node {} reports {period}, durable is {promised}", self.node.0);
+                violated("promises are durable", evidence)
             }
             Some(_) | None => Ok(()),
         }
@@ -95,7 +96,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         if let Some((_, installed)) = scene.subject.periods(registers)
             && installed < period
         {
-            let evidence = format!("node {} says {period}, durable is {installed}", self.node.0);
+            let evidence = format!("node {} reports {period}, durable is {installed}", self.node.0);
             return violated("an installed period is durable", evidence);
         }
         let Some(peer) = scene.peers.get(&id) else { return Ok(()) };
@@ -125,14 +126,14 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         }
         if seen.accepted < seen.current {
             let evidence = format!("node {}: {seen:?}", node.0);
-            return violated("periods never go back, and are promised first", evidence);
+            return violated("periods never decrease, and are promised first", evidence);
         }
         let (logged, beginning) = (self.disk.live.tip().0, self.disk.live.purged.0);
         // The log cannot be truncated to before its first entry. A member that needs this waits for
         // a state transfer, and its log may differ until then.
         if (beginning..logged).contains(&seen.logged) {
             let evidence = format!("node {}: {seen:?}, its log ends at {logged}", node.0);
-            return violated("an engine knows its log", evidence);
+            return violated("an engine's log position matches its disk", evidence);
         }
         Ok(())
     }

@@ -76,8 +76,9 @@ impl Checker {
         if self.may_decide(&self.changes[&change.before].quorums, chain, holds) {
             return Ok(());
         }
-        let evidence = format!("{} is decided without those before", self.describe(chain));
-        violated("a change takes a quorum of both configurations", evidence)
+        let evidence =
+            format!("{} is decided without a quorum of the old members", self.describe(chain));
+        violated("a reconfiguration needs a quorum of both configurations", evidence)
     }
 
     /// The number of decided membership changes.
@@ -146,7 +147,7 @@ impl Checker {
         }
         let ((period, index), other) = (slot, self.describe(known));
         let evidence = format!(
-            "slot {index} of {period} ends {other}, and at node {} {}",
+            "slot {index} of {period} ends with {other}, but at node {} with {}",
             by.0,
             self.describe(chain)
         );

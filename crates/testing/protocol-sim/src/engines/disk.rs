@@ -147,7 +147,7 @@ impl Image {
         self.bases.retain(|base| base.index >= index);
         while self.slots.pop_front_if(|slot| slot.index <= index).is_some() {}
         if self.votes.is_some() {
-            let base = self.in_force().expect("it was found").clone();
+            let base = self.in_force().expect("the entry was found above").clone();
             self.begin_votes(&base);
         }
     }
@@ -160,7 +160,7 @@ impl Image {
             None if self.purged.0 == Zxid::ZERO => (Zxid::ZERO, State::default()),
             None => return None,
         };
-        assert!(from >= self.purged.0, "the log goes back to every snapshot");
+        assert!(from >= self.purged.0, "the log reaches back to every snapshot");
         for entry in &self.entries {
             if entry.at > from && entry.at > state.last && entry.at <= at {
                 state.apply(entry.at, &entry.item, is_work(&entry.item));
@@ -267,7 +267,7 @@ impl Disk {
     /// Completes the sync. Returns the last durable record or, on failure, the first record that is
     /// not durable.
     pub(crate) fn end_sync(&mut self) -> Result<Lsn, Lsn> {
-        let upto = self.syncing.take().expect("a sync is under way");
+        let upto = self.syncing.take().expect("a sync is in progress");
         if self.fails_next {
             (self.failed, self.fails_next) = (true, false);
             return Err(self.writes.pending().front().map_or(upto, |(lsn, _)| *lsn));

@@ -36,7 +36,7 @@ impl<S: Subject> World<S> {
             }
             Effect::Ended { reason } => {
                 let evidence = format!("node {}: {reason}", self.members[index].host.node.0);
-                return crate::engines::judge::violated("no engine gives up", evidence);
+                return crate::engines::judge::violated("no engine fails fatally", evidence);
             }
             Effect::Crash => {}
         }

@@ -183,7 +183,7 @@ impl<S: Subject> World<S> {
         while self.phase != Phase::Done && self.queue.next_at().is_some() {
             ending = self.next_event(Time(u64::MAX)).map(drop);
             if ending.is_ok() && self.has_run_too_long() {
-                ending = violated("a run ends", format!("{} steps", self.counts.steps));
+                ending = violated("the run terminates", format!("{} steps", self.counts.steps));
             }
             if ending.is_err() {
                 break;

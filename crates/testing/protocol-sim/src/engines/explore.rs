@@ -173,7 +173,7 @@ where
     let fork =
         |state: ExploreState<S>| state.moves(subject).map(|moves| Fork { state, moves, next: 0 });
     let first = root.clone();
-    let mut way = vec![fork(root).expect("the initial state breaks no rule")];
+    let mut way = vec![fork(root).expect("the initial state violates no invariant")];
     while let Some(last) = way.last_mut() {
         let Some(chosen) = last.moves.get(last.next).copied() else {
             way.pop();

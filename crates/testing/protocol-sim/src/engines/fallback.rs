@@ -56,12 +56,12 @@ mod tests {
     fn majorities_count_only_between_a_reconfiguration_and_the_return_of_the_setting() {
         let mut fallback = Fallback::default();
         fallback.observe(seen(5, 3, true));
-        assert!(!fallback.covers(Zxid(4)), "nobody has asked for a reconfiguration");
+        assert!(!fallback.covers(Zxid(4)), "no reconfiguration was requested");
 
         fallback.is_allowed = true;
         fallback.observe(seen(6, 3, true));
         fallback.observe(seen(2, 1, false));
-        assert!(fallback.covers(Zxid(4)), "a lagging member does not end it");
+        assert!(fallback.covers(Zxid(4)), "a lagging member does not end the fallback");
 
         fallback.observe(seen(10, 6, false));
         assert!(fallback.covers(Zxid(6)) && !fallback.covers(Zxid(7)));

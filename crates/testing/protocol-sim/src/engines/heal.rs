@@ -186,12 +186,12 @@ impl<S: Subject> World<S> {
         if is_done && !self.awaits_hand_over(&serving) {
             let allowed = self.subject.settles_within().as_nanos().max(1);
             self.counts.slowest.0 = (took.as_nanos() * 1000 / allowed) as u64;
-            self.note(0, &format!("has converged in {took:?}"));
+            self.note(0, &format!("converged in {took:?}"));
             self.begin_quiet(serving);
             return Ok(());
         }
         if took > self.subject.settles_within() {
-            return violated("a healed core works", self.describe_core(&core, &probes));
+            return violated("a healed quorum makes progress", self.describe_core(&core, &probes));
         }
         self.phase = Phase::Healing { progress, core, probes };
         self.schedule(self.unit / 5, Event::Poll);
@@ -263,7 +263,7 @@ impl<S: Subject> World<S> {
     }
 
     fn check_quiet(&mut self, until: Time, roles: u64, frames: u64, core: Vec<usize>) -> Step {
-        assert!(self.now >= until, "the quiet time is judged when it is over");
+        assert!(self.now >= until, "the quiet phase is checked after it ends");
         // A member remembers its stalls for some seconds, so it may still withdraw because of
         // stalls from before the faults ended. The ensemble must then converge again, and be quiet
         // the second time.
@@ -283,7 +283,7 @@ impl<S: Subject> World<S> {
         let allowed = u64::from(QUIET_UNITS) * self.subject.frames_per_unit(members) * members;
         if sent > allowed {
             let evidence = format!("{sent} frames among {} members, allowed {allowed}", core.len());
-            return violated("a quiet ensemble is quiet", evidence);
+            return violated("an idle ensemble sends few messages", evidence);
         }
         let news = self.roles(&core) - roles;
         if news > 0 {

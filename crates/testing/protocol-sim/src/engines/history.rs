@@ -63,13 +63,13 @@ impl State {
             Some(u64::from_be_bytes(eight.try_into().ok()?))
         };
         if word(0).is_some_and(|magic| magic != MAGIC) {
-            return Err("the bytes are no state");
+            return Err("the bytes are not a valid snapshot");
         }
         let Some(filler) = word(1) else { return Ok(None) };
         let end = WORDS * 8 + filler as usize;
         let Some(last) = bytes.get(end..end + 8) else { return Ok(None) };
         if last != END.to_be_bytes() {
-            return Err("the state does not end as it should");
+            return Err("the snapshot has an invalid ending");
         }
         let at = |index: usize| word(index).expect("the bytes reach to the end of the state");
         let state = State {

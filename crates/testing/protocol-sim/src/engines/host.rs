@@ -162,7 +162,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
     where
         S: Subject<Engine = E>,
     {
-        assert!(self.engine.is_none(), "a member runs once at a time");
+        assert!(self.engine.is_none(), "a member has at most one process");
         self.run += 1;
         let durable = Durable { listed: self.tampering.listed.clone(), ..self.disk.recovered() };
         let until = scene.subject.replayed(&durable);
@@ -294,7 +294,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
                 let old = self.links.insert(link, Link::new(channel));
                 if old.is_some() || link.0 >> 63 == 1 {
                     let evidence = format!("node {} dials {link:?} again", self.node.0);
-                    return violated("a link's number is used once", evidence);
+                    return violated("a link number is never reused", evidence);
                 }
                 scene.effects.push(Effect::Dial { link, channel, addresses });
             }

@@ -155,7 +155,8 @@ impl Checker {
         let new = Entry { at, item, before, skip, depth, configuration, by };
         if self.unique {
             if let Some(known) = self.by_zxid.get(&at) {
-                let (rule, known) = ("a position names one entry, for ever", self.describe(*known));
+                let (rule, known) =
+                    ("the entry at a position never changes", self.describe(*known));
                 let evidence = format!("known {known}, now {}", self.describe_entry(&new));
                 return Err(Violation::new(rule, evidence));
             }
@@ -163,8 +164,8 @@ impl Checker {
             let in_epoch = last.epoch() == at.epoch() && last.counter() + 1 == at.counter();
             let first = last.epoch() < at.epoch() && at.counter() == 1;
             if !in_epoch && !first {
-                let evidence = format!("{at} by node {} behind {last}", by.0);
-                return Err(Violation::new("positions follow one another", evidence));
+                let evidence = format!("{at} by node {} after {last}", by.0);
+                return Err(Violation::new("positions are consecutive", evidence));
             }
             self.by_zxid.insert(at, chain);
         }
@@ -248,7 +249,7 @@ impl Checker {
             let (ours, theirs) = (self.describe(self.frontier()), self.describe(chain));
             let both = self.zxid_of(at);
             let evidence =
-                format!("node {} shows {theirs}, decided is {ours}; the same up to {both}", by.0);
+                format!("node {} has {theirs}, decided is {ours}; identical up to {both}", by.0);
             return violated("delivered sequences are prefixes of one another", evidence);
         }
         let decided = self.order.len();
@@ -272,7 +273,7 @@ impl Checker {
             && (is.0 < was.0 || is.1 < was.1 || is.0 < is.1)
         {
             let evidence = format!("member {index}: promised, installed {was:?}, then {is:?}");
-            return violated("periods never go back, and are promised first", evidence);
+            return violated("periods never decrease, and are promised first", evidence);
         }
         self.holdings[index] = Holding { tip, rank, periods };
         if old.tip == tip && old.rank == rank { Ok(()) } else { self.durability() }
@@ -311,7 +312,7 @@ impl Checker {
         };
         if !self.may_decide(quorums, self.frontier(), counts) {
             let evidence = format!("{decided} is decided and durable up to {positions:?}");
-            return violated("what is decided is durable at a quorum", evidence);
+            return violated("decided entries are durable on a quorum", evidence);
         }
         for (index, holding) in self.holdings.iter().enumerate() {
             let Some(rank) = holding.rank.filter(|_| !holds(index)) else { continue };
@@ -328,7 +329,7 @@ impl Checker {
                 let ranks: Vec<_> = self.holdings.iter().map(|holding| holding.rank).collect();
                 let evidence =
                     format!("member {index} lacks {decided} and with {rank:?} wins: {ranks:?}");
-                return violated("a member that can win an election has what is decided", evidence);
+                return violated("an electable member has all decided entries", evidence);
             }
         }
         Ok(())
@@ -344,7 +345,7 @@ impl Checker {
         }
         let (decided, has) = (self.describe(self.order[owed - 1]), self.describe(log));
         let evidence = format!("node {} is primary with {has}, decided is {decided}", by.0);
-        violated("a primary has all that was decided before", evidence)
+        violated("a primary has all previously decided entries", evidence)
     }
 
     /// Records that a member has delivered a request at this position, or has learned that it was
@@ -355,7 +356,7 @@ impl Checker {
             return Ok(());
         }
         let evidence = format!("request {id} was at {known:?}, and now is at {at:?}");
-        violated("a request is delivered once, or void everywhere", evidence)
+        violated("a request is delivered once, or discarded everywhere", evidence)
     }
 
     /// Checks that a period has at most one established leader.
@@ -403,7 +404,7 @@ impl Checker {
     fn describe_entry(&self, entry: &Entry) -> String {
         let Entry { at, item, before, by, .. } = entry;
         let before = self.zxid_of(*before);
-        format!("{at} (item {item:016x} behind {before}, first at node {})", by.0)
+        format!("{at} (item {item:016x} after {before}, first at node {})", by.0)
     }
 }
 

@@ -130,7 +130,7 @@ impl<S: Subject> World<S> {
         let (disk, own) = (&host.disk.live, &own.live);
         if serves || (disk.end(), disk.tip()) != (own.end(), own.tip()) {
             let evidence =
-                format!("the stranger at the address of node {} has joined", host.node.0);
+                format!("the foreign member at the address of node {} has joined", host.node.0);
             return violated("two ensembles never mix", evidence);
         }
         self.crash(member)?;

@@ -171,9 +171,10 @@ impl fmt::Display for Options {
         let Options { setup, duration, latency, sync, think, burst, checkpoint, .. } = self;
         write!(
             f,
-            "{} voters, {} groups, {} observers, {} spares, {duration:.1?}, latency {latency:.2?}, sync {sync:.2?}, think \
-             {think:.2?}, burst {burst}, window {}, checkpoint {checkpoint:.2?}, cuts {} %, reads {} %, kept {}, \
-             core only {}, {} strikes",
+            "{} voters, {} groups, {} observers, {} spares, {duration:.1?}, latency \
+             {latency:.2?}, sync {sync:.2?}, think {think:.2?}, burst {burst}, window {}, \
+             checkpoint {checkpoint:.2?}, cuts {} %, reads {} %, kept {}, core only {}, {} \
+             faults",
             setup.voters.len(),
             setup.groups.len(),
             setup.observers.len(),

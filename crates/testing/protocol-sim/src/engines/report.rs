@@ -85,19 +85,20 @@ impl fmt::Display for Counts {
         )?;
         writeln!(
             f,
-            "wiped voters {}, roll-overs {}, reads at replicas {}, ensembles with groups {}, changes of \
-             the members {}",
+            "wiped voters {}, rollovers {}, reads at replicas {}, ensembles with groups {}, \
+             reconfigurations {}",
             self.wiped_voters, self.roll_overs, self.replica_reads, self.grouped, self.changes
         )?;
         let Counts { restored_copies, strangers, readmitted, .. } = self;
         writeln!(
             f,
-            "restored copies {restored_copies}, strangers {strangers}, readmitted {readmitted}"
+            "restored copies {restored_copies}, foreign members {strangers}, readmitted \
+             {readmitted}"
         )?;
         let (slowest, seed) = self.slowest;
         writeln!(
             f,
-            "slowest convergence {:.1} % of what is allowed, seed {seed}",
+            "slowest convergence {:.1} % of the limit, seed {seed}",
             slowest as f64 / 10.0
         )?;
         let total: u64 = self.faults.values().sum();

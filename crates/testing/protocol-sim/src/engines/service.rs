@@ -259,7 +259,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
                 return Ok(());
             }
             let evidence = format!("node {node}: {at} after {}", self.state.last);
-            return violated("what is delivered never shrinks", evidence);
+            return violated("the delivered sequence never shrinks", evidence);
         }
         let contents = scene.subject.contents(item).and_then(|body| payload::read(&body));
         match S::ORDER {
@@ -273,14 +273,17 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
             && S::ORDER == Order::Transactions
         {
             let evidence = format!(
-                "node {node} delivers {at}, made behind {before}, behind {}",
+                "node {node} delivers {at}, proposed after {before}, after {}",
                 self.state.work
             );
-            return violated("an entry is delivered after the one before its proposal", evidence);
+            return violated(
+                "an entry is delivered after the entry that preceded its proposal",
+                evidence,
+            );
         }
         let chain = scene.judge.entered(self.node, self.state.chain, at, item)?;
         self.state.apply(at, item, contents.is_some());
-        assert_eq!(self.state.chain, chain, "both count alike");
+        assert_eq!(self.state.chain, chain, "the member and the checker compute the same chain");
         scene.judge.shown(self.node, chain)?;
         if let Some((id, _)) = contents {
             scene.notices.push(Notice::Delivered { id, acknowledged: context.is_some() });
@@ -299,15 +302,17 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
                 match outstanding.or_else(|| self.service.lapsed.remove(&id)) {
                     Some(asked) if asked.at == at => Ok(()),
                     asked => {
-                        let evidence = format!("node {node}: {id} for {asked:?} comes at {at}");
+                        let evidence =
+                            format!("node {node}: {id} for {asked:?} is delivered at {at}");
                         violated(rule, evidence)
                     }
                 }
             }
             None => match self.service.outstanding.iter().find(|(_, asked)| asked.at == at) {
-                Some((id, _)) if self.service.proposer.is_some() => {
-                    violated(rule, format!("node {node}: {at} was proposed as {id}, has no mark"))
-                }
+                Some((id, _)) if self.service.proposer.is_some() => violated(
+                    rule,
+                    format!("node {node}: {at} was proposed as {id}, but is unmarked"),
+                ),
                 Some(_) | None => Ok(()),
             },
         }
@@ -331,7 +336,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
                 if self.state.chain != log {
                     let (log, has) = (scene.judge.describe(log), self.state.last);
                     let evidence = format!("node {} has applied {has}, logged {log}", node.0);
-                    return violated("a primary has applied what it has logged", evidence);
+                    return violated("a primary has applied its whole log", evidence);
                 }
                 if last < self.state.last {
                     let evidence = format!("node {}: {last} < {}", node.0, self.state.last);
@@ -345,7 +350,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
             View::WithoutQuorum => {}
             View::Silent if self.silent => {}
             View::Silent => {
-                let evidence = format!("node {} is silent on a good disk", node.0);
+                let evidence = format!("node {} is silent although its disk is healthy", node.0);
                 return violated("a member with a failed disk is silent", evidence);
             }
         }
@@ -369,12 +374,12 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
             if let Decision::Rejected(_) = decision {
                 return Ok(());
             }
-            let evidence = format!("node {node}: {id}, behind one that was refused, {decision:?}");
-            return violated("a proposal after a refused one is refused", evidence);
+            let evidence = format!("node {node}: {id} follows a refused proposal: {decision:?}");
+            return violated("every proposal after a refused proposal is refused", evidence);
         }
         let current = self.service.outstanding.remove(&id);
         if current.is_none() && self.service.lapsed.remove(&id).is_none() {
-            let evidence = format!("node {node}: {id} {decision:?}, which is not under way");
+            let evidence = format!("node {node}: {id} {decision:?}, but it is not in flight");
             return violated("a proposal has one outcome", evidence);
         }
         let (Some(asked), Some(proposer)) = (current, self.service.proposer.as_mut()) else {
@@ -420,7 +425,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
                 "node {}: read {} may run at {at_least}, {} was decided before",
                 self.node.0, context.0, read.bound
             );
-            return violated("a read sees what was decided before", evidence);
+            return violated("a read sees all previously decided entries", evidence);
         }
         read.ready = Some(at_least);
         self.finish_reads(scene);

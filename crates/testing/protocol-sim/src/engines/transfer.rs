@@ -71,7 +71,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
             Ok(complete) => fetch.complete = complete,
             Err(reason) => {
                 let evidence = format!("node {} fetches: {reason}", self.node.0);
-                return violated("a state comes where it was announced", evidence);
+                return violated("a snapshot arrives on the link that announced it", evidence);
             }
         }
         if let Some((state, _)) = fetch.complete {
@@ -80,7 +80,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
             // entry.
             if scene.judge.lacks(state.chain, at) {
                 let evidence = format!("node {}: named {at}, holds {has}", self.node.0);
-                return violated("a state holds everything up to its zxid", evidence);
+                return violated("a snapshot holds everything up to its zxid", evidence);
             }
         }
         Ok(())

@@ -85,7 +85,7 @@ impl Checker {
             let name = &seen.record.name;
             let before = before.get(name).filter(|b| b.state != State::Left || !self.forgets);
             if let Some(before) = before.filter(|before| goes_back(before, &belief)) {
-                let what = format!("{} believed {before:?} of {name}", me.name);
+                let what = format!("{} had {before:?} for {name}", me.name);
                 self.breaks("G1", format!("{what}, and now {belief:?}"));
             }
             if self.own.get(name).is_none_or(|own| *own < version) {
@@ -109,7 +109,7 @@ impl Checker {
                     swarm.hosts[subject].is_running() && self.is_calm(said.at, subject)
                 });
                 if lives && self.is_calm(said.at, said.by) {
-                    self.breaks("G3", format!("{} takes {name} for dead", said.by));
+                    self.breaks("G3", format!("{} declared {name} dead", said.by));
                 }
             }
             NotificationKind::Heard(bytes) => {

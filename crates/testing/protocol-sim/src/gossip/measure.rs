@@ -46,8 +46,8 @@ enum Change {
 
 const CHANGES: [(Change, &str); 6] = [
     (Change::Join, "a member joins"),
-    (Change::Describe, "a member says something else of itself"),
-    (Change::Spread, "a host's message"),
+    (Change::Describe, "a member updates its metadata"),
+    (Change::Spread, "a host broadcasts a message"),
     (Change::Crash, "a host crashes"),
     (Change::Exit, "a process crashes"),
     (Change::Leave, "a member leaves"),
@@ -72,11 +72,12 @@ impl Measure {
         let datagrams = after.datagrams - before.datagrams;
         let bytes = after.bytes - before.bytes + datagrams * HEADERS;
         let _ = writeln!(text, "{} members, {} ‰ loss", self.members, self.loss);
-        let _ = writeln!(text, "in a second each member sends, while nothing happens:");
+        let _ = writeln!(text, "per member and second, while the cluster is idle:");
         let _ = writeln!(text, "  {:8.1} datagrams", share(datagrams));
         let _ = writeln!(text, "  {:8.1} bytes, with headers", share(bytes));
         let _ = writeln!(text, "  {:8.1} µs of CPU", share(used.as_nanos() as u64) / 1e3);
-        let _ = writeln!(text, "ms until others know, median and worst of {}:", self.trials);
+        let _ =
+            writeln!(text, "ms until the other members know, median and worst of {}:", self.trials);
         let _ = writeln!(text, "{:40} {:>13} {:>13} {:>13}", "", "50 %", "99.9 %", "100 %");
         for (change, name) in CHANGES {
             let times: Vec<Times> = (0..self.trials).map(|_| watched.time(change)).collect();
@@ -94,9 +95,13 @@ impl Measure {
             let _ = writeln!(text);
         }
         let seconds = watched.swarm.now.since(watched.began).as_secs();
-        let _ = writeln!(text, "in {seconds} s, of members that lived:");
-        let _ = writeln!(text, "  {:8} suspicions, by anybody first", watched.suspected.len());
-        let _ = writeln!(text, "  {:8} deaths, as all members together saw them", watched.killed);
+        let _ = writeln!(text, "false positives in {seconds} s:");
+        let _ = writeln!(
+            text,
+            "  {:8} suspicions, counted where they started",
+            watched.suspected.len()
+        );
+        let _ = writeln!(text, "  {:8} deaths, summed over all members", watched.killed);
         text
     }
 }

@@ -206,7 +206,9 @@ impl Run {
                 .collect();
             alive.sort_by_key(|name| names.iter().position(|other| other == name));
             if alive != names {
-                return Some(format!("m{host} knows {alive:?}, and there are {names:?}"));
+                return Some(format!(
+                    "m{host} knows {alive:?}, but the live members are {names:?}"
+                ));
             }
             if member.digest() == digest {
                 return None;
@@ -221,7 +223,7 @@ impl Run {
                 missing.map(|seen| format!("{seen:?}")).collect()
             };
             let (first, second) = (differs(&one, &other), differs(&other, &one));
-            Some(format!("m{} believes {first:?}, and m{host} {second:?}", running[0]))
+            Some(format!("m{} has {first:?}, but m{host} has {second:?}", running[0]))
         })
     }
 
@@ -240,14 +242,16 @@ impl Run {
             self.judge.breaks("G3", "a membership event without a fault".to_owned());
         }
         if datagrams > datagrams_max || bytes > datagrams * 40 {
-            let breach = format!("{datagrams} datagrams of {bytes} bytes while it is quiet");
+            let breach =
+                format!("{datagrams} datagrams of {bytes} bytes while the cluster is idle");
             self.judge.breaks("G6", breach);
         }
         let one = SEEDS[0];
         self.swarm.give(one, Input::Spread { subject: 9, bytes: "last".into() });
         self.pass(self.swarm.now + Duration::from_secs(2));
         if self.judge.heard(b"last") != members - 1 {
-            self.judge.breaks("a broadcast arrives once", "a member missed it".to_owned());
+            self.judge
+                .breaks("a broadcast arrives once", "a member missed the broadcast".to_owned());
         }
     }
 }

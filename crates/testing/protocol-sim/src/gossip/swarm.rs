@@ -171,7 +171,7 @@ impl Swarm {
     /// The member of a host, which must be running.
     #[must_use]
     pub fn member(&self, host: usize) -> &Swim {
-        self.hosts[host].swim.as_ref().expect("it runs")
+        self.hosts[host].swim.as_ref().expect("the member is running")
     }
 
     /// The hosts whose process runs, stalled or not.
@@ -343,7 +343,7 @@ impl Swarm {
 
     fn dialled(&mut self, id: u64) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
-        let to = host_at(connection.call.to).expect("it was dialled");
+        let to = host_at(connection.call.to).expect("the connection was dialled");
         let back = self.net.packet(false, &mut self.rng);
         match self.hosts[to].power {
             Power::Off => {}
@@ -360,7 +360,7 @@ impl Swarm {
 
     fn asked(&mut self, id: u64) {
         let Some(connection) = self.connections.get(&id) else { return };
-        let to = host_at(connection.call.to).expect("it was dialled");
+        let to = host_at(connection.call.to).expect("the connection was dialled");
         if self.connects(connection.asker.0, to) {
             let (from, bytes) = (address(connection.asker.0), connection.call.bytes.clone());
             let input = Input::Asked { call: CallId(id), from, bytes };

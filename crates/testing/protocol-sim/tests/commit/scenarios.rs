@@ -41,7 +41,7 @@ fn crash_at_every_step(
         }
         world.run(LONG);
         assert!(world.breach.is_none(), "{protocol:?}, {victim:?}, {steps}: {:?}", world.breach);
-        assert!(world.is_over(), "{protocol:?}, {victim:?}, {steps}: somebody is in doubt");
+        assert!(world.is_over(), "{protocol:?}, {victim:?}, {steps}: a participant is in doubt");
         let outcome = world.outcome().expect("it is over");
         let answer = world.answer();
         assert!(answer.is_none_or(|answer| answer == outcome), "{protocol:?}, {steps}: {answer:?}");
@@ -55,7 +55,7 @@ fn crash_at_every_step(
 fn changes_once(outcomes: &[Outcome]) {
     let commits = outcomes.iter().position(|outcome| *outcome == Outcome::Commit);
     let commits = commits.expect("a transaction that has ended stays committed");
-    assert!(commits > 0, "nobody had voted yet");
+    assert!(commits > 0, "an early crash aborts the transaction");
     assert!(outcomes[commits..].iter().all(|outcome| *outcome == Outcome::Commit), "{outcomes:?}");
 }
 
@@ -130,7 +130,7 @@ fn next_participant_takes_over_from_a_crashed_replacement_coordinator() {
             world.crash(NodeId(1));
             world.run(A_WHILE);
             let others = [2, 3].map(|id| is_finished(&world, NodeId(id)));
-            assert_eq!(others, [true; 2], "{steps}, {more}: somebody is in doubt");
+            assert_eq!(others, [true; 2], "{steps}, {more}: a participant is in doubt");
             world.restart(NodeId(1));
             world.run(LONG);
             assert!(
@@ -160,7 +160,7 @@ fn divides(protocol: Protocol, mut strike: impl FnMut(&mut World)) -> usize {
         world.run(A_WHILE);
         world.heal();
         world.run(LONG);
-        assert!(world.is_over(), "{protocol:?}, {steps}: somebody is in doubt");
+        assert!(world.is_over(), "{protocol:?}, {steps}: a participant is in doubt");
         if let Some(breach) = &world.breach {
             assert!(breach.rule == "AC1", "{protocol:?}, {steps}: {breach}");
             divided += 1;
@@ -217,7 +217,7 @@ fn after_total_failure_all_wait_for_the_last_process_to_fail() {
             assert!(world.is_over() && world.breach.is_none(), "{steps}: {:?}", world.breach);
         }
     }
-    assert!(waited > 0, "nobody was ever in doubt");
+    assert!(waited > 0, "no participant was ever in doubt");
 }
 
 /// The replicated decision gives the guarantee of E3PC.

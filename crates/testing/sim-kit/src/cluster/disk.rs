@@ -218,7 +218,7 @@ impl Disk {
             }
             Record::Cut { from } => self.slots.retain(|slot| slot.index < from),
             Record::Base(base) => {
-                assert!(base.at <= self.at, "{base:?} without a state: that is at {}", self.at);
+                assert!(base.at <= self.at, "{base:?} is ahead of the state at {}", self.at);
                 self.slots.retain(|slot| slot.index > base.index);
                 self.base = Some(base);
             }

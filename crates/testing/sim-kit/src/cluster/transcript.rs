@@ -76,7 +76,7 @@ impl Transcript {
             Output::View(View::Primary { last }) => format!("is primary after {last}"),
             Output::View(View::Replica { primary }) => format!("is replica of {}", primary.0),
             Output::View(View::WithoutQuorum) => "has no quorum".to_owned(),
-            Output::View(View::Silent) => "is silent for ever".to_owned(),
+            Output::View(View::Silent) => "is silent forever".to_owned(),
             Output::Trace(event @ Event::Ensemble(_)) => format!("says: {event}"),
             Output::ReadReady { context, at_least } => {
                 format!("answers read {}: at {at_least} or later", context.0)

@@ -65,7 +65,7 @@ impl World {
 
     fn open_session(&mut self, app: usize) -> Step {
         let names: Vec<String> = (0..self.sites.len()).map(|at| format!("member{at}")).collect();
-        let servers: ConnectString = names.join(",").parse().expect("they are good names");
+        let servers: ConnectString = names.join(",").parse().expect("the names are valid");
         let mut config = Config::new(servers);
         // Members that have lost the leader keep serving for a few ticks, often longer than this
         // timeout.
@@ -222,7 +222,7 @@ impl World {
             return Ok(());
         }
         if !recipes.is_idle() {
-            let what = format!("a recipe of client {app} goes on without a session: {recipes:?}");
+            let what = format!("a recipe of client {app} continues without a session: {recipes:?}");
             return Err(Violation::new("recipe.outlives", what));
         }
         self.reached.refusals += 1;
@@ -346,7 +346,8 @@ impl World {
             format!("client {at}, {state:?}: {}", program.describe(at))
         };
         let waiting = self.apps.iter().enumerate().filter(|(at, _)| !program.is_done(*at));
-        let left = self.left_nodes().into_iter().flatten().map(|path| format!("{path} is left"));
+        let left =
+            self.left_nodes().into_iter().flatten().map(|path| format!("{path} was not deleted"));
         waiting.map(describe).chain(left).collect()
     }
 }

@@ -143,7 +143,11 @@ impl Copy {
                 return Err(format!("{change:?} after {:#x}", self.zxid));
             }
         }
-        if known == stats(&nodes) { Ok(()) } else { Err(format!("{changes:?} do not lead there")) }
+        if known == stats(&nodes) {
+            Ok(())
+        } else {
+            Err(format!("{changes:?} do not produce the cached tree"))
+        }
     }
 }
 
@@ -161,7 +165,7 @@ impl Program for Caches {
     #[allow(clippy::wildcard_enum_match_arm)] // other events belong to other recipes
     fn news(&mut self, at: usize, id: RecipeId, news: News, cx: &mut ProgramContext<'_>) -> Step {
         let Some(copy) = self.clients[at].copy.as_mut().filter(|copy| copy.id == id) else {
-            return Err(Violation::new("cache.news", format!("client {at} hears {news:?}")));
+            return Err(Violation::new("cache.news", format!("client {at} receives {news:?}")));
         };
         match news {
             News::Copied { nodes, changes, is_current } => {

@@ -61,7 +61,7 @@ impl Kind for Count {
             if let Changed::Created(data) | Changed::Set(data) = &change.what {
                 let next = number(Some(data));
                 if next != last + 1 {
-                    let what = format!("{:#x} makes {next} of {last}", change.zxid);
+                    let what = format!("{:#x} changes {last} to {next}", change.zxid);
                     return Err(Violation::new("counter.step", what));
                 }
                 last = next;

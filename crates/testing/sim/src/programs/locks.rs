@@ -185,7 +185,7 @@ impl Program for Locks {
                 let path = one.map_or(parent_path.clone(), |name| format!("{parent_path}/{name}"));
                 self.deleted.insert(path.clone());
                 cx.ask(Request::Write(Op::Delete { path, version: ANY_VERSION }));
-                cx.mark("deleted by people");
+                cx.mark("deleted externally");
             }
             (None, Ok(Reply::Multi(_))) => cx.mark("guarded writes"),
             (None, Err(Error::MultiRefused { .. })) => cx.mark("guarded writes refused"),
@@ -218,7 +218,8 @@ impl Program for Locks {
         for (index, (one, wish)) in holders.iter().enumerate() {
             let rival = holders[..index].iter().find(|(_, other)| wish.is_rival(other));
             if let Some((two, other)) = rival {
-                let what = format!("clients {two} and {one} hold it: {other:?}, {wish:?}");
+                let what =
+                    format!("clients {two} and {one} both hold the lock: {other:?}, {wish:?}");
                 return Err(Violation::new("lock.exclusion", what));
             }
         }

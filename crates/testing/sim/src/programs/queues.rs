@@ -132,7 +132,7 @@ impl Kind for Items {
         let mut items = BTreeSet::new();
         for item in holders.iter().filter_map(|at| self.clients[*at].taken.as_ref()) {
             if !items.insert(item) {
-                return Err(Violation::new("queue.holders", format!("two have {item:?}")));
+                return Err(Violation::new("queue.holders", format!("two clients have {item:?}")));
             }
         }
         Ok(())

@@ -131,7 +131,7 @@ impl<K: Kind> Program for Rounds<K> {
     #[allow(clippy::wildcard_enum_match_arm)] // all other events grant something
     fn news(&mut self, at: usize, id: RecipeId, news: News, cx: &mut ProgramContext<'_>) -> Step {
         if self.clients[at].turn != Some(id) {
-            return Err(Violation::new("turn.news", format!("client {at} hears {news:?}")));
+            return Err(Violation::new("turn.news", format!("client {at} receives {news:?}")));
         }
         if self.clients[at].is_cleaning {
             return Ok(());

@@ -85,8 +85,7 @@ impl<T> Turns<T> {
         cx: &mut ProgramContext<'_>,
     ) -> Result<Option<&mut T>, Violation> {
         if !cx.is_certain(at) {
-            let what =
-                format!("client {at} hears that it is its turn, but its session may be over");
+            let what = format!("client {at} acquires its turn, but its session may have expired");
             return Err(Violation::new("recipe.doubt", what));
         }
         let client = &mut self.clients[at];

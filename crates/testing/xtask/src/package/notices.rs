@@ -17,12 +17,13 @@ pub(super) fn text() -> Result<String> {
     let metadata: Value = serde_json::from_str(&super::output(command.arg(triple.trim()))?)?;
     let mut list = String::new();
     let mut texts: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for package in in_binary(&metadata).context("cargo metadata has another form")? {
+    for package in in_binary(&metadata).context("unexpected format of cargo metadata")? {
         let field = |name: &str| package[name].as_str().unwrap_or("unknown");
         let name = format!("{} {}", field("name"), field("version"));
         writeln!(list, "{name}: {}, {}", field("license"), field("repository"))?;
-        let folder =
-            Path::new(field("manifest_path")).parent().context("a manifest has a folder")?;
+        let folder = Path::new(field("manifest_path"))
+            .parent()
+            .context("a manifest has a parent directory")?;
         for text in licences_in(folder)? {
             texts.entry(text).or_default().insert(name.clone());
         }

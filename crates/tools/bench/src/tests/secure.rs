@@ -75,7 +75,7 @@ fn every_kind_of_load_runs_over_tls_and_with_a_login() {
     let stranger = format!("{properties}zookeeper.sasl.clientconfig=Stranger\n");
     fs::write(path("client"), stranger).unwrap();
     target.access = Access::read(path("client").as_ref()).unwrap();
-    let error = measure("get", &SHORT, &target).expect_err("nobody knows eve");
+    let error = measure("get", &SHORT, &target).expect_err("eve is not a known user");
     assert!(format!("{error:#}").contains("rejected authentication"), "{error:#}");
     target.access = Access::default();
     assert!(measure("get", &SHORT, &target).is_err(), "plain text to a port for TLS");

@@ -88,7 +88,7 @@ fn database_is_found_under_either_encoding_of_its_directory() {
 
     fs::create_dir_all(home.path(OF_ZOOKEEPER).join("version-2")).unwrap();
     home.start();
-    assert!(!home.has_database(OF_ZOOKEEPER), "an empty folder is no database");
+    assert!(!home.has_database(OF_ZOOKEEPER), "an empty directory is not a database");
 
     fs::write(home.path(OF_ZOOKEEPER).join("version-2/snapshot.0"), b"").unwrap();
     let text = home.refusal();

@@ -120,7 +120,7 @@ fn an_agent_with_a_partial_view_is_queried_again_soon() {
     assert!(!world.follower.is_ready(), "there may be others");
     world.agents[0] = knows(1, "", &[]);
     world.pass(Duration::from_secs(2));
-    assert!(world.follower.is_ready(), "there is nobody");
+    assert!(world.follower.is_ready(), "the service has no instances");
     let mut world = World::new(&[Some(partial("a"))]);
     assert_eq!((world.soon(), world.follower.is_ready()), ("a".to_owned(), true));
 }

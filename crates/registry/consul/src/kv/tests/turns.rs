@@ -65,7 +65,7 @@ proptest! {
                     agent.view = View::default();
                     let Some(mut outcome) = tree.commit(found) else { continue };
                     if !is_single {
-                        let expected = alone.commit(same).expect("nobody is quicker");
+                        let expected = alone.commit(same).expect("there is no concurrent writer");
                         // A lower index only makes a client repeat its query.
                         prop_assert!(outcome.index <= expected.index);
                         outcome.index = expected.index;

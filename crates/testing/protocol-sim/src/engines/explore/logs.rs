@@ -18,7 +18,10 @@ impl<S: Subject> ExploreState<S> {
             if let Some((ours, theirs)) = mismatch(slots(changed), slots(other)) {
                 let evidence =
                     format!("member {changed} has {ours:?}, member {other} has {theirs:?}");
-                return violated("logs that share an entry are the same up to it", evidence);
+                return violated(
+                    "logs that share an entry are identical up to that entry",
+                    evidence,
+                );
             }
         }
         self.check_leader(subject)
@@ -44,7 +47,7 @@ impl<S: Subject> ExploreState<S> {
                 let id = node.host.node.0;
                 let evidence = format!("node {id} leads {latest} with {has}, decided is {decided}");
                 return violated(
-                    "the leader of the latest period has all that is decided",
+                    "the leader of the latest period has all decided entries",
                     evidence,
                 );
             }

@@ -47,10 +47,10 @@ impl<S: Subject> ExploreState<S> {
         let converged = is_quiet && self.has_converged();
         self.time_passes(is_quiet, converged, &mut moves);
         if is_quiet && !converged && moves.is_empty() && self.nodes.iter().all(|n| n.is_up()) {
-            violated("a healed core works", self.describe())?;
+            violated("a healed quorum makes progress", self.describe())?;
         }
         if self.now.since(self.since) > subject.settles_within() {
-            violated("a healed core works", self.describe())?;
+            violated("a healed quorum makes progress", self.describe())?;
         }
         self.outside_moves(is_quiet, &mut moves);
         Ok(moves)

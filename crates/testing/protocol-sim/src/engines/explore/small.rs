@@ -285,7 +285,7 @@ where
             }
             Effect::Ended { reason } => {
                 let evidence = format!("node {}: {reason}", self.nodes[index].host.node.0);
-                return violated("no engine gives up", evidence);
+                return violated("no engine fails fatally", evidence);
             }
             Effect::Crash => {}
         }

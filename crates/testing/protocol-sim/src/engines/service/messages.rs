@@ -44,7 +44,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
     ) -> Step {
         let body = scene.subject.body(letter).unwrap_or_default();
         let Some(seen) = payload::word(&body, 0) else {
-            return violated("messages arrive as they were sent", format!("{letter:?}"));
+            return violated("messages arrive unmodified", format!("{letter:?}"));
         };
         let seen = Zxid(seen as i64);
         if let Some(id) = payload::word(&body, 8) {
@@ -55,8 +55,8 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
             return Ok(());
         }
         let (node, has) = (self.node.0, self.state.last);
-        let evidence = format!("node {node} has {has}, the primary wrote behind {seen}");
-        violated("messages keep their order among the deliveries", evidence)
+        let evidence = format!("node {node} has {has}, the primary sent it after {seen}");
+        violated("messages keep their order relative to deliveries", evidence)
     }
 
     pub(crate) fn heartbeat<S: Subject<Engine = E>>(
@@ -74,7 +74,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
 pub(super) fn check_heartbeat<S: Subject>(subject: &S, letter: &Bytes) -> Step {
     match subject.body(letter) {
         Some(body) if is_made_of(&body, HEARTBEAT) => Ok(()),
-        other => violated("messages arrive as they were sent", format!("{other:?}")),
+        other => violated("messages arrive unmodified", format!("{other:?}")),
     }
 }
 

@@ -22,7 +22,7 @@ impl<E> Host<E> {
     ) -> Step {
         let node = self.node.0;
         let Some(id) = id else {
-            return violated("only what was proposed is delivered", format!("node {node}: {at}"));
+            return violated("only proposed entries are delivered", format!("node {node}: {at}"));
         };
         let oldest = self.service.outstanding.keys().next().copied();
         let is_outstanding = self.service.outstanding.remove(&id).is_some();
@@ -33,7 +33,7 @@ impl<E> Host<E> {
         };
         if !is_right {
             let evidence = format!("node {node}: {id} at {at} has {context:?}, next is {oldest:?}");
-            return violated("a member gets its requests back marked and in order", evidence);
+            return violated("a member's own requests are delivered marked and in order", evidence);
         }
         scene.judge.settled(id, Some(at))
     }
@@ -48,7 +48,7 @@ impl<E> Host<E> {
     pub(super) fn take_part<S>(&mut self, last: Zxid, scene: &mut StepContext<'_, S>) -> Step {
         if self.state.last < last {
             let evidence = format!("node {} has {}, not {last}", self.node.0, self.state.last);
-            return violated("a view begins behind all that it has delivered", evidence);
+            return violated("a view begins after its entries are delivered", evidence);
         }
         let is_view = |queued: &Queued| matches!(queued, Queued::Output(Output::View(_), _));
         let refused = self.service.queue.iter().any(is_view);

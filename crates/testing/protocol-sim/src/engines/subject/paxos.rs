@@ -82,7 +82,7 @@ impl Subject for PaxosSubject {
     ) -> Paxos {
         let mut config = Config::new(node, 1, self.initial.clone());
         if self.accept > 0 {
-            config = config.with_accept(self.accept).expect("a good size was drawn");
+            config = config.with_accept(self.accept).expect("the random size is valid");
         }
         config.initial = durable.listed.as_ref().map_or(config.initial, named);
         (config.limits, config.lease) = (self.limits, self.lease);

@@ -79,7 +79,7 @@ fn renamed_file_is_reopened_and_torn_line_is_terminated() {
 fn lines_go_to_stderr_while_the_file_cannot_be_written() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("blocked/a.log");
-    fs::write(dir.path().join("blocked"), "a file, where a folder must be").unwrap();
+    fs::write(dir.path().join("blocked"), "a file in place of a directory").unwrap();
     let (mut log, stderr, heard) = file(&path, 0, 2);
     log.write_all(b"one\n").unwrap();
     log.write_all(b"two\n").unwrap();
