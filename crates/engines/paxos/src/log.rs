@@ -72,14 +72,15 @@ pub(crate) struct Log {
     votes: Votes,
     /// The last slot that is known to be chosen, as are all before it.
     chosen: u64,
-    /// The position in the order at that slot.
+    /// The position in the delivery order at the slot `chosen`.
     place: Place,
-    /// A reconfiguration item. It is delivered when the next slot is chosen too, which takes a
-    /// quorum of the new members, so that the old ones are no longer needed.
+    /// A chosen reconfiguration item whose delivery waits until the next slot is chosen too.
+    /// Choosing that slot takes a quorum of the new members, which shows that the old members are
+    /// no longer needed.
     held: Option<Held>,
     /// Bytes of the chosen values that stay in memory for lagging members.
     chosen_bytes: usize,
-    /// Bytes of the open votes, which a leader bounds.
+    /// The total size of the open votes, in bytes. A leader limits this size.
     open_bytes: usize,
     /// Each configuration, by the slot that introduced it.
     members: VecDeque<(u64, Arc<Members>)>,
@@ -103,8 +104,8 @@ pub(crate) struct Parts {
 }
 
 impl Log {
-    /// Recovers the log from disk, and delivers the values after the service's state that the
-    /// previous run knew to be chosen.
+    /// Recovers the log from disk. Delivers the values that the previous run knew to be chosen and
+    /// that the service's state does not contain yet.
     pub(crate) fn recover(parts: Parts, out: &mut Vec<Output>) -> Result<Log, String> {
         let Parts { base, slots, applied, chosen, retention, names } = parts;
         let (mark, members) = Mark::decode(&base)?;
@@ -184,7 +185,7 @@ impl Log {
         self.base.slot
     }
 
-    /// The zxid that a slot names.
+    /// The zxid of the value in this slot; the base's zxid if the slot is not in memory.
     pub(crate) fn at(&self, slot: u64) -> Zxid {
         let vote = (slot > self.base.slot).then(|| self.votes.from(slot).next()).flatten();
         vote.map_or(self.base.place.at, |vote| vote.value.at)
@@ -308,8 +309,8 @@ impl Log {
         }
     }
 
-    /// Drops delivered values from memory while the remainder still reaches a limit of
-    /// [`replication::Limits`]. A run is dropped as a whole.
+    /// Drops the oldest delivered values from memory, as long as the remaining ones still reach a
+    /// retention limit of [`replication::Limits`]. A run is dropped as a whole.
     fn trim(&mut self, journal: &Persisted) {
         let delivered = self.delivered();
         loop {
@@ -349,8 +350,8 @@ impl Log {
         }
     }
 
-    /// The log base for a snapshot that is sent now: the last slot that is delivered and durable,
-    /// because the service may not have applied more.
+    /// The log base for a snapshot that is sent now. It is the last slot that is both delivered and
+    /// durable, because the service might not have applied later slots yet.
     pub(crate) fn sendable(&self, journal: &Persisted) -> (Mark, Arc<Members>) {
         let (mut mark, delivered) = (self.base, self.delivered());
         for Part { run, end, .. } in

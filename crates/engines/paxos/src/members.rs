@@ -26,7 +26,7 @@ pub struct Members {
     pub accept: u16,
 }
 
-/// Quorums of these sizes do not intersect.
+/// The error for an accept quorum size with which the quorums would not intersect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QuorumError {
     /// How many voters there are.
@@ -92,7 +92,8 @@ impl Members {
         self.can_promise(&is_in) && self.can_accept(&is_in)
     }
 
-    /// The largest value that an accept quorum has reached.
+    /// The largest number that all voters of some accept quorum have reached, given each voter's
+    /// number by `place`.
     pub(crate) fn accepted(&self, place: impl Fn(NodeId) -> u64) -> u64 {
         self.configuration.reached_by(self.accept_size(), place)
     }

@@ -1,4 +1,4 @@
-//! The messages between members: sender, moment and effect of each.
+//! The messages between members: which member sends each one, when, and with what effect.
 //!
 //! Every member dials every other one, so a pair has two connections. A member sends requests on
 //! the connection that it dialled, and the peer responds on the same one:
@@ -32,32 +32,34 @@ pub(crate) enum Message {
     /// The first message on a connection: `Hello` from the dialler, which names the member that it
     /// expects, then `Welcome` from that member. After that both sides may send other messages.
     Greeting(Greeting, Option<NodeId>),
-    /// From each voter to every other one, every [`replication::Limits::heartbeat`] and whenever it
-    /// finds or loses a leader: the voters that it receives from, and whether it would follow a new
-    /// leader.
+    /// A voter's connectivity report: the voters from which it receives messages, and whether it
+    /// would follow a new leader. The voter sends it to all other voters every
+    /// [`replication::Limits::heartbeat`], and whenever it finds or loses a leader.
     ///
     /// A voter starts a ballot only if these reports show that it reaches a quorum in both
     /// directions, so poorly connected members cause no disruption.
     Reach(Reach),
-    /// The response of a member that does not consider itself a voter. It may still be one, if only
-    /// the sender of `Reach` knows of the reconfiguration that promoted it.
+    /// The response to `Reach` from a member that does not consider itself a voter. The member may
+    /// in fact be a voter, if a reconfiguration has promoted it and only the sender of `Reach`
+    /// knows that.
     ReachBack(Reach),
     /// From a proposer to every voter: phase 1 of this ballot.
     ///
-    /// `founds` means that the proposer's log is empty. An acceptor that does not know it as a
-    /// voter then ignores it, or it could found an ensemble of its own. `wanted` means that the
-    /// leader requested the ballot, so voters take part although that leader is alive.
+    /// `founds` means that the proposer's log is empty. An acceptor ignores such a proposer unless
+    /// it knows the proposer as a voter; otherwise the proposer could found an ensemble of its own.
+    /// `wanted` means that the current leader requested the ballot, so voters take part although
+    /// that leader is alive.
     Prepare { ballot: Ballot, founds: bool, wanted: bool },
-    /// From a promising acceptor, before `Promise`: its open votes. There is one message per
-    /// ballot, split further if it is too large.
+    /// The acceptor's open votes, which it sends before its `Promise`. Votes that were cast in the
+    /// same ballot share one message, which is split if it is too large.
     Report { ballot: Ballot, run: Run },
     /// The acceptor will not vote in a lower ballot, and has reported all votes after `chosen`. It
     /// is sent once the promise is durable.
     Promise { ballot: Ballot, chosen: u64 },
     /// The acceptor refuses `ballot`: it has promised a higher one, or is in contact with a leader.
     Nack { ballot: Ballot, promised: Ballot },
-    /// From a proposer with a quorum of promises to an acceptor that knows more chosen slots:
-    /// requests the values after `chosen`.
+    /// Requests the chosen values after the slot `chosen`. A proposer that has a quorum of promises
+    /// sends it to an acceptor that knows more chosen slots.
     Learn { ballot: Ballot, chosen: u64 },
     /// The response to `Learn`: chosen values, as votes in the proposer's ballot. The proposer
     /// repeats the request until it has all of them.
@@ -65,8 +67,9 @@ pub(crate) enum Message {
     /// The response to `Learn` if the values are compacted away. After this message the connection
     /// carries a snapshot in the host's format, and then messages again.
     LearnedState(Box<Begin>),
-    /// The leader's heartbeat to all members: with `beat` every [`replication::Limits::heartbeat`],
-    /// and without it when a linearizable read needs the leadership confirmed.
+    /// The leader's heartbeat to all members. `beat` is true for the periodic heartbeat, sent every
+    /// [`replication::Limits::heartbeat`]. It is false for an extra heartbeat that confirms the
+    /// leadership for a linearizable read.
     Lead { ballot: Ballot, chosen: u64, round: u64, beat: bool },
     /// The response to `Lead`, which echoes `round`. A quorum of responses confirms reads, and
     /// renews the lease if there is one.
@@ -88,8 +91,8 @@ pub(crate) enum Message {
     Read(ReadIndex),
     /// From a replica's service to the primary's.
     Forward { ballot: Ballot, letter: Bytes },
-    /// From the primary's service to a replica's, which gets it after the slot `behind` is
-    /// delivered.
+    /// From the primary's service to a replica's service. The replica passes it to its service only
+    /// after it has delivered the slot `behind`.
     Answer { ballot: Ballot, behind: u64, letter: Bytes },
     /// The reply to a `Lead` message that has `beat` set. It carries the heartbeat of a follower's
     /// service to the leader's service.

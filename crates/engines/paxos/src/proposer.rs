@@ -24,7 +24,7 @@ pub(crate) struct Proposer {
     pub(crate) ballot: Ballot,
     /// When it began.
     pub(crate) since: Time,
-    /// Whether the leader has asked for it: see `Message::Prepare`.
+    /// Whether the current leader requested this ballot: see `Message::Prepare`.
     wanted: bool,
     /// The acceptors that have promised, each with its last chosen slot. This member is included
     /// once its own promise is durable.
@@ -109,8 +109,8 @@ impl Paxos {
     pub(crate) fn report_received(&mut self, from: NodeId, ballot: Ballot, run: Run) {
         match &mut self.role {
             Role::Preparing(proposer) if proposer.ballot == ballot => proposer.reports.add(&run),
-            // Once a quorum has promised, the slots belong to this leader and late reports are
-            // discarded. The leader asks again after a reconfiguration.
+            // Once a quorum has promised, the slots belong to this leader, and it discards late
+            // reports. After a reconfiguration it requests promises and reports again.
             Role::Leading(leader) if leader.ballot == ballot => {
                 if leader.has_promises(self.core.log.members().1) {
                     leader.unreported.insert(from);
@@ -134,8 +134,9 @@ impl Paxos {
                 proposer.promises.insert(from, chosen);
             }
             Role::Leading(leader) if leader.ballot == ballot => {
-                // An acceptor whose reports were discarded may have helped choose a value in a new
-                // configuration, which this leader would overwrite.
+                // Do not count the promise of an acceptor whose reports were discarded. That
+                // acceptor may have helped choose a value in a new configuration, and this leader
+                // would overwrite the value.
                 let is_complete = !leader.unreported.remove(&from);
                 if !is_complete || leader.has_promises(self.core.log.members().1) {
                     return;
@@ -191,7 +192,8 @@ impl Paxos {
         if !members.can_promise(|node| proposer.promises.contains_key(&node)) {
             return;
         }
-        // After a reconfiguration, other members may know more than those that have promised.
+        // After a reconfiguration, members that have not promised may know more chosen slots than
+        // the members that have.
         let promised = proposer.promises.iter().map(|(node, chosen)| (*chosen, *node));
         let furthest = promised.chain(core.connectivity.furthest(now, core)).max();
         let (chosen, source) = furthest.unwrap_or((0, me));
@@ -259,8 +261,8 @@ impl Paxos {
         }
     }
 
-    /// Discards a voter's promise when its connection is lost, because the voter may now lose its
-    /// disk.
+    /// Discards a voter's promise when the connection to that voter is lost, because the voter
+    /// could lose its disk, and with it the promise, before it reconnects.
     pub(crate) fn forget_promise(&mut self, node: NodeId) {
         match &mut self.role {
             Role::Preparing(proposer) => drop(proposer.promises.remove(&node)),

@@ -69,7 +69,7 @@ impl Run {
         self.first + self.spots.len() as u64 - 1
     }
 
-    /// The zxid that the last value names.
+    /// The zxid of the last value.
     pub(crate) fn last_at(&self) -> Zxid {
         self.spots.last().map_or(Zxid::ZERO, |spot| spot.at)
     }
@@ -170,7 +170,8 @@ impl Spot {
     }
 }
 
-/// Calls `take` with the zxid and the bytes of each item in a record of votes, void ones too.
+/// Calls `take` with the zxid and the bytes of each item in a record of votes, including void
+/// items.
 pub fn each_item(record: &Bytes, take: &mut dyn FnMut(Zxid, &[u8])) {
     // The engine has written the record itself.
     for (_, value) in Run::read(record).iter().flat_map(Run::values) {
@@ -234,7 +235,8 @@ impl<'b> Writer<'b> {
         self.written.spots.len()
     }
 
-    /// Whether the value fits within `max` bytes for the run. The first value always does.
+    /// Whether the run stays within `max` bytes if this value is added. The first value always
+    /// fits.
     pub(crate) fn has_room<I: AsRef<[u8]>>(&self, value: &Value<I>, max: usize) -> bool {
         let size = self.written.item_bytes + self.len() * VALUE_OVERHEAD;
         self.len() == 0 || size + value.size() <= max

@@ -15,8 +15,8 @@ impl Paxos {
     /// Starts to receive a snapshot.
     ///
     /// # Errors
-    /// If this member does not need it. The connection must then be closed, because only the host
-    /// can read a snapshot off it.
+    /// If this member does not need it. The connection must then be closed, because the snapshot's
+    /// bytes follow and only the host can consume them.
     pub(crate) fn fetch(
         &mut self,
         link: LinkId,
@@ -79,8 +79,8 @@ impl Paxos {
         self.received(link, rest, now, out);
     }
 
-    /// The host could not use the snapshot. That closes the connection, or is fatal if the snapshot
-    /// has already replaced the old state.
+    /// Handles a snapshot that the host could not use, by closing the connection. The failure is
+    /// fatal if the snapshot has already replaced the old state.
     pub(crate) fn snapshot_refused(
         &mut self,
         link: LinkId,
@@ -101,8 +101,9 @@ impl Paxos {
         }
     }
 
-    /// The transfer has finished or failed, so a proposer may repeat its request. A leader that
-    /// this member started to follow in the meantime still needs its position.
+    /// Handles the end of a transfer, successful or not. A proposer may now repeat its `Learn`
+    /// request. If this member started to follow a leader during the transfer, it sends that leader
+    /// its log position.
     fn fetch_ended(&mut self, link: LinkId, out: &mut Vec<Output>) {
         if let Some(node) = self.core.links.node(link) {
             self.retry_learning(node);

@@ -37,7 +37,7 @@ pub struct Status {
     pub last_slot: u64,
     /// The last slot up to which it knows all values to be chosen.
     pub chosen: u64,
-    /// The zxid of the last item up to there.
+    /// The zxid of the last item up to the slot `chosen`.
     pub chosen_at: Zxid,
     /// The members as of the last chosen slot.
     pub configuration: Configuration,
@@ -97,7 +97,7 @@ impl Paxos {
     }
 
     /// The member at the other end of a connection, and the zxid up to which it has accepted this
-    /// leader's values; `None` unless this member leads it.
+    /// leader's values; `None` unless this member is that member's leader.
     #[must_use]
     pub fn learner(&self, link: LinkId) -> Option<(NodeId, Zxid)> {
         let Activity::Leading(leader) = &self.role else { return None };

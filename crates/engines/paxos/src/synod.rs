@@ -4,10 +4,10 @@
 //! votes. As a *proposer* it leads a ballot, a numbered attempt to win votes for one value. A value
 //! is *chosen* when a quorum, normally a majority, has voted for it in the same ballot.
 //!
-//! Votes alone are not enough. If a proposer fails halfway, its votes must not block other
-//! proposers, and must not be overruled if they were a quorum. Each ballot therefore starts by
-//! querying the acceptors. In this run member 1 fails when "a" is chosen, by its own vote and that
-//! of member 2, but before any member knows it. Then member 3 proposes "b":
+//! Votes alone are not enough. If a proposer fails halfway, the votes that it has won must not
+//! block other proposers. But if those votes were a quorum, they must not be overruled. Each ballot
+//! therefore starts by querying the acceptors. In this example, the votes of members 1 and 2 choose
+//! "a", but member 1 fails before any member knows that. Then member 3 proposes "b":
 //!
 //! ```text
 //!  member 1                        member 2                         member 3
@@ -47,7 +47,7 @@
 //! - **Messages.** Hold each message until the record that it names in `after` is durable. Messages
 //!   may be lost, duplicated and reordered. [`Message::encode`] serializes them. A host with
 //!   several decisions has one `Synod` for each, and tags each message with its decision.
-//! - **Time.** Send [`Input::TimerExpired`] at the deadline.
+//! - **Time.** Pass [`Input::TimerExpired`] to the member when its deadline is reached.
 //!
 //! Source: Lamport, "Paxos Made Simple", 2001; for the quorum sizes Howard, Malkhi, Spiegelman,
 //! "Flexible Paxos", 2016.
@@ -105,13 +105,14 @@ pub enum Output {
         /// The member's complete durable state.
         record: Record,
     },
-    /// Send this message as soon as a record is durable.
+    /// Send this message as soon as the record `after` is durable.
     Send {
         /// The receiver, which is never this member.
         to: NodeId,
         /// The message.
         message: Message,
-        /// The record that must be durable before; [`Lsn::ZERO`] if none.
+        /// The record that must be durable before the message is sent; [`Lsn::ZERO`] if there is
+        /// none.
         after: Lsn,
     },
     /// This value is chosen, permanently. It is output when the member learns it, and again for

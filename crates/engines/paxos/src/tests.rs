@@ -49,14 +49,15 @@ fn alone() -> Cluster {
     sim_kit::cluster::scenarios::alone()
 }
 
-/// Member 2, which the test plays, leads in this ballot and has member 1 take over.
+/// Makes member 2, which the test plays, lead in this ballot and then hand the leadership over to
+/// member 1.
 fn hand_over(cluster: &mut Cluster, ballot: Ballot) -> LinkId {
     let link = cluster.dial_as(2, 1);
     cluster.send(2, link, &Message::HandOver { ballot });
     link
 }
 
-/// The values that member 1 sends to one that the test plays, each with its slot.
+/// The values, each with its slot, that member 1 sends to the member `id`, which the test plays.
 fn proposed(cluster: &mut Cluster, id: u64) -> Vec<(u64, Value)> {
     let runs = cluster.requests_from(id, 1).into_iter().filter_map(|message| {
         let Message::Accept { run, .. } = message else { return None };

@@ -10,8 +10,8 @@ use replication::frames::words;
 pub enum Payload<I = Item> {
     /// Fills a gap or starts a leadership.
     NoOp,
-    /// An item that the service proposed, the only kind that is delivered. With zxid 0, which no
-    /// proposal has, it is the engine's own item: a new
+    /// An item that the service proposed; no other payload is delivered. An item with zxid 0, which
+    /// no proposal has, is the engine's own and holds a new
     /// [`Configuration`](replication::Configuration).
     Item(I),
     /// How many voters must accept a value from now on.
@@ -24,7 +24,8 @@ pub enum Payload<I = Item> {
 pub struct Value<I = Item> {
     /// The ballot in which it was proposed first.
     pub origin: Ballot,
-    /// The zxid of an item; else that of the last item before it, as far as its proposer knew.
+    /// For an item, its zxid. For other payloads, the zxid of the last preceding item that the
+    /// proposer knew of.
     pub at: Zxid,
     /// The content.
     pub payload: Payload<I>,
@@ -62,7 +63,7 @@ impl<I: AsRef<[u8]>> Value<I> {
         self.len() + crate::run::VALUE_OVERHEAD
     }
 
-    /// This value, with its item in another form.
+    /// This value, with its item converted by the function `item`.
     pub(crate) fn map<J>(self, item: impl FnOnce(I) -> J) -> Value<J> {
         let payload = match self.payload {
             Payload::NoOp => Payload::NoOp,

@@ -1,4 +1,5 @@
-//! The former name of the package `replication`. Programs that use `totem::Replica` from an earlier
-//! release name it for its limits and configurations. New code should use `replication`.
+//! The former name of the package `replication`. Programs written for an earlier release of
+//! `totem::Replica` import their limits and configurations under this name. New code should use
+//! `replication`.
 
 pub use replication::*;

@@ -1,7 +1,7 @@
 //! A replicated counter: three members in one process, hosted in a hundred lines.
 //!
 //! Run it with `cargo run -p raft --example replicated_counter`. Links are queues and time is a
-//! number, but the host performs its steps in the order that a real host must keep.
+//! number, but this host performs its steps in the same order as a real host must.
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "nothing fails in this example")]
 

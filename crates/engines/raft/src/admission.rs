@@ -1,4 +1,5 @@
-//! Reacts to changes of admission ([`replication::Admission`]) and handles the notes of peers.
+//! Reacts to changes of admission ([`replication::Admission`]) and handles the admission messages
+//! (`Note`) of peers.
 
 use crate::engine::{Raft, Role};
 use crate::follower::{Bad, diverged};
@@ -25,7 +26,8 @@ impl Raft {
         }
     }
 
-    /// Sends a new leader the last committed item, so that it can detect divergence.
+    /// Reports this member's last committed item to a new leader, so that the leader can detect
+    /// whether their logs have diverged.
     pub(crate) fn send_last_committed(&mut self, link: LinkId, out: &mut Vec<Output>) {
         if let Some((index, name)) = self.core.log.last_committed_item() {
             self.core.links.send_note(
@@ -48,7 +50,8 @@ impl Raft {
         let leader = core.service.leader().filter(|(_, on)| *on == link);
         match (note, leader) {
             (Note::Readmission { period }, Some((leader, _))) if period == core.term => {
-                // It may have voted in this term before it lost its disk.
+                // This member may have voted in this term before it lost its disk, so record a vote
+                // now to rule out a second one.
                 core.vote_for(core.vote.unwrap_or(leader), out);
                 core.links.readmit(&mut core.journal, out);
                 core.votes = core.links.admission.votes();

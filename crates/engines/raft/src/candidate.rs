@@ -2,7 +2,7 @@
 //!
 //! Invariants: no member votes twice in a term, even across crashes. A vote for another member is
 //! therefore sent only when term and vote are durable, and a candidate counts its own vote only
-//! then. A PreVote changes no term and no vote on either side.
+//! once that vote is durable. A PreVote changes no term and no vote on either side.
 //! Source: dissertation, sections 3.4, 3.6 and 9.6.
 
 use crate::core::Core;
@@ -149,15 +149,18 @@ impl Raft {
     /// Whether this member could vote for a candidate with this log.
     fn would_vote(&self, from: NodeId, link: LinkId, claim: &Claim) -> bool {
         let (core, log) = (&self.core, &self.core.log);
-        // A candidate with an empty log has its configuration from its host. If it has not been
-        // added here yet, it must not be elected, or it would found a separate ensemble.
+        // A candidate with an empty log has only the configuration that its host gave it. Unless it
+        // is a voter in this member's configuration, it must not be elected, because it would found
+        // a separate ensemble.
         let founds = claim.last_index == 0 && !log.configuration().1.is_voter(from);
-        // A candidate that knows that this member is lost counts the vote only where that is safe.
+        // A lost member may vote for a candidate that knows that the member is lost. Such a
+        // candidate counts the vote only where that is safe.
         let is_known = !core.links.admission.is_empty() && core.links.peer_votes(link).is_some();
         (core.votes || is_known) && !founds && log.is_up_to_date(claim.last_term, claim.last_index)
     }
 
-    /// Whether this member leads or has recent contact with its leader, and so elects no other.
+    /// Whether this member refuses to elect another leader, because it leads or has had recent
+    /// contact with its leader.
     fn is_bound_to_leader(&self, now: Time) -> bool {
         let knows = match &self.role {
             Role::Leader(_) => true,
@@ -206,7 +209,7 @@ impl Raft {
         }
         let voted = |node: &NodeId, how: bool| candidate.votes.get(node) == Some(&how);
         let is_won = configuration.is_quorum(|node| voted(&node, true));
-        // Lost if the voters that have not refused are too few for a quorum.
+        // The campaign is lost if the voters that have not refused are too few for a quorum.
         let is_lost = !configuration.is_quorum(|node| !voted(&node, false));
         match candidate.kind {
             Campaign::Pre if is_won => {

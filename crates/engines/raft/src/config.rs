@@ -20,8 +20,8 @@ pub struct Config {
     /// The members until a log entry replaces them; after that this field is ignored.
     ///
     /// All founding members must get the same value, or two majorities could elect two leaders. A
-    /// member that is added later gets the existing members without itself, so that it cannot found
-    /// an ensemble of its own.
+    /// member that is added later must be given the list of existing members, excluding itself, so
+    /// that it cannot found an ensemble of its own.
     pub initial: Configuration,
     /// Extracts the new members from a reconfiguration item; `None` for all other items. It is
     /// called for every item, so it must be fast, and must return the same result on every member.
@@ -42,8 +42,8 @@ pub struct Config {
 }
 
 impl Config {
-    /// The defaults for the member `me` of the founding members `initial`: no entry changes the
-    /// members, and there are no leases.
+    /// The default settings for the member `me`, with `initial` as the founding members. By default
+    /// no entry changes the members, and leases are off.
     #[must_use]
     pub fn new(me: NodeId, cluster: u64, initial: Configuration) -> Config {
         let listen = initial.addresses(me).cloned().unwrap_or_else(|| [].into());
@@ -103,8 +103,8 @@ impl From<Log> for Durable {
 
 /// The register that holds the current term.
 pub const TERM: &str = "term";
-/// The register that holds the id of the member this one voted for, in the term that [`VOTE_TERM`]
-/// names.
+/// The register that holds the id of the candidate for which this member voted. The term of that
+/// vote is in [`VOTE_TERM`].
 pub const VOTE: &str = "vote";
 /// The register that holds the term of the vote.
 ///

@@ -28,7 +28,7 @@ pub(crate) enum Timer {
     Listen,
 }
 
-/// The part of a member that outlives its roles.
+/// The state of a member that survives role changes.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Core {
     pub(crate) config: Config,
@@ -43,14 +43,15 @@ pub(crate) struct Core {
     pub(crate) links: Links,
     pub(crate) rng: Rng,
     pub(crate) timers: Timers<Timer>,
-    /// The last index up to which the log is known to match that of the term's leader; later
-    /// entries may still be replaced. It belongs to the term, not the role, so it survives a failed
-    /// PreVote.
+    /// The last index up to which the log is known to match the log of this term's leader; later
+    /// entries may still be replaced. The value is kept for the whole term, whatever the role, so
+    /// it survives a failed PreVote.
     pub(crate) matched: u64,
     pub(crate) service: Service,
     /// When the leader last sent a message; `None` if this member is free to elect another.
     pub(crate) last_contact: Option<Time>,
-    /// The search for a leader, for the trace. It starts at the first election timeout without one.
+    /// The current search for a leader, for the trace. It starts at the first election timeout that
+    /// expires without a leader.
     pub(crate) search: Option<Search>,
     /// The snapshot that is being received from a leader.
     pub(crate) fetching: Fetching<Snapshot>,
@@ -81,8 +82,8 @@ impl Core {
         admission.set_origin(log.origin().unwrap_or_default(), log.last_index() > 0);
         let votes = admission.votes();
         let links = Links::new(config.me, config.cluster, config.limits.patience(), admission);
-        // A lease outlives a voter's restart: this member may have just acknowledged a heartbeat,
-        // so it elects no other leader for an election timeout.
+        // A leader's lease can outlast a voter's restart. This member may have acknowledged a
+        // heartbeat just before it restarted, so it elects no other leader for an election timeout.
         let last_contact = (config.lease.is_some() && term > 0).then_some(now);
         let core = Core {
             config,
@@ -155,8 +156,9 @@ impl Core {
         self.timers.set(Timer::Election, now + wait);
     }
 
-    /// Starts the first election timer, with at most two and a half heartbeats where that is safe.
-    /// A PreVote is not disruptive, and an existing leader will have made contact by then.
+    /// Starts the first election timer after startup. With PreVote and without leases, the wait is
+    /// at most two and a half heartbeats. That is safe because a PreVote is not disruptive, and an
+    /// existing leader will have made contact by then.
     pub(crate) fn begin_election(&mut self, now: Time) {
         if !self.config.pre_vote || self.config.lease.is_some() {
             return self.reset_election(now);
@@ -169,8 +171,9 @@ impl Core {
     /// Schedules an early election, because a broken connection to the leader is stronger evidence
     /// of failure than silence.
     ///
-    /// The voters stand in descending order of id, half a heartbeat apart. This avoids split votes,
-    /// and a voter that lags or has also failed delays the others by at most half a heartbeat.
+    /// The voters start their campaigns in descending order of id, half a heartbeat apart. This
+    /// avoids split votes, and a voter that lags or has also failed delays the others by at most
+    /// half a heartbeat.
     pub(crate) fn hasten_election(&mut self, lost: NodeId, now: Time) {
         let (_, members) = self.log.configuration();
         let me = self.me();

@@ -75,8 +75,9 @@ impl Raft {
         Ok(Raft::begin(core.map_err(Corrupt)?, addresses, now, out))
     }
 
-    /// Like [`Raft::recover_at`], for a host that passes back every journal register. The ensemble
-    /// then has an identity, and a member with an empty disk votes only if that is safe.
+    /// Like [`Raft::recover_at`], for a host that passes back every journal register. With these
+    /// registers the ensemble has an identity, and a member with an empty disk votes only if that
+    /// is safe.
     ///
     /// # Errors
     /// As for [`Raft::recover`].
@@ -117,8 +118,8 @@ impl Raft {
         self.core.links.addresses.clear();
     }
 
-    /// Replaces the source of randomness, for hosts that explore every schedule and must control
-    /// each draw.
+    /// Replaces the source of randomness, for test hosts that explore every schedule and must
+    /// control each random number.
     pub fn reseed(&mut self, rng: Rng) {
         self.core.rng = rng;
     }
@@ -222,8 +223,8 @@ impl Raft {
         self.check_leader_link(reason, now, out);
     }
 
-    /// A peer has reconnected, which closed its earlier connections. These may include the leader's
-    /// connection or that of an incoming snapshot.
+    /// Checks for connections that were closed because their peer has reconnected. These may
+    /// include the leader's connection or that of an incoming snapshot.
     fn check_links(&mut self, now: Time, out: &mut Vec<Output>) {
         if let Some(link) = self.core.fetching.link()
             && !self.core.links.is_ready(link)
@@ -400,8 +401,9 @@ impl Raft {
             Input::SnapshotRefused { link, reason } => {
                 self.snapshot_refused(link, reason, now, out);
             }
-            // Raft never requests these. The state holds only committed entries and is never rolled
-            // back, and followers are served from memory or by snapshot.
+            // Raft never emits the outputs that these inputs respond to. The service's state holds
+            // only committed entries and is never rolled back, and followers catch up from memory
+            // or from a snapshot.
             Input::ResetDone { .. } | Input::ResetFailed { .. } | Input::LogRead { .. } => {}
         }
     }

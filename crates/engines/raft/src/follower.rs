@@ -19,8 +19,9 @@ use trace::Ensemble as Event;
 pub(crate) struct Follower {
     /// The last index acknowledged on the leader's connection.
     acknowledged: u64,
-    /// Whether an `Append` is not fully acknowledged yet. Even one without new entries gets a
-    /// response, because the leader may be waiting on a probe.
+    /// Whether the leader is still owed an acknowledgement for an `Append`. Even an `Append`
+    /// without new entries gets a response, because it may be a probe that the leader is waiting
+    /// on.
     owes: bool,
     /// Whether entries of this leader were ignored while an earlier leader's snapshot was
     /// installed.
@@ -92,7 +93,8 @@ impl Raft {
         emit(Event::EpochPromised { leader, epoch: self.core.term.cast_signed() }, out);
     }
 
-    /// Appends the leader's entries, or rejects them with a hint where the logs may match.
+    /// Appends the leader's entries, or rejects them with a hint at the index where the logs may
+    /// match.
     ///
     /// # Errors
     /// If no correct leader could have sent them.
@@ -108,7 +110,8 @@ impl Raft {
             follower.has_ignored_entries |= !append.entries.is_empty();
             return Ok(()); // nothing is appended while a snapshot is incoming
         }
-        // The leader assumes a lossless connection and would not retransmit them.
+        // The leader assumes a lossless connection and would not retransmit the ignored entries, so
+        // close the connection.
         if follower.has_ignored_entries {
             return Err("entries were ignored during an earlier leader's snapshot".to_owned());
         }
@@ -166,8 +169,8 @@ impl Raft {
         core.service.heartbeat(beat, out);
     }
 
-    /// Acknowledges newly durable entries. Lets the service serve once it has applied everything
-    /// that was committed when this member joined, including an entry of the leader's term.
+    /// Acknowledges newly durable entries. Also lets the service start serving once it has applied
+    /// an entry of the leader's term and everything that was committed when this member joined.
     pub(crate) fn settle_follower(&mut self, out: &mut Vec<Output>) {
         let Role::Follower(follower) = &mut self.role else { return };
         let core = &mut self.core;
@@ -189,7 +192,8 @@ impl Raft {
         let position = (core.log.committed(), core.log.committed_at());
         let is_caught_up =
             core.service.catch_up::<Message>(position, &mut core.links, core.hard, out);
-        // Operators assume that a serving member votes. Leaders of older releases never readmit.
+        // Operators assume that a serving member votes, so a lost member waits for its readmission.
+        // The exception is a leader of an older release, which never readmits members.
         let is_admitted = core.votes || core.links.peer_votes(link).is_none();
         if is_caught_up && is_admitted && core.log.term(position.0) == Some(core.term) {
             core.service.become_replica(core.term, out);

@@ -132,7 +132,8 @@ pub fn show(bytes: &Bytes) -> String {
     Message::decode_all(bytes).into_iter().map(show).collect()
 }
 
-/// A claim about the sender's disk, which must be true when the frame is sent.
+/// A frame's claim that some data is durable on the sender's disk. The claim must be true when the
+/// frame is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Promise {
     /// A vote in this term is durable.

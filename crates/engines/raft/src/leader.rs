@@ -1,10 +1,10 @@
 //! A leader: appends, replicates and commits its service's proposals, and steps down when it loses
 //! contact with a quorum.
 //!
-//! Invariants: an entry is committed when it is durable on a quorum and it, or a later such entry,
-//! is of the leader's term. The leader counts towards that quorum only with what is durable on its
-//! own disk. Its service becomes primary once the whole log, including an entry of the term, is
-//! committed and delivered.
+//! Invariants: an entry of the leader's term is committed when it is durable on a quorum, and all
+//! earlier entries are committed with it. The leader counts towards that quorum only with what is
+//! durable on its own disk. Its service becomes primary once the whole log, including an entry of
+//! the term, is committed and delivered.
 //! Sources: dissertation, sections 3.6, 6.4, 3.10, chapter 4.
 
 mod membership;
@@ -39,7 +39,8 @@ pub(crate) struct Leader {
     supporters: Vec<NodeId>,
     /// Whether a leadership transfer has failed: see [`Raft::disconnect_after_failed_transfer`].
     must_disconnect: bool,
-    /// The entry whose configuration `peers` follows, and whether that entry was committed by then.
+    /// The index of the configuration entry from which `peers` was built, and whether that entry
+    /// was committed at the time.
     members: (u64, bool),
     /// Whether some member's admission may have changed, or a readmission is in progress.
     pub(crate) reviews_votes: bool,
@@ -234,8 +235,8 @@ impl Raft {
                 replication::report_sync(from, progress, before, log, out);
             }
             Some((hint, term)) => {
-                // If the logs diverge before the entries in memory, probing continues there, finds
-                // the entries compacted away, and sends a snapshot.
+                // If the logs diverge before the first entry in memory, the leader moves its probe
+                // there. It then finds that the entries are compacted away, and sends a snapshot.
                 let agreed = log.find_conflict(hint, term).map(|(index, _)| index);
                 let compacted = || hint.min(log.base().0.saturating_sub(1));
                 progress.rejected(index, agreed.unwrap_or_else(compacted));
@@ -254,7 +255,7 @@ impl Raft {
     }
 
     /// Handles a request from a replica's service. During a leadership transfer the request is
-    /// dropped, and the sender detects that by the new term or the loss of its connection.
+    /// dropped; the sender detects the loss when the term changes or its connection closes.
     pub(crate) fn forwarded(
         &mut self,
         node: NodeId,

@@ -24,13 +24,15 @@
 //! - **Connections.** Listen and dial as requested, on the channel [`PEERS`]. A connection must be
 //!   ordered and lossless until it breaks. The engine closes connections from other clusters and
 //!   connections with malformed data.
-//! - **Time.** Send `TimerExpired` at the engine's deadline. Give each member an [`Rng`](base::Rng)
-//!   with its own seed.
-//! - **Service.** Apply delivered items in order. Propose only while the last view is `Primary`,
-//!   and give each item the next zxid. With Raft these are 1, 2, 3 and so on; the engine's own
-//!   entries use none. Checkpoint the state at any time and send `Checkpointed`, so that the log on
-//!   disk can be compacted. A member that lags too far receives a snapshot.
-//! - **Members** change by an item that [`Config::names`] recognises; see [`Configuration`].
+//! - **Time.** Pass `TimerExpired` to the engine when its deadline is reached. Give each member an
+//!   [`Rng`](base::Rng) with its own seed.
+//! - **Service.** Apply delivered items in order. Propose only while the last `View` that the
+//!   engine reported is `Primary`, and give each item the next zxid. With Raft these are 1, 2, 3
+//!   and so on; the engine's own entries use none. Checkpoint the state at any time and send
+//!   `Checkpointed`, so that the log on disk can be compacted. A member that lags too far receives
+//!   a snapshot.
+//! - **Members.** To change the members, propose an item that [`Config::names`] recognises as a
+//!   reconfiguration; see [`Configuration`].
 //!
 //! # Guarantees
 //! - There is at most one leader per term.

@@ -12,12 +12,12 @@ use base::Time;
 use broadcast::Output;
 
 impl Raft {
-    /// Whether this member may stand for election: it is a voter, has not lost its disk, and is
-    /// not receiving a state.
+    /// Whether this member may stand for election: it is a voter, has not lost its disk, and is not
+    /// receiving a snapshot.
     ///
     /// A voter that is removed by an entry may still stand until that entry is committed. It may be
-    /// the only reachable member that has the entry, and without it there might be no leader
-    /// (dissertation, section 4.2.2).
+    /// the only reachable member that has the entry, so no leader might be elected if it did not
+    /// stand (dissertation, section 4.2.2).
     pub(crate) fn may_campaign(&self) -> bool {
         let (log, me) = (&self.core.log, self.core.me());
         let (index, now) = log.configuration();

@@ -47,14 +47,14 @@ pub(crate) struct Progress {
     pub(crate) state: Replication,
     /// The unacknowledged `Append`s.
     window: Window,
-    /// The number of `Append`s sent since the probe began. Only the first carries entries, which
-    /// may still be in flight when the probe is repeated.
+    /// The number of `Append`s sent since the probe began. Only the first one carries entries,
+    /// because those may still be in flight when the probe is repeated.
     probes: u32,
-    /// The last index and the size of the entries in the first probe, so that they are not
-    /// retransmitted if it matched.
+    /// The last index and the size of the entries in the first probe. If that probe matches, these
+    /// entries are not retransmitted.
     probed: Option<(u64, usize)>,
-    /// The end of the leader's log when replication began: the trace reports that the follower has
-    /// joined when `matched` gets there.
+    /// The end of the leader's log when replication began. When `matched` reaches this index, the
+    /// trace reports that the follower has joined.
     joins_at: Option<u64>,
     /// Whether the follower was sent a snapshot and has not caught up since.
     pub(crate) is_restoring: bool,
@@ -77,10 +77,10 @@ pub(crate) struct Progress {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Readmission {
     NotBegun,
-    /// This entry must be committed, and durable at the member.
+    /// The leader waits until the entry at this index is committed, and is durable on the member.
     Awaits(u64),
-    /// The note was sent. A member without a current leader ignores it, so each heartbeat repeats
-    /// it.
+    /// The leader has sent the `Readmission` note. A member without a current leader ignores the
+    /// note, so the leader repeats it with each heartbeat.
     Sent(u64),
 }
 
@@ -132,7 +132,8 @@ impl Progress {
         self.joins_at = Some(last_index);
     }
 
-    /// Whether the follower has caught up since [`Progress::joins`]; true only the first time.
+    /// Returns true once: at the first call after the follower has caught up to the index given to
+    /// [`Progress::joins`].
     pub(crate) fn has_joined(&mut self) -> bool {
         let matched = self.matched;
         let has_joined = self.joins_at.take_if(|index| *index <= matched).is_some();
@@ -199,8 +200,8 @@ impl Progress {
         self.window.answered(index);
         match self.state {
             Replication::Probe { .. } => {
-                // The entries of the first probe matched too, if the follower has the entry before
-                // them.
+                // If the follower has the entry that precedes the first probe's entries, it has
+                // accepted those entries too.
                 let taken = self.probed.filter(|_| index + 1 >= self.next);
                 self.replicate();
                 if let Some((last, bytes)) = taken.filter(|(last, _)| *last > self.matched) {

@@ -28,8 +28,8 @@ impl Raft {
     /// Starts to receive the leader's snapshot.
     ///
     /// # Errors
-    /// If this member does not need it. The connection must then be closed, because only the host
-    /// can read a snapshot off it.
+    /// If this member does not need it. The connection must then be closed, because the snapshot's
+    /// bytes follow and only the host can consume them.
     pub(crate) fn fetch(
         &mut self,
         link: LinkId,
@@ -101,8 +101,8 @@ impl Raft {
         self.received(link, rest, now, out);
     }
 
-    /// The host could not use the snapshot. That closes the connection, or is fatal if the snapshot
-    /// has already replaced the old state.
+    /// Handles a snapshot that the host could not use, by closing the connection. The failure is
+    /// fatal if the snapshot has already replaced the old state.
     pub(crate) fn snapshot_refused(
         &mut self,
         link: LinkId,

@@ -30,8 +30,9 @@ pub struct Status {
     pub role: Role,
     /// The leader of its term: this member itself if it leads.
     pub leader: Option<NodeId>,
-    /// Whether its service may serve clients, as primary or replica. A leader does so once all of
-    /// its log is committed, a follower once it has all that was committed when it joined.
+    /// Whether its service may serve clients, as primary or replica. A leader serves once its whole
+    /// log is committed. A follower serves once it has all entries that were committed when it
+    /// joined.
     pub serving: bool,
     /// The current term.
     pub term: u64,

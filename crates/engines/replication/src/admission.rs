@@ -12,9 +12,9 @@
 //! lost: follows, and counts for no quorum --------------------------------------+   lost  start
 //! ```
 //!
-//! Each engine readmits a lost member once a quorum *without* that member has shown that it holds
-//! everything it may have acknowledged. Source: Michael et al., "Recovering Shared Objects Without
-//! Stable Storage", 2017.
+//! Each engine readmits a lost member once the member again holds everything that it may have
+//! acknowledged. A quorum *without* that member must establish this. Source: Michael et al.,
+//! "Recovering Shared Objects Without Stable Storage", 2017.
 
 mod files;
 mod registers;
@@ -63,13 +63,14 @@ pub struct Admission {
     write_quorum: u16,
     /// See [`Introduction::origin`].
     origin: Bytes,
-    /// Whether `origin` came from another member, and the engine has not taken it yet.
+    /// Whether `origin` came from another member and the engine has not fetched it yet with
+    /// `take_origin`.
     is_origin_new: bool,
     /// How long a quorum of empty members waits for the other voters, which may have data.
     grace: Duration,
     founds_at: Option<Time>,
     trusts_callers_at: Option<Time>,
-    /// The last record that an introduction depends on.
+    /// The journal record that must be durable before an introduction is sent.
     gate: Lsn,
     /// Whether the other members must be sent a new introduction.
     is_changed: bool,
@@ -148,9 +149,9 @@ impl Admission {
         (self.identity.stage == Stage::Final).then(|| self.identity.number())
     }
 
-    /// Sets the configuration at the start of this member's log, in the engine's format. Until the
-    /// log has entries it is taken from the configuration file, which on a lost member may be
-    /// newer.
+    /// Sets the configuration at the start of this member's log, in the engine's format. The call
+    /// is ignored on a lost member with an empty log: that log's configuration is taken from the
+    /// configuration file, which may be newer than the ensemble's original one.
     pub fn set_origin(&mut self, origin: Bytes, has_entries: bool) {
         if has_entries || !self.is_lost {
             self.origin = origin;
@@ -172,13 +173,14 @@ impl Admission {
         self.identity.stage != Stage::Final
     }
 
-    /// Whether this member's data is from a release without introductions, which others may still
-    /// run.
+    /// Whether this member's data was written by a release without introductions. Other members may
+    /// still run that release.
     pub(crate) fn is_upgrading(&self) -> bool {
         self.identity.stage == Stage::Upgrading && self.disk.is_some()
     }
 
-    /// The introduction for this member, and the record that must be durable before it is sent.
+    /// This member's introduction for the peer `to`, and the record that must be durable before it
+    /// is sent.
     pub(crate) fn introduction(&self, to: NodeId) -> (Introduction, Lsn) {
         let introduction = Introduction {
             identity: self.identity.clone(),
@@ -242,9 +244,10 @@ impl Admission {
             (Stage::Final, Stage::Final) => self.merge(theirs, effects),
         }
         self.compare_starts(from, peer, effects);
-        // Founders may have seen different quorums. One that counted on this member may need its
-        // vote for the first election, although the member met another founder first. A single
-        // token may come from an upgrade, and says nothing about founders.
+        // Founders may have seen different quorums. A founder that counted this member in its
+        // quorum may need the member's vote for the first election, even if the member joined
+        // through another founder first. An identity with a single token may result from an
+        // upgrade, so it does not show which members are founders.
         let is_founder = self.identity.stage == Stage::Final
             && self.identity.tokens.len() > 1
             && self.disk.is_some_and(|disk| self.identity.tokens.contains(&disk));
@@ -289,18 +292,18 @@ impl Admission {
         }
     }
 
-    /// Whether this empty member accepts that an inbound connection is from the server in its
-    /// configuration file, although it has not dialled that server (a firewall may prevent it).
-    /// Another ensemble can have the same server lines, so the member first waits for its own
-    /// connections.
+    /// Whether this empty member trusts that an inbound connection is from the server listed in its
+    /// configuration file. The member has not reached that server by dialling, which a firewall may
+    /// prevent. Another ensemble can have the same server lines, so the member first waits a while
+    /// for its own connection attempts to succeed.
     fn trusts_caller(&mut self, from: NodeId, peer: &Introduction, now: Time) -> bool {
         let is_same = !peer.addresses.is_empty() && peer.addresses == self.addresses_of(from);
         is_same && now >= *self.trusts_callers_at.get_or_insert(now + self.grace * 2)
     }
 
     /// Joins an ensemble that was founded without this empty member. The member joins only an
-    /// ensemble that its own configuration file points to, because another one may still dial a
-    /// reused address.
+    /// ensemble that its own configuration file points to, because members of another ensemble may
+    /// still dial this address if it was reused.
     fn join(
         &mut self,
         from: NodeId,

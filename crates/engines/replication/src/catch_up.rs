@@ -1,7 +1,7 @@
 //! How far a follower's service must have applied the log before it may serve.
 //!
 //! Snapshots are fuzzy: they are written while further entries are applied, and may contain only
-//! some of those. The state is consistent only once all of them are applied.
+//! some of those entries. The service's state is consistent only once it has applied all of them.
 
 use base::Zxid;
 
@@ -9,20 +9,21 @@ use base::Zxid;
 /// `Refused` the next heartbeat returns it to `Fetched`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) enum CatchUp {
-    /// The state is this member's own, and the leader has not sent a commit index yet. The first
-    /// one is sufficient, because the state contains only committed entries.
+    /// The service's state did not come from a leader's snapshot, and the leader has not sent a
+    /// commit index yet. The first commit index will be a sufficient target, because the state
+    /// contains only committed entries.
     #[default]
     Unknown,
-    /// Up to this index.
+    /// The service must apply the log up to this index.
     From(u64),
     /// The leader's snapshot is installed. The follower must request the current commit position,
-    /// because earlier ones may precede the end of the snapshot.
+    /// because positions that it received earlier may precede the end of the snapshot.
     Fetched,
     /// The request with this number is in flight.
     Asked(u64),
     /// The leader refused the request. It is retried after the next heartbeat.
     Refused,
-    /// Up to this zxid.
+    /// The service must apply the log up to this zxid.
     At(Zxid),
 }
 
@@ -51,7 +52,7 @@ impl CatchUp {
         is_it
     }
 
-    /// Whether a member that has delivered everything up to here may serve.
+    /// Whether a member may serve once it has delivered everything up to this index and zxid.
     pub(crate) fn is_reached(&self, committed: u64, committed_at: Zxid) -> bool {
         match self {
             CatchUp::From(from) => *from <= committed,

@@ -140,7 +140,8 @@ impl Configuration {
     }
 
     /// Whether there are exactly two voters. Both are then in every quorum, so each holds every
-    /// decided entry, and the other one may count even after losing its disk.
+    /// decided entry. If one voter loses its disk, the other still has all decided entries, so the
+    /// lost voter's vote may still count.
     #[must_use]
     #[inline]
     pub fn is_pair(&self) -> bool {
@@ -210,7 +211,7 @@ impl Configuration {
         self.reached(|node| u64::from(is_in(node))) == 1
     }
 
-    /// The largest value that a quorum has reached, given each voter's value by `place`.
+    /// The largest value that a quorum has reached, where `place` returns each voter's value.
     ///
     /// For three voters whose logs end at 7, 5 and 3 the result is 5, because two of them have
     /// entry 5. Commit indexes, heartbeat rounds and last-contact times are all computed this way.

@@ -17,8 +17,8 @@ impl fmt::Display for Corrupt {
 
 impl std::error::Error for Corrupt {}
 
-/// Stops a member that has committed up to `zxid` and whose entry at `index` differs from the
-/// ensemble's. Returns the reason.
+/// Stops a member whose log has diverged: it has committed up to `zxid`, but its entry at `index`
+/// differs from the ensemble's. Returns the reason.
 pub fn diverged(index: u64, zxid: Zxid, out: &mut Vec<Output>) -> String {
     let reason = format!(
         "this member has diverged: it has committed up to zxid {zxid}, and the ensemble has another \

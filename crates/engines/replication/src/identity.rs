@@ -1,11 +1,11 @@
 //! The identity of an ensemble, by which its members recognize each other.
 //!
 //! Every disk draws a random token on first use. The identity is the set of the founders' tokens,
-//! and later members copy it. Each founder lists a quorum of the founders, so any two of their sets
-//! intersect and no consensus on a single number is needed.
+//! and later members copy it. Each founder lists a quorum of the founders, so the token sets of any
+//! two founders intersect. No consensus on a single number is needed.
 //!
-//! A log that was written without an identity is *upgrading*: its members converge on their
-//! smallest token, which becomes final once all of them have it.
+//! A log that was written without an identity is *upgrading*: the members converge on the smallest
+//! of their tokens, which becomes the final identity once all members have it.
 
 use crate::frames::{byte, put_words, words};
 use base::NodeId;
@@ -38,8 +38,9 @@ pub(crate) struct Identity {
 impl Identity {
     /// Whether both identities belong to the same ensemble.
     ///
-    /// Two different disks of one founder mean two ensembles: that member was wiped, and then
-    /// founded a new ensemble with a member that had missed the first founding.
+    /// If the identities list two different disks of the same founder, they belong to two
+    /// ensembles: that founder was wiped, and then founded a new ensemble with a member that had
+    /// missed the first founding.
     pub(crate) fn is_related(&self, other: &Identity) -> bool {
         let is_replaced = |own: &u64| {
             let mut added = other.tokens.iter().filter(|token| !self.tokens.contains(token));
@@ -76,7 +77,8 @@ pub(crate) fn token(me: NodeId, random: u64) -> u64 {
     random & !MEMBER | me.0 & MEMBER
 }
 
-/// Each token takes a register, and a journal has 64. Further founders join like later members.
+/// The maximum number of tokens in an identity. Each token takes a register, and a journal has only
+/// 64 registers. Founders beyond this limit join like later members.
 pub(crate) const TOKENS_MAX: usize = 24;
 const MEMBER: u64 = 0xff;
 

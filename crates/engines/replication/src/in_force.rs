@@ -1,7 +1,7 @@
 //! Selects the valid log after a restart, if the disk holds several log bases.
 //!
 //! A member records the new base before it stores or receives a snapshot. A crash can happen before
-//! or after the snapshot is durable, and the recovered state shows which it was.
+//! or after the snapshot is durable, and the recovered state shows which of the two happened.
 
 use base::Zxid;
 use broadcast::{Base, Slot};
@@ -18,8 +18,8 @@ pub struct InForce {
     pub void: Option<u64>,
 }
 
-/// Finds the log that continues a state applied up to the zxid `applied`. Its base is the latest
-/// one that the state has reached.
+/// Finds the log that continues the service's state, which is applied up to the zxid `applied`.
+/// That log's base is the latest base that the state has reached.
 pub fn in_force(bases: Vec<Base>, slots: Vec<Slot>, applied: Zxid) -> InForce {
     let reached = bases.into_iter().filter(|base| base.at <= applied);
     let Some(base) = reached.max_by_key(|base| base.index) else {

@@ -19,8 +19,8 @@ pub(crate) enum Control {
     Note(Note),
 }
 
-/// Messages between engines that are kept out of the engine's own protocol, which older releases
-/// must still be able to decode.
+/// Messages between engines that are sent as control frames. They are kept out of the engine's own
+/// protocol so that older releases can still decode that protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Note {
     /// From the leader to a lost member: the member may vote again.
@@ -58,7 +58,7 @@ pub(crate) struct Introduction {
     pub(crate) write_quorum: u16,
     /// The members with which it would found an ensemble.
     pub(crate) initial: Roles,
-    /// The members in its file, if the ensemble is to follow the files.
+    /// The members in its configuration file, if the ensemble is to adopt the files' member list.
     pub(crate) file: Option<Roles>,
     /// The members at the beginning of its log, in the engine's format; empty if unknown.
     pub(crate) origin: Bytes,
@@ -68,8 +68,8 @@ pub(crate) struct Introduction {
     pub(crate) settings: Vec<String>,
 }
 
-/// A configuration without addresses, which files may write differently: a member often lists
-/// itself as `0.0.0.0`.
+/// A configuration without addresses. Addresses are omitted because they may differ between files:
+/// a member often lists itself as `0.0.0.0`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Roles {
     pub(crate) voters: BTreeSet<NodeId>,

@@ -9,8 +9,9 @@ use std::time::Duration;
 pub struct LeadershipTransfer {
     /// The target of the transfer in progress, and whether it was asked to take over.
     target: Option<(NodeId, bool)>,
-    /// Whether any target was asked to take over. That message can arrive at any time, and voters
-    /// then elect the target although this leader is alive, so the leader has no lease any more.
+    /// Whether any target was asked to take over. If so, the leader has no lease any more: the
+    /// request can reach the target at any time, and voters then elect the target although this
+    /// leader is alive.
     has_released: bool,
 }
 
@@ -45,7 +46,8 @@ impl LeadershipTransfer {
         self.target = None;
     }
 
-    /// How long the voters elect no other leader after a heartbeat round that they acknowledged.
+    /// The duration of the lease: how long the voters elect no other leader after they have
+    /// acknowledged a heartbeat round.
     #[must_use]
     pub fn lease(&self, lease: Option<Lease>, election_timeout: Duration) -> Option<Duration> {
         let lease = lease.filter(|_| self.target.is_none() && !self.has_released)?;

@@ -32,8 +32,9 @@ pub struct Lease {
 /// Timeouts and size limits. Use the same values on all members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Limits {
-    /// How long a follower waits for a silent leader. Each follower draws a time between this and
-    /// twice this, so that they rarely stand for election simultaneously. Default: 1 s.
+    /// How long a follower waits for a silent leader. Each follower picks a random timeout between
+    /// this value and twice this value, so that followers rarely stand for election simultaneously.
+    /// Default: 1 s.
     ///
     /// Choose at least ten heartbeats, and more than the longest pause of a healthy process or
     /// disk. If it is too short, such a pause deposes the leader; if it is long, writes stall for
@@ -48,7 +49,8 @@ pub struct Limits {
     /// below two round trips splits votes, and a long one delays the next leader.
     pub heartbeat: Duration,
     /// The minimum delay before a member redials a peer; the actual delay is random, up to twice
-    /// this. Default: 100 ms. Keep it short, because a disconnected follower receives nothing.
+    /// this value. Default: 100 ms. Keep it short, because a disconnected follower receives
+    /// nothing.
     pub connect_retry: Duration,
     /// The timeout for the greetings on a new connection. Default: 5 s. If it is shorter than a
     /// round trip under load, members never connect; if it is long, unknown peers can hold
@@ -82,14 +84,15 @@ pub struct Limits {
     /// A follower that needs an older entry gets a snapshot, so choose at least the number of
     /// entries written during a member's restart.
     pub recent_entries: usize,
-    /// The maximum bytes of those entries. Default: 64 MiB. The first limit reached applies. More
-    /// are kept while a member catches up: see [`Retention`].
+    /// The maximum total size of the delivered entries in memory, in bytes. Default: 64 MiB. This
+    /// limit or `recent_entries` applies, whichever is reached first. More entries are kept while a
+    /// member catches up: see [`Retention`].
     pub recent_bytes: usize,
 }
 
 impl Limits {
-    /// Whether a leader with `uncommitted` bytes in flight must refuse an item of `size` bytes, to
-    /// which a frame adds `overhead`.
+    /// Whether a leader with `uncommitted` bytes in flight must refuse an item of `size` bytes.
+    /// `overhead` is the number of bytes that a frame adds to the item.
     #[must_use]
     #[inline]
     pub fn is_full(&self, uncommitted: usize, size: usize, overhead: usize) -> bool {

@@ -104,8 +104,8 @@ struct Link {
     since: Time,
     /// Received bytes that do not form a complete frame yet.
     inbound: Inbound,
-    /// Messages produced by the current input. They are sent together at its end, or earlier if the
-    /// next message has a different gate.
+    /// Messages produced while handling the current input. They are sent together once the input is
+    /// handled, or earlier if the next message must wait for a different journal record (`gate`).
     outgoing: Vec<u8>,
     /// The journal record that must be durable before `outgoing` is sent.
     gate: Lsn,
@@ -150,7 +150,7 @@ pub struct Links {
     pub admission: Admission,
     /// Members whose last greeting came without an introduction.
     old_callers: BTreeSet<NodeId>,
-    /// Members that the next connection greets without an introduction.
+    /// Members that may run an older release. The next connection to them omits the introduction.
     old_releases: BTreeSet<NodeId>,
     patience: Patience,
     links: BTreeMap<LinkId, Link>,
@@ -169,7 +169,7 @@ pub struct Links {
 }
 
 impl Links {
-    /// No connections yet.
+    /// Creates the set of connections, initially empty.
     #[must_use]
     pub fn new(me: NodeId, cluster: u64, patience: Patience, admission: Admission) -> Links {
         let (addresses, old_callers, old_releases, links, dialled, retry) = Default::default();
@@ -249,7 +249,7 @@ impl Links {
         self.links.insert(link, Link { node, stage, since, ..Link::default() });
     }
 
-    /// The time of the next redial, greeting timeout or founding.
+    /// The next time at which a redial, a greeting timeout or the founding of the ensemble is due.
     pub fn deadline(&self) -> Option<Time> {
         let opening = self.links.values().filter_map(|link| self.ends(link)).min();
         let retry = self.retry.values().min().copied();
@@ -312,7 +312,7 @@ impl Links {
         }
     }
 
-    /// Removes the buffered bytes after the last decoded message, which are the start of a
+    /// Takes the buffered bytes after the last decoded message. These bytes are the start of a
     /// snapshot.
     pub fn take_rest(&mut self, id: LinkId) -> Bytes {
         self.links.get_mut(&id).map(|link| link.inbound.take_rest()).unwrap_or_default()
@@ -391,8 +391,8 @@ impl Links {
         ready.filter_map(|(id, link)| Some((*id, link.node?)))
     }
 
-    /// Sends a message once the journal record `after` is durable. Messages with the same gate are
-    /// batched until the input has been handled.
+    /// Sends a message once the journal record `after` is durable. Messages that wait for the same
+    /// record are batched until the current input has been handled.
     pub fn send<M: Message>(&mut self, id: LinkId, message: &M, after: Lsn, out: &mut Vec<Output>) {
         if let Some(outgoing) = self.outgoing(id, after, out) {
             message.put(outgoing);

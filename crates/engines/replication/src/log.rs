@@ -49,13 +49,14 @@ pub struct Log {
     entries: VecDeque<Entry>,
     /// The last entry that this member knows to be committed.
     committed: u64,
-    /// The last entry that was given to the service, if it was an item.
+    /// The last entry that has been delivered. The service receives only the entries that are
+    /// items.
     delivered: u64,
     /// Bytes of the delivered entries that stay in memory for lagging followers.
     delivered_bytes: usize,
     /// The number of those entries, counting each item of a batch.
     delivered_weight: u64,
-    /// Bytes of the entries that are not committed, which a leader bounds.
+    /// The total size of the uncommitted entries, in bytes. A leader limits this size.
     uncommitted_bytes: usize,
     /// Every configuration since the start of the log on disk, by the index that introduced it. The
     /// last is in force; earlier ones are needed after a truncation and for sending a snapshot.
@@ -109,7 +110,8 @@ impl Log {
     ) -> Result<Log, String> {
         let InForce { base, slots, void } = in_force(bases, slots, applied);
         if let Some(from) = void {
-            // Truncate the old slots now, or the next start would discard the new slots after them.
+            // Truncate the old slots now. Otherwise the next start would truncate them, together
+            // with all new slots that were appended after them.
             journal.persist(Record::Cut { from }, out);
         }
         let base = base.unwrap_or_else(|| {
@@ -158,14 +160,14 @@ impl Log {
         if log.last_at() < applied {
             return Err(format!("the state is at {applied}, the log ends at {}", log.last_at()));
         }
-        // Several slots can have the state's zxid. The first is the item itself; the no-ops and
-        // configurations after it may never have been committed.
+        // Several slots can have the zxid of the service's state. The first of them holds the item
+        // with that zxid; the no-ops and configurations after it may never have been committed.
         let held = log.entries.partition_point(|entry| entry.at < applied);
         if applied > at && held < log.entries.len() {
             let held = index + held as u64 + 1;
             log.commit(held);
-            // A state may end within a batch. That entry is delivered again, and the service skips
-            // the items that it already has.
+            // The service's state may end within a batch of items. That entry is delivered again,
+            // and the service skips the items that it already has.
             log.deliver_silently(held - u64::from(log.at(held) > applied));
         }
         Ok(log)
@@ -276,10 +278,11 @@ impl Log {
         (last_term, last_index) >= (self.last_term(), self.last_index())
     }
 
-    /// The last entry up to `from` whose term is not later than `term`, and that entry's term.
+    /// The last entry up to `from` whose term is not later than `term`, and that entry's term;
+    /// `None` if that entry is compacted away.
     ///
-    /// Another log that has an entry of `term` at `from` can agree with this one only up to there.
-    /// `None` if that is compacted away.
+    /// Another log that has an entry of `term` at `from` can agree with this log only up to the
+    /// returned entry.
     pub fn find_conflict(&self, from: u64, term: u64) -> Option<(u64, u64)> {
         let mut index = from.min(self.last_index());
         loop {
@@ -346,8 +349,9 @@ impl Log {
         }
     }
 
-    /// Delivers the newly committed entries. Each item is still gated on its own journal record,
-    /// because a quorum of other members may have stored it before this member has.
+    /// Delivers the newly committed entries. Each delivery still waits until the entry's own
+    /// journal record is durable, because a quorum of other members may have stored the entry
+    /// before this member has.
     pub fn deliver(&mut self, journal: &Persisted, out: &mut Vec<Output>) {
         let due = self.offset(self.delivered)..self.offset(self.committed);
         self.delivered = self.committed;
@@ -378,7 +382,8 @@ impl Log {
         }
     }
 
-    /// Stops reporting outcomes for undelivered proposals, which a former leader cannot know.
+    /// Stops reporting outcomes for undelivered proposals, because a former leader cannot know
+    /// their outcomes.
     pub fn forget_contexts(&mut self) {
         let delivered = (self.delivered - self.base.index) as usize;
         self.entries.range_mut(delivered..).for_each(|entry| entry.context = None);
@@ -417,8 +422,8 @@ impl Log {
         }
     }
 
-    /// The log base for a snapshot that is sent now: the last entry that is delivered and durable,
-    /// because the service may not have applied more.
+    /// The log base for a snapshot that is sent now. It is the last entry that is both delivered
+    /// and durable, because the service might not have applied later entries yet.
     pub fn sendable(&self, journal: &Persisted) -> (u64, u64, Zxid, Arc<Configuration>) {
         let index = self.delivered.min(self.durable_index(journal));
         let term =

@@ -17,8 +17,8 @@ impl<M> Default for Marks<M> {
 }
 
 impl<M> Marks<M> {
-    /// Appends a position. If there are too many, every second one is dropped, so that slightly
-    /// more than necessary stays on disk.
+    /// Appends a position. If there are too many positions, every second one is dropped. The only
+    /// cost is that slightly more entries than necessary stay on disk.
     pub fn push(&mut self, mark: M) {
         self.marks.push_back(mark);
         if self.marks.len() > MARKS_MAX {

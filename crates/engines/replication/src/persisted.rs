@@ -9,7 +9,7 @@ use broadcast::{Output, Record};
 pub struct Persisted {
     /// The last record that was given to the host.
     pub lsn: Lsn,
-    /// The last record that is durable, and all before it.
+    /// The record up to which all records are durable.
     pub durable: Lsn,
 }
 

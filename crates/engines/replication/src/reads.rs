@@ -1,4 +1,5 @@
-//! Read index and leases: when a read may run that must see all earlier commits or proposals.
+//! Read index and leases: they determine when a read may run if it must see all earlier commits or
+//! proposals.
 //!
 //! A linearizable read records the commit index when it arrives. A quorum must then acknowledge a
 //! heartbeat round, which proves that no other leader had committed more. The read may run on any
@@ -33,10 +34,11 @@ pub struct Reads {
     /// Reads that must see earlier proposals. They wait until this index is committed, and then
     /// proceed as linearizable reads.
     proposed: VecDeque<(Reader, u64)>,
-    /// Linearizable reads that wait until a quorum has answered this round, with the zxid that was
-    /// committed when they arrived.
+    /// Linearizable reads that wait for a heartbeat round. Each is stored with the zxid that was
+    /// committed when it arrived, and the round that a quorum must answer.
     rounds: VecDeque<(Reader, Zxid, u64)>,
-    /// Confirmed reads, until [`Reads::respond`] is called for the same input.
+    /// Confirmed reads. They stay here until [`Reads::respond`] is called, while the same input is
+    /// being handled.
     ready: Vec<(Reader, Zxid)>,
     /// The last round that was sent; each heartbeat is one.
     round: u64,
@@ -45,9 +47,9 @@ pub struct Reads {
     for_reads: u64,
     /// The last round that a quorum has answered.
     answered: u64,
-    /// When that round began: the lease runs from then on.
+    /// When the round `answered` began. The lease runs from that time.
     confirmed: Option<Time>,
-    /// When the rounds after that began, oldest first.
+    /// The start times of the rounds after `answered`, oldest first.
     began: VecDeque<(u64, Time)>,
 }
 
@@ -64,7 +66,7 @@ pub struct Standing {
     pub lease: Option<Duration>,
 }
 
-/// The origin of a read, which gets the response.
+/// The requester of a read, to which the response is sent.
 #[derive(Clone, Copy, Debug, Hash)]
 pub enum Reader {
     /// This member's service.
@@ -225,8 +227,8 @@ impl Reads {
         }
     }
 
-    /// Whether pending reads need a new round now. If so the caller must send it, and the next
-    /// round for reads waits for its acknowledgement.
+    /// Whether pending reads need a new heartbeat round now. If so, the caller must send the round.
+    /// No further round for reads starts until a quorum has acknowledged this one.
     #[inline]
     pub fn wants_round(&mut self) -> bool {
         let waits = self.rounds.back().is_some_and(|(_, _, round)| *round > self.round);

@@ -12,9 +12,9 @@ pub struct Retention {
     pub entries: usize,
     /// How many bytes they may take.
     pub bytes: usize,
-    /// A member that is catching up needs the entries after this index. They are kept regardless of
-    /// their number, up to four times `bytes`. The log resets this on each delivery, so it never
-    /// outlives a role.
+    /// A member that is catching up needs the entries after this index. They are kept however many
+    /// there are, as long as their size stays within four times `bytes`. The log resets this field
+    /// on each delivery, so the value cannot persist after a role change.
     pub needed_behind: Option<u64>,
 }
 
@@ -25,8 +25,8 @@ impl Retention {
         Retention { entries, bytes, needed_behind: None }
     }
 
-    /// Whether the entries up to `last` may be dropped. `rest` delivered entries follow them, and
-    /// all delivered entries total `bytes`.
+    /// Whether the entries up to `last` may be dropped. `rest` is the number of delivered entries
+    /// after them, and `bytes` is the total size of all delivered entries.
     #[must_use]
     #[inline]
     pub fn lets_go(&self, last: u64, rest: u64, bytes: usize) -> bool {
@@ -37,7 +37,8 @@ impl Retention {
     }
 }
 
-/// With the default limit this is 256 MiB, or more than a million small writes.
+/// The factor by which the byte limit grows while a member catches up. With the default limit this
+/// allows 256 MiB, or more than a million small writes.
 const CATCHING_UP_TIMES: usize = 4;
 
 #[cfg(test)]

@@ -40,7 +40,8 @@ struct Following {
     leader: Option<(NodeId, LinkId)>,
     /// The service's reads that wait for the leader's response, by request number.
     reads: BTreeMap<u64, Context>,
-    /// Answers from the primary, oldest first, each with the index to deliver before it.
+    /// Answers from the primary, oldest first, each with the log index that must be delivered
+    /// before the answer.
     answers: VecDeque<(u64, Bytes)>,
     /// Whether this leader has sent a snapshot.
     has_fetched: bool,
@@ -96,7 +97,8 @@ impl Service {
     }
 
     /// Stops the service without a change of role, as during a snapshot or leadership transfer.
-    /// Pending answers are dropped: the entries before them may never be delivered one by one.
+    /// Pending answers are dropped, because the entries that they wait for may never be delivered
+    /// individually.
     pub fn suspend(&mut self, out: &mut Vec<Output>) {
         self.following.answers.clear();
         self.set_view(View::WithoutQuorum, out);
@@ -161,7 +163,8 @@ impl Service {
         self.following.catch_up.note_commit(commit);
     }
 
-    /// Records a heartbeat from the leader. On a `beat` a replica is asked for its response.
+    /// Records a heartbeat from the leader. If `beat` is set and the service is a replica, asks the
+    /// service for its response to the heartbeat.
     pub fn heartbeat(&mut self, beat: bool, out: &mut Vec<Output>) {
         self.following.catch_up.heartbeat();
         if let Some(link) = self.primary_link().filter(|_| beat) {
@@ -220,8 +223,9 @@ impl Service {
         }
     }
 
-    /// Handles a read on a member that does not lead. A replica's own read is sent to the leader
-    /// once `gate` is durable; any other read is refused.
+    /// Handles a read on a member that does not lead. If the read is from this member's own service
+    /// and that service is a replica, the read is sent to the leader once `gate` is durable. Any
+    /// other read is refused.
     pub fn forward_read<M: Message + From<ReadIndex>>(
         &mut self,
         (reader, level): (Reader, ReadLevel),

@@ -1,7 +1,7 @@
 //! State transfer: a member whose next entry is compacted away receives a snapshot instead.
 //!
 //! 1. The sender announces the snapshot in a message. The connection then carries the snapshot in
-//!    the host's format, and after it messages again.
+//!    the host's format, and after the snapshot it carries messages again.
 //! 2. The receiver writes the new log base to its journal. The base takes effect only once the
 //!    snapshot is durable, so a crash leaves either the old log or the complete snapshot.
 //! 3. The host receives and installs the snapshot, and reports when it is durable.
@@ -42,7 +42,8 @@ impl<B> Fetching<B> {
         self.0.as_ref().map(|fetch| fetch.link)
     }
 
-    /// Has the host read the snapshot up to the zxid `at` from a connection.
+    /// Asks the host to read a snapshot from a connection. The snapshot covers the log up to the
+    /// zxid `at`.
     pub fn begin(
         &mut self,
         link: LinkId,
@@ -86,8 +87,9 @@ impl<B> Fetching<B> {
         self.0.take_if(|fetch| fetch.link == link && !fetch.is_complete).is_some()
     }
 
-    /// The host has refused the snapshot. Returns whether the engine must close the connection. A
-    /// complete snapshot has already replaced the old state, so failing to store it is fatal.
+    /// Handles a snapshot that the host has refused. Returns whether the engine must close the
+    /// connection. A complete snapshot has already replaced the old state, so failing to store it
+    /// is fatal.
     pub fn refused(&mut self, link: LinkId, reason: &str, out: &mut Vec<Output>) -> bool {
         let Some(fetch) = self.on(link) else { return false };
         if fetch.is_complete {

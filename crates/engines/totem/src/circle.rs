@@ -3,8 +3,8 @@
 //! The same rules apply while a ring is starting (`recovery`) and after it is installed
 //! (`operational`); only the content of the packets differs. Source: Amir et al., "The Totem
 //! Single-Ring Ordering and Membership Protocol", 1995, section 4. Deviations: flow control counts
-//! bytes, and the token carries how far each member has stored packets, in addition to how far all
-//! have received them.
+//! bytes, and the token records up to which packet each member has stored everything, in addition
+//! to the packet up to which all members have received everything.
 
 use crate::config::Limits;
 use crate::frames::WANTED_MAX;
@@ -29,18 +29,18 @@ pub(crate) struct Circle {
     pub(crate) last_message: u64,
     /// The host has stored the messages of all packets up to here.
     pub(crate) stored: u64,
-    /// For each member, in ring order, the packet up to which it is known to have stored
-    /// everything.
+    /// The stored marks: for each member, in ring order, the packet up to which it is known to have
+    /// stored everything.
     marks: Vec<u64>,
     /// The hop number with which the token last arrived.
     hop: u64,
     /// The token's values when it last left this member.
     left: Left,
-    /// The bytes that this member sent during that visit.
+    /// The bytes that this member sent during the token's last visit.
     sent: u64,
-    /// This member's backlog at that visit, in bytes.
+    /// This member's backlog at the token's last visit, in bytes.
     backlog: u64,
-    /// The packets that this member was the last to retransmit.
+    /// The packets whose most recent retransmission came from this member.
     resent: BTreeSet<u64>,
     asked: Asked,
 }
@@ -99,7 +99,7 @@ impl Circle {
     /// The packet up to which this member has stored everything.
     pub(crate) fn stored(&self) -> u64 {
         // Packets after the last complete message hold only fragments, so there is nothing to store
-        // yet. If they did not count, a large message would look like a stall.
+        // yet. They count as stored; otherwise a large message would look like a stall.
         let is_all = self.stored >= self.last_message;
         let upto = if is_all { self.stored.max(self.delivered) } else { self.stored };
         upto.min(self.store.aru())
@@ -175,8 +175,9 @@ impl Circle {
         source: &mut impl Source,
         packets: &mut Vec<Bytes>,
     ) -> Visit {
-        // If the aru has reached a number both when the token left and after a full rotation, all
-        // members have the packets up to it. A token that was held here has not rotated.
+        // All members have the packets up to a number if the aru had reached that number both when
+        // the token left and after a full rotation. A token that this member has kept holding has
+        // not made a rotation.
         let is_back = token.hop > self.left.hop;
         let received = if is_back { self.left.aru.min(token.aru.upto) } else { 0 };
         let safe = self.safe_by(me, token);
@@ -186,8 +187,8 @@ impl Circle {
         // shares, and a member with little to send does not have to wait.
         let counted = |source: &_| Source::backlog(source).min(limits.window as u64);
         let before = self.sent_meanwhile(token);
-        // Every member may send at least one packet. Busy members fill the window and overshoot it
-        // by part of a packet, so a member with little to send would otherwise starve.
+        // Every member may send at least one packet. Otherwise a member with little to send would
+        // starve, because busy members fill the window and overshoot it by part of a packet.
         let mut quota = self.quota(token, counted(source), limits).saturating_sub(before).max(1);
         let mut sent = self.resend(token, received, quota, packets);
         let resent = packets.len() as u64;
@@ -218,8 +219,8 @@ impl Circle {
         Visit { safe, is_back, is_quiet, is_told, resent }
     }
 
-    /// The bytes that this member has already sent while holding the token, or 0 if the token has
-    /// moved on since.
+    /// The bytes that this member has already sent during its current hold of the token; 0 if the
+    /// token has been passed on since this member last sent.
     pub(crate) fn sent_meanwhile(&self, token: &Token) -> u64 {
         if token.hop > self.left.hop { 0 } else { self.sent }
     }
@@ -261,8 +262,8 @@ impl Circle {
             let Some(packet) = self.store.get(*seq).filter(|_| sent == 0 || sent < quota) else {
                 return *seq > received;
             };
-            // The last retransmission did not help. This member may be unable to reach the
-            // requester, so leave it to another member.
+            // This member's last retransmission of the packet did not help. It may be unable to
+            // reach the requester, so it leaves the retransmission to another member.
             if self.resent.remove(seq) {
                 return true;
             }
@@ -303,7 +304,7 @@ impl Circle {
         let others = token.sent.saturating_sub(self.sent);
         let waiting = token.backlog.saturating_sub(self.backlog) + backlog;
         let share = if waiting > window {
-            // Both are far below 2^64 / window.
+            // The product cannot overflow: `backlog` and `waiting` are far below 2^64 / window.
             (window * backlog / waiting).max(limits.datagram as u64)
         } else {
             window

@@ -2,8 +2,8 @@
 //!
 //! The node with the smallest id creates the commit token. In the first rotation, each member adds
 //! the state of its old ring, so when the token returns, all members have agreed to exactly this
-//! ring. In the second rotation, each member learns this and enters recovery. If the token is lost
-//! in the meantime, the ring is abandoned, and the next ring gets a larger number.
+//! ring. In the second rotation, each member learns of this agreement and enters recovery. If the
+//! token is lost in the meantime, the ring is abandoned, and the next ring gets a larger number.
 
 use crate::circle::{Circle, successor};
 use crate::contract::Output;
@@ -40,8 +40,8 @@ impl Ring {
         members: BTreeSet<NodeId>,
         out: &mut Vec<Output>,
     ) {
-        // The numbers in between stay unused, so that nodes that know different ring numbers do not
-        // choose the same one.
+        // The numbers between `highest` and the new ring number stay unused, so that nodes that
+        // know different ring numbers do not choose the same one.
         let ring = RingId { seq: self.highest + RING_STEP, representative: self.config.me };
         let entries = members.into_iter().map(|node| Entry { node, past: None }).collect();
         self.commits(now, Commit { ring, hop: 0, entries }, out);
@@ -55,8 +55,9 @@ impl Ring {
                 if is_agreed && commit.ring.seq > self.circle.id.seq && !commit.is_complete() {
                     self.commits(now, commit, out);
                 } else if commit.ring.seq > self.highest {
-                    // The others are waiting for this node, whose sets have changed since it
-                    // agreed. A Join with their ring number makes them abandon that ring.
+                    // The other members are waiting for this node, but its sets of known and failed
+                    // nodes have changed since it agreed. A Join with their ring number makes them
+                    // abandon that ring.
                     self.highest = commit.ring.seq;
                     self.send_join(now, out);
                 }

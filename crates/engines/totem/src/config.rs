@@ -9,8 +9,8 @@ use std::time::Duration;
 pub struct Config {
     /// This member.
     pub me: NodeId,
-    /// All potential members, including this one. The first ring waits for them for at most
-    /// [`Timing::settle`].
+    /// All potential members, including this one. Before the first ring forms, a member waits at
+    /// most [`Timing::settle`] for all of them.
     pub known: BTreeSet<NodeId>,
     /// Whether the host reports durable messages with [`Input::Stored`](crate::Input::Stored).
     /// Otherwise a message counts as stored as soon as it is received.
@@ -43,7 +43,8 @@ pub struct Timing {
     pub consensus: Duration,
     /// How long a member that has just started waits for all others.
     pub settle: Duration,
-    /// How long the representative holds an idle token. Must be shorter than `retransmit`.
+    /// How long the last sender holds an idle token before it passes the token on. Must be shorter
+    /// than `retransmit`.
     pub hold: Duration,
     /// The interval at which the representative announces its ring, so that other rings can merge
     /// with it.

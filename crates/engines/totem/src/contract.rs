@@ -26,7 +26,7 @@ pub enum Input {
         /// The node.
         node: NodeId,
     },
-    /// Another node has become reachable. It has missed earlier announcements.
+    /// Another node has become reachable. That node has missed this member's earlier announcements.
     Opened,
     /// Only these nodes may be in a ring with this one. Until this input is given, any node may
     /// join.
@@ -44,7 +44,7 @@ pub enum Input {
         /// The packet's sequence number, from [`Output::Deliver`].
         seq: u64,
     },
-    /// The number from [`Output::Reserve`] is durable.
+    /// The ring number from [`Output::Reserve`] is durable.
     Reserved {
         /// The number.
         number: u64,
@@ -80,29 +80,30 @@ pub enum Output {
         /// The datagram.
         datagram: Bytes,
     },
-    /// Persist this number in place of the previous one, then report [`Input::Reserved`]. The next
-    /// start needs it to ensure that no ring id is reused.
+    /// Persist this ring number in place of the previous one, then report [`Input::Reserved`]. The
+    /// next start needs the number to ensure that no ring id is reused.
     Reserve {
         /// The number.
         number: u64,
     },
-    /// The next message of the order.
+    /// Deliver the next message in the total order.
     Deliver(Delivery),
-    /// All members have the messages of the packets up to `seq`, on disk if they store messages.
+    /// All members have the messages of the packets up to `seq`. If the members store messages,
+    /// these messages are on their disks.
     Safe {
         /// The last packet.
         seq: u64,
     },
     /// The token has made a full rotation since [`Input::Confirm`], so all members are still in
-    /// this ring. They all have every message that any of them sent before the request, and this
-    /// member has delivered those messages.
+    /// this ring. Every message that was sent before the request has reached all members, and this
+    /// member has delivered it.
     Confirmed {
         /// The host's id for this request.
         number: u64,
     },
     /// The transitional configuration: the ring has broken, and only these members continue
-    /// together. Other members may lack the messages that follow, and some earlier messages may be
-    /// lost on all members.
+    /// together. Members outside this list may lack the messages that are delivered next, and some
+    /// earlier messages may be lost on all members.
     Transitional {
         /// The members of the old ring that also belong to the next one.
         members: Vec<NodeId>,
@@ -148,12 +149,12 @@ pub enum Event {
         /// The member.
         node: NodeId,
     },
-    /// A node is reachable, but does not agree or cannot reach all other nodes. The others continue
-    /// without it for now.
+    /// A node is reachable, but does not agree on the next ring's members or cannot reach all other
+    /// nodes. The other nodes continue without it for now.
     PutOff {
         /// The node.
         node: NodeId,
-        /// The time until they try again.
+        /// The time until the other nodes try again to include this node.
         time: Duration,
     },
     /// This process was paused or starved of CPU time.

@@ -1,10 +1,10 @@
 //! Gather: nodes agree on the members of the next ring.
 //!
-//! Each node announces two sets: the nodes that it knows of, and those of them that have failed. It
-//! merges the sets that it receives into its own, so all nodes converge on the same sets. When all
-//! remaining nodes have announced identical sets, the one with the smallest id creates the ring.
-//! Both sets only grow until then, which guarantees termination. Source: Amir et al., 1995, section
-//! 5.
+//! Each node announces two sets: the nodes that it knows of, and the subset of those nodes that
+//! have failed. It merges the sets that it receives into its own, so all nodes converge on the same
+//! sets. When all remaining nodes have announced identical sets, the one with the smallest id
+//! creates the ring. Until the ring is created, both sets only grow, which guarantees termination.
+//! Source: Amir et al., 1995, section 5.
 //!
 //! # Deviations
 //! - Each node also announces the nodes from which it receives messages, and a ring is formed only
@@ -87,8 +87,8 @@ impl Gather {
         self.hears.entry(self.me).or_default().insert(from);
     }
 
-    /// Whether two nodes can reach each other, as far as this node knows. If both are the same
-    /// node, whether it is alive.
+    /// Whether two nodes can reach each other, as far as this node knows. If `one` and `other` are
+    /// the same node, returns whether that node is alive.
     fn is_linked(&self, one: NodeId, other: NodeId) -> bool {
         if one == other {
             return self.hears.values().any(|heard| heard.contains(&one));
@@ -192,8 +192,8 @@ impl Ring {
         let me = self.config.me;
         match &self.state {
             State::Operational => {
-                // The sender has excluded this member, or the Join is a stale one that led to the
-                // current ring.
+                // Ignore the Join if its sender has excluded this member, or if it is a stale Join
+                // from the gather that formed the current ring.
                 if join.failed.contains(&me) || self.is_before_this_ring(from, join) {
                     return;
                 }
@@ -202,7 +202,8 @@ impl Ring {
                 self.gather(now, nodes, BTreeSet::new(), "another node wants to form a ring", out);
             }
             State::Gather(_) => {}
-            // Only a member that knows the new ring can have abandoned it.
+            // Ignore the Join unless its sender is a member of the new ring and knows that ring's
+            // number. Only such a Join shows that the new ring was abandoned.
             State::Commit(forming) => {
                 if !forming.nodes().contains(&from) || join.highest < forming.ring.seq {
                     return;
@@ -220,10 +221,11 @@ impl Ring {
             }
         }
         self.highest = self.highest.max(join.highest);
-        self.reserve(out); // in parallel with gather, so the disk causes no delay later
+        self.reserve(out); // during gather, so the disk causes no delay later
         if self.has_member(from) {
-            // Bans must end at the same time on all members. If each member started a full ban on
-            // learning of it, they would keep renewing each other's bans.
+            // Bans must end at the same time on all members. If each member started a full-length
+            // ban when it learned of another member's ban, the members would keep renewing each
+            // other's bans.
             for (node, left) in join.expelled.iter().filter(|(node, _)| **node != me) {
                 let time = Duration::from_millis(*left).min(self.config.timing.quarantine);
                 if self.expelled.len() < MEMBERS_MAX {
@@ -245,10 +247,12 @@ impl Ring {
         join.highest < self.circle.id.seq && self.has_member(from)
     }
 
-    /// Mirrors a ban that another node has placed on this one, so that both retry at the same time.
-    /// With independent timers, one side would always retry while the other still ignores it.
+    /// When another node has banned this node, bans that node for the same remaining time, so that
+    /// both retry together. With independent timers, one side would always retry while the other
+    /// still ignores it.
     pub(crate) fn is_put_off(&mut self, now: Time, from: NodeId, join: &Join) {
-        // A late message from before this ring would make this node drop the sender's tokens.
+        // Ignore a late Join from before this ring: a ban would make this node drop the sender's
+        // tokens.
         let is_old = self.is_operational() && self.is_before_this_ring(from, join);
         if let Some(left) = join.expelled.get(&self.config.me).filter(|_| !is_old) {
             let time = Duration::from_millis(*left).min(self.config.timing.quarantine);
@@ -259,9 +263,10 @@ impl Ring {
         }
     }
 
-    /// Both sides time a ban on their own clocks, so the side with the faster clock sends a Join
-    /// first. If that Join were ignored, its sender would ban this node for twice as long and would
-    /// then be early again, so the two would never merge.
+    /// Lifts a ban that is about to end when a Join arrives from the banned node. Both sides time a
+    /// ban on their own clocks, so the side with the faster clock sends a Join first. If this node
+    /// ignored that Join, the sender would ban this node for twice as long and would then be early
+    /// again, so the two rings would never merge.
     pub(crate) fn lift_ending_ban(&mut self, now: Time, from: NodeId, join: &Join) {
         let is_ending = self.expelled.get(&from).is_some_and(|ban| now >= ban.lenient_from);
         if is_ending && !join.failed.contains(&self.config.me) {
@@ -269,7 +274,8 @@ impl Ring {
         }
     }
 
-    /// Merges another node's sets into this node's, or records that it agrees.
+    /// Merges another node's sets into this node's sets. If the sets are equal, records that the
+    /// other node agrees.
     fn compare(&mut self, now: Time, from: NodeId, join: &Join, out: &mut Vec<Output>) {
         let me = self.config.me;
         // A node that has not been in a ring yet trusts every sender.

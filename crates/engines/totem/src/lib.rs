@@ -8,7 +8,7 @@
 //! 2. The token holder takes the next sequence numbers from the token, broadcasts its packets, and
 //!    passes the token on.
 //! 3. Each member delivers the packets in sequence order (*agreed* delivery). A member that misses
-//!    a packet requests it on the token, and any member that has it retransmits it.
+//!    a packet adds a request to the token, and any member that has the packet retransmits it.
 //! 4. The token also carries how far each member has stored the packets. Once all members have a
 //!    message, the ring reports it as *safe*.
 //!
@@ -35,8 +35,8 @@
 //!   reordered. Verify the sender of each datagram before passing it in as [`Input::Received`]. If
 //!   you can detect that a peer's port has closed, report [`Input::Closed`], which avoids waiting
 //!   for the token timeout.
-//! - **Time.** Give [`Input::TimerExpired`] at the ring's deadline. All members need the same
-//!   [`Timing`] and [`Limits`].
+//! - **Time.** Pass [`Input::TimerExpired`] to the ring when its deadline is reached. All members
+//!   need the same [`Timing`] and [`Limits`].
 //! - **Disk.** Persist the number from [`Output::Reserve`], confirm it with [`Input::Reserved`],
 //!   and pass it to [`Ring::start`] after a restart. With [`Config::stores`], also report with
 //!   [`Input::Stored`] which delivered messages are durable.
@@ -47,17 +47,18 @@
 //!   [`Input::Allowed`] restricts which nodes may join, and [`Input::Leave`] leaves gracefully.
 //!
 //! # How to host a replica
-//! A replica takes [`broadcast::Input`] and emits [`broadcast::Output`]. It hosts its ring itself.
+//! A replica takes [`broadcast::Input`] and emits [`broadcast::Output`]. The replica acts as the
+//! host of its own ring.
 //!
-//! - **Journal.** Persist every [`broadcast::Record`] in order, and report up to where the records
-//!   are durable. After a restart, pass the recovered log to [`replica::Replica::open`].
+//! - **Journal.** Persist every [`broadcast::Record`] in order, and report the last record that is
+//!   durable. After a restart, pass the recovered log to [`replica::Replica::open`].
 //! - **Connections.** Listen and dial as requested. The ring's datagrams use these connections, or
 //!   the channel [`replica::DATAGRAMS`] if UDP is configured.
 //! - **Service.** Every member proposes its own clients' requests and executes all delivered
-//!   requests in order ([`broadcast::Order::Requests`]). After each `Primary` view, propose again
-//!   the items that have not been delivered. Report progress with [`replica::Replica::applied`],
-//!   and membership changes with [`replica::Replica::reconfigure`]. A member that is far behind is
-//!   sent a snapshot.
+//!   requests in order ([`broadcast::Order::Requests`]). Each time the replica reports a `Primary`
+//!   view, propose again the items that have not been delivered. Report progress with
+//!   [`replica::Replica::applied`], and membership changes with [`replica::Replica::reconfigure`].
+//!   A member that is far behind is sent a snapshot.
 //!
 //! # Invariants
 //! - No two rings have the same [`RingId`], even across crashes.

@@ -17,12 +17,13 @@ pub(crate) enum Message {
     Presence(RingId),
     /// A member that has something to send requests the token from the member that holds it.
     Release(RingId),
-    /// A member has stored all packets up to here. This spreads the information faster than the
-    /// token.
+    /// The sender has stored all packets up to this sequence number. This datagram spreads that
+    /// information faster than the token does.
     Stored(RingId, u64),
     /// The member that holds the token reports that all members have stored all packets up to here.
     Safe(RingId, u64),
-    /// A member leaves its ring, so the others need not wait for the token timeout.
+    /// The sender is leaving its ring. With this notice the other members need not wait for the
+    /// token timeout.
     Leave(RingId),
 }
 
@@ -78,7 +79,7 @@ pub(crate) struct Token {
     pub(crate) hop: u64,
     /// The sequence number of the last packet that any member has sent.
     pub(crate) seq: u64,
-    /// The sender of that packet, or the representative if there is none.
+    /// The sender of the packet `seq`, or the representative if no packet has been sent yet.
     pub(crate) speaker: NodeId,
     /// The aru (all received up to): the packet up to which all members have received everything.
     pub(crate) aru: Mark,
@@ -105,8 +106,8 @@ pub(crate) struct Mark {
 }
 
 impl Mark {
-    /// Updates the mark as the token passes a member that has all packets up to `mine`, out of
-    /// `seq`.
+    /// Updates the mark as the token passes a member. The member has all packets up to `mine`, and
+    /// `seq` is the last packet sent on the ring.
     pub(crate) fn pass(&mut self, me: NodeId, mine: u64, seq: u64) {
         if mine < self.upto || self.by.is_none_or(|by| by == me) {
             self.upto = mine;
@@ -132,8 +133,8 @@ pub(crate) struct Join {
 }
 
 /// The commit token, which creates a new ring once all members agree. In its first rotation, each
-/// member adds the state of its old ring. In the second, each member learns that all have agreed,
-/// and their states.
+/// member adds the state of its old ring. In the second, each member learns that all members have
+/// agreed, and receives their states.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Commit {
     pub(crate) ring: RingId,
@@ -160,8 +161,8 @@ pub(crate) struct Past {
     pub(crate) high: u64,
     /// The member knows that all members of that ring have stored all packets up to here.
     pub(crate) safe: u64,
-    /// The senders whose packets after a gap some member may already have delivered. See
-    /// `recovery`.
+    /// The senders whose messages must be delivered even after a gap, because some member may
+    /// already have delivered them. See `recovery`.
     pub(crate) obliged: BTreeSet<NodeId>,
 }
 

@@ -53,8 +53,8 @@ impl Ring {
         self.want_token(now, out); // the token does not show this backlog yet
     }
 
-    /// Handles the token: sends packets, passes the token on, then delivers. In this order, the
-    /// next member does not wait for the deliveries.
+    /// Handles the token: sends packets, passes the token on, and only then delivers messages, so
+    /// that the next member does not have to wait for the deliveries.
     pub(crate) fn turn(&mut self, now: Time, mut token: Token, out: &mut Vec<Output>) {
         let me = self.config.me;
         let next = self.circle.successor(me);
@@ -155,9 +155,9 @@ impl Ring {
         }
     }
 
-    /// Tracks the member that holds the ring back, and expels it if it stays stuck. Receiving and
-    /// storing are tracked separately: on a busy ring some member always lacks a packet briefly,
-    /// and that must not mask a stalled disk.
+    /// Tracks the member that is delaying the ring, and expels it if it makes no progress.
+    /// Receiving and storing are tracked separately: on a busy ring some member always lacks a
+    /// packet briefly, and that must not mask a stalled disk.
     fn watch(&mut self, now: Time, marks: [Mark; 2], out: &mut Vec<Output>) {
         let me = self.config.me;
         let mut expelled = None;

@@ -20,8 +20,9 @@ use std::collections::{BTreeMap, VecDeque};
 pub enum Guarantee {
     /// As soon as all earlier messages in the order have been delivered.
     Agreed,
-    /// Only when, in addition, all members of the ring have it (on disk, if they store messages).
-    /// No crash can then leave it on only some of them. Later messages wait for it.
+    /// Like `Agreed`, but only once all members of the ring have the message (on disk, if they
+    /// store messages). No crash can then leave the message on only some members. Later messages
+    /// are not delivered before it.
     Safe,
 }
 

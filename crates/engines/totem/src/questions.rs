@@ -11,9 +11,10 @@ pub(crate) struct Confirmations(VecDeque<Confirmation>);
 struct Confirmation {
     /// The host's id for the request.
     number: u64,
-    /// The ring's last packet at the token's first visit after the request.
+    /// The sequence number of the ring's last packet, as of the token's first visit after the
+    /// request.
     last: Option<u64>,
-    /// Whether the token has made a full rotation since then.
+    /// Whether the token has made a full rotation since that first visit.
     went_round: bool,
 }
 

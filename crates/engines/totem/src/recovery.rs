@@ -2,21 +2,21 @@
 //! of them delivers a message of the new ring.
 //!
 //! The commit token lists the packets that each member has. The member with the longest gap-free
-//! sequence retransmits the part of it that other members lack, and every member retransmits the
-//! packets that it has after the first gap. Packets that all members lack cannot be recovered. The
-//! old packets are wrapped in packets of the new ring, so the new token ensures that all members
-//! receive them.
+//! sequence retransmits the packets of that sequence that other members lack, and every member
+//! retransmits the packets that it has after the first gap. Packets that all members lack cannot be
+//! recovered. The old packets are wrapped in packets of the new ring, so the new token ensures that
+//! all members receive them.
 //!
 //! # After a gap
-//! A packet that no remaining member has was sent by a node that has left. Later packets from
-//! departed nodes may depend on it, and are dropped. Later packets from the remaining members
-//! cannot depend on it, because none of them ever delivered it. Those messages are delivered after
-//! the transitional configuration.
+//! A gap is a packet that no remaining member has; its sender must have left the ring. Later
+//! packets from departed nodes may depend on it, and are dropped. Later packets from the remaining
+//! members cannot depend on it, because none of them ever delivered it. Those messages are
+//! delivered after the transitional configuration.
 //!
-//! A ring may break after some members have installed it but before others have. The former have
-//! then delivered messages after the gap from senders that may not be in the next ring. The latter
-//! record those senders ([`Ring::obliged`]) as soon as they have all packets, and deliver their
-//! messages too.
+//! A ring may break after some members have installed it but before others have. The members that
+//! installed it have delivered messages after the gap, and the senders of these messages may not be
+//! in the next ring. The other members therefore record those senders ([`Ring::obliged`]) as soon
+//! as they have all packets, and deliver their messages too.
 //!
 //! Source: Amir et al., 1995, section 6.
 
@@ -87,7 +87,8 @@ impl Recovery {
         let bearer = pasts.iter().find(|(_, past)| past.aru == top).map(|(node, _)| *node);
         let mut obliged: BTreeSet<NodeId> = together.iter().copied().collect();
         pasts.iter().for_each(|(_, past)| obliged.extend(&past.obliged));
-        // All members have the packets that were released, whatever they report.
+        // A packet is released only when all members have it, so skip released packets whatever the
+        // members report.
         let first = if bearer == Some(me) { low } else { top }.max(old.store.released());
         let alone = pasts.len() < 2;
         let rest = (first + 1..=old.store.high()).filter(|_| !alone);
@@ -144,7 +145,8 @@ impl Ring {
         }
         let mut is_whole = false;
         if token.recovering == 0 {
-            // No member sends new messages until all members have seen this.
+            // No member sends new messages until all members have seen that the retransmissions are
+            // finished.
             let end = *recovery.end.get_or_insert(token.seq);
             if recovery.circle.store.aru() >= end {
                 self.obliged.clone_from(&recovery.obliged);
@@ -165,7 +167,7 @@ impl Ring {
         self.pass(now, next, Message::Token(token).encode(), out);
     }
 
-    /// Installs the ring, once all members have all packets and know it.
+    /// Installs the ring, once all members have all packets and each member knows that.
     fn install(&mut self, now: Time, token: Token, out: &mut Vec<Output>) {
         let State::Recovery(recovery) = std::mem::replace(&mut self.state, State::Operational)
         else {

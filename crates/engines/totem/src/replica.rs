@@ -15,9 +15,10 @@
 //! all       Ready: the history and the number of the new epoch are on my disk
 //!           when all are ready, the epoch has begun, and every member may propose
 //! ```
-//! No committed entry is lost: it was on the disks of all members of its ring, which were a quorum.
-//! Every later quorum includes one of those members, and no member with a later epoch lacks the
-//! entry. Each member proposes for its own clients, so writes are not forwarded to a leader.
+//! No committed entry is lost: it was on the disks of all members of its ring, and those members
+//! were a quorum. Every later quorum includes one of those members, and no member with a later
+//! epoch lacks the entry. Each member proposes for its own clients, so writes are not forwarded to
+//! a leader.
 //!
 //! An item that was proposed before an epoch and is not in its history will never be delivered. The
 //! service can therefore safely propose it again, and clients see a ring change only as a pause.
@@ -97,7 +98,7 @@ pub struct Replica {
     /// The search for a quorum, for the trace.
     search: Option<Search>,
     phase: Phase,
-    /// The ring whose messages are being handled. [`Ring::id`] may be a later one by then.
+    /// The ring whose messages are being handled. [`Ring::id`] may already name a later ring.
     here: (RingId, Vec<NodeId>),
     /// Whether that ring broke during an epoch, and no new ring has been installed yet.
     is_without_ring: bool,
@@ -105,22 +106,22 @@ pub struct Replica {
     round: u16,
     /// The delivered packets that are not yet durable, locally or on the other members.
     placing: Placing,
-    /// This member's proposals from the last epoch that are not in its log yet, each batch with the
-    /// service's tag of its first item.
+    /// This member's proposals from the last epoch that are not in its log yet. Each batch is
+    /// stored with the `Context` of its first item.
     proposed: VecDeque<(Context, Items)>,
     reads: Reads,
     fetching: Option<Fetching>,
     /// The last configuration known to be committed, with a log index at which it is in effect.
     members: (u64, Arc<replication::Configuration>),
-    /// The nodes that may form a ring with this member. This member itself need not be among them.
+    /// The nodes that may form a ring with this member. This member need not be among them.
     around: Arc<replication::Configuration>,
     /// Whether `around` was set since its members were last dialled.
     is_around_new: bool,
     allowed: BTreeSet<NodeId>,
     /// The configuration that this member last sent to the others.
     own_told: Option<Arc<replication::Configuration>>,
-    /// The configuration that each other member has sent, with the index of the last one that it
-    /// knows to be committed.
+    /// The configuration that each other member has sent, with the log index of the last
+    /// configuration that this peer knows to be committed.
     added: BTreeMap<NodeId, (u64, Arc<replication::Configuration>)>,
     /// The last configuration that the service has requested. `applied` is the position up to which
     /// the service has applied the order.
@@ -208,8 +209,8 @@ impl Replica {
         links.addresses = addresses;
         let (reserved, epoch) = (ring.cast_unsigned(), epoch.cast_unsigned());
         let mut told = Vec::new();
-        // Use the commit index, not the configuration's own, so that the most up-to-date member
-        // wins.
+        // Pair the configuration with the commit index rather than with the index that introduced
+        // it, so that the most up-to-date member's configuration wins.
         let decided = log.committed();
         let members = (decided, Arc::clone(log.configuration_at(decided)));
         let ring = Ring::start(config.of_ring(log.configuration().1), reserved, now, &mut told);

@@ -3,12 +3,15 @@
 //!
 //! The token rests with the last sender, which is the most likely to send next. A sole sender keeps
 //! sending without passing the token on, and marks its packets accordingly. The other members
-//! report their stored marks directly to it, and it sends the safe mark back. A lone message
-//! therefore costs no more than with a leader, whichever member its client uses.
+//! report directly to that sender how far they have stored the packets (their *stored marks*). The
+//! sender responds with the packet up to which all members have stored everything (the *safe
+//! mark*). A sole sender's message therefore costs no more than in a leader-based protocol,
+//! whichever member the client uses.
 //!
 //! Any other member that has something to send requests the token, unless the token is already on
-//! its way: it passes all other members before it can rest with the last sender. If a lost datagram
-//! defeats this, the token arrives after [`Timing::hold`](crate::Timing).
+//! its way: a moving token visits all other members before it can rest with the last sender. If a
+//! datagram is lost and the token does not arrive this way, it arrives after
+//! [`Timing::hold`](crate::Timing).
 
 use crate::circle::Visit;
 use crate::contract::Output;
@@ -21,9 +24,9 @@ use base::{NodeId, Time};
 pub(crate) struct Resting {
     /// The member that holds the token, or will hold it before it reaches this member.
     keeper: Option<NodeId>,
-    /// Whether that member is sending without passing the token on.
+    /// Whether `keeper` is sending without passing the token on.
     is_lone: bool,
-    /// Whether this member has requested the token from it.
+    /// Whether this member has requested the token from `keeper`.
     has_asked: bool,
     /// Whether another member has requested the token from this member.
     is_wanted: bool,

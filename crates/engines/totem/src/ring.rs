@@ -29,10 +29,10 @@ pub struct Ring {
     pub(crate) config: Config,
     pub(crate) timers: Timers<Timer>,
     pub(crate) state: State,
-    /// The last ring that was installed. Its packets are needed until the next one is.
+    /// The last ring that was installed. Its packets are needed until the next ring is installed.
     pub(crate) circle: Circle,
-    /// The senders whose messages after a gap some member may already have delivered. See
-    /// `recovery`.
+    /// The senders whose messages must be delivered even after a gap, because some member may
+    /// already have delivered them. See `recovery`.
     pub(crate) obliged: BTreeSet<NodeId>,
     /// All members of the installed ring have stored all packets up to here.
     pub(crate) safe: u64,
@@ -50,8 +50,8 @@ pub struct Ring {
     allowed: Option<BTreeSet<NodeId>>,
     /// The nodes that are temporarily banned.
     pub(crate) expelled: BTreeMap<NodeId, Ban>,
-    /// How often each node has been banned for not agreeing since it was last in a ring with this
-    /// one.
+    /// For each node, how often it has been banned for not agreeing. The count restarts when the
+    /// node is in a ring with this member again.
     pub(crate) put_off: BTreeMap<NodeId, u32>,
     /// See [`Input::Vital`].
     pub(crate) vital: BTreeSet<NodeId>,
@@ -59,8 +59,8 @@ pub struct Ring {
     pub(crate) held: Option<Token>,
     /// The last token sent, and its recipient, for retransmission.
     pub(crate) copy: Option<(NodeId, Bytes)>,
-    /// The member that holds the ring back, since when, and at which packet. The first element
-    /// tracks received packets, the second stored packets.
+    /// The member that is delaying the ring, the time since which it has been stuck, and the packet
+    /// at which it is stuck. The first element tracks received packets, the second stored packets.
     pub(crate) stuck: [Option<(NodeId, Time, u64)>; 2],
     pub(crate) questions: Confirmations,
     pub(crate) rest: Resting,
@@ -448,8 +448,8 @@ impl Machine for Ring {
 }
 
 /// The largest plausible jump in ring numbers. Even a new node that meets an old ring is not this
-/// far behind. Every member persists the largest number that it sees, so a bogus one could exhaust
-/// the ring numbers.
+/// far behind. Every member persists the largest number that it sees, so without this limit a bogus
+/// number could exhaust the ring numbers.
 const RINGS_AHEAD_MAX: u64 = 1 << 40;
 /// The number of ring numbers reserved with one disk write.
 const RESERVE: u64 = 1 << 12;

@@ -40,11 +40,11 @@ pub struct Config {
 /// Timeouts and size limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Limits {
-    /// The time unit of `init` and `sync` (`tickTime`). Default: 2 s. A leader pings its learners
-    /// twice per tick.
+    /// The time unit of the timeouts `init` and `sync` (`tickTime`). Default: 2 s. A leader pings
+    /// its learners twice per tick.
     pub tick: Duration,
-    /// The timeout, in ticks, for each phase before broadcast, and for a silent learner that has
-    /// not joined yet (`initLimit`). Default: 10.
+    /// The timeout, in ticks, for each phase before broadcast (`initLimit`). It also applies to a
+    /// silent learner that has not joined yet. Default: 10.
     ///
     /// It must be long enough to transfer and store the largest snapshot. If it is too short, a
     /// member that is far behind times out on every attempt to join, and a new leader cannot gather
@@ -59,9 +59,10 @@ pub struct Limits {
     /// that exits is detected immediately, because its connections close.
     pub sync: u32,
     /// How long an election continues after a quorum agrees, in case a voter that has not responded
-    /// yet has a better history. Default: 200 ms. It should exceed one round trip: a leader that
-    /// lacks entries must reject the members that have them, and another election follows if it has
-    /// no quorum without them. The election does not wait for unreachable voters.
+    /// yet has a better history. Default: 200 ms. It should exceed one round trip, or a member that
+    /// lacks entries may be elected. Such a leader must reject the members that have those entries,
+    /// and another election follows if the remaining members are no quorum. The election does not
+    /// wait for unreachable voters.
     pub finalize_wait: Duration,
     /// How long a looking member waits before it retransmits its vote. The interval doubles with
     /// each retransmission. Default: 200 ms.
@@ -89,8 +90,8 @@ pub struct Limits {
     /// (`forceSnapshotSync`). Intended for tests and repairs, because every restart of a member
     /// then costs a state transfer.
     pub force_snapshot: bool,
-    /// Whether learners that are too far behind for the entries in memory may be served from the
-    /// log on the disk.
+    /// Whether a learner may be synchronized from the log on disk when the entries that it needs
+    /// are no longer in memory.
     pub read_log: ReadLogLimit,
     /// The maximum number of concurrent snapshot transfers to learners
     /// (`leader.maxConcurrentSnapSyncs`). Default: 10. It bounds the load on the leader after an
@@ -99,12 +100,13 @@ pub struct Limits {
     /// The maximum number of concurrent DIFF synchronizations (`leader.maxConcurrentDiffSyncs`).
     /// Default: 100. Only observers are throttled.
     pub differences_max: usize,
-    /// How long a new leader keeps waiting for a quorum after a voter that elected it has started a
-    /// new election (`leader.maxTimeToWaitForEpoch`). Default: `None`, which means
+    /// How long a new leader keeps waiting for a quorum once one of the voters that elected it has
+    /// started a new election (`leader.maxTimeToWaitForEpoch`). Default: `None`, which means
     /// [`Limits::gather_time`].
     pub disloyal_wait: Option<Duration>,
     /// The zxid counter at which a leader steps down, so that a new epoch restarts the counter
-    /// at 1. The last batch may overshoot it slightly, so it must leave headroom below `u32::MAX`.
+    /// at 1. The last batch may overshoot this value slightly, so the value must leave headroom
+    /// below `u32::MAX`.
     pub counter_max: u32,
 }
 

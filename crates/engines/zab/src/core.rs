@@ -36,16 +36,17 @@ pub(crate) struct Core {
     pub(crate) elected: Vote,
     /// The round of that election.
     pub(crate) elected_round: i64,
-    /// Whether this member's state is unusable, because it could not be rolled back to where a
-    /// leader truncated the log. The next leader must send a snapshot, and until then this member
-    /// does not vote for itself.
+    /// Whether this member's state is unusable, because it could not be rolled back to the zxid at
+    /// which a leader truncated the log. The next leader must send a snapshot; until the snapshot
+    /// arrives, this member does not vote for itself.
     pub(crate) wants_snapshot: bool,
     /// [`Durable::is_lost`], until this member has adopted the history of an epoch again. While it
     /// is set, this member's votes and promises do not count.
     pub(crate) is_lost: bool,
     /// [`Durable::configuration`]. Earlier configurations reported by other members are ignored.
     pub(crate) shown_configuration: i64,
-    /// The configuration in the service's state when that was last loaded or replaced.
+    /// The configuration that the service's state contained when the state was last loaded or
+    /// replaced.
     pub(crate) shown: Shown,
     /// The ensemble's identity as this member has stored it; `None` if the host keeps none.
     pub(crate) identity: Option<Identity>,
@@ -53,15 +54,15 @@ pub(crate) struct Core {
     pub(crate) unused_identity: Identity,
     /// [`Safeguards::with_empty_vote_guard`].
     pub(crate) guards_empty_vote: bool,
-    /// Whether this member abstained from its last election because it is empty. Its promise then
-    /// does not count either.
+    /// Whether this member abstained from its last election because it has no data. If so, its
+    /// promise to the elected leader does not count either.
     pub(crate) has_abstained: bool,
     /// [`Safeguards::with_standalone_data_guard`].
     pub(crate) guards_standalone_data: bool,
     pub(crate) other_files: OtherFiles,
     pub(crate) settings: Settings,
-    /// The largest promised epoch that any voter has reported to this member. As leader, this
-    /// member proposes a later one.
+    /// The largest promised epoch that any voter has reported to this member. If this member
+    /// becomes leader, it proposes a later epoch.
     pub(crate) foreseen: i64,
     /// The number of consecutive attempts to follow that failed before this member could serve. The
     /// reconnect backoff grows with it.
@@ -136,10 +137,10 @@ impl Core {
         self.ensemble.observer_addresses(of, self.observer_port?)
     }
 
-    /// The followers that an observer tries as its observer master, in order. The starting point
-    /// differs between observers and between attempts, which spreads the load. The leader is added
-    /// at the end only after many failed attempts. Empty if observers connect directly to the
-    /// leader.
+    /// The followers that an observer tries, in order, as its observer master (the follower that
+    /// serves it in place of the leader). The starting point differs between observers and between
+    /// attempts, which spreads the load. The leader is added at the end only after many failed
+    /// attempts. Empty if observers connect directly to the leader.
     /// Deviation: ZooKeeper shuffles the list and never tries the leader.
     pub(crate) fn masters(&mut self, leader: NodeId) -> VecDeque<NodeId> {
         if self.observer_port.is_none() || !is_observer(self) {

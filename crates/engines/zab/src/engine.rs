@@ -23,8 +23,9 @@ pub struct Zab {
     pub(crate) core: Core,
     mesh: Mesh,
     pub(crate) role: Role,
-    /// The last votes of voters that are looking while this member has a leader. If it loses its
-    /// leader, it counts these votes, because they will not be retransmitted soon.
+    /// The last votes of voters that are looking while this member has a leader. If this member
+    /// loses its leader, it counts these votes, because their senders will not retransmit them
+    /// soon.
     looking: BTreeMap<NodeId, ReceivedVote>,
 }
 
@@ -157,7 +158,7 @@ impl Zab {
                 learning.observer_connected(link, now, out);
             }
             Role::Leading(_) | Role::Learning(_) | Role::Looking(_) | Role::Silent => {
-                out.push(Output::Close { link }); // the role it was meant for has ended
+                out.push(Output::Close { link }); // the connection was for a role that has ended
             }
         }
     }
@@ -184,10 +185,11 @@ impl Zab {
         self.ended(ended, now, out);
     }
 
-    /// Reports whether the oracle allows this voter to continue without the other one, in an
-    /// ensemble of two voters. Until the first call, there is no oracle. The oracle must never
-    /// allow both voters. It may allow only the voter that led last, or that followed the last
-    /// leader to the end, because entries that one voter commits alone are missing on the other.
+    /// Passes the oracle's decision to the engine. In an ensemble of two voters, the oracle decides
+    /// whether this voter may continue without the other one. Until the first call, there is no
+    /// oracle. The oracle must never allow both voters to continue. It may allow only the voter
+    /// that led last, or that followed the last leader to the end, because entries that one voter
+    /// commits alone are missing on the other.
     pub fn oracle_says(&mut self, now: Time, may_go_on: bool, out: &mut Vec<Output>) {
         if self.core.ensemble.oracle.replace(may_go_on) == Some(may_go_on) {
             return;

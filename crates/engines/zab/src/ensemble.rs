@@ -60,16 +60,17 @@ impl Ensemble {
         is_quorum(&self.committed) && self.next.as_ref().is_none_or(is_quorum)
     }
 
-    /// Whether `members` can decide: either they are a quorum, or they consist of only this member
-    /// and the oracle allows it to continue without the other voter. `members` must include all
-    /// connected voters, because both voters decide as long as the other one is connected.
+    /// Whether `members` can make a decision. They can if they are a quorum, or if they consist of
+    /// only this member and the oracle allows it to continue without the other voter. `members`
+    /// must include all connected voters, because this member may not decide alone while the other
+    /// voter is connected.
     pub(crate) fn decides(&self, members: &BTreeSet<NodeId>) -> bool {
         let is_alone = || members.len() == 1 && members.contains(&self.me) && self.has_oracle();
         self.is_quorum(members) || (self.oracle == Some(true) && is_alone())
     }
 
     /// Whether the oracle has chosen the other voter to continue alone. This member then follows
-    /// that voter even though it has no other followers.
+    /// that voter even though that voter has no other followers.
     pub(crate) fn yields(&self) -> bool {
         self.oracle == Some(false) && self.has_oracle()
     }

@@ -5,8 +5,8 @@
 //! zxid   ... (4,7)  (4,8)  | (4,9)  (5,1)  (5,2) | (5,3)  (5,4)
 //!                   ^before                ^committed     ^last
 //! ```
-//! Committed entries stay in memory for learners that reconnect. The others stay until they are
-//! committed.
+//! Committed entries stay in memory for learners that reconnect. Uncommitted entries stay until
+//! they are committed.
 //! Invariant: `entries` has no gaps, begins with the committed entries, and ends at `last`. It ends
 //! earlier only if `last` is (e, 0), the start of an epoch that has no proposals yet.
 //!
@@ -26,7 +26,7 @@ pub(crate) struct Entry {
     pub(crate) item: Item,
     /// The journal record that holds the entry. The entry is locally durable once that record is.
     pub(crate) lsn: Lsn,
-    /// The proposal's tag, if this member's service proposed the entry and is waiting for the
+    /// The proposal's `Context`, if this member's service proposed the entry and is waiting for the
     /// outcome.
     context: Option<Context>,
 }
@@ -172,8 +172,8 @@ impl History {
         self.lsn
     }
 
-    /// The sequence number of the last record. An output gated on it waits for everything written
-    /// so far.
+    /// The sequence number of the last record. An output that waits for this LSN is released once
+    /// all records written so far are durable.
     pub(crate) fn lsn(&self) -> Lsn {
         self.lsn
     }
@@ -221,9 +221,9 @@ impl History {
         self.committed = at;
     }
 
-    /// Ends the epoch that this member has led. The history then ends with an entry again, as it
-    /// would after a restart, because the leader of another epoch could not compare (e, 0) with its
-    /// own history.
+    /// Ends the epoch that this member has led. If the epoch has no entries, the end of the history
+    /// moves back from (e, 0) to the last entry, as it would after a restart. The leader of another
+    /// epoch could not compare (e, 0) with its own history.
     pub(crate) fn end_epoch(&mut self) {
         if self.last.counter() == 0 {
             self.last = self.last_entry();
@@ -262,8 +262,8 @@ impl History {
         self.remember(recent);
     }
 
-    /// Drops the tags of uncommitted proposals, so that the service gets no outcome for them. Their
-    /// outcome is unknown once this member stops leading.
+    /// Drops the contexts of uncommitted proposals, so that the service gets no outcome for them.
+    /// Their outcome is unknown once this member stops leading.
     pub(crate) fn forget_contexts(&mut self) {
         self.entries.range_mut(self.delivered..).for_each(|entry| entry.context = None);
     }

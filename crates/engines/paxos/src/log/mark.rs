@@ -9,12 +9,13 @@ use bytes::Bytes;
 use replication::Configuration;
 use replication::frames::byte;
 
-/// A position in the order, with enough information to decide whether the next value is void.
+/// A position in the delivery order, with enough information to decide whether the next value is
+/// void.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Place {
     /// The zxid of the last item that is not void.
     pub at: Zxid,
-    /// The proposer of the value in that slot; `None` if the value is void.
+    /// The ballot that first proposed the value at this position; `None` if the value is void.
     pub origin: Option<Ballot>,
 }
 
@@ -37,8 +38,8 @@ impl Place {
 
 /// The encoded base for a log that begins with an imported state.
 ///
-/// That state occupies slot 1. A member with an empty log therefore lacks a slot that no member can
-/// send, and receives a snapshot.
+/// That state occupies slot 1. No member can send that slot as a value, so a member with an empty
+/// log receives a snapshot.
 #[must_use]
 pub fn beginning(configuration: Configuration) -> Bytes {
     let members = Members { configuration, accept: 0 };

@@ -12,7 +12,8 @@ pub(super) struct Records {
     last: u64,
     /// The highest slot in any record so far.
     highest: u64,
-    /// Sampled records, each with the highest slot up to that record. Both numbers are monotonic.
+    /// A sample of the records, as (record number, highest slot up to that record). Neither number
+    /// ever decreases.
     marks: VecDeque<(u64, u64)>,
 }
 

@@ -25,7 +25,8 @@ pub(super) struct Part {
     /// The contexts of this member's pending proposals, by position in the run. Empty if there are
     /// none.
     pub(super) contexts: Vec<Option<Context>>,
-    /// The position in the order after the last value, once that is chosen.
+    /// The position in the delivery order after the run's last value. Valid once that value is
+    /// chosen.
     pub(super) end: Place,
 }
 
@@ -71,8 +72,8 @@ impl Votes {
         })
     }
 
-    /// Inserts votes and replaces existing ones for the same slots, none of which may be chosen.
-    /// Returns the bytes of the replaced items.
+    /// Inserts votes, replacing existing votes for the same slots. None of these slots may be
+    /// chosen yet. Returns the size of the replaced items in bytes.
     pub(super) fn put(&mut self, new: Part) -> usize {
         let (first, end) = (new.run.first, new.run.last() + 1);
         let (mut gone, mut behind) = (0, None);

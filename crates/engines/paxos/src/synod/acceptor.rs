@@ -1,6 +1,7 @@
 //! The acceptor: it promises and votes, and persists both.
 //!
-//! Invariants: the promised ballot only increases, and the vote is never in a higher ballot.
+//! Invariants: the promised ballot only increases, and the ballot of the vote is never higher than
+//! the promised one.
 //! Source: Lamport, "Paxos Made Simple", 2001, section 2.2, phases 1(b) and 2(b).
 
 use super::{Message, Output, Record, Vote};

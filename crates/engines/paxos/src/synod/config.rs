@@ -18,9 +18,9 @@ pub struct Config {
     /// The duration of a request, its response and one fsync. Members retransmit an unanswered
     /// message after twice this time, and then less often.
     pub round_trip: Duration,
-    /// The maximum back-off of a proposer that was outbid. The delay is random, with a bound that
-    /// starts at `round_trip` and doubles up to this. Zero disables back-off, so that two proposers
-    /// can livelock.
+    /// The maximum back-off of a proposer that was outbid by a higher ballot. The delay is random;
+    /// its upper limit starts at `round_trip` and doubles until it reaches this value. Zero
+    /// disables back-off, which allows two proposers to livelock.
     pub back_off_max: Duration,
 }
 
@@ -45,9 +45,9 @@ impl Config {
 
     /// Sets how many members must promise (phase 1) and how many must vote (phase 2).
     ///
-    /// With fewer votes a value is chosen sooner and with more members down. In return more members
-    /// must be up when a second proposer takes over. Seven members can decide with 3 votes if a
-    /// proposer needs 5 promises.
+    /// If fewer votes are required, a value is chosen sooner, and can be chosen while more members
+    /// are down. In return more members must be up when a second proposer takes over. Seven members
+    /// can decide with 3 votes if a proposer needs 5 promises.
     ///
     /// # Errors
     /// If the quorums need not intersect, or a size is 0 or exceeds the number of members.

@@ -1,8 +1,8 @@
 //! The learner: it counts votes, and knows that a value is chosen when a quorum has voted for it in
 //! one ballot.
 //!
-//! Votes in different ballots do not add up, even for the same value: a quorum that promised in
-//! between may have seen none of them, and let another value win.
+//! Votes in different ballots do not add up, even for the same value: the proposer of a ballot
+//! between them may have received no report of these votes, and may have had another value chosen.
 
 use super::Vote;
 use crate::Ballot;
@@ -19,7 +19,7 @@ pub(super) struct Learner {
 }
 
 impl Learner {
-    /// An acceptor has voted. Returns the value if this makes it chosen.
+    /// Counts an acceptor's vote. Returns the value if this vote makes it chosen.
     pub(super) fn count(&mut self, from: NodeId, vote: Vote, quorum: usize) -> Option<Bytes> {
         if self.votes.get(&from).is_some_and(|known| known.ballot >= vote.ballot) {
             return None;

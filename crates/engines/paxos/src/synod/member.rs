@@ -1,5 +1,5 @@
-//! The member: dispatches inputs to its three roles, and gates each message on the record that it
-//! depends on.
+//! The member: dispatches inputs to its three roles, and holds each message back until the record
+//! that it depends on is durable.
 
 use super::acceptor::Acceptor;
 use super::learner::Learner;
@@ -27,15 +27,15 @@ pub struct Synod {
     timer: Option<Time>,
     /// The last durable record.
     durable: Lsn,
-    /// Messages to itself. They wait for the disk like all others, so that its own promise and vote
-    /// count only when they are durable.
+    /// Messages from this member to itself. Like messages to others, they wait until their record
+    /// is durable, so the member's own promise and vote count only once they are on disk.
     own: Vec<(Lsn, Message)>,
 }
 
 impl Synod {
-    /// Starts a member from its stored record. The member is passive: after a crash the host must
-    /// propose again. `rng` needs a distinct seed, or two proposers back off equally long and
-    /// collide again.
+    /// Starts a member from its stored record. The member does not resume an earlier proposal, so
+    /// after a crash the host must propose again. Each member's `rng` needs a distinct seed;
+    /// otherwise two proposers back off for the same time and collide again.
     #[must_use]
     pub fn recover(config: Config, record: Record, rng: Rng) -> Synod {
         assert!(config.round_trip > Duration::ZERO, "it would repeat its messages without a pause");
@@ -64,7 +64,8 @@ impl Synod {
     fn propose(&mut self, now: Time, value: Bytes, out: &mut Vec<Output>) {
         assert!(value.len() <= VALUE_SIZE_MAX, "a value has at most {VALUE_SIZE_MAX} bytes");
         if self.acceptor.is_lost() {
-            // It may already have proposed in any ballot that it could pick now.
+            // A member that has lost its disk must not propose: it may already have used any ballot
+            // that it could pick now.
             return self.ask(now, out);
         }
         match self.attempt {
@@ -150,7 +151,7 @@ impl Synod {
             self.observe_ballot(ballot, now);
         }
         match message {
-            // It has forgotten its promises and votes.
+            // A member that has lost its disk has forgotten its promises and votes.
             Message::Prepare { .. } | Message::Accept { .. } if self.acceptor.is_lost() => {}
             Message::Prepare { ballot } => {
                 let answer = self.acceptor.prepare(ballot, out);
@@ -217,11 +218,12 @@ impl Synod {
     /// The record that must be durable before this message is sent.
     fn must_be_durable(&self, message: &Message) -> Lsn {
         match message {
-            // Otherwise, after a crash, this member could break its promise or forget a vote that
-            // made a value chosen.
+            // If these were sent before the record is durable, a crash could make this member break
+            // its promise, or forget a vote that made a value chosen.
             Message::Promise { .. } | Message::Accepted(_) => self.acceptor.lsn,
-            // Otherwise, after a crash, it could reuse the ballot for another value. Its own
-            // promise, written when the ballot began, prevents that.
+            // If this were sent before the record is durable, the member could reuse the ballot for
+            // another value after a crash. Its own promise, written when the ballot began, prevents
+            // that.
             Message::Accept { ballot, .. } => {
                 assert!(self.acceptor.promised() >= *ballot, "its own promise comes first");
                 self.acceptor.lsn

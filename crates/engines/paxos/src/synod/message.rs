@@ -132,8 +132,8 @@ pub enum Record {
         /// Its last vote, if it has voted.
         vote: Option<Vote>,
     },
-    /// This member has lost an earlier record, and with it any promises and votes. It never
-    /// promises, votes or proposes again, and only learns.
+    /// This member has lost an earlier record, and with it any promises and votes that it has made.
+    /// It never promises, votes or proposes again, and only learns.
     Lost,
 }
 
@@ -158,8 +158,9 @@ impl Record {
     /// Decodes a record.
     ///
     /// # Errors
-    /// If the bytes are not exactly one record. If they had been durable, the member must be
-    /// treated as having lost its disk; falling back to an older record is unsafe.
+    /// If the bytes are not exactly one record. If the unreadable record had been reported as
+    /// durable, the member must be treated as having lost its disk; falling back to an older record
+    /// is unsafe.
     pub fn decode(frame: &Bytes) -> Result<Record, &'static str> {
         let mut body = whole_body(frame)?;
         let record = match byte(&mut body)? {
@@ -226,8 +227,8 @@ fn state(frame: &Bytes, rest: &mut &[u8]) -> Result<(Ballot, Option<Vote>), &'st
     Ok((promised, vote))
 }
 
-/// The maximum size of a value, in bytes. Each vote is sent to all members with its value, so
-/// decide on a digest of anything larger.
+/// The maximum size of a value, in bytes. Each vote is sent to all members together with its value,
+/// so to agree on larger data, propose a digest of the data.
 pub const VALUE_SIZE_MAX: usize = 1 << 20;
 /// The longest body of a frame, in bytes: a promise with a vote.
 pub const BODY_SIZE_MAX: usize = 1 + 2 * 8 + 1 + 2 * 8 + 4 + VALUE_SIZE_MAX;
@@ -242,6 +243,7 @@ const ACCEPTED: u8 = 4;
 const NACK: u8 = 5;
 const ASK: u8 = 6;
 const CHOSEN: u8 = 7;
-/// Kinds of records. No message has them, so neither is ever taken for the other.
+/// The kind bytes of records. They differ from those of messages, so a record is never mistaken for
+/// a message or vice versa.
 const ACCEPTOR: u8 = 65;
 const LOST: u8 = 66;

@@ -31,7 +31,8 @@ fn scenario_17_a_leader_has_a_value_chosen_with_one_round() {
     cluster.assert_all(&["a"]);
 }
 
-/// Three members of which 3 alone has accepted the first of three items of leader 1.
+/// A cluster of three in which leader 1 has proposed three items. Only member 3 has accepted the
+/// first item.
 fn one_of_three_is_accepted() -> Cluster {
     let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
     (cluster.setup.limits.append_size_max, cluster.setup.limits.inflight_max) = (1, 1);
@@ -77,7 +78,8 @@ fn scenario_23_a_replaced_leader_reports_no_outcome() {
     assert_eq!((cluster.outcome(1, accepted), cluster.outcome(1, lost)), (None, None));
 }
 
-/// No log has a gap, so a vote after a gap cannot be chosen, and those slots are free.
+/// No log has a gap, so a vote that is reported for a slot after a gap cannot have been chosen. The
+/// new leader may therefore reuse the slots from the gap on.
 #[test]
 fn scenario_18_a_leader_takes_over_what_is_reported_up_to_the_first_gap() {
     let mut cluster = alone();

@@ -7,8 +7,8 @@ use crate::run::Run;
 use crate::status::Role;
 use broadcast::{Decision, Refusal};
 
-/// Member 3 became the only member and has chosen a later value. Member 1 leads in the old
-/// configuration, and receives the report of that vote before it needs it.
+/// Member 3 has become the only member and has chosen a later value. Member 1 still leads in the
+/// old configuration, and receives the report of member 3's vote before it needs that report.
 #[test]
 fn a_promise_by_the_old_members_does_not_cover_the_new_ones() {
     let mut cluster = alone();
@@ -148,7 +148,7 @@ fn scenarios_41_45_a_member_removed_while_down_gets_nothing_chosen_and_causes_no
     cluster.propose(leader, &["members 2,3 "]);
     cluster.run(ms(500));
     let period = cluster.status(leader).promised;
-    // It still considers itself the leader of three.
+    // Member 1 still considers itself the leader of three members.
     let late = cluster.propose_only(1, &["late"])[0];
     cluster.resume(1);
     cluster.run(ms(5_000));
@@ -178,7 +178,7 @@ fn scenario_42_a_new_voter_counts_once_it_has_the_state() {
     assert_eq!((cluster.state(1).len(), cluster.state(4).len()), (6, 6));
 }
 
-/// All connections break after each step of a reconfiguration in turn.
+/// Repeats a reconfiguration, and breaks all connections one step later each time.
 #[test]
 fn scenario_43_a_change_ends_wherever_the_connections_break() {
     for steps in 0..80 {

@@ -6,7 +6,7 @@ use base::Zxid;
 use broadcast::Item;
 
 /// Leader 1 has proposed "a", and "b" on top of it. Only "b" survives: a later leader that knew of
-/// neither has put a no-op in the slot of "a".
+/// neither item has put a no-op in the slot of "a".
 fn only_the_second_survives() -> Cluster {
     let mut cluster = Cluster::of(3);
     cluster.elect_one(1);

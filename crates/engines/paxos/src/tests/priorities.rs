@@ -37,7 +37,8 @@ fn a_preferred_voter_that_cannot_dial_a_quorum_does_not_disturb_the_leader() {
     }
 }
 
-/// Member 1 is real. Member 2 follows it, has a higher priority and ignores every hand-over.
+/// Member 1 runs the real engine. The test plays member 2, which follows member 1, has a higher
+/// priority and ignores every hand-over.
 #[test]
 fn failed_hand_overs_are_retried_less_and_less_often() {
     let mut cluster = alone();

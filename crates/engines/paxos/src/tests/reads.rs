@@ -57,7 +57,7 @@ fn scenario_34_a_partitioned_or_paused_leader_answers_no_read() {
     }
 }
 
-/// A value is chosen, and the leader's lease allows for 25 % clock drift.
+/// A cluster led by member 1, with one chosen value and a lease that allows for 25 % clock drift.
 fn led_by_1_with_leases() -> Cluster {
     let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
     cluster.setup.lease = Some(Lease { drift_percent: 25 });

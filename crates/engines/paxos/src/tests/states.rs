@@ -11,7 +11,8 @@ use base::{NodeId, Zxid};
 use broadcast::View;
 use replication::ReadIndex;
 
-/// Three members that keep one delivered entry, and 3 has missed nine.
+/// A cluster of three members that keep only one delivered entry in memory. Member 3 has missed
+/// nine entries.
 fn behind() -> Cluster {
     let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
     cluster.setup.limits.recent_entries = 1;
@@ -52,7 +53,7 @@ fn nothing_is_sent_or_delivered_during_a_snapshot_transfer() {
     assert_eq!((cluster.state(1).len(), cluster.state(3).len()), (11, 11));
 }
 
-/// Crashes after each record that is written for an incoming snapshot in turn.
+/// Repeats a snapshot transfer, and crashes the receiver one journal record later each time.
 #[test]
 fn scenarios_27_68_a_crash_during_a_transfer_leaves_the_old_log_or_the_snapshot() {
     for kept in 0.. {
@@ -66,7 +67,7 @@ fn scenarios_27_68_a_crash_during_a_transfer_leaves_the_old_log_or_the_snapshot(
         cluster.run(ms(1_000));
         assert_eq!(cluster.state(3).len(), 10, "{kept} records were left");
         cluster.checkpoint(3);
-        cluster.checkpoint(3); // scenario 67: a checkpoint is idempotent
+        cluster.checkpoint(3); // a checkpoint is idempotent
         cluster.restart(3);
         assert_eq!(cluster.state(3).len(), 10, "from its own state alone");
         cluster.propose(1, &["z"]);

@@ -25,7 +25,7 @@ fn scenarios_3_5_a_promise_is_sent_when_it_is_durable_and_survives_a_crash() {
     cluster.hold_disk(1);
     cluster.send(2, link, &prepare(5, 2));
     assert_eq!(answers(&mut cluster, 2, link), []);
-    cluster.sync(1, 1); // the round, but not the proposer
+    cluster.sync(1, 1); // persists the ballot's round, but not its proposer
     cluster.flow();
     assert_eq!(answers(&mut cluster, 2, link), []);
     cluster.release_disk(1);
@@ -60,7 +60,7 @@ fn scenarios_4_7_a_vote_is_sent_when_it_is_durable_and_only_in_the_promised_ball
     assert_eq!(cluster.status(1).last_slot, 1);
 }
 
-/// The reconfiguration makes member 1 the only member, which it must still know after a crash.
+/// The reconfiguration makes member 1 the only member. Member 1 must still know that after a crash.
 #[test]
 fn a_vote_after_a_reconfiguration_is_sent_once_that_is_durable() {
     let mut cluster = alone();
@@ -69,7 +69,7 @@ fn a_vote_after_a_reconfiguration_is_sent_once_that_is_durable() {
     cluster.hold_disk(1);
     let change = value(leader, 1, "members 1 ");
     cluster.send(2, link, &accept(2, leader, 1, vec![no_op(leader), change, no_op(leader)]));
-    cluster.sync(1, 1); // the votes
+    cluster.sync(1, 1); // persists only the votes
     cluster.flow();
     assert_eq!(answers(&mut cluster, 2, link), []);
     cluster.release_disk(1);

@@ -1,4 +1,4 @@
-//! The messages between members: sender, moment and effect of each.
+//! The messages between members: which member sends each one, when, and with what effect.
 //!
 //! Every member dials every other one, so a pair has two connections. A candidate or leader sends
 //! on the connection that it dialled, and the peer responds on the same one:
@@ -33,7 +33,7 @@ pub(crate) enum Message {
     /// candidate whose log is less up to date than its own, so a leader has every committed entry.
     ///
     /// With `pre` this is a PreVote: `term` is the term that the candidate *would* start, and
-    /// neither side changes its own, so a partitioned member can ask without disruption. With
+    /// neither side changes its own term, so a partitioned member can ask without disruption. With
     /// `transfer` the leader requested the election, and voters take part although that leader is
     /// alive. Otherwise, with CheckQuorum, voters in contact with a leader refuse a PreVote and
     /// ignore a real vote.
@@ -41,8 +41,9 @@ pub(crate) enum Message {
     /// The voter's response, sent only after its term and vote are durable. A voter that forgot
     /// them in a crash could vote twice in a term and elect two leaders.
     ///
-    /// A granted PreVote carries the requested term, and any other response the voter's own. A
-    /// quorum of grants makes a pre-candidate a candidate, and a candidate the leader.
+    /// A granted PreVote carries the requested term; any other response carries the voter's own
+    /// term. With a quorum of grants, a pre-candidate becomes a candidate, and a candidate becomes
+    /// the leader.
     VoteResponse { term: u64, pre: bool, granted: bool },
     /// From the leader to a follower: the entries after `prev_index`, and the commit index. It is
     /// sent as soon as there are entries and the window of [`crate::Limits`] has room, in parallel
@@ -71,8 +72,9 @@ pub(crate) enum Message {
     ///
     /// A hint of (0, 0) with a later term makes a stale leader step down.
     AppendResponse { term: u64, index: u64, hint: Option<(u64, u64)> },
-    /// From the leader to all members: with `beat` every [`crate::Limits::heartbeat`], and without
-    /// it when a linearizable read needs the leadership confirmed.
+    /// From the leader to all members. `beat` is true for the periodic heartbeat, sent every
+    /// [`crate::Limits::heartbeat`]. It is false for an extra heartbeat that confirms the
+    /// leadership for a linearizable read.
     ///
     /// The follower resets its election timer, commits up to `commit` as far as its log is known to
     /// match, and responds. On a `beat` it also asks its service for a `Touch`.
@@ -113,14 +115,14 @@ pub(crate) enum Message {
     Read(ReadIndex),
     /// From a replica's service to the primary's, for example a client's write. `letter` is opaque
     /// to the engine. A leader holds the message until its service is primary. During a leadership
-    /// transfer the leader drops it, and the sender detects that by the new term or a lost
-    /// connection.
+    /// transfer the leader drops it, and the sender detects the loss when the term changes or its
+    /// connection closes.
     Forward { term: u64, letter: Bytes },
     /// From the primary's service to a replica's, usually in response to `Forward`.
     ///
-    /// `behind` is the primary's commit index at the time of sending. The follower hands over
-    /// `letter` only after delivering that index, so its service never sees an answer before the
-    /// changes that the answer depends on.
+    /// `behind` is the primary's commit index at the time of sending. The follower passes `letter`
+    /// to its service only after it has delivered the log up to that index, so its service never
+    /// sees an answer before the changes that the answer depends on.
     Answer { term: u64, behind: u64, letter: Bytes },
     /// From a replica's service to the primary's, in response to a `Heartbeat` with `beat`: recent
     /// activity, such as the sessions whose clients are alive.

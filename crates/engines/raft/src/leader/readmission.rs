@@ -1,12 +1,13 @@
 //! Readmission: how a leader restores the vote of a member that has lost its disk.
 //!
 //! 1. The member reports that it is lost. It follows, but does not count for commits or reads.
-//! 2. The leader appends a no-op, which is therefore newer than the loss.
+//! 2. The leader appends a no-op, so this entry is newer than the loss of the disk.
 //! 3. When the other members have committed the no-op and the member has it too, the leader
 //!    readmits the member.
 //!
-//! The member then holds every committed entry. A vote that it cast before the loss can no longer
-//! win an election: that candidate lacks the no-op, and every quorum has a voter that holds it.
+//! After step 3 the member holds every committed entry. A vote that it cast before the loss can no
+//! longer win an election: the candidate that received the vote lacks the no-op, and every quorum
+//! has a voter that holds it.
 
 use super::Leader;
 use crate::core::Core;

@@ -44,8 +44,8 @@ impl Leader {
         let committed = core.log.committed();
         for (node, progress) in &mut self.peers {
             let Some(link) = core.links.to(*node) else { continue };
-            // The follower commits only entries that are known to match, so the rest of the commit
-            // index must be sent again later.
+            // The follower commits only entries that are known to match the leader's log. If the
+            // commit index is beyond those entries, it must be sent again later.
             progress.commit_sent = progress.commit_sent.max(committed.min(progress.matched));
             let message = Message::Heartbeat { term: core.term, commit: committed, round, beat };
             core.links.send(link, &message, Lsn::ZERO, out);
@@ -59,8 +59,8 @@ fn may_append(core: &Core, progress: &Progress) -> bool {
     progress.may_append(core.log.last_index(), window)
 }
 
-/// The commit index that is still to be sent to a follower, limited to the entries that it has or
-/// that are in flight.
+/// The commit index that is still to be sent to a follower. It is capped at the last entry that the
+/// follower has or that is in flight to it.
 fn commit_due(core: &Core, progress: &Progress) -> Option<u64> {
     let upto = core.log.committed().min(progress.next - 1);
     (progress.state == Replication::Replicate && progress.commit_sent < upto).then_some(upto)

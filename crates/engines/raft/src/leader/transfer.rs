@@ -2,8 +2,8 @@
 //!
 //! 1. The service stops being primary, so nothing new is proposed.
 //! 2. When the target has the whole log, it gets `TimeoutNow` and stands for election immediately.
-//! 3. Its new term ends this leadership. If that does not happen within an election timeout, the
-//!    leader resumes without leases, because `TimeoutNow` may still arrive.
+//! 3. The target's new term ends this leadership. If that does not happen within an election
+//!    timeout, the leader resumes without leases, because `TimeoutNow` may still arrive.
 //!
 //! Source: dissertation, section 3.10.
 
@@ -37,8 +37,9 @@ impl Raft {
         }
     }
 
-    /// Closes the connections to all members after a failed transfer. Requests that their services
-    /// forwarded in the meantime were dropped, and the lost connection makes them detect that.
+    /// Closes the connections to all members after a failed transfer. The leader dropped the
+    /// requests that their services forwarded during the transfer, and closing the connections lets
+    /// the services detect that loss.
     pub(super) fn disconnect_after_failed_transfer(&mut self, now: Time, out: &mut Vec<Output>) {
         let Role::Leader(leader) = &mut self.role else { return };
         if !std::mem::take(&mut leader.must_disconnect) {

@@ -9,14 +9,14 @@ use broadcast::{Input, LinkId, Output, ReadLevel, View};
 use replication::{Greeting, Message as _};
 use sim_kit::cluster::Disk;
 
-/// Members that store their identity; none is started.
+/// A cluster whose members store their identity. No member is started yet.
 pub(super) fn prepared(voters: &[u64]) -> Cluster {
     let mut cluster = Cluster::empty(voters, &[]);
     cluster.setup.stores_identity = true;
     cluster
 }
 
-/// These members, led by the first, with one item.
+/// A cluster of these members, led by the first one, with one item in the log.
 pub(super) fn founded(voters: &[u64]) -> Cluster {
     let mut cluster = prepared(voters);
     voters.iter().for_each(|id| cluster.start(*id));
@@ -80,7 +80,8 @@ fn founders_that_saw_different_quorums_elect_a_leader() {
     [(1, 2), (3, 4), (2, 4)].into_iter().for_each(|(one, other)| cluster.cut(one, other));
     (1..=4).for_each(|id| cluster.start(id));
     cluster.run(ms(500));
-    // Member 1 founds with 3 and 4, and member 3 with 1 and 2, but none of their messages arrive.
+    // Member 1 founds the ensemble with members 3 and 4, and member 3 founds it with members 1 and
+    // 2, but none of their messages arrive.
     (1..=4).for_each(|id| cluster.isolate(id));
     cluster.run(ms(3_000));
     [2, 4].into_iter().for_each(|id| cluster.restart(id));
@@ -170,7 +171,7 @@ fn an_old_copy_of_a_disk_counts_as_lost() {
     cluster.lose_disk(3);
     cluster.disks.insert(3, copy);
     for _ in 0..3 {
-        cluster.start(3); // restarts in isolation must not hide it
+        cluster.start(3); // restarts in isolation must not hide the old copy
         cluster.run(ms(100));
         cluster.crash(3);
     }
@@ -279,7 +280,8 @@ fn a_delayed_greeting_does_not_close_the_connection_that_has_replaced_it() {
     );
 }
 
-/// Candidates of this release discount such a vote themselves. Those of older releases cannot.
+/// A candidate of this release knows when to disregard a lost member's vote. A candidate of an
+/// older release does not, so it must not get that vote.
 #[test]
 fn a_lost_member_gives_no_vote_to_a_candidate_of_an_older_release() {
     for is_lost in [false, true] {

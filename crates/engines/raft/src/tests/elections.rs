@@ -118,7 +118,7 @@ fn scenario_111_a_vote_is_sent_when_it_is_durable() {
     cluster.hold_disk(1);
     cluster.send(2, link, &vote(5, (0, 0), false));
     assert_eq!(cluster.received(2, link), Some(vec![]));
-    cluster.sync(1, 2); // term and vote, but not the term of the vote
+    cluster.sync(1, 2); // persists term and vote, but not the term of the vote
     cluster.flow();
     assert_eq!(cluster.received(2, link), Some(vec![]));
     cluster.release_disk(1);
@@ -191,7 +191,8 @@ fn scenario_11_timeouts_are_random_and_within_their_bounds() {
     spread(&waits, 20);
 }
 
-/// The member that replaces leader 3 of five, and how long that took.
+/// Returns the member that replaces leader 3 in a cluster of five, and how long the replacement
+/// took.
 fn replacement(seed: u64, gone: Option<u64>) -> (Option<u64>, Duration) {
     let mut cluster = Cluster::empty(&[1, 2, 3, 4, 5], &[]).seeded(seed);
     (1..=5).for_each(|id| cluster.start(id));

@@ -37,7 +37,7 @@ fn a_joint_configuration_takes_both_majorities() {
     let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
     (1..=3).for_each(|id| cluster.start(id));
     cluster.elect_one(1);
-    // 4 and 5 do not run: the new half has no majority.
+    // Members 4 and 5 do not run, so the new voters of the joint configuration have no majority.
     cluster.propose(1, &["members 1,4,5 "]);
     cluster.propose(1, &["b"]);
     cluster.run(ms(500));

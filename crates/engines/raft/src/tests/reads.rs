@@ -41,7 +41,8 @@ fn scenario_82_a_leader_that_is_cut_off_answers_no_safe_read() {
     assert_eq!(cluster.read_at(1, read), None);
 }
 
-/// A paused leader does not know that it was replaced, so its response needs a round.
+/// A paused leader does not know that it was replaced, so it must confirm its leadership with a
+/// heartbeat round before it answers a read.
 #[test]
 fn a_paused_leader_serves_no_stale_read() {
     let mut cluster = Cluster::of(3);
@@ -94,7 +95,8 @@ fn a_round_that_began_before_the_read_does_not_confirm_it() {
     assert_eq!(cluster.read_at(1, second), None);
 }
 
-/// One entry is committed, and the leader's lease allows for 25 % clock drift.
+/// A cluster led by member 1, with one committed entry and a lease that allows for 25 % clock
+/// drift.
 fn led_by_1_with_leases() -> Cluster {
     let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
     cluster.setup.lease = Some(Lease { drift_percent: 25 });

@@ -109,7 +109,8 @@ fn scenario_45_a_follower_commits_only_matching_entries() {
     let (mut cluster, link) = follower();
     cluster.send(2, link, &append(1, (0, 0), 0, vec![entry(1, 1), entry(1, 2), entry(1, 3)]));
     let other = cluster.dial_as(3, 1);
-    // The leader of term 2 shares the first entry alone, and has committed another second one.
+    // The leader of term 2 shares only the first entry with this follower, and has committed a
+    // different second entry.
     cluster.send(3, other, &append(2, (1, 1), 0, vec![]));
     cluster.send(3, other, &Message::Commit { term: 2, commit: 3 });
     assert_eq!(cluster.status(1).committed, 1);
@@ -123,7 +124,7 @@ fn scenario_112_an_acknowledgement_waits_for_the_disk() {
     cluster.hold_disk(1);
     cluster.send(2, link, &append(1, (0, 0), 0, vec![entry(1, 1), entry(1, 2)]));
     assert_eq!(cluster.received(2, link), Some(vec![]));
-    cluster.sync(1, 2); // the term, the first entry
+    cluster.sync(1, 2); // persists the term and the first entry
     cluster.flow();
     assert_eq!(cluster.received(2, link), accepted(1, 1));
     cluster.release_disk(1);
@@ -282,7 +283,7 @@ fn scenarios_56_58_the_window_bounds_the_frames_in_flight_to_a_silent_follower()
     assert_eq!(cluster.state(3).len(), 20);
 }
 
-/// Member 1, leading term 2 of three, whose other members the test plays.
+/// A cluster of three in which member 1 leads term 2. The test plays the other two members.
 fn leader(append_size_max: usize) -> Cluster {
     let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
     cluster.setup.limits.append_size_max = append_size_max;

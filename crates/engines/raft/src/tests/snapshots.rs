@@ -4,7 +4,8 @@ use super::harness::{Cluster, Harness, is_state, ms};
 use crate::{Replication, Role};
 use base::NodeId;
 
-/// Three members that keep one delivered entry, and 3 has missed nine.
+/// A cluster of three members that keep only one delivered entry in memory. Member 3 has missed
+/// nine entries.
 fn behind() -> Cluster {
     let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
     cluster.setup.limits.recent_entries = 1;
@@ -241,7 +242,8 @@ fn entries_ignored_during_an_old_leaders_snapshot_are_retransmitted() {
     cluster.start(3);
     cluster.hold_disk(3);
     cluster.run(ms(500));
-    // A new entry would reveal the gap, so there is none after the one that begins the term.
+    // The test proposes nothing after the no-op that begins the new term, because a further entry
+    // would reveal the gap in member 3's log.
     cluster.give(1, broadcast::Input::TransferRequested { to: NodeId(2) });
     cluster.until("2 leads", |cluster| cluster.primary() == Some(2));
     cluster.run(ms(300));

@@ -1,8 +1,8 @@
 //! Compares the members' configuration files: their settings and their member lists.
 //!
-//! If dynamic reconfiguration is disabled, the ensemble follows the files once those of all running
-//! voters agree. This takes two ordinary reconfigurations: new members first become learners, and
-//! become voters when they have caught up.
+//! If dynamic reconfiguration is disabled, the ensemble adopts the member list in the files once
+//! the files of all running voters agree. This takes two ordinary reconfigurations: new members
+//! first become learners, and become voters when they have caught up.
 
 use super::{Admission, Peers, notify};
 use crate::configuration::Configuration;
@@ -18,8 +18,8 @@ use trace::Notice;
 pub struct Profile {
     /// Settings that should be the same on all members, as `name=value`.
     pub settings: Vec<String>,
-    /// The members in the file, if the ensemble is to follow the files; `None` if only items
-    /// change the members.
+    /// The members in the file, if the ensemble is to adopt the files' member list; `None` if only
+    /// reconfiguration items change the members.
     pub members: Option<Configuration>,
 }
 
@@ -62,8 +62,9 @@ impl Admission {
         (!is_same).then_some(file)
     }
 
-    /// The next configuration on the way from `members` to those in the files, if it can be
-    /// proposed now. `peers` are all connected members, `None` for those of older releases.
+    /// The next configuration on the way from `members` to the member list in the files, if it can
+    /// be proposed now. `peers` holds the introductions of all connected members, with `None` for
+    /// members that run an older release.
     pub(crate) fn next_members(
         &mut self,
         peers: &BTreeMap<NodeId, Option<&Introduction>>,

@@ -37,7 +37,8 @@ pub(super) fn get(log: &Log, name: &str) -> Option<u64> {
 /// The registers of an identity in write order. The last one makes the identity take effect.
 pub(super) fn of(identity: &Identity) -> Vec<(&'static str, u64)> {
     let Identity { stage, tokens } = identity;
-    // An empty member's token is in `DISK`, because a crash may leave these partly overwritten.
+    // An empty member's token is stored in `DISK` rather than in the token registers, because a
+    // crash may leave those partly overwritten.
     let tokens = if *stage == Stage::Empty { &[][..] } else { tokens };
     let head = (IDENTITY, (*stage as u64) << 8 | tokens.len() as u64);
     TOKENS.into_iter().zip(tokens.iter().copied()).chain([head]).collect()
@@ -52,7 +53,7 @@ pub(super) fn identity(log: &Log) -> Option<(u64, Identity)> {
     Some((disk, Identity { stage, tokens }))
 }
 
-/// Whether a journal without an identity has taken part in an ensemble.
+/// Whether a journal that has no identity shows that its member has taken part in an ensemble.
 pub(super) fn has_data(log: &Log) -> bool {
     let is_engines = |name: &str| ![LOST, DISK].contains(&name) && !TOKENS.contains(&name);
     let has_promised = log.registers.iter().any(|(name, value)| is_engines(name) && *value != 0);

@@ -1,14 +1,14 @@
 //! Detects a data directory that was replaced by an older copy.
 //!
-//! Such a member has forgotten acknowledgements, but its files look complete. Every start therefore
-//! gets a number, and peers remember the latest one that they have seen:
+//! A member with such a directory has forgotten acknowledgements, but its files look complete.
+//! Every start therefore gets a number, and peers remember the latest one that they have seen:
 //!
 //! ```text
 //! | from the disk's token: 24 bits | count of starts: 24 bits | random: 16 bits |
 //! ```
-//! The count grows only after the member has compared it with its first peer; otherwise restarts in
-//! isolation would hide an old copy. A copy that was taken after the member's last start is not
-//! detected.
+//! The count grows only after the member has compared it with the count that its first connected
+//! peer remembers; otherwise restarts in isolation would hide an old copy. A copy that was taken
+//! after the member's last start is not detected.
 
 use super::registers::{self, SEEN, START};
 use base::{NodeId, Rng};
@@ -48,13 +48,15 @@ impl Starts {
         })
     }
 
-    /// Whether `seen` is a start of this disk that is not recorded on the disk.
+    /// Whether `seen` is a start that this disk has made but has no record of, which shows that the
+    /// disk is an old copy.
     pub(super) fn is_before(&self, seen: u64) -> bool {
         seen != self.own && is_same_disk(seen, self.own) && seen & COUNT >= self.own & COUNT
     }
 
     /// Handles a peer whose latest known start of this member is `seen`. Returns whether `own` has
-    /// changed, which happens at the first peer and when skipping past a forgotten start.
+    /// changed. It changes when the first peer connects, and when it must skip past a start that
+    /// this member has forgotten.
     pub(super) fn advance(&mut self, seen: u64) -> bool {
         let (is_behind, random) = (self.is_before(seen), self.random.take());
         if is_behind || random.is_some() {
@@ -78,9 +80,9 @@ fn slot(node: NodeId) -> usize {
     (node.0 % SEEN.len() as u64) as usize
 }
 
-/// How far the count jumps when an old copy is detected. Other peers may have seen later starts
-/// than the first peer did. The readmission covers those too, so they must not suspend the member
-/// again.
+/// How far the start count jumps when an old copy is detected. Other peers may have seen later
+/// starts than the peer that revealed the copy. One readmission covers those starts too, so the
+/// jump prevents these peers from marking the member as lost again.
 const FORGOTTEN_MAX: u64 = 1024;
 const DISK: u64 = 0xffff_ff00_0000_0000;
 const COUNT: u64 = 0x0000_00ff_ffff_0000;

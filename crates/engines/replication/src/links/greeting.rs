@@ -1,8 +1,8 @@
 //! The handshake: members introduce themselves, greet, and disconnect if they do not belong
 //! together.
 //!
-//! Releases without introductions close a connection that starts with one. The next attempt then
-//! omits the introduction, as long as this member accepts such releases.
+//! Releases without introductions close a connection that starts with one. This member then omits
+//! the introduction in its next attempt, provided that it still accepts such releases.
 
 use super::{Link, Links, Message, Next, Stage};
 use crate::admission::{Effects, is_same_disk};
@@ -20,8 +20,9 @@ pub struct Greeting {
     pub version: u16,
     /// The number derived from the ensemble's name.
     pub cluster: u64,
-    /// 0 while the sender's log is empty, 1 if the log began empty, and otherwise the number of the
-    /// imported state that it began with. 0 is compatible with every history.
+    /// Identifies how the sender's log began. It is 0 while the log is empty, 1 if the log began
+    /// empty, and otherwise the number of the imported state that the log began with. 0 is
+    /// compatible with every history.
     pub history: u64,
     /// The sender.
     pub from: NodeId,
@@ -33,7 +34,8 @@ impl Greeting {
     /// The frame kind of the response.
     pub const WELCOME: u8 = 2;
 
-    /// Appends a `Hello` to the member `to`, with the engine's magic number, or else a `Welcome`.
+    /// Appends a `Hello` with the engine's magic number if `to` names a member, and a `Welcome`
+    /// otherwise.
     pub fn put(&self, to: Option<NodeId>, magic: [u8; 4], out: &mut Vec<u8>) {
         out.put_u8(if to.is_some() { Greeting::HELLO } else { Greeting::WELCOME });
         out.extend(to.iter().flat_map(|_| magic));
@@ -84,8 +86,8 @@ impl Links {
         self.links.entry(id).and_modify(|link| link.has_introduced = true);
     }
 
-    /// A dialled connection has ended. If an introduction got no answer, an older release may be
-    /// the reason.
+    /// Handles the end of a dialled connection. If this member's introduction got no response, the
+    /// peer may run an older release.
     pub(super) fn note_unanswered(&mut self, node: NodeId, link: &Link) {
         let is_unanswered =
             link.stage == Stage::Greeting && link.has_introduced && !link.is_answered;
@@ -188,7 +190,8 @@ impl Links {
             ));
         }
         // A member without a history is compatible with every peer, and adopts its leader's. If
-        // both sides have an identity, that check decides instead, as its error is more helpful.
+        // both sides have an identity, the identity check decides instead of the history check,
+        // because its error message is more helpful.
         let peer = self.links.get(&id).and_then(|link| link.peer.as_ref());
         let is_final = peer.is_some_and(|peer| peer.identity.stage == identity::Stage::Final);
         let are_identified = is_final && self.admission.identity().is_some();
@@ -206,7 +209,8 @@ impl Links {
                 Err(format!("member {} responded at another member's address", from.0))
             }
             Some(_) if self.ready().any(|(link, node)| node == from && link > id) => {
-                // Its greeting was delayed, and must not close the connection that has replaced it.
+                // The greeting on this connection was delayed. It must not close the newer
+                // connection that has replaced this one.
                 Err(format!("member {} already has a newer connection", from.0))
             }
             Some(_) | None => Ok(()),
@@ -234,7 +238,8 @@ impl Links {
             return self.admission.meet_old_release(caller, has_data, now, effects);
         };
         self.old_callers.remove(&from);
-        // The same process may speak first on the connection that it has dialled itself.
+        // The peer may speak first on the connection that it dialled. That connection counts as
+        // dialled by this member if this member's own connection has reached the same disk.
         let dialled = self.to(from).as_ref().and_then(introduction);
         let is_dialled =
             !id.is_accepted() || dialled.is_some_and(|same| is_same_disk(same.start, peer.start));
@@ -249,9 +254,10 @@ impl Links {
         Next::Bad(reason)
     }
 
-    /// The peer has introduced itself, so connections to it without an introduction must be
-    /// replaced. A connection to an earlier disk of the peer may also be half open, and an empty
-    /// member must not found an ensemble with that disk's token.
+    /// Marks outdated connections to a peer for replacement, now that the peer has introduced
+    /// itself. These are the connections without an introduction. On an empty member they also
+    /// include half-open connections to an earlier disk of the peer, because the member must not
+    /// found an ensemble with that disk's token.
     fn retire_old_links(&mut self, node: NodeId, start: u64, now: Time) {
         let is_empty = self.admission.is_empty();
         let is_old = |link: &&mut Link| {
@@ -274,8 +280,8 @@ impl Links {
     }
 }
 
-/// The size limit for a frame with this prefix before the handshake is complete. Without it an
-/// unknown peer could make this member buffer a large frame.
+/// The size limit for a frame that starts with these bytes and arrives before the handshake is
+/// complete. Without this limit an unknown peer could make this member buffer a large frame.
 pub(super) fn size_max(bytes: &[u8]) -> usize {
     if bytes.len() <= HEADER || Control::begins(bytes) { CONTROL_SIZE_MAX } else { GREETING_MAX }
 }

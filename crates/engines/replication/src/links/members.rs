@@ -17,14 +17,15 @@ pub struct Roster<'a> {
 }
 
 impl Links {
-    /// Whether the connections already follow the configuration with this log index and finality.
+    /// Whether the connections already match the configuration `version`: its log index, and
+    /// whether it is final.
     #[must_use]
     #[inline]
     pub fn is_following(&self, version: (u64, bool)) -> bool {
         self.followed == Some(version)
     }
 
-    /// Follows the configuration at this log index.
+    /// Updates the connections to match the configuration at this log index.
     pub fn follow(&mut self, index: u64, roster: Roster<'_>, now: Time, out: &mut Vec<Output>) {
         let is_final = roster.previous.is_none();
         if self.followed.replace((index, is_final)).is_none_or(|(known, _)| known != index) {
@@ -37,13 +38,15 @@ impl Links {
         }
     }
 
-    /// Forgets which configuration was followed, because the log's first one was replaced.
+    /// Forgets which configuration the connections match, because the log's initial configuration
+    /// was replaced.
     pub fn unfollow(&mut self) {
         self.followed = None;
     }
 
-    /// Dials the members that are due, if this member belongs to them. A member that is still to be
-    /// added waits to be dialled; a removed member belongs to them until its removal is final.
+    /// Dials the members whose retry is due, provided that this member is itself in the
+    /// configuration. A member that is still to be added waits to be dialled. A removed member
+    /// keeps dialling until its removal is final.
     pub fn redial(&mut self, roster: Roster<'_>, now: Time, out: &mut Vec<Output>) {
         let belonged = roster.previous.is_some_and(|previous| previous.is_member(self.me));
         if roster.members.is_member(self.me) || belonged || self.admission.is_empty() {

@@ -10,8 +10,8 @@ use base::{Lsn, NodeId, Time};
 use broadcast::{LinkId, Output, Relations};
 
 impl Links {
-    /// Founds the ensemble or ends its upgrade, if that is due. An engine calls it when a member
-    /// has greeted or changed, and at its deadline.
+    /// Founds the ensemble or completes its upgrade, if either is due. An engine calls this when a
+    /// peer has greeted or has sent a new introduction, and when the engine's deadline is reached.
     pub fn review(
         &mut self,
         members: &Configuration,
@@ -77,8 +77,9 @@ impl Links {
         }
     }
 
-    /// The next configuration on the way to the members in the files, if one is due. Called by the
-    /// member that drives reconfiguration, while none is in progress.
+    /// The next configuration on the way to the member list in the configuration files, if a change
+    /// is due. The member that drives reconfiguration calls this while no reconfiguration is in
+    /// progress.
     pub fn next_members(
         &mut self,
         members: &Configuration,
@@ -95,7 +96,8 @@ impl Links {
         introductions(&self.links)
     }
 
-    /// Sends a new introduction on every connection that has had one, if anything has changed.
+    /// Sends a new introduction on every connection that has already carried one, if this member's
+    /// introduction has changed.
     pub(super) fn announce(&mut self, out: &mut Vec<Output>) {
         if self.admission.take_changed() {
             let introduced = self.links.iter().filter(|(_, link)| link.has_introduced);
@@ -117,8 +119,8 @@ impl Links {
     }
 }
 
-/// The introductions on all ready connections. Of two connections to a member, the dialled one
-/// wins.
+/// The introductions on all ready connections. If there are two connections to a member, the
+/// introduction on the one that this member dialled is used.
 fn introductions(links: &std::collections::BTreeMap<LinkId, super::Link>) -> Peers<'_> {
     let ready = links.values().rev().filter(|link| link.stage == Stage::Ready);
     ready

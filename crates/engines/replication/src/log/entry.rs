@@ -16,8 +16,9 @@ pub enum Payload {
     Item(Item),
     /// A batch of items, logged and decided together. It contains no reconfiguration.
     Items(Items),
-    /// The configuration that ends a joint one, written by the leader. The joint one itself needs
-    /// no entry of its own: every member derives it from the item that names the new members.
+    /// The configuration that ends a joint configuration, written by the leader. The joint
+    /// configuration needs no entry of its own: every member derives it from the item that names
+    /// the new members.
     Configuration(Arc<Configuration>),
 }
 
@@ -66,7 +67,7 @@ impl Payload {
 
 /// One entry of the log. Its index is its position there.
 ///
-/// Only items have a zxid of their own, so it grows more slowly than the index:
+/// Only items have a zxid of their own, so the zxid (`at`) grows more slowly than the index:
 ///
 /// ```text
 /// index    1      2    3    4      5
@@ -78,7 +79,7 @@ impl Payload {
 pub struct Entry {
     /// The term of the leader that made it.
     pub term: u64,
-    /// The zxid of the last item up to this entry, its own if it is one.
+    /// The entry's zxid if it is an item; otherwise the zxid of the last item before it.
     pub at: Zxid,
     /// The content, which is opaque to the log.
     pub payload: Payload,

@@ -26,7 +26,7 @@ impl Replica {
         self.links.set_profile(profile, self.log.configuration().1, out);
     }
 
-    /// Whether `node` takes part in this member's epoch, and therefore has the whole log and its
+    /// Whether `node` takes part in this member's epoch, and therefore has the whole log and may
     /// vote.
     #[must_use]
     pub fn is_synced(&self, node: NodeId) -> bool {

@@ -3,8 +3,9 @@
 //!
 //! An announcement is a list of `name=value` lines. It is the first message after the greeting, and
 //! is resent whenever it changes. A *legacy* member runs a release that does not record settings in
-//! the log. It requires each of its own settings among the lines and ignores all others, so new
-//! lines are safe to add. It cannot read [`LinkMessage::Reversed`].
+//! the log. Such a member requires each of its own settings to appear among the lines and ignores
+//! all other lines, so new lines are safe to add. A legacy member cannot read
+//! [`LinkMessage::Reversed`].
 
 use super::Replica;
 use super::message::LinkMessage;
@@ -44,7 +45,8 @@ impl Announcement {
 impl Replica {
     pub(super) fn send_announcement(&mut self, link: LinkId, out: &mut Vec<Output>) {
         let Settings { file, origin, evidence } = &self.settings.own;
-        // A legacy member executes all requests under its file, which must therefore be the origin.
+        // Announce the origin settings. A legacy member executes all requests with the settings in
+        // its file, so those must equal the origin.
         let mut settings = [&self.config.alike[..], origin].concat();
         settings.extend(self.offer());
         settings.push(format!("{EVIDENCE}={}", evidence.name()));
@@ -77,7 +79,8 @@ impl Replica {
         let announcement = Announcement::parse(lines, &self.config.alike);
         self.learn_origin(from, &announcement, out);
         self.check_settings(&announcement)?;
-        // A file changes only with a restart, and so with a new connection.
+        // A configuration file changes only with a restart, so a changed file always arrives on a
+        // new connection.
         self.settings.files_changed |= self.announcements.insert(link, announcement).is_none();
         self.take_offer(from, lines, now, out);
         Ok(())

@@ -14,8 +14,9 @@ pub struct Config {
     pub cluster: u64,
     /// The addresses on which this member accepts connections from the others.
     pub listen: Addresses,
-    /// The configuration until a log entry replaces it. A member that is added later is given the
-    /// existing members, without itself, so that it cannot bootstrap an ensemble of its own.
+    /// The configuration until a log entry replaces it. A member that is added later must be given
+    /// the list of existing members, excluding itself, so that it cannot bootstrap an ensemble of
+    /// its own.
     pub initial: Configuration,
     /// Timeouts and size limits for connections and for the in-memory log.
     pub limits: replication::Limits,
@@ -32,8 +33,8 @@ pub struct Config {
     pub transport: Transport,
 }
 
-/// The transport for the ring's datagrams. Two members with different transports use their
-/// connection.
+/// The transport for the ring's datagrams. If two members have different transports, they exchange
+/// datagrams over their connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Transport {
     /// The connections between the members.
@@ -96,8 +97,8 @@ pub struct Durable {
     /// The last zxid in the service's durable state.
     pub applied: base::Zxid,
     /// Whether this member has lost its disk. It has then lost its stored entries, so it does not
-    /// count toward quorums until it has taken part in an epoch. The register `lost` is then set to
-    /// 0.
+    /// count toward quorums until it has taken part in an epoch. At that point the register `lost`
+    /// is set to 0.
     pub is_lost: bool,
 }
 

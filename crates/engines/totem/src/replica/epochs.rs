@@ -54,9 +54,9 @@ pub(super) struct Epoch {
 }
 
 impl Replica {
-    /// Handles a broken ring, whose successor may take long to form. Meanwhile, the other members
-    /// can continue without this one and expire its clients' sessions, so it must not keep those
-    /// clients for long.
+    /// Handles a broken ring. The next ring may take long to form, and meanwhile the other members
+    /// can continue without this member and expire its clients' sessions. This member must
+    /// therefore stop serving those clients soon.
     pub(super) fn ring_stopped(&mut self, now: Time) {
         if matches!(self.phase, Phase::Primary(_)) && !self.is_without_ring {
             self.is_without_ring = true;
@@ -232,8 +232,9 @@ impl Replica {
             best.configuration.is_quorum(|node| counts(node) && shares.contains_key(&node));
         if !shares.contains_key(&me) {
             if reports.get(&me).is_some_and(|report| report.fetches) && self.fetching.is_none() {
-                // The snapshot arrived during the reports. Without a new round, nothing would
-                // trigger another attempt.
+                // This member's snapshot finished installing while the members were reporting.
+                // Request a new round of reports, because nothing else would trigger another
+                // attempt.
                 return self.submit_to_ring(now, &RingMessage::Again);
             }
             return self.fall_behind(now, *owner, out);
@@ -280,7 +281,8 @@ impl Replica {
         }
     }
 
-    /// As many of these entries as fit into one message, and at least one.
+    /// The entries from `first` up to at most `last` that fit into one message, and at least one
+    /// entry.
     pub(super) fn piece(&self, first: u64, last: u64) -> Vec<Entry> {
         let (mut size, size_max) = (0, self.config.limits.append_size_max);
         let entries = self.log.entries_from(first).zip(first..=last).map(|(entry, _)| entry);
@@ -315,7 +317,8 @@ impl Replica {
     }
 
     /// Records that this member takes part in the epoch, once it has the whole history. The record
-    /// is written after the history, so that a crash never leaves the epoch without its history.
+    /// is written after the history, so that after a crash the disk never has the epoch number
+    /// without the epoch's history.
     fn is_filled(&mut self, now: Time, out: &mut Vec<Output>) {
         let last = self.log.last_index();
         let Phase::Filling(filling) = &mut self.phase else { return };
@@ -370,7 +373,7 @@ impl Replica {
         self.phase = Phase::Primary(epoch);
         self.say(View::Primary { last: self.log.last_at() }, out);
         if !self.ring.is_operational() {
-            self.ring_stopped(now); // it broke before its last messages were handled
+            self.ring_stopped(now); // the ring broke before its last messages were handled
         }
         self.ask_anew(now);
         self.change_members(now);
@@ -392,8 +395,8 @@ impl Replica {
     }
 
     /// On the first voter: proposes the next step toward the configuration that the service wants,
-    /// once the previous step is committed. It passes through a joint configuration, so that any
-    /// two quorums intersect.
+    /// once the previous step is committed. The change passes through a joint configuration, so
+    /// that any two quorums intersect.
     fn change_members(&mut self, now: Time) {
         let Phase::Primary(epoch) = &self.phase else { return };
         let (number, is_mine) = (epoch.number, epoch.first_voter == Some(self.config.me));
@@ -402,8 +405,8 @@ impl Replica {
             return;
         }
         // From the next configuration on, the new voters must agree too, so enough of them must be
-        // present and up to date. The service cannot check this, because the set of present members
-        // is not part of the replicated order.
+        // present and up to date. The service cannot check this, because the replicated log does
+        // not record which members are present.
         let is_possible = |next: &replication::Configuration| {
             next.is_quorum(|node| epoch.members.contains(&node)) && **configuration != *next
         };

@@ -316,8 +316,8 @@ impl replication::Message for LinkMessage {
     }
 }
 
-/// The maximum number of epochs in a report. A member whose log diverges before them receives a
-/// snapshot.
+/// The maximum number of epochs in a report. A member whose log diverges before the oldest reported
+/// epoch receives a snapshot.
 pub(crate) const RUNS_MAX: usize = 128;
 
 const PROPOSED: u8 = 1;

@@ -106,8 +106,8 @@ impl Replica {
 
     fn send_members(&mut self, link: LinkId, out: &mut Vec<Output>) {
         let (index, decided) = (self.members.0, Configuration::clone(&self.members.1));
-        // Send only first-hand knowledge, or members would echo a change back and forth
-        // indefinitely.
+        // Send only the configuration from this member's own log. If members also relayed what they
+        // received, they would echo a change back and forth indefinitely.
         let with_added = Configuration::clone(self.own_members());
         let (members, is_back) = (Members { index, decided, with_added }, link.is_accepted());
         self.links.send(link, &LinkMessage::Members { members, is_back }, Lsn::ZERO, out);
@@ -126,7 +126,8 @@ impl Replica {
         out: &mut Vec<Output>,
     ) {
         let Members { index, decided, with_added } = members;
-        // Earlier datagrams may commit the change here, too.
+        // Handle earlier datagrams first, because they may commit the reconfiguration on this
+        // member too.
         self.perform_ring_outputs(now, out);
         self.added.insert(from, (index, Arc::new(with_added)));
         self.know_members(index, Arc::new(decided), now, out);
@@ -160,9 +161,10 @@ impl Replica {
         }
     }
 
-    /// Sends the safe mark on all connections. A removed member receives nothing more from the
-    /// ring, and may have a client that is waiting for the reconfiguration. It must therefore learn
-    /// of the commit before it learns of its removal, whichever connection it reads first.
+    /// Sends the safe mark (the packet up to which all members have stored everything) on all
+    /// connections. A removed member receives nothing more from the ring, but may have a client
+    /// that is waiting for the reconfiguration. That member must therefore learn of the commit
+    /// before it learns of its removal, whichever connection it reads first.
     fn send_safe_to_all(&mut self, out: &mut Vec<Output>) {
         let datagram = Message::Safe(self.ring.id(), self.ring.safe).encode();
         let links: Vec<LinkId> = self.links.ready().map(|(link, _)| link).collect();
@@ -174,8 +176,8 @@ impl Replica {
     }
 
     /// Updates the set of nodes that the ring may include, because a removed node may still try to
-    /// join. This member accepts the others even if it was removed itself, because they may add it
-    /// back before it learns of that.
+    /// join. Even if this member was itself removed, it still accepts the other members, because
+    /// they may have added it back without its knowing yet.
     pub(super) fn allow(&mut self, now: Time, out: &mut Vec<Output>) {
         let own = Arc::clone(self.own_members());
         if self.own_told.as_ref() != Some(&own) {

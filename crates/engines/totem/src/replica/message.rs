@@ -105,9 +105,10 @@ pub(crate) enum LinkMessage {
         datagram: Bytes,
         is_back: bool,
     },
-    /// A catch-up request from a member that is too far behind to take part in an epoch. If its
-    /// whole log is committed, it sends the last index and its epoch. The response is the entries
-    /// after that index if the receiver has them, and a snapshot otherwise.
+    /// A catch-up request from a member that is too far behind to take part in an epoch. If the
+    /// sender's whole log is committed, `behind` holds its last index and that entry's epoch. The
+    /// receiver responds with the entries after that index if it has them, and with a snapshot
+    /// otherwise.
     Fetch {
         behind: Option<(u64, u64)>,
     },
@@ -117,7 +118,8 @@ pub(crate) enum LinkMessage {
         entries: Vec<Entry>,
         is_all: bool,
     },
-    /// A snapshot follows. No further message belongs to it.
+    /// Announces a snapshot, whose bytes follow on the connection. No further message is part of
+    /// the transfer.
     State(State),
     /// The nodes that may be in a ring. Each side sends it when the connection is ready and
     /// whenever the set changes. All members must allow the same nodes, or they never agree on a

@@ -1,10 +1,10 @@
 //! Takes a slow member out of the ring, since a ring is as slow as its slowest member.
 //!
 //! The ring itself notices only a member that makes no progress at all. The other members cannot
-//! determine which one delays the token, so each member measures its own stalls: slow syncs, and
-//! timers that fire late. One that is stalled for much of the time withdraws, provided that the
-//! others are a quorum and are not slow themselves. It returns when it has recovered, or at once if
-//! the others stop serving.
+//! determine which one delays the token, so each member measures its own stalls: slow fsyncs, and
+//! timers that fire late. A member that is stalled for much of the time withdraws from the ring,
+//! provided that the others are a quorum and are not slow themselves. It returns when it has
+//! recovered, or at once if the others stop serving.
 //!
 //! Withdrawing looks like a partition to the protocol, so safety does not depend on this module.
 
@@ -49,10 +49,10 @@ impl Condition {
 pub(super) struct Pace {
     /// The stalls that count against this member.
     long: Stalls,
-    /// The same, including stalls of half that length. A member withdraws only in favour of members
-    /// that are clearly faster.
+    /// Like `long`, but also counts delays that reach only half the stall threshold. A member
+    /// withdraws only in favour of members that are clearly faster.
     short: Stalls,
-    /// The record whose sync is being timed, and when it was written.
+    /// The record whose fsync is being timed, and when it was written.
     syncing: Option<(Lsn, Time)>,
     was_sync_slow: bool,
     /// When the heartbeat timer should fire.
@@ -78,8 +78,9 @@ impl Stalls {
         self.level.saturating_sub(now.since(self.at) / DRAIN_DIVISOR)
     }
 
-    /// Adds a stall that ends now. A slow sync may also delay a timer, so an overlap counts once. No
-    /// single stall fills the bucket: the ring has survived it, or has left this member out already.
+    /// Adds a stall that ends now. A slow fsync may also delay a timer, so overlapping stalls count
+    /// once. A single stall is capped so that it cannot fill the bucket: the ring has either
+    /// survived that stall or already excluded this member.
     fn add(&mut self, since: Time, now: Time, timing: &Timing) {
         let stalled = now.since(since.max(self.at)).min(timing.token);
         *self = Stalls { level: (self.level(now) + stalled).min(timing.stuck), at: now };
@@ -91,7 +92,7 @@ impl Pace {
         self.out_until.is_some()
     }
 
-    /// Starts to time a sync, unless one is being timed.
+    /// Starts to time an fsync, unless one is already being timed.
     #[inline]
     pub(super) fn wrote(&mut self, lsn: Lsn, now: Time) {
         self.syncing.get_or_insert((lsn, now));
@@ -125,8 +126,8 @@ impl Pace {
 }
 
 impl Replica {
-    /// Returns a message for the operator, if this member has withdrawn from the ring since the last
-    /// call because it is slow.
+    /// Returns a warning for the operator if, since the last call, this member has withdrawn from
+    /// the ring because it is slow.
     pub fn take_warning(&mut self) -> Option<String> {
         self.pace.warning.take()
     }
@@ -148,7 +149,7 @@ impl Replica {
             None if level >= timing.stuck / 2 && self.may_withdraw() => self.withdraw(now, out),
             Some(_) | None => {}
         }
-        // Without writes nothing would show whether the disk is still slow.
+        // Cause a write, because without writes nothing would show whether the disk is still slow.
         if self.pace.was_sync_slow
             && self.pace.syncing.is_none()
             && self.others_are(Condition::Prompt)
@@ -167,8 +168,8 @@ impl Replica {
         }
     }
 
-    /// Whether this member may withdraw. A member that is catching up does not: it delays no other
-    /// member, and installing a snapshot is itself a stall.
+    /// Whether this member may withdraw. A member that is catching up never withdraws: it delays no
+    /// other member, and installing a snapshot is itself a stall.
     fn may_withdraw(&self) -> bool {
         let catches_up = self.fetching.is_some() || matches!(self.phase, Phase::Behind(_));
         !catches_up && self.others_are(Condition::Prompt)
@@ -201,5 +202,6 @@ impl Replica {
 /// A delay counts as a stall if it reaches a quarter of the token timeout, clamped to these bounds.
 const STALL_MIN: Duration = Duration::from_millis(100);
 const STALL_MAX: Duration = Duration::from_millis(400);
-/// A member may be stalled for one part in this many of the time without filling its bucket.
+/// The leak rate of the bucket: a member may be stalled for `1 / DRAIN_DIVISOR` of the time without
+/// filling its bucket.
 const DRAIN_DIVISOR: u32 = 4;

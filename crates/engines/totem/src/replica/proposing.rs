@@ -48,10 +48,11 @@ impl Replica {
         self.append(epoch, Payload::Items(items), own.map(|(context, _)| context), out);
     }
 
-    /// Recovers the tag of a history entry that this member proposed itself. This happens if other
-    /// members delivered the entry before the last ring broke, but this member did not. The service
-    /// must learn that the entry counts, or it would propose it again. A ring preserves each
-    /// sender's order, so only the oldest pending proposal can match.
+    /// Recovers the `Context` of an entry in the epoch's history that this member proposed itself.
+    /// This is needed if other members delivered the entry before the last ring broke, but this
+    /// member did not. The service must learn that the entry is in the log, or it would propose the
+    /// items again. A ring preserves each sender's order, so only the oldest pending proposal can
+    /// match.
     pub(super) fn recognize(&mut self, payload: &Payload) -> Option<Context> {
         let Payload::Items(items) = payload else { return None };
         let own = self.proposed.pop_front_if(|(_, proposed)| proposed == items)?;
@@ -60,7 +61,7 @@ impl Replica {
 }
 
 /// The number of leading proposals that share one entry, and their size in bytes. An entry stores
-/// only its first tag, so the tags must be consecutive.
+/// only the `Context` of its first item, so the contexts must be consecutive.
 fn together(proposals: &[Proposal]) -> (usize, usize) {
     let (mut count, mut size) = (0, 0);
     for proposal in proposals {

@@ -1,9 +1,9 @@
 //! Reports of live sessions, which each member sends to the first voter.
 //!
 //! A report is sent through the ring, because the ring can keep working while the direct connection
-//! is blocked. The member would then keep serving clients whose sessions the first voter expires.
-//! The report is also sent on the direct connection, where it does not queue behind proposals and
-//! where legacy members expect it.
+//! is blocked. If only that connection were used, the member would keep serving clients while the
+//! first voter expires their sessions. The report is also sent on the direct connection, where it
+//! does not queue behind proposals and where legacy members expect it.
 
 use super::Replica;
 use super::message::{LinkMessage, RingMessage};

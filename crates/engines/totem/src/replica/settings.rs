@@ -1,14 +1,16 @@
-//! The settings under which the service executes requests, as far as members must agree on them.
+//! The settings that affect how the service executes requests, and on which all members must
+//! therefore agree.
 //!
-//! The service records these settings in the log and in its snapshots. That leaves the *origin*:
-//! the settings for entries before the first record, which a legacy release has written. A member
-//! that starts on such data can rely only on its file, and the file may have been edited since. So
-//! members compare origins when they connect, and the one with the weaker evidence takes the
-//! other's.
+//! The service records these settings in the log and in its snapshots. Entries that a legacy
+//! release wrote precede the first such record; the settings that apply to them are called the
+//! *origin*. A member that starts on such data can take the origin only from its configuration
+//! file, which may have been edited after the entries were written. Members therefore compare
+//! origins when they connect, and the member with the weaker evidence adopts the other member's
+//! origin.
 //!
 //! Invariants: connected members have the same origin. A member takes another origin only before it
-//! has delivered anything. No legacy member is connected once the settings may have changed,
-//! because it would ignore the change.
+//! has delivered anything. Once the settings may have changed, legacy members are disconnected,
+//! because they would ignore the change.
 
 use super::Replica;
 use super::announcements::Announcement;
@@ -58,8 +60,8 @@ pub(super) struct Agreement {
     pub(super) own: Settings,
     /// The commit index when this member started.
     decided_at_start: u64,
-    /// The file settings of legacy members. They are kept after a disconnect, because a difference
-    /// closes the connection immediately.
+    /// The file settings of legacy members. They are kept after a disconnect, because a member
+    /// whose settings differ is disconnected immediately.
     legacy_files: BTreeMap<NodeId, Vec<String>>,
     refuses_legacy: bool,
     /// See [`Replica::take_files_changed`].
@@ -79,7 +81,8 @@ impl Replica {
         self.settings.own = Settings { origin: file.clone(), file, evidence: Evidence::File };
     }
 
-    /// The settings under which requests before the first record of settings are executed.
+    /// The origin: the settings that apply to requests that precede the log's first record of
+    /// settings.
     #[must_use]
     pub fn origin(&self) -> &[String] {
         &self.settings.own.origin
@@ -102,7 +105,7 @@ impl Replica {
     }
 
     /// Disconnects legacy members and refuses them from now on. The service calls this before it
-    /// changes a setting, and when it finds that one was changed.
+    /// changes a setting, and when it finds that a setting has already been changed.
     pub fn refuse_legacy_members(&mut self, now: Time, out: &mut Vec<Output>) {
         if self.is_silent || std::mem::replace(&mut self.settings.refuses_legacy, true) {
             return;
@@ -127,9 +130,9 @@ impl Replica {
         Some(self.serving_epoch()?.members.iter().map(|node| (*node, file(*node))).collect())
     }
 
-    /// Whether [`Replica::file_settings`] may have changed since the last call. That can happen within
-    /// an epoch: a ring forms by UDP while a dead connection still holds what a member announced
-    /// before its restart.
+    /// Whether [`Replica::file_settings`] may have changed since the last call. That can happen
+    /// within an epoch: a restarted member can join a ring over UDP while its dead connection still
+    /// holds the announcement from before the restart.
     pub fn take_files_changed(&mut self) -> bool {
         std::mem::take(&mut self.settings.files_changed)
     }
@@ -152,7 +155,8 @@ impl Replica {
                 if members.is_member(from) {
                     files.insert(from, file.clone());
                 }
-                // A single legacy member may be the one whose file was edited.
+                // A single legacy member's file may have been edited, so only a quorum of equal
+                // files is stronger evidence.
                 let is_quorum = members.is_quorum(|node| files.get(&node) == Some(file));
                 (file, if is_quorum { Evidence::Log } else { Evidence::File })
             }

@@ -100,8 +100,8 @@ impl Replica {
     }
 
     /// Sends this member's snapshot to another member. A snapshot includes only committed entries,
-    /// so this member need not be in an epoch. It may be that no epoch can begin until the other
-    /// member has the snapshot.
+    /// so this member need not be in an epoch. Waiting for an epoch could deadlock, because the
+    /// next epoch may need the other member to have the snapshot.
     fn send_state(&mut self, link: LinkId, out: &mut Vec<Output>) {
         if self.log.committed() == 0 {
             return; // the requester will retry

@@ -36,7 +36,7 @@ fn an_item_as_large_as_a_frame_is_applied_in_order_with_small_ones() {
 }
 
 /// Member 2 lacks a packet from member 3, so it does not deliver its own item before the ring
-/// breaks. Member 1 does, and supplies the item to the next ring.
+/// breaks. Member 1 does deliver the item, and supplies the item to the next ring.
 #[test]
 fn an_item_that_only_others_had_when_the_ring_broke_counts_once() {
     let mut cluster = Cluster::of(3);

@@ -1,8 +1,9 @@
 //! The transport of the ring's datagrams: UDP if both members offer it, otherwise their connection.
 //!
-//! Members always have connections, for greetings, snapshots and session reports. Each member
-//! offers UDP on them, and repeats the offer as long as its port is open. Two members use UDP while
-//! their offers match, so operators can change the transport with a rolling restart.
+//! Members always have connections, for greetings, snapshots and session reports. Each member sends
+//! an offer to use UDP on these connections, and repeats the offer as long as its UDP port is open.
+//! Two members use UDP while their offers match, so operators can change the transport with a
+//! rolling restart.
 //!
 //! Invariant: a UDP datagram is accepted only while its sender's offers keep arriving. Otherwise a
 //! member with different settings or a different history could join the ring, and the sessions of a
@@ -52,7 +53,8 @@ impl Udp {
         self.inlet == Some(link)
     }
 
-    /// Forgets a failed outlet. The next offer dials it again.
+    /// Forgets a failed outlet (an outgoing UDP link). The outlet is dialled again when the next
+    /// offer arrives.
     pub(super) fn down(&mut self, link: LinkId) {
         self.outlets.retain(|_, outlet| outlet.link != link);
     }
@@ -63,8 +65,8 @@ impl Udp {
         self.hang_up(node, out);
     }
 
-    /// Closes the outlet to a member whose IP address may have changed. Its next offer resolves the
-    /// name again.
+    /// Closes the outlet to a member whose IP address may have changed. The host name is resolved
+    /// again when that member's next offer arrives.
     pub(super) fn hang_up(&mut self, node: NodeId, out: &mut Vec<Output>) {
         if let Some(Outlet { link, .. }) = self.outlets.remove(&To::Member(node)) {
             out.push(Output::Close { link });
@@ -102,7 +104,8 @@ impl Replica {
         }
     }
 
-    /// Handles the opening of the UDP port, or an outlet whose address has been resolved.
+    /// Handles a UDP link that has become ready: either the port has opened, or an outlet's address
+    /// has been resolved.
     pub(super) fn udp_up(&mut self, link: LinkId, now: Time, out: &mut Vec<Output>) {
         if link.is_accepted() {
             self.udp.inlet = Some(link);

@@ -45,9 +45,9 @@ type Place = (u64, usize);
 struct Farewell {
     /// The members that stay together.
     members: Vec<NodeId>,
-    /// The number of messages delivered before it.
+    /// The number of messages delivered before the transitional configuration.
     after: usize,
-    /// The safe mark at that point.
+    /// The safe mark when the transitional configuration was delivered.
     safe: u64,
 }
 
@@ -76,7 +76,8 @@ pub(super) struct Checker {
     places: BTreeMap<RingId, BTreeMap<Place, Name>>,
     /// The messages that each ring delivered before it broke. This sequence has no gaps.
     order: BTreeMap<RingId, Vec<(Place, Name)>>,
-    /// The deliveries between two rings, by the members that installed both.
+    /// For each pair of successive rings, the messages that a member which installed both rings
+    /// delivered in between.
     between: BTreeMap<(RingId, RingId), (Vec<Name>, Farewell)>,
     /// The highest safe mark that any member has reported in each ring.
     safe: BTreeMap<RingId, u64>,
@@ -243,7 +244,8 @@ impl Checker {
             let is_in = |member: &NodeId| members.contains(member);
             assert!(farewell.members.iter().all(is_in), "{farewell:?} goes to {members:?}");
             // The messages that a member delivers before it leaves a ring must also be delivered by
-            // the members of its transitional configuration, even if they continue without it.
+            // the members of its transitional configuration, even if they continue without that
+            // member.
             let (me, mine) = (id(node), life.here.iter().copied().collect::<BTreeSet<Name>>());
             let gone = self.gone.entry(life.ring).or_default();
             for (other, together, theirs) in gone.iter() {

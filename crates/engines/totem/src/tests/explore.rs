@@ -90,7 +90,7 @@ impl Small {
                 Output::Confirmed { .. } | Output::Event(_) => {}
                 Output::Transitional { members } => self.checker.transitional(node, &members),
                 Output::Regular { ring, members } => {
-                    brought = None; // it belonged to the previous ring
+                    brought = None; // that packet belonged to the previous ring
                     self.checker.regular(node, ring, &members);
                 }
             }
@@ -195,7 +195,7 @@ fn explore(stores: bool, faults: Faults) -> (usize, usize) {
     (seen.len(), ends)
 }
 
-/// `TOTEM_DEEP` combines more faults, which takes minutes.
+/// Setting `TOTEM_DEEP` explores combinations of more faults, which takes minutes.
 #[test]
 fn all_executions_with_few_faults_uphold_the_protocol_guarantees() {
     let all = [(1, 1, 1, true), (1, 0, 1, false)];

@@ -171,7 +171,8 @@ fn safe_message_is_delivered_by_all_members_despite_a_partition() {
         cluster.split(&[node]);
         cluster.run(ms(1000));
         assert!(cluster.is_ring(&[node]), "{:?}", cluster.rings());
-        // The checker knows which member reported it safe, and verifies the others' deliveries.
+        // The checker knows which member reported the message as safe, and verifies the other
+        // members' deliveries.
         assert!((0..3).all(|other| cluster.checker.has(other, &names)));
     }
 }

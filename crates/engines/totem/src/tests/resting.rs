@@ -28,7 +28,8 @@ fn sole_sender_need_not_pass_the_token_on() {
     let before = rotations(&cluster);
     for _ in 0..100 {
         let names = cluster.send(1, 1, 10);
-        // One hop to the others, their disk writes, one hop back, and one more for the safe mark.
+        // The time covers one hop to the other members, their disk writes, one hop back, and one
+        // more hop for the safe mark.
         cluster.run(Duration::from_micros(400));
         assert!(
             (0..3)

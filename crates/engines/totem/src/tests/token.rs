@@ -169,7 +169,7 @@ fn idle_ring_rotates_slowly_but_sends_a_message_immediately() {
 fn message_never_waits_for_the_hold_time() {
     let mut cluster = Cluster::together(3, 1);
     for number in 0..300 {
-        // Covers every moment of the occasional rotation of an idle token.
+        // An idle token rotates occasionally. The test covers every moment of such a rotation.
         cluster.run(ms(100));
         let rests = |cluster: &Cluster| (0..3).any(|node| cluster.member(node).held.is_some());
         assert!(
@@ -179,7 +179,7 @@ fn message_never_waits_for_the_hold_time() {
         cluster.run(Duration::from_micros(number % 150));
         let node = number as usize % 3;
         let names = cluster.send(node, 1, 10);
-        // One member's request for the token also brings it to the others.
+        // One member's request for the token also brings the token to the other members.
         let question = (number % 2 == 0).then(|| cluster.ask((node + 1) % 3));
         cluster.run(Duration::from_micros(500));
         assert!((0..3).all(|node| cluster.checker.has(node, &names)), "sent by {node}");

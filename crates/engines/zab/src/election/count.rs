@@ -1,4 +1,5 @@
-//! Vote counting: which members agree with a vote, and whether their leader can be followed.
+//! Vote counting: which members agree with a vote, and whether the leader that they report can be
+//! followed.
 
 use super::vote::{ReceivedVote, State};
 use crate::core::Core;
@@ -13,8 +14,9 @@ pub(crate) fn supporters(votes: &Votes, heard: &ReceivedVote) -> BTreeSet<NodeId
     votes.iter().filter(|(_, vote)| vote.agrees(heard)).map(|(node, _)| *node).collect()
 }
 
-/// Whether the leader that other members report following confirms that it leads. Without this
-/// check, they might be reporting a leader whose failure they have not yet detected.
+/// Whether `leader`, which other members report as their leader, itself confirms that it leads.
+/// Without this check, this member could follow a leader whose failure the others have not detected
+/// yet.
 pub(crate) fn leader_knows(core: &Core, votes: &Votes, leader: NodeId, round: i64) -> bool {
     if leader == core.me {
         return core.round == round;

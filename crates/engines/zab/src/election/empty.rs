@@ -1,10 +1,11 @@
 //! The vote of a member that starts without any data.
 //!
 //! Such a member cannot know whether it is new, or has lost entries that it acknowledged. In the
-//! second case it could elect a lagging member, and so drop entries that only a third one still
-//! has. Once it learns that the ensemble has a history, it therefore abstains, unless all other
-//! voters take part in the election: then the best surviving history wins. It still follows a
-//! leader that the others have elected, and votes as usual when it has synchronized.
+//! second case it could elect a lagging member, and so cause the loss of entries that only a third
+//! member still has. The empty member therefore abstains once it learns that the ensemble has a
+//! history. The exception is an election in which all other voters take part, because the best
+//! surviving history then wins. An abstaining member still follows a leader that the others have
+//! elected, and votes as usual when it has synchronized.
 //!
 //! Deviation: ZooKeeper counts the vote.
 
@@ -30,15 +31,17 @@ impl EmptyVoter {
         if heard.is_looking() {
             self.present.insert(from, (heard.vote != Vote::NONE).then_some(heard.round));
         }
-        // An epoch without entries may be the one that this member was helping to establish.
+        // An epoch without entries is no evidence of a history if this member has promised an
+        // epoch: it may be the epoch that this member was helping to establish.
         let Vote { epoch, zxid, .. } = heard.vote;
         let shows_history = epoch > 0 && (zxid.counter() > 0 || core.accepted_epoch == 0);
         shows_history && !std::mem::replace(&mut self.has_seen_history, true)
     }
 
-    /// Whether this member must withhold its vote and its promise.
+    /// Whether this member must abstain: it then sends no vote, and its promise does not count.
     pub(super) fn abstains(&self, core: &Core) -> bool {
-        // A vote of an earlier round has not been compared with this member's.
+        // A voter whose last vote is from an earlier round does not count as present, because that
+        // vote has not been compared with this member's.
         let is_counted = |round: &Option<i64>| round.is_none_or(|round| round == core.round);
         let is_present =
             |voter: &NodeId| *voter == core.me || self.present.get(voter).is_some_and(is_counted);

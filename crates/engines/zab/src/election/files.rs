@@ -6,9 +6,11 @@
 //! knows the lists of all connected voters and respects them:
 //!
 //! - It adopts a vote only if the candidate is a voter in all lists.
-//! - It does not decide an election while the connected members that disagree form a quorum of
-//!   another list, or while a voter with another list has a different leader.
-//! - It follows a leader that is followed by a quorum of the leader's own list.
+//! - It does not decide an election while the connected members that disagree with its vote form a
+//!   quorum of another list. Nor does it decide while a voter with another list has a different
+//!   leader.
+//! - It follows an existing leader if that leader's followers are a quorum of the leader's own
+//!   list.
 //!
 //! Deviation: ZooKeeper ignores the other lists, and can have two leaders.
 
@@ -30,7 +32,7 @@ impl OtherFiles {
         self.0.remove(&member);
     }
 
-    /// Whether this voter has another list.
+    /// Whether this voter's file lists different voters than this member's file.
     pub(crate) fn differs(&self, voter: NodeId) -> bool {
         self.0.contains_key(&voter)
     }
@@ -45,7 +47,8 @@ impl OtherFiles {
         self.0.values().all(|file| file.is_voter(sid(member)))
     }
 
-    /// Whether this leader has a different list, and these members are a quorum of that list.
+    /// Whether `leader` has a different voter list than this member, and `members` are a quorum of
+    /// that list.
     pub(crate) fn is_quorum_for(&self, leader: NodeId, members: &BTreeSet<NodeId>) -> bool {
         self.0.get(&leader).is_some_and(|file| file.is_quorum(members.iter().copied().map(sid)))
     }
@@ -58,7 +61,8 @@ impl OtherFiles {
 }
 
 impl Core {
-    /// Records the list from a notification. Returns whether it is a new difference.
+    /// Records the voter list from a notification. Returns whether the list differs from this
+    /// member's in a way that was not known before.
     pub(crate) fn note_file(&mut self, from: NodeId, text: &str, out: &mut Vec<Output>) -> bool {
         if self.reconfig || !self.ensemble.is_voter(from) {
             return false;

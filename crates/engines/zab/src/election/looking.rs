@@ -30,7 +30,8 @@ pub(crate) struct Looking {
     /// The last vote of each looking voter, with its arrival time. Used only if this member has no
     /// vote of its own.
     joinable: BTreeMap<NodeId, (ReceivedVote, Time)>,
-    /// When this member returns to an earlier round, if the voters are still in that round.
+    /// The time at which this member will return to an earlier round, provided that the voters are
+    /// still in that round.
     back_at: Option<Time>,
     /// The current interval between retransmissions of the vote.
     interval: Duration,
@@ -40,7 +41,7 @@ pub(crate) struct Looking {
     /// agrees.
     decide_at: Option<Time>,
     empty: EmptyVoter,
-    /// The leader of each voter that has one and whose file lists different voters.
+    /// For each voter whose file lists different voters and that already has a leader: that leader.
     led_elsewhere: BTreeMap<NodeId, NodeId>,
 }
 
@@ -202,8 +203,8 @@ impl Looking {
             self.join_voters(core, mesh, now, out);
         }
         if heard.round < core.round {
-            // The sender is in an earlier round. If this member is a voter, it sends the current
-            // one.
+            // The sender is in an earlier round. If this member is a voter, it responds with its
+            // vote for the current round.
             if !core.ensemble.is_voter(core.me) {
                 return;
             }
@@ -321,9 +322,9 @@ impl Looking {
         let nobody_else = core.ensemble.voters().iter().all(|voter| {
             supporters.contains(voter) || *voter == core.me || mesh.is_out_of_reach(*voter)
         });
-        // A member that has just started may lack entries that the other voter committed alone, so
-        // it gives that voter time to start too. Deviation: ZooKeeper proceeds immediately and
-        // loses those entries.
+        // In an ensemble of two voters with an oracle, a member that has just started may lack
+        // entries that the other voter committed alone. It therefore gives that voter time to start
+        // too. Deviation: ZooKeeper proceeds immediately and loses those entries.
         let is_new = core.elected == Vote::NONE && !core.ensemble.is_quorum(&supporters);
         let latest = match nobody_else {
             _ if is_new => now.max(self.began + core.limits.sync_time()),
@@ -350,9 +351,10 @@ impl Looking {
     }
 }
 
-/// Whether the candidate in this vote may lead. It must be a voter. If the candidate is this
-/// member, it must also have a vote for itself. Otherwise the vote predates the loss of its disk,
-/// and it would lead with an empty history. Deviation: ZooKeeper accepts such a vote.
+/// Whether the candidate in this vote may lead. The candidate must be a voter. If the candidate is
+/// this member, this member must also be able to vote for itself. If it cannot, the received vote
+/// predates the loss of its disk, and the member would lead with an empty history. Deviation:
+/// ZooKeeper accepts such a vote.
 fn may_win(core: &Core, vote: &Vote) -> bool {
     core.ensemble.is_voter(vote.leader) && (vote.leader != core.me || Vote::own(core) != Vote::NONE)
 }

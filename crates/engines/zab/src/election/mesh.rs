@@ -2,7 +2,7 @@
 //!
 //! If the member with the smaller id has something to send, it connects, sends only its id, and
 //! closes the connection; the other member then connects back. Only the latest message to a member
-//! matters, so it replaces any unsent one. Source: ZooKeeper's `QuorumCnxManager`.
+//! matters, so a new message replaces any unsent one. Source: ZooKeeper's `QuorumCnxManager`.
 
 use super::settings::Settings;
 use super::vote::ReceivedVote;
@@ -31,11 +31,11 @@ pub(crate) struct Mesh {
     listen_at: Option<Time>,
     /// Whether the configuration has provided an address to listen on.
     listens: bool,
-    /// The version of the configuration in which that address was last looked up.
+    /// The version of the configuration in which the listen address was last looked up.
     version: i64,
     /// This member's addresses, from the last configuration that listed it. They are sent in the
-    /// first message on a connection. If a reconfiguration has removed this member, the others have
-    /// no other way to reach it, and may still need its vote.
+    /// first message on a connection. If a reconfiguration has removed this member, these addresses
+    /// are the only way for the other members to reach it, and they may still need its vote.
     own: Vec<Address>,
 }
 
@@ -107,7 +107,7 @@ impl Mesh {
         }
     }
 
-    /// Opens the port once a configuration lists a member that was not listed at startup.
+    /// Opens the port if this member was not listed at startup and a configuration now lists it.
     pub(crate) fn follow(&mut self, core: &Core, out: &mut Vec<Output>) {
         let version = core.ensemble.committed.version();
         if std::mem::replace(&mut self.version, version) != version && !self.listens {
@@ -249,8 +249,9 @@ impl Mesh {
             peer.dialled = None;
         }
         if sid(to) > sid(core.me) {
-            // The peer has the larger id and will connect back. If it was unreachable, it stays so
-            // until then, because the process that accepted may be about to exit.
+            // The peer has the larger id and will connect back. If the peer was marked unreachable,
+            // it stays marked until it does connect back, because the process that accepted this
+            // connection may be about to exit.
             self.links.remove(&link);
             out.push(Output::Close { link });
         } else {

@@ -1,9 +1,9 @@
 //! Compares the members' settings, which are sent as a suffix of election notifications.
 //!
 //! Settings change only at startup, and a starting member exchanges notifications with all voters.
-//! The suffix consists of `name=value` lines, their length in four bytes, and a magic number. It
-//! precedes the identity. ZooKeeper ignores the suffix and sends none, so its settings are not
-//! compared.
+//! The suffix consists of `name=value` lines, their length in four bytes, and a magic number. In a
+//! notification it precedes the ensemble's identity. ZooKeeper ignores the suffix and sends none,
+//! so its settings are not compared.
 
 use crate::core::Core;
 use base::NodeId;
@@ -47,7 +47,8 @@ impl Core {
         }
     }
 
-    /// The known differences from the current members, in settings and in voter lists.
+    /// The known differences between this member and the other current members, in settings and in
+    /// voter lists.
     pub(crate) fn differences(&self) -> Vec<Difference> {
         let settings = self.settings.differences.values().flatten().cloned();
         let all = settings.chain(self.other_files.differences(&self.ensemble.committed));

@@ -30,9 +30,10 @@ impl Vote {
         Vote { leader: core.me, zxid, epoch }
     }
 
-    /// Whether this vote is better than `other`, comparing by epoch, then last zxid, then id. A
-    /// vote never wins if its candidate has zero weight or is missing from some voter's file. Such
-    /// a candidate's own vote loses against an equal history.
+    /// Whether this vote is better than `other`, comparing by epoch, then last zxid, then id. This
+    /// vote never wins if its candidate has zero weight or is missing from some voter's file. If
+    /// the candidate of `other` is missing from a file, `other` loses against an equal history
+    /// regardless of id.
     pub(crate) fn beats(&self, other: &Vote, core: &Core) -> bool {
         let is_listed = |vote: &Vote| core.other_files.all_list(vote.leader);
         let rank = |vote: &Vote| (vote.epoch, vote.zxid, is_listed(vote), sid(vote.leader));

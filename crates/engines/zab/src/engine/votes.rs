@@ -25,7 +25,8 @@ impl Zab {
             if let Some(text) = &message.configuration {
                 self.adopt(text, now, out);
                 let is_new = self.core.note_file(message.from, text, out);
-                // This member may have adopted a vote that the other one cannot accept.
+                // The sender's voter list differs. Restart the election, because this member may
+                // have adopted a vote that the sender cannot accept.
                 if is_new && matches!(self.role, Role::Looking(_)) {
                     self.become_looking(now, out);
                 }
@@ -72,8 +73,8 @@ impl Zab {
         if is_voter && heard.is_looking() {
             self.looking.insert(from, heard);
         }
-        // A looking member expects a response. However, a voter queries only voters, so if this
-        // member is not one, a voter's message is itself a response.
+        // A looking member expects a response. However, a voter sends queries only to voters. So if
+        // this member is not a voter, a voter's message is itself a response and needs none.
         let asks = heard.is_looking() && (!is_voter || self.core.ensemble.is_voter(self.core.me));
         if asks {
             let message = notification(&self.core, &vote, round, state);
@@ -106,8 +107,8 @@ impl Zab {
 
     /// During an election, adopts a later configuration that another member reports as committed.
     /// Deviation: a configuration older than the one in this member's state is ignored. Otherwise a
-    /// removed member that starts with version 0 could adopt it from a member that missed the
-    /// reconfiguration, and the two could elect a leader under it.
+    /// removed member that starts with version 0 could adopt the older configuration from a member
+    /// that missed the reconfiguration, and the two could elect a leader under it.
     fn adopt(&mut self, text: &str, now: Time, out: &mut Vec<Output>) {
         if !self.core.reconfig || !matches!(self.role, Role::Looking(_)) {
             return;

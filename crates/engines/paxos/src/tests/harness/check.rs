@@ -20,17 +20,17 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Everything observed during the run.
 #[derive(Default)]
 pub(in crate::tests) struct Checker {
-    /// For each ballot that had a leader, the number of that member's start.
+    /// For each ballot that had a leader, the start count of that leader at the time.
     pub(super) led: BTreeMap<Ballot, u64>,
     /// How often each member was started.
     starts: BTreeMap<u64, u64>,
-    /// The promise of each member; after a restart at least the durable one.
+    /// Each member's promised ballot. After a restart it must be at least the ballot on disk.
     promised: BTreeMap<u64, Ballot>,
     /// The last record that was checked on each disk.
     read: BTreeMap<u64, u64>,
     /// Every vote that was ever durable: the value and its voters.
     votes: BTreeMap<(u64, Ballot), (Value, BTreeSet<u64>)>,
-    /// The value that its first proposer put into a slot.
+    /// The value that was first proposed for each slot and ballot.
     named: BTreeMap<(u64, Ballot), Value>,
     /// The chosen values, from the first slot on.
     chosen: BTreeMap<u64, Chosen>,
@@ -74,7 +74,7 @@ impl Checker {
         self.chosen.last_key_value().map_or(0, |(slot, _)| *slot)
     }
 
-    /// A vote is durable.
+    /// Records a vote that has become durable.
     fn voted(&mut self, id: u64, (slot, ballot): (u64, Ballot), value: &Value) {
         let entry = self.votes.entry((slot, ballot));
         let (first, voters) = entry.or_insert_with(|| (value.clone(), BTreeSet::new()));
@@ -111,8 +111,9 @@ impl Checker {
         self.chosen.insert(slot, Chosen { ballot, value: value.clone(), order });
     }
 
-    /// Whether this ballot's proposer knew the members that choose the next slot. If it had another
-    /// value in the slot that introduced them, it counted different voters.
+    /// Whether this ballot's proposer knew the configuration that chooses the next slot. A proposer
+    /// that had a different value in the slot that introduced this configuration counted different
+    /// voters.
     fn knows_members(&self, ballot: Ballot) -> bool {
         let Some((value, _)) = self.votes.get(&(self.changed, ballot)) else { return true };
         self.chosen.get(&self.changed).is_none_or(|chosen| chosen.value == *value)
@@ -121,7 +122,7 @@ impl Checker {
     /// Scans all disks for new votes and newly chosen values.
     fn look(&mut self, cluster: &Cluster) {
         // If every voter must accept a value, the voters that kept their disks hold all chosen
-        // values.
+        // values, so the votes of lost members count too.
         let needs_all = |it: &Members| it.accept_size() == it.configuration.voters().count();
         let counts_lost = self.members.as_ref().is_some_and(needs_all);
         for (id, disk) in &cluster.disks {
@@ -258,7 +259,7 @@ fn check_leader(cluster: &Cluster, checker: &mut Checker, id: u64) {
     assert!(!is_behind, "P9: {id} proposes after an open reconfiguration");
 }
 
-/// P8: a message's claims about its sender's disk are true.
+/// P8: everything that a message claims to be durable is on its sender's disk.
 pub(super) fn check_sent(cluster: &Cluster, checker: &Checker, from: u64, message: &Message) {
     let disk = &cluster.disks[&from];
     match message {

@@ -16,11 +16,12 @@ pub(in crate::tests) struct Checker {
     pub(super) leaders: BTreeMap<u64, u64>,
     /// The content of the entry with each index and term, and the term of the previous entry.
     entries: BTreeMap<(u64, u64), (u64, Zxid, Payload)>,
-    /// The term of every committed entry, and in which term that was seen first.
+    /// For every committed index: the entry's term, and the term in which the commit was first
+    /// seen.
     committed: BTreeMap<u64, (u64, u64)>,
     /// Each leader's term, and its commit index at the last check.
     decided: BTreeMap<u64, (u64, u64)>,
-    /// The term of each member; after a restart at least the durable one.
+    /// Each member's term. After a restart it must be at least the term on disk.
     terms: BTreeMap<u64, u64>,
 }
 
@@ -36,7 +37,8 @@ pub(super) fn check(cluster: &Cluster, checker: &mut Checker, id: u64) {
     assert!(status.committed <= status.last_index, "R6: {status:?}");
     let before = checker.terms.insert(id, status.term);
     assert!(before <= Some(status.term), "R10: the term of {id} went back");
-    // R3: the same index and term, the same entry and the same term before it.
+    // R3: entries with the same index and term have the same content, and their predecessors have
+    // the same term.
     let (base, base_term) = core.log.base();
     let mut before = base_term;
     for (index, entry) in (base + 1..).zip(core.log.entries_from(base + 1)) {
@@ -73,7 +75,8 @@ fn check_leader(cluster: &Cluster, checker: &mut Checker, id: u64, led: u64) {
     // R9: the entry is durable on a quorum.
     let committed = core.log.committed();
     let Some(of) = core.log.term(committed).filter(|of| *of == led) else { return };
-    // At the moment of the decision, by the configuration that is in force then.
+    // Check only at the moment of the commit, against the configuration that is in force at that
+    // moment.
     if checker.decided.insert(id, (led, committed)) == Some((led, committed)) {
         return;
     }
@@ -83,7 +86,7 @@ fn check_leader(cluster: &Cluster, checker: &mut Checker, id: u64, led: u64) {
     assert!(is_durable, "R9: {committed} of term {of} is committed at {id}, not durable");
 }
 
-/// R14: a message's claims about its sender's disk are true.
+/// R14: everything that a message claims to be durable is on its sender's disk.
 pub(super) fn check_sent(cluster: &Cluster, (from, to): (u64, Option<u64>), message: &Message) {
     let disk = &cluster.disks[&from];
     let durable = term(disk);

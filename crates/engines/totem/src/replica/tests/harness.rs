@@ -22,7 +22,8 @@ pub(super) struct Setup {
     pub(super) timing: Timing,
     /// A member whose settings differ from the others'.
     pub(super) odd: Option<u64>,
-    /// The setting in a member's file, and the origin that its service finds at its start.
+    /// `files` holds the setting in each member's file, and `origins` the origin that the member's
+    /// service finds at startup.
     pub(super) files: BTreeMap<u64, &'static str>,
     pub(super) origins: BTreeMap<u64, (&'static str, Evidence)>,
     /// Whether the members are started with all their registers, as a server does.

@@ -4,7 +4,7 @@ use super::harness::{Cluster, Harness, ms};
 use super::steps::{decide, with_items};
 use base::NodeId;
 
-/// Runs this many syncs, each of which takes 300 ms on the `slow` members.
+/// Runs this many fsyncs, each of which takes 300 ms on the `slow` members.
 fn sync_slowly(cluster: &mut Cluster, slow: &[u64], syncs: u32) {
     for _ in 0..syncs {
         slow.iter().for_each(|id| cluster.hold_disk(*id));
@@ -14,7 +14,7 @@ fn sync_slowly(cluster: &mut Cluster, slow: &[u64], syncs: u32) {
     }
 }
 
-/// Like [`sync_slowly`], with a write by `writer` during each sync.
+/// Like [`sync_slowly`], with a write by `writer` during each fsync.
 fn write_slowly(cluster: &mut Cluster, writer: u64, slow: &[u64], syncs: u32) {
     for _ in 0..syncs {
         slow.iter().for_each(|id| cluster.hold_disk(*id));

@@ -71,8 +71,8 @@ fn history_of_the_later_epoch_wins_over_a_longer_one() {
     cluster.assert_all(&["a", "b", "c"]);
 }
 
-/// Members 1 and 2 are a quorum of the three voters, and the other members are a quorum of the
-/// five.
+/// Members 1 and 2 are a quorum of the three-voter configuration, and the other members are a
+/// quorum of the five-voter configuration.
 #[test]
 fn partition_during_reconfiguration_lets_at_most_one_side_commit() {
     let (three, five): ((&[u64], &[u64]), _) =

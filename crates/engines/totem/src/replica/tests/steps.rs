@@ -25,8 +25,8 @@ pub(super) fn decide(cluster: &mut Cluster, id: u64, text: &str) {
     }
 }
 
-/// Calls `strike` with the ensemble that `begin` returns, then with that ensemble one step later,
-/// and so on until it is idle.
+/// Calls `strike` once for each step of a scenario: first on the ensemble that `begin` returns,
+/// then on a fresh one advanced by one step, and so on until the ensemble is idle.
 pub(super) fn at_each_step(begin: impl Fn() -> Cluster, mut strike: impl FnMut(Cluster)) {
     for steps in 0.. {
         let mut cluster = begin();
