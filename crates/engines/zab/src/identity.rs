@@ -2,8 +2,8 @@
 //!
 //! A leader without an identity generates a random one, and every learner stores its leader's. At
 //! first the identity is *tentative*, and the next leader may replace it. Once all voters have
-//! stored it, no leader can have a different one, and it becomes *confirmed*. A member with a
-//! confirmed identity rejects votes and leaders that carry a different one.
+//! stored the identity, it becomes *confirmed*, because no future leader can have a different one.
+//! A member with a confirmed identity rejects votes and leaders that carry a different one.
 //!
 //! The identity is sent as a suffix of notifications, FOLLOWERINFO, OBSERVERINFO, LEADERINFO and
 //! PING. ZooKeeper ignores the suffix and sends none. An ensemble with a ZooKeeper voter therefore
@@ -79,7 +79,7 @@ impl Core {
         out: &mut Vec<Output>,
     ) {
         let known = of_learners.chain(self.identity).filter(|identity| identity.number() != 0);
-        // Among equals the last one wins, which is this member's own.
+        // `max_by_key` returns the last of equal elements, and this member's own identity is last.
         let best = known.max_by_key(|identity| identity.is_confirmed());
         self.take_identity(best.unwrap_or(self.unused_identity), out);
     }

@@ -3,9 +3,9 @@
 //! Invariants:
 //! - The leader sends the epoch to other members only after its own promise is durable.
 //! - The service becomes primary only after a quorum has the initial history and the epoch on disk.
-//! - A proposal is committed when a quorum has it, and all earlier ones, on disk. Like any other
-//!   member, the leader counts toward that quorum only with the entries that are durable on its own
-//!   disk.
+//! - A proposal is committed when a quorum has stored that proposal and all earlier proposals on
+//!   disk. Like any other member, the leader counts toward that quorum only with the entries that
+//!   are durable on its own disk.
 //!
 //! Source: ZooKeeper's `Leader` and `LearnerHandler`.
 
@@ -64,13 +64,16 @@ pub(crate) struct Leading {
     /// The next attempt to open the port for learners, if the last one failed.
     listen_at: Option<Time>,
     reads: Reads,
-    /// The voters that elected this member, and when it began to wait for a quorum.
+    /// The voters that elected this member, and the time when this member began to wait for a
+    /// quorum.
     electors: (BTreeSet<NodeId>, Time),
-    /// A voter that has promised a later epoch than this one, and that epoch. It can never join
-    /// this leader, so an established leader steps down for it.
+    /// A voter that has promised a later epoch than this leader's, and the epoch that it promised.
+    /// Such a voter can never join this leader, so the leader steps down. Set only after the leader
+    /// is established.
     outdated: Option<(NodeId, i64)>,
-    /// Whether synchronization has taken longer than a tick. From then on, a learner is sent a
-    /// snapshot even if that discards its log, because it is needed for a quorum.
+    /// True once synchronization has taken longer than a tick. From then on, the leader sends a
+    /// learner a snapshot even if that discards the learner's log, because the learner is needed
+    /// for a quorum.
     is_late: bool,
 }
 
@@ -168,7 +171,7 @@ impl Leading {
         self.learners.values().filter(|learner| learner.stage > Stage::Nameless).count()
     }
 
-    /// The number of syncs that are waiting for earlier proposals to commit.
+    /// The number of `sync` requests that are waiting for earlier proposals to commit.
     pub(crate) fn pending_syncs(&self) -> usize {
         self.reads.pending_syncs()
     }

@@ -3,8 +3,8 @@
 //!
 //! Invariants:
 //! - A promise is durable before it is sent.
-//! - NEWLEADER is acknowledged only after the whole initial history, and then the epoch, are
-//!   durable. It is acknowledged before any proposal.
+//! - The learner makes the whole initial history durable, then the epoch, and only then
+//!   acknowledges NEWLEADER. It acknowledges no proposal before that.
 //! - Until the leader is established, only entries that were already committed are delivered.
 //!
 //! Source: ZooKeeper's `Learner` and `Follower`. Deviation: a leader also sends COMMITs before it
@@ -55,8 +55,8 @@ pub(crate) struct Learning {
     retry: Duration,
     /// The epoch of the leader, once it is known.
     epoch: i64,
-    /// The identity received with LEADERINFO. It is stored at NEWLEADER, which only one leader per
-    /// epoch can send.
+    /// The ensemble identity received with LEADERINFO. The learner stores it only when NEWLEADER
+    /// arrives, because only one leader per epoch can send that packet.
     identity: Option<Identity>,
     /// The synchronization method, once the leader has chosen it.
     method: SyncMethod,
@@ -69,8 +69,8 @@ pub(crate) struct Learning {
     acknowledged: Zxid,
     /// The zxids of the pings that this member's service has not responded to yet, oldest first.
     pings: VecDeque<i64>,
-    /// Why the connection was lost, if that happened while the state was being replaced. The role
-    /// ends only after the replacement.
+    /// Why the connection was lost, if that happened while the service's state was being replaced.
+    /// The member leaves the learner role only after the replacement has finished.
     lost: Option<Lost>,
     /// The observers that this follower serves, if it has a port for them.
     pub(crate) observers: Option<Box<ObserverMaster>>,
@@ -169,8 +169,8 @@ impl Learning {
         }
     }
 
-    /// Whether the service's state is being replaced. The role must not end before state and
-    /// history agree again.
+    /// Whether the service's state is being replaced. The member must stay in the learner role
+    /// until the state matches the history again.
     fn is_between_states(&self) -> bool {
         matches!(self.stage, Stage::Storing | Stage::Resetting)
     }
@@ -189,7 +189,7 @@ impl Learning {
     pub(crate) fn observer_connected(&mut self, link: LinkId, now: Time, out: &mut Vec<Output>) {
         match &mut self.observers {
             Some(observers) => observers.link_up(link, now, out),
-            None => out.push(Output::Close { link }), // the role it was meant for has ended
+            None => out.push(Output::Close { link }), // this member no longer serves observers
         }
     }
 
@@ -339,7 +339,7 @@ impl Learning {
         out: &mut Vec<Output>,
     ) -> Result<(), Lost> {
         let packet = Packet::decode(frame).map_err(|error| format!("malformed packet: {error}"))?;
-        let Some(kind) = packet.kind() else { return Ok(()) }; // from a later release
+        let Some(kind) = packet.kind() else { return Ok(()) }; // unknown kind, from a later release
         match self.stage {
             Stage::Registered => self.leader_info(core, kind, &packet, out),
             Stage::Promised => self.sync_choice(core, kind, &packet, out),
@@ -353,7 +353,8 @@ impl Learning {
         }
     }
 
-    /// Responds to the oldest ping with the active sessions that this member's service reported.
+    /// Responds to the leader's oldest unanswered ping. The response lists the active sessions that
+    /// this member's service reported.
     pub(crate) fn heartbeat(&mut self, letter: &[u8], out: &mut Vec<Output>) {
         let Some(zxid) = self.pings.pop_front() else { return };
         let mut letter = letter.to_vec();

@@ -1,8 +1,9 @@
 //! Dynamic reconfiguration: a log entry carries the next configuration.
 //!
 //! Once that entry is proposed, every decision needs a quorum of both configurations. The next
-//! configuration takes effect when the entry is committed. If the leader is not a voter in it, or
-//! has different addresses, the commit designates a member that takes over without an election.
+//! configuration takes effect when the entry is committed. If the new configuration removes the
+//! leader from the voters or changes the leader's addresses, the commit designates a member that
+//! takes over without an election.
 //! Source: Shraer, Reed, Malkhi, Junqueira, "Dynamic reconfiguration of primary/backup clusters",
 //! USENIX ATC 2012, as implemented by ZooKeeper.
 
@@ -29,8 +30,8 @@ impl Core {
         Membership::of_text(text.as_bytes(), self.multi_address)
     }
 
-    /// Appends an entry. If it changes the configuration, decisions need a quorum of both from now
-    /// on.
+    /// Appends an entry. If the entry is a reconfiguration, commits need a quorum of both the old
+    /// and the new configuration from now on.
     pub(crate) fn append(
         &mut self,
         at: Zxid,
@@ -44,8 +45,9 @@ impl Core {
         self.history.append(at, item, context, out);
     }
 
-    /// Records, in memory and on disk, a configuration that may be committed next. Call it before
-    /// writing the entry that carries the configuration, so that it survives a restart.
+    /// Records, in memory and on disk, a configuration that may be committed next. Call this before
+    /// writing the entry that carries the configuration, so that the configuration survives a
+    /// restart.
     pub(crate) fn see(&mut self, next: Membership, out: &mut Vec<Output>) {
         let text = next.to_string();
         self.ensemble.see(next);
@@ -68,8 +70,8 @@ impl Core {
     /// Reconciles the next configuration with a history that was loaded or replaced as a whole.
     ///
     /// A snapshot and the next configuration are separate files, so a crash can occur between the
-    /// two writes. Later, [`Core::forget_void`] could not determine whether the snapshot includes
-    /// the entry.
+    /// two writes. The mismatch must be repaired here, because [`Core::forget_void`] cannot
+    /// determine later whether the snapshot includes the reconfiguration entry.
     pub(crate) fn align_next(&mut self, out: &mut Vec<Output>) {
         let Shown::Known(shown) = &self.shown else { return };
         if !self.reconfig {
@@ -77,12 +79,13 @@ impl Core {
         }
         let (committed, last) = (&self.ensemble.committed, self.history.last());
         let in_state = shown.as_ref().map_or(0, Membership::version);
-        // The first version of a configuration has no entry.
+        // A version with counter 0 is the configuration's first version, which has no log entry.
         let is_dropped = self.ensemble.next().is_some_and(|next| {
             let at = Zxid(next.version());
             at.counter() > 0 && at <= last && in_state < at.0
         });
-        // A file without a version is an operator's decision, which overrides the history.
+        // A configuration file without a version was written by an operator, and overrides the
+        // history.
         let is_pending = committed.version() > 0 && in_state > committed.version();
         let is_missed = is_pending && in_state > self.ensemble.last_seen().version();
         if is_dropped || is_missed {
@@ -91,8 +94,9 @@ impl Core {
         }
     }
 
-    /// The latest configuration in a history that is committed up to `upto`. The candidates are
-    /// `named` and the configurations that this member has not activated individually.
+    /// The latest configuration whose version is at most `upto`, the end of the committed history.
+    /// The candidates are `named`, the configuration in the service's state, and those in log
+    /// entries that this member has not committed yet.
     pub(crate) fn latest_decided(
         &self,
         named: Option<Membership>,
@@ -107,8 +111,8 @@ impl Core {
         all.filter(|one| one.version() <= upto.0).max_by_key(Membership::version)
     }
 
-    /// Makes this the committed configuration, in memory and on disk, if it is later than the
-    /// current one. Returns whether it did.
+    /// Makes `membership` the committed configuration, in memory and on disk, if it is later than
+    /// the current one. Returns true if the configuration changed.
     pub(crate) fn activate(&mut self, membership: Membership, out: &mut Vec<Output>) -> bool {
         let version = membership.version();
         let text = Some(membership.to_string());
@@ -134,9 +138,9 @@ impl Core {
         }
     }
 
-    /// The member that leads once this entry's configuration takes effect. This leader stays if it
-    /// is still a voter at the same addresses. Otherwise it is the first voter in `candidates`,
-    /// which are sorted by history, longest first.
+    /// The member that leads once this entry's configuration takes effect. The current leader keeps
+    /// its role if it is still a voter at the same addresses. Otherwise the new leader is the first
+    /// voter in `candidates`, which are sorted by history, longest first.
     pub(crate) fn designated(&self, item: &[u8], candidates: &[NodeId]) -> NodeId {
         let next = self.configuration_of(item);
         next.map_or(self.me, |next| self.designated_by(&next, candidates))
@@ -155,7 +159,7 @@ impl Core {
     }
 
     /// The parts of the configuration that this member's current role depends on. If a new
-    /// configuration changes them, the role ends.
+    /// configuration changes them, the member must rejoin.
     pub(crate) fn place(&self, leader: NodeId) -> RoleConfig {
         let server = |of| self.ensemble.committed.server(sid(of));
         RoleConfig {

@@ -18,9 +18,9 @@ impl Safeguards {
     /// Provides the latest configuration that an entry has written to the service's state, if there
     /// is one. The host must then also call [`Zab::state_replaced`](crate::Zab::state_replaced).
     ///
-    /// Hosts that enable [`Config::reconfig`](crate::Config::reconfig) need this. A snapshot hides
-    /// its entries from the engine, which could otherwise miss a reconfiguration, or complete one
-    /// that the ensemble has dropped.
+    /// Hosts that enable [`Config::reconfig`](crate::Config::reconfig) need this. The engine cannot
+    /// see the entries that a snapshot includes. Without this information it could miss a
+    /// reconfiguration, or complete one that the ensemble has dropped.
     #[must_use]
     pub fn with_shown_configuration(mut self, configuration: Option<Membership>) -> Safeguards {
         self.shown = Shown::Known(configuration);
@@ -36,9 +36,9 @@ impl Safeguards {
         self
     }
 
-    /// Makes a member without data abstain from elections in an ensemble that has a history, unless
-    /// all voters take part. Its disk may have been replaced, which [`Durable::is_lost`] reports
-    /// only if the host can detect it.
+    /// Makes a member without data abstain from elections if the ensemble already has a history,
+    /// unless all voters take part. The member's disk may have been replaced, and
+    /// [`Durable::is_lost`] covers only the replacements that the host can detect.
     ///
     /// [`Durable::is_lost`]: crate::Durable::is_lost
     #[must_use]
@@ -47,8 +47,8 @@ impl Safeguards {
         self
     }
 
-    /// Makes a member with the data of a standalone server stop, rather than let an ensemble that
-    /// was founded without that data overwrite it.
+    /// Protects data that a member wrote as a standalone server. If the ensemble was founded
+    /// without that data, the member stops instead of letting the leader overwrite it.
     #[must_use]
     pub fn with_standalone_data_guard(mut self) -> Safeguards {
         self.guards_standalone_data = true;

@@ -47,7 +47,8 @@ impl Rng {
     /// Uniform in `0..bound`. `bound` must not be zero.
     pub fn below(&mut self, bound: u64) -> u64 {
         assert!(bound > 0, "a range must not be empty");
-        // The high half of a 128-bit product: the bias is below 2^-32 for every bound in use.
+        // Takes the high half of a 128-bit product. The resulting bias is below 2^-32 for every
+        // bound in use.
         ((u128::from(self.next_u64()) * u128::from(bound)) >> 64) as u64
     }
 

@@ -2,9 +2,9 @@
 //!
 //! Java reads properties files as ISO-8859-1 (one character per byte), while editors write UTF-8.
 //! The two agree for ASCII, and therefore for all syntax. For non-ASCII text, callers can keep both
-//! interpretations for each entry separately, because a character in a comment says nothing about
-//! the encoding of a path. UTF-16 files, which some Windows editors write and Java cannot read, are
-//! unambiguous.
+//! interpretations. The encoding is considered per entry, not per file, because the bytes in a
+//! comment say nothing about how a path elsewhere in the file is encoded. UTF-16 files, which some
+//! Windows editors write and Java cannot read, are unambiguous.
 
 use crate::{BadEscape, trim, unescape};
 use std::borrow::Cow;
@@ -92,8 +92,8 @@ pub fn for_zookeeper(bytes: &[u8]) -> Cow<'_, [u8]> {
     }
 }
 
-/// Escapes non-ASCII characters. If a redundant backslash already precedes such a character, it is
-/// reused as the backslash of the escape.
+/// Escapes non-ASCII characters as `\uXXXX`. If a redundant backslash already precedes such a
+/// character, that backslash becomes the start of the escape.
 fn escaped(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut open = false;

@@ -8,9 +8,10 @@
 /// A word, and where it begins.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Word<P> {
-    /// The text of the word, up to the first unknown character.
+    /// The text of the word, up to the first part that cannot be evaluated, such as a shell
+    /// expansion.
     pub text: String,
-    /// Whether all characters of the word are known.
+    /// True if the whole word could be evaluated, so that `text` is complete.
     pub is_whole: bool,
     /// The position of the first character.
     pub at: P,

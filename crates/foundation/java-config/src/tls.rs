@@ -82,8 +82,9 @@ impl Store {
 /// The format of a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// Java's own format, extension `jks`. Since Java 9, `keytool` writes PKCS#12 under that name
-    /// as well; both are read under both names, as Java does.
+    /// Java's own format, extension `jks`. Since Java 9, `keytool` also writes PKCS#12 files with
+    /// this extension. As in Java, both file formats are accepted whether `Jks` or `Pkcs12` is
+    /// configured.
     Jks,
     /// Certificates and a private key as text, extension `pem`.
     Pem,

@@ -1,8 +1,9 @@
 //! All metrics in the Prometheus text format, version 0.0.4.
 //!
-//! Names, types and labels are those of ZooKeeper's provider. Its client library writes counters
-//! without `_total` in ZooKeeper 3.9 and with it from 3.10 on. Dashboards exist for both, so each
-//! counter is exported under both names. The quantiles of both versions are exported too.
+//! Names, types and labels are those of ZooKeeper's provider. ZooKeeper 3.9 exports counters
+//! without the suffix `_total`, and 3.10 exports them with the suffix. Dashboards exist for both
+//! versions, so each counter is exported under both names. The quantiles of both versions are
+//! exported too.
 //!
 //! Deviation: a quantile with no values is 0, whereas ZooKeeper reports NaN, which breaks sums.
 

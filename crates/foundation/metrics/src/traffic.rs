@@ -17,7 +17,7 @@ pub struct Traffic {
 }
 
 impl Traffic {
-    /// Adds the counts of `other`, whose last reply size becomes the last one.
+    /// Adds the counts of `other`, and takes the last reply size from `other`.
     pub fn merge(&mut self, other: &Traffic) {
         self.packets_received += other.packets_received;
         self.packets_sent += other.packets_sent;
@@ -51,7 +51,7 @@ impl Sizes {
         self.merge(&Sizes { last: size, min: size, max: size });
     }
 
-    /// Adds the sizes of `other`, whose last size becomes the last one.
+    /// Merges the minimum and maximum of `other`, and takes the last size from `other`.
     pub fn merge(&mut self, other: &Sizes) {
         if other.last < 0 {
             return;

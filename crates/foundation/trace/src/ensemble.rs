@@ -90,15 +90,15 @@ pub enum Ensemble {
         /// The new epoch.
         epoch: i64,
     },
-    /// A quorum has promised this leader to reject older epochs, so no earlier leader can commit
-    /// any more.
+    /// A quorum has promised this leader that it will reject older epochs, so no earlier leader can
+    /// commit any more.
     EpochAgreed {
         /// The new epoch.
         epoch: i64,
         /// The voters that have promised, the leader included.
         promised: Vec<NodeId>,
     },
-    /// This member has promised its leader to reject older epochs.
+    /// This member has promised its leader that it will reject older epochs.
     EpochPromised {
         /// The leader that proposed the epoch.
         leader: NodeId,

@@ -76,8 +76,8 @@ pub enum Event {
     /// No quorum was found for a long time. The member now serves reads to clients that accept a
     /// read-only server.
     ReadOnlyBegan,
-    /// Read-only mode ends because other members have been found, or soon will be. Its clients must
-    /// reconnect.
+    /// Read-only mode ends because other members have been found, or soon will be. Clients of the
+    /// read-only server must reconnect.
     ReadOnlyEnded,
     /// This member begins to write a snapshot.
     SnapshotStarted {
@@ -160,7 +160,7 @@ impl Event {
             | Event::SessionUpgraded { .. }
             | Event::SessionAsked { .. }
             | Event::NodeReaped { .. } => Level::Debug,
-            // ZooKeeper's levels: a failure may be an attack.
+            // As in ZooKeeper, a failure is logged as an error, because it may indicate an attack.
             Event::Audit(record) if record.outcome == Outcome::Failure => Level::Error,
             Event::Audit(_) => Level::Info,
             Event::Ensemble(event) => event.level(),

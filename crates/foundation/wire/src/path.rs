@@ -1,7 +1,8 @@
 //! Validation of znode paths.
 //!
-//! Source: ZooKeeper checks UTF-16 code units. U+F000..U+F8FF lie in its private-use range, and
-//! every character above U+FFFF is a surrogate pair in UTF-16, so all of these are rejected.
+//! Source: ZooKeeper, which checks UTF-16 code units and rejects surrogates and the private-use
+//! range. That includes U+F000..U+F8FF. It also includes every character above U+FFFF, because
+//! UTF-16 encodes such a character as a surrogate pair.
 
 /// Why a path is not valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,9 +42,9 @@ pub fn validate(path: &str) -> Result<(), PathError> {
     if rest.chars().all(is_allowed) { Ok(()) } else { Err(PathError::BadCharacter) }
 }
 
-/// Fast path for the common case: printable ASCII, and no slash followed by a slash, a dot or the
-/// end. All other paths get the full check. The loop has no branch per byte, so that the compiler
-/// can vectorize it.
+/// Fast path for the common case: a path of printable ASCII that contains neither `//` nor `/.` and
+/// does not end in a slash. All other paths get the full check. The loop has no branch per byte, so
+/// that the compiler can vectorize it.
 fn is_plain(path: &[u8]) -> bool {
     let Some((last, rest)) = path.split_last() else { return false };
     let outside = |byte: u8| u8::from(byte.wrapping_sub(0x20) >= 0x5f);

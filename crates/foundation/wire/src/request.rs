@@ -73,7 +73,8 @@ impl<'a> CreateRequest<'a> {
     }
 }
 
-/// delete, and `check` inside a multi under another name.
+/// The body of a delete request. A `check` inside a multi has the same layout, under the alias
+/// `CheckVersionRequest`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeleteRequest<'a> {
     /// The path of the znode.
@@ -305,8 +306,8 @@ impl Encode for Strings<'_> {
     }
 }
 
-/// setWatches and setWatches2. A null vector is malformed, but is only rejected when processing
-/// reaches it.
+/// The body of setWatches and setWatches2. A null vector is malformed, but decoding accepts it: the
+/// server rejects the request only when it processes that vector.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SetWatchesRequest<'a> {
     /// The highest zxid that the client has seen.

@@ -335,8 +335,9 @@ impl Parts {
     }
 }
 
-/// Whether the first `end` bytes of a body are also a valid body: a create in the old form, or a
-/// closeSession in the old form, either alone or followed by 12 bytes that start like a digest.
+/// Whether the first `end` bytes of a body are themselves a valid body in an older format. This
+/// applies to a create, and to a closeSession that is either empty or followed by 12 bytes that
+/// look like a digest.
 fn is_older_form(txn: &Txn<'_>, body: &[u8], end: usize) -> bool {
     if let Txn::CloseSession { .. } = txn {
         return end == 0 || (end == 12 && body[..4] == [0, 0, 0, 2]);

@@ -373,8 +373,8 @@ fn decode_create<'a>(kind: CreateKind, r: &mut Reader<'a>) -> Result<CreateTxn<'
     match kind {
         CreateKind::Create | CreateKind::Create2 => {
             create.ephemeral = r.bool()?;
-            // The old record format ends here. No digest (12 bytes) can follow it, because digests
-            // were introduced later.
+            // A record in the old format ends here. Any remaining bytes cannot be a digest (12
+            // bytes), because the old format predates digests.
             if !r.is_empty() {
                 create.parent_cversion = r.int()?;
             }
@@ -394,8 +394,8 @@ fn decode_set_data<'a>(r: &mut Reader<'a>, reconfig: bool) -> Result<Txn<'a>, Er
 }
 
 /// Decodes the body of a closeSession. The old form has no body, so the remaining input is either
-/// empty or a 12-byte digest. The first four bytes of a digest read as the count 2, but the rest
-/// cannot hold two strings.
+/// empty or a 12-byte digest. A digest cannot be confused with a list of paths: its first four
+/// bytes read as the count 2, but the other eight cannot hold two paths.
 fn decode_close_session<'a>(r: &mut Reader<'a>) -> Result<Option<Strings<'a>>, Error> {
     if r.is_empty() || (r.rest().len() == DIGEST_SIZE && r.rest()[..4] == [0, 0, 0, 2]) {
         let mut probe = r.clone();

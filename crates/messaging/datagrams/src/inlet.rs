@@ -27,8 +27,8 @@ impl Inlet {
         Ok(Inlet { socket, system, buffer: vec![0; DATAGRAM_MAX].into(), opened: Vec::new() })
     }
 
-    /// Reads pending datagrams in order. Returns whether the socket was drained: each call reads a
-    /// limited amount, so that the host has time to respond.
+    /// Reads pending datagrams in order. Returns true if the socket was drained. Each call reads
+    /// only a limited amount, so that the host has time to respond.
     pub(crate) fn read(
         &mut self,
         guard: &mut Guard,

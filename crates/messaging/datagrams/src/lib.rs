@@ -11,12 +11,13 @@
 //! }
 //! ```
 //! Another thread can interrupt the wait with a [`Waker`]. A host with its own event loop polls the
-//! port's descriptor ([`AsFd`](std::os::fd::AsFd)) instead, and calls `wait` with an expired
-//! deadline whenever the descriptor is readable, and once every [`Options::probe_every`].
+//! port's descriptor ([`AsFd`](std::os::fd::AsFd)) instead of blocking in `wait`. Such a host must
+//! still call `wait`, with an expired deadline, whenever the descriptor is readable and once every
+//! [`Options::probe_every`].
 //!
-//! Datagrams may be lost, for example when a buffer is full or a member is down. The protocol above
-//! retransmits them. Each datagram is delivered at most once, and in the sender's order unless the
-//! network reorders it.
+//! Datagrams may be lost, for example when a buffer is full or a member is down. The protocol that
+//! uses the port must retransmit them. Each datagram is delivered at most once, and in the sender's
+//! order unless the network reorders it.
 //!
 //! **Crashes are detected immediately.** When a process has been killed, its machine responds to
 //! datagrams with ICMP "port unreachable". The kernel reports this only on connected sockets, so

@@ -14,14 +14,14 @@ pub(crate) struct Link {
     pub(crate) to: SocketAddr,
     /// `None` while there is no route to the address.
     socket: Option<UdpSocket>,
-    /// Datagrams up to this length are sent in batches (GSO). Batching failed for longer ones,
-    /// because they exceed the MTU.
+    /// Datagrams up to this length are sent in batches (GSO). The limit is lowered when a batch
+    /// fails because its datagrams exceed the MTU.
     joined_max: usize,
     /// Whether something was sent since the last probe.
     is_used: bool,
     /// An error that has not been reported yet.
     trouble: Option<io::Error>,
-    /// Whether an error was reported and nothing has been received from the member since.
+    /// True if an error has been reported, and the member has sent nothing since that report.
     is_told: bool,
 }
 
@@ -61,7 +61,7 @@ impl Link {
         if run.each < rest.len() && run.each <= self.joined_max {
             match self.send_joined(rest, run.each, system) {
                 Ok(()) => rest = &[],
-                // Datagrams of this length must be sent individually, from now on too.
+                // Send these datagrams individually, and all later ones of this length too.
                 Err(error) if is_about_length(&error) => self.joined_max = run.each - 1,
                 Err(error) => {
                     self.note(error);
@@ -110,8 +110,8 @@ impl Link {
         self.attempt(|socket| system.try_send(socket.into(), &transmit))
     }
 
-    /// Sends, and retries once after an error. The error may belong to an earlier datagram, in
-    /// which case the current one was not sent.
+    /// Sends, and retries once after an error. The kernel may be reporting the failure of an
+    /// earlier datagram, in which case it did not try to send the current one.
     fn attempt(&mut self, send: impl Fn(&UdpSocket) -> io::Result<()>) -> io::Result<()> {
         let Some(socket) = &self.socket else { return Err(ErrorKind::NotConnected.into()) };
         let Err(error) = send(socket) else { return Ok(()) };
@@ -151,7 +151,7 @@ impl Link {
         self.trouble.is_some()
     }
 
-    /// Returns the pending error, only once.
+    /// Takes the error that has not been reported yet. Each error is returned only once.
     pub(crate) fn take_unreported_error(&mut self) -> Option<io::Error> {
         let trouble = self.trouble.take();
         self.is_told |= trouble.is_some();

@@ -29,7 +29,8 @@ pub struct Options {
     pub reach: Reach,
     /// The members' shared keys. With no keys, datagrams are not encrypted.
     pub keys: Keyring,
-    /// Interval between probes of an idle link. It bounds the time to detect that member's crash.
+    /// Interval between probes of an idle link. It limits how long the crash of an idle peer stays
+    /// undetected.
     pub probe_every: Duration,
 }
 

@@ -54,11 +54,12 @@ pub enum Event {
         /// The payload.
         message: Bytes,
     },
-    /// No process listens on this member's port: it has crashed or has not started yet. Its earlier
-    /// messages are reported first. The event repeats only after another message from the member.
+    /// No process listens on the given member's port: the member has crashed or has not started
+    /// yet. Messages that it sent earlier are reported before this event. The event repeats only
+    /// after another message from the member.
     Closed(NodeId),
-    /// Datagrams cannot reach this member (or the group, if `None`), with the cause. The event
-    /// repeats only after another message from that destination.
+    /// Datagrams cannot reach the given member (or the group, if `None`); the error gives the
+    /// cause. The event repeats only after another message from that destination.
     Unreachable(Option<NodeId>, io::Error),
 }
 
@@ -189,8 +190,9 @@ impl Port {
                 link.send(&outbox.bytes, &run, &inlet.system, figures);
             }
         }
-        // Send to the token's recipient last. It forwards the token immediately, and by then the
-        // other members should have the earlier messages, or they would request retransmission.
+        // Send to the token's recipient last, because that member forwards the token immediately.
+        // The other members should have the earlier messages by the time the token reaches them, or
+        // they would request retransmission.
         for is_last in [false, true] {
             for (member, link) in &mut *links {
                 if outbox.has_own(*member) != is_last {
@@ -262,9 +264,9 @@ impl Port {
         self.announce();
     }
 
-    /// Appends the events since the last call, in order, without blocking. Returns whether all were
-    /// read: each call reads a limited amount, and [`Port::wait`] returns immediately if more are
-    /// pending.
+    /// Appends the events that occurred since the last call, in order, without blocking. Returns
+    /// true if no events are left. Each call reads only a limited amount, and [`Port::wait`]
+    /// returns immediately if more events are pending.
     pub fn receive(&mut self, events: &mut Vec<Event>) -> bool {
         let Port { guard, figures, inlet, group, links, .. } = self;
         let begin = events.len();
@@ -298,7 +300,8 @@ impl Port {
         is_all
     }
 
-    /// Reports link errors. Earlier messages from those members must have been reported already.
+    /// Reports link errors. The caller must first report all messages that the affected members
+    /// sent before the error.
     fn report_link_errors(&mut self, events: &mut Vec<Event>) {
         let group = self.group.iter_mut().map(|group| (None, &mut group.link));
         let links = self.links.iter_mut().map(|(member, link)| (Some(*member), link));
@@ -314,13 +317,13 @@ impl Port {
     }
 
     /// Re-arms [`Event::Closed`] and [`Event::Unreachable`] for the next error, as if every member
-    /// had just sent a message. Meant for hosts that list members under IDs other than the ones
-    /// those members send with.
+    /// had just sent a message. A host needs this if the IDs in its member list differ from the
+    /// sender IDs in the members' datagrams.
     pub fn forget_troubles(&mut self) {
         self.links.values_mut().for_each(Link::mark_reachable);
     }
 
-    /// Wakes the next wait if events are pending that no socket would signal.
+    /// Makes the next `wait` return immediately if events are pending that no socket would signal.
     fn announce(&self) {
         let group = self.group.as_ref();
         if group.is_some_and(|group| !group.held.is_empty() || group.link.is_in_trouble())

@@ -60,8 +60,8 @@ pub(crate) fn group(from: SocketAddr, reach: &Reach) -> io::Result<Option<(UdpSo
 }
 
 /// Joins `inlet` to a multicast group on an interface, and makes `outlet` send through that
-/// interface. Groups that other programs joined on other interfaces are not received. Multicast
-/// loopback is on, so members on the same host reach each other.
+/// interface. `inlet` does not receive traffic for groups that other programs have joined on other
+/// interfaces. Multicast loopback is on, so members on the same host reach each other.
 fn join(inlet: &Socket, outlet: &Socket, group: IpAddr, index: u32, hops: u32) -> io::Result<()> {
     match group {
         IpAddr::V4(group) => {
@@ -124,7 +124,7 @@ fn at(place: impl std::fmt::Display, error: &io::Error) -> io::Error {
 /// Receive buffer size: the data a ring can have in flight, plus headroom for a briefly stalled
 /// member.
 const BUFFER: usize = 8 << 20;
-/// A smaller buffer is filled by a few 64 KiB datagrams.
+/// The smallest adequate buffer size. A few 64 KiB datagrams would fill a smaller buffer.
 const BUFFER_MIN: usize = 1 << 20;
 /// Send timeout, after which a datagram counts as lost. A NIC drains a full buffer in less time.
 const SEND_TIME_MAX: Duration = Duration::from_millis(10);

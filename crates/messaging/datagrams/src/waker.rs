@@ -35,7 +35,8 @@ impl Waker {
     /// Consumes a pending wakeup.
     pub(crate) fn hear(&self) {
         let _ = rustix::io::read(&self.0.descriptor, &mut [0; 8]);
-        // Clear the flag after the read: a wakeup between the two steps is covered by this one.
+        // Clear the flag only after the read. A `wake` between the two steps is not lost, because
+        // this thread is already awake and will see its changes.
         self.0.is_rung.swap(false, Ordering::AcqRel);
     }
 }

@@ -46,7 +46,7 @@ struct Leaving {
     until: Instant,
     /// Whether the current ring was asked to confirm that all members have all messages.
     has_asked: bool,
-    /// Whether the ring has confirmed it.
+    /// Whether the ring has confirmed that all members have all messages.
     is_heard: bool,
 }
 
@@ -112,7 +112,7 @@ impl Driver {
         };
         self.handle(Input::Leave);
         self.port.flush();
-        // Close the port first: the application may reopen it as soon as it sees the end.
+        // Close the port first: the application may reopen it as soon as the event stream ends.
         drop(self);
         ending.0.incoming.end(end);
     }
@@ -145,7 +145,8 @@ impl Driver {
         }
         let now = Instant::now();
         self.shared.sent(self.ring.backlog());
-        // Update the status first, so that an application that sees a new ring also finds it there.
+        // Update the status before delivering events, so that an application that receives a new
+        // ring's event also finds that ring in the status.
         if self.reporter.is_due(now) {
             self.report(now);
         }
@@ -246,9 +247,10 @@ impl Driver {
         None
     }
 
-    /// Applies backpressure: while the application has too many unread events, delays the ring once
-    /// per rotation, and leaves the group if that lasts too long. The delay bounds memory use; the
-    /// time limit keeps one slow reader from stalling the other members indefinitely.
+    /// Applies backpressure. While the application has too many unread events, this member delays
+    /// the ring once per rotation, which bounds memory use. If the backlog lasts too long, the
+    /// member leaves the group, so that one slow reader cannot stall the other members
+    /// indefinitely.
     fn wait_for_reader(&mut self, now: Instant, unread: usize) -> Option<End> {
         let Reader { unread_max, patience, late_since, rotation } = &mut self.reader;
         if unread <= *unread_max {

@@ -22,9 +22,9 @@ pub enum Event {
         message: Bytes,
     },
     /// The ring is ending because members were lost or are joining. The listed members move to the
-    /// next ring together. Other members of the old ring may not have the messages that follow, up
-    /// to the next [`Event::Regular`]. A safe message in that span is guaranteed to be at the
-    /// listed members only.
+    /// next ring together. Messages between this event and the next [`Event::Regular`] may not have
+    /// reached the other members of the old ring. Even a safe message in that span is guaranteed to
+    /// have reached only the listed members.
     Transitional {
         /// The members of the last ring that are also in the next one.
         members: Vec<NodeId>,

@@ -51,13 +51,13 @@ pub enum JoinError {
 /// Why a message was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SendError {
-    /// It can never be sent.
+    /// The message is longer than [`MESSAGE_MAX`], so a retry cannot succeed.
     #[error("a message must not exceed {} MiB", MESSAGE_MAX >> 20)]
     TooLong,
     /// The send queue is full.
     #[error("too many messages are waiting to be sent")]
     Full,
-    /// The program is no member any more.
+    /// The application is no longer a member of the group.
     #[error("this member has left the group")]
     Left,
 }
@@ -149,8 +149,8 @@ impl Group {
     /// messages. That takes a few token rotations, or five times [`Options::token`] if there is no
     /// ring. The event stream then ends.
     ///
-    /// Dropping all handles does the same without waiting. So does the end of the process, but then
-    /// the last messages may be lost.
+    /// Dropping all handles also leaves the group, but does not wait. Exiting the process leaves
+    /// the group too, but the last messages may then be lost.
     #[must_use = "other members may lack the last messages"]
     pub fn leave(&self) -> End {
         self.shared().leave();

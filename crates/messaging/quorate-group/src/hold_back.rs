@@ -11,10 +11,10 @@ use crate::events::Event;
 use std::collections::VecDeque;
 use totem::{Delivery, Guarantee, RingId};
 
-/// Messages that the ring has delivered and the application may not see yet.
+/// Messages that the ring has delivered but that must not be passed to the application yet.
 #[derive(Debug, Default)]
 pub(crate) struct HoldBack {
-    /// The first entry requires safe delivery and is not yet safe.
+    /// The held messages, in order. The first one requires safe delivery and is not yet safe.
     waiting: VecDeque<Delivery>,
     /// All members have the ring's packets up to this sequence number.
     safe: u64,

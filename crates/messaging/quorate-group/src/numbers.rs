@@ -44,7 +44,8 @@ impl Numbers {
             Err(error) if error.kind() == ErrorKind::NotFound => (0, 0),
             Err(error) => return Err(failed(error)),
         };
-        // Also exceed the clock-derived value, in case earlier starts had no data directory.
+        // The incarnation must also be at least the clock-derived value, in case earlier starts had
+        // no data directory.
         let incarnation = time.max(before + 1);
         let mut numbers =
             Numbers { file: Some(file.clone()), first_ring, last_ring: first_ring, incarnation };
@@ -52,7 +53,8 @@ impl Numbers {
         Ok(numbers)
     }
 
-    /// Ensures that no later start uses ring numbers up to `ring`.
+    /// Reserves the ring numbers up to `ring`, so that this member does not reuse them after a
+    /// restart.
     pub(crate) fn reserve(&mut self, ring: u64) -> io::Result<()> {
         if ring <= self.last_ring {
             return Ok(());

@@ -35,8 +35,8 @@ pub struct Options {
     pub reach: Reach,
     /// This member's data directory, which must not be shared. It stores the ring and incarnation
     /// numbers, which must never be reused, and holds the socket that `quorate ring status`
-    /// queries. Without a directory the numbers are derived from the wall clock, which then must
-    /// not be set back between two starts.
+    /// queries. Without a directory, the numbers are derived from the wall clock. The clock must
+    /// then never be set back between two starts.
     pub folder: Option<PathBuf>,
     /// Token timeout: the ring is considered broken after this long without the token. It must
     /// exceed the longest pause of a healthy member. Process crashes are detected immediately.

@@ -48,8 +48,8 @@ pub(crate) struct Orders {
 }
 
 impl Outgoing {
-    /// Moves `message` into the queue. Returns `None` if the queue is full, and otherwise whether
-    /// the queue was empty before.
+    /// Moves `message` into the queue. Returns `None` if the queue is full. On success, the result
+    /// is true if the queue was empty before the call.
     pub(crate) fn add(
         &mut self,
         message: &mut Option<Bytes>,

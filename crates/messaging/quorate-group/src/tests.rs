@@ -198,7 +198,8 @@ fn a_killed_member_is_missed_at_once_and_comes_back() {
 #[test]
 fn exceeding_a_limit_fails_or_blocks() {
     let members = members(2);
-    // Nothing is sent before the first ring forms, and that waits a while for the second member.
+    // Nothing is sent until the first ring forms. That takes a while, because this member first
+    // waits for the second member.
     let alone = join(Options { unsent: 1000, ..options(&members, 1) });
     let send = |size: usize| alone.group.try_send(vec![0; size], Guarantee::Agreed);
     assert_eq!(send(MESSAGE_MAX + 1), Err(SendError::TooLong));
@@ -315,7 +316,8 @@ fn free_port() -> u16 {
     UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap().port()
 }
 
-/// Runs a group on one shared address, on which a member with the wrong key listens too.
+/// Runs a group on one multicast or broadcast address. A member with the wrong encryption key also
+/// listens on that address.
 fn check_shared(reach: &Reach) {
     let members = members(3);
     let member = |id, key: u8| {

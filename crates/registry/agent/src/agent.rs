@@ -164,7 +164,9 @@ fn connections_max() -> usize {
 const OWN_FILES: usize = 768;
 /// Every HTTP thread briefly locks the registry, so more threads would gain nothing.
 const HTTP_THREADS_MAX: usize = 4;
-/// Longer than the longest blocking query: ten minutes plus a sixteenth of jitter.
+/// The idle timeout of HTTP connections. It exceeds the longest blocking query, which is ten
+/// minutes plus up to a sixteenth of that as jitter.
 const IDLE_MAX: Duration = Duration::from_secs(700);
-/// Most connections hold a blocking query, and each connection costs memory.
+/// The upper limit on HTTP connections. Most of them stay open for a blocking query, and each costs
+/// memory.
 const CONNECTIONS_MAX: usize = 25_000;

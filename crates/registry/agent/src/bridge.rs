@@ -1,9 +1,9 @@
 //! Compares service discovery in ZooKeeper with the service registry, and finds the instances that
 //! each side is missing.
 //!
-//! A fleet that migrates from one to the other, host by host, has programs on both sides.
-//! [`plan()`] compares the two: instances that exist only as znodes must be registered, and
-//! instances that exist only in the registry get znodes.
+//! While a fleet migrates host by host, some programs register in ZooKeeper and others in the
+//! registry. [`plan()`] compares both sides: instances that exist only as znodes must be
+//! registered, and instances that exist only in the registry get znodes.
 //!
 //! # Invariants
 //!

@@ -66,8 +66,8 @@ struct Bridge {
     lock: String,
     /// This agent's name.
     name: String,
-    /// The last error that paused the bridge. It and the problems of the last pass, in `told`, are
-    /// not logged again.
+    /// The last error that paused the bridge. It is kept so that it is logged only once. `told`
+    /// does the same for the problems of the last pass.
     trouble: Option<Error>,
     told: BTreeSet<String>,
 }
@@ -169,7 +169,7 @@ impl Bridge {
         wrong
     }
 
-    /// Logs the problems that the previous pass did not have.
+    /// Logs the problems that did not already occur in the previous pass.
     fn tell(&mut self, wrong: Vec<String>) {
         let wrong: BTreeSet<String> = wrong.into_iter().collect();
         for why in wrong.difference(&self.told) {
@@ -224,7 +224,9 @@ async fn write(guard: &Guard, writes: &[Write]) -> Vec<String> {
     wrong
 }
 
-/// The error, if the ensemble rejected the request itself.
+/// Returns the error if the request itself was rejected: the transaction failed, a path is invalid,
+/// or the request is too large. Returns `None` for success and for other failures, such as a lost
+/// connection.
 fn refusal(sent: Result<(), Error>) -> Option<Error> {
     let error = sent.err()?;
     let is_refusal =
@@ -232,8 +234,8 @@ fn refusal(sent: Result<(), Error>) -> Option<Error> {
     is_refusal.then_some(error)
 }
 
-/// Whether a write was rejected because it has already been applied, which the cache has not seen
-/// yet.
+/// Whether a write was rejected only because its change is already in the ensemble. This happens
+/// when the local znode cache is stale.
 fn is_done(error: &Error) -> bool {
     let Error::Transaction { error, .. } = error else { return false };
     matches!(**error, Error::NodeExists | Error::NoNode)
@@ -255,7 +257,8 @@ const SESSION: Duration = Duration::from_secs(15);
 const PAUSE: Duration = Duration::from_secs(5);
 /// The minimum time between two passes. Changes in the meantime are handled together.
 const PACE: Duration = Duration::from_millis(100);
-/// The interval of passes when nothing changes. They are needed because vanished instances expire.
+/// The interval between passes when nothing changes. These passes deregister instances whose znodes
+/// have been missing for long enough.
 const LOOK_AGAIN: Duration = Duration::from_secs(10);
 /// Writes per transaction, far below the servers' limit.
 const TOGETHER_MAX: usize = 100;

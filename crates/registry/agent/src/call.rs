@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Gossip = 0,
-    /// A request for the components above gossip: see [`crate::letters`].
+    /// A request for the components above gossip: see [`crate::peer_requests`].
     Letter = 1,
 }
 

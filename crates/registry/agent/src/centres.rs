@@ -57,8 +57,8 @@ impl Datacenters {
         names
     }
 
-    /// Whether this agent depends on a gateway: it is not in the WAN pool, but another local agent
-    /// is, even if that agent is down.
+    /// Whether this agent depends on a gateway. True if this agent is not in the WAN pool but
+    /// another agent of its datacenter is, even if that gateway is currently down.
     pub(crate) fn depends_on_gateway(&self) -> bool {
         let leads = |seen: Seen| seen.state != State::Left && tags(&seen).contains_key(WIDE);
         self.wide.is_none() && self.site.with_members(|swim| swim.members().any(leads))
@@ -169,8 +169,8 @@ const HEADERS: [&str; 14] = [
 ];
 /// How many agents are tried before a datacenter counts as unreachable.
 const WAYS_MAX: usize = 3;
-/// The longest wait of a blocking query from another datacenter. The client then repeats the query,
-/// and so detects a broken link soon.
+/// The longest wait of a blocking query that was forwarded from another datacenter. After this time
+/// the client repeats the query, so a broken WAN link is detected quickly.
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(55);
 /// The time allowed for the round trip.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(5);

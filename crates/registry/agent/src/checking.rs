@@ -27,7 +27,8 @@ struct Shared {
     trust: Trust,
     runtime: Handle,
     running: Mutex<BTreeMap<RunId, AbortHandle>>,
-    /// The subjects that alias checks follow, each in its own task.
+    /// The hosts and instances whose health alias checks mirror. Each has its own task that watches
+    /// it.
     followed: Mutex<BTreeSet<Subject>>,
     /// The checks that API clients have defined, by id. They are resumed after a restart.
     defined: Mutex<BTreeMap<String, Definition>>,
@@ -121,7 +122,8 @@ impl Checker {
     pub(crate) fn define(&self, definition: Definition, origin: Origin) -> Result<(), Refused> {
         let accepted = Accepted::new(definition.clone(), origin, self.0.runs_programs)?;
         let id = accepted.id.clone();
-        // The operator's checks need no saving: they are read from their files again.
+        // Checks from the operator's definition files need no saving: the files are read again at
+        // the next start.
         if origin == Origin::Caller {
             self.change(|defined| drop(defined.insert(id.clone(), definition)));
         }
@@ -132,7 +134,8 @@ impl Checker {
         {
             self.0.runtime.spawn(self.clone().follow(subject));
         }
-        // A redefined check keeps its last result, which its new record does not have yet.
+        // A redefined check keeps its last result. Copy that result to the check's new registry
+        // record, which does not have it yet.
         let finding = self.0.checks().finding(&id).cloned();
         if let Some(finding) = finding {
             self.found(&id, &finding);
@@ -205,8 +208,8 @@ impl Checker {
         checks.into_iter().for_each(|check| self.remove(check));
     }
 
-    /// Reports each change in a subject's health to the checks, for as long as an alias check
-    /// follows that subject.
+    /// Watches the health of `subject`, a host or an instance, and reports each change to the check
+    /// runner. Returns when no alias check refers to `subject` any more.
     async fn follow(self, subject: Subject) {
         let mut last = None;
         loop {
@@ -280,5 +283,6 @@ fn look(registry: &mut Registry, node: &str, service: Option<&str>) -> Option<Fi
     Some(Finding { status, output })
 }
 
-/// How often the task of an alias verifies that it is still needed when nothing changes.
+/// How often the task that watches an alias target verifies that it is still needed, if the
+/// target's health does not change.
 const LOOK_AGAIN: Duration = Duration::from_secs(60);

@@ -31,7 +31,7 @@ struct Shared {
     /// Provides the health checks that sessions depend on.
     host: Host,
     link: Mutex<Link>,
-    /// Limits the concurrent responses that may need much memory.
+    /// Limits how many memory-intensive responses are built concurrently.
     large: Semaphore,
 }
 
@@ -149,8 +149,8 @@ impl Ensemble {
 
 /// The parent of all znodes if the connect string has no path.
 const FOLDER: &str = "/consul";
-/// How long the clients' sessions survive without a connection. A leader election in the ensemble
-/// takes less time.
+/// The ZooKeeper session timeout: how long the clients' Consul sessions survive while the agent is
+/// disconnected from the ensemble. It is longer than a leader election takes.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(20);
 /// The delay before a failed background operation is retried.
 const PAUSE: Duration = Duration::from_secs(1);

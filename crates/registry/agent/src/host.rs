@@ -140,8 +140,8 @@ impl Host {
     }
 
     /// Queries the registry once. If there is no result yet, `act` returns the topics to wait for
-    /// and a deadline, and the caller is registered as a waiter. Both happen under one lock, so no
-    /// change is missed.
+    /// and a deadline, and the caller is registered as a waiter. The query and the registration
+    /// happen under one lock, so no change is missed.
     pub(crate) fn ask_once<T>(
         &self,
         act: impl FnOnce(
@@ -212,7 +212,8 @@ impl Host {
         self.save().await;
         let gone = self.0.gone.notified();
         self.tell(Input::Leave);
-        // The state machine times out after a second. This timeout covers a stalled host.
+        // The state machine stops waiting for the other agents after a second. This outer timeout
+        // applies only if the host itself is stalled.
         drop(tokio::time::timeout(FAREWELL_MAX, gone).await);
     }
 
@@ -307,7 +308,8 @@ impl Host {
         let Some(asked) = asked else { return };
         match asked.kind {
             Kind::Gossip => self.answer(asked, from).await,
-            // This request may block for long, and must not occupy a slot that gossip needs.
+            // This request may block for a long time, so run it in its own task. Otherwise it would
+            // occupy one of the connection slots that gossip needs.
             Kind::Letter => drop(tokio::spawn(async move {
                 if let Some(answer) = self.0.mail.answer(&asked.question).await {
                     asked.answer(&answer, &self.0.keys).await;

@@ -98,8 +98,9 @@ impl HttpApi {
         }
     }
 
-    /// The datacenter to forward a request to, if it is not the local one. The inner `None` means
-    /// any local gateway, since gateways know all datacenters.
+    /// The datacenter to forward a request to, or `None` if the request is for the local
+    /// datacenter. `Some(None)` means that any local gateway can handle the request, because
+    /// gateways know all datacenters.
     fn elsewhere<'r>(&self, request: &'r consul::Request<'_>) -> Option<Option<&'r str>> {
         let is_about_all = request.path == DATACENTERS || request.path == KEYRING;
         if is_about_all && self.0.centres.depends_on_gateway() {
@@ -359,7 +360,8 @@ async fn serve(State(face): State<HttpApi>, request: Request) -> Response {
     let (parts, body) = request.into_parts();
     let target = parts.uri.path_and_query().map_or("/", |target| target.as_str()).to_owned();
     let method = parts.method.clone();
-    // The remaining parts pin the connection's buffer, and thousands of clients may be waiting.
+    // Drop the remaining request parts now. They keep the connection's buffer allocated, which adds
+    // up when thousands of clients are waiting.
     drop(parts);
     let answer = match web::collect(body, BODY_MAX, SILENCE_MAX).await {
         Ok(body) => face.answer(method.as_str(), &target, &body).await,

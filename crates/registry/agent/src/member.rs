@@ -103,7 +103,7 @@ impl AgentCore {
                     let to = member.record.address;
                     swim::Input::Ask(Call { id: call, to, bytes, within: ANSWER_MAX })
                 }
-                // The member has been forgotten since its hash arrived.
+                // Gossip has removed this member since the registry received the member's hash.
                 None => {
                     let answer = Err(swim::Silence::Unreachable);
                     return gossip.push(swim::Output::Answered { call, answer });

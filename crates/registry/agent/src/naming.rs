@@ -97,8 +97,8 @@ impl DnsServer {
         }
     }
 
-    /// The other datacenter that a query names, if the local response refused the query for that
-    /// reason.
+    /// The name of the remote datacenter to forward a query to. `Some` only if the local server
+    /// refused the query because the query names another datacenter.
     fn elsewhere(&self, answer: &[u8], query: &[u8]) -> Option<String> {
         let is_refused = answer.get(3).is_some_and(|flags| flags & RCODE == REFUSED);
         if is_refused { self.names().datacenter(query) } else { None }

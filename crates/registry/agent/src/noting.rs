@@ -1,9 +1,9 @@
 //! The HTTP endpoint for notes: annotations that any client can attach to services and instances,
 //! through any agent.
 //!
-//! Notes are replicated to all agents. A client that needs stronger consistency than one agent
-//! gives specifies a number of agents. A read then includes the notes of that many agents, and a
-//! write waits until that many agents have it.
+//! Notes are replicated to all agents. For stronger consistency, a client can specify how many
+//! agents must take part in a request. A read then includes the notes of that many agents, and a
+//! write waits until that many agents have the new note.
 
 use crate::centres::Datacenters;
 use crate::host::Host;
@@ -34,9 +34,10 @@ struct Asked {
 pub(crate) struct NotesResponse {
     /// The current notes. There are several if they were written concurrently.
     notes: Vec<NoteShape>,
-    /// The client passes this token with a write that replaces these notes.
+    /// A token that the client sends with a later write in order to replace these notes.
     context: String,
-    /// The client passes this token to other agents, so that none responds with older state.
+    /// A token that the client sends with later requests, so that no agent responds with older
+    /// state.
     seen: String,
 }
 

@@ -35,7 +35,7 @@ pub(crate) enum PeerRequest {
     /// Resolves a DNS query. The response is the DNS response message.
     #[n(3)]
     Query(#[n(0)] Query),
-    /// Reports which notes about a subject the receiver has seen. The response is a
+    /// Reports which notes the receiver has seen about a service or an instance. The response is a
     /// [`Context`](registry::Context).
     #[n(4)]
     Seen(#[n(0)] Subject),

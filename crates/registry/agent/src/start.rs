@@ -83,7 +83,7 @@ pub(crate) fn machine(
     };
     let config = match options.pool {
         Pool::Site => swim::Config::lan(&options.datacenter),
-        // No datacenter can have this name.
+        // The WAN pool uses the name `*`, which no datacenter can have.
         Pool::Wide => swim::Config::wan("*"),
     };
     Ok((AgentCore::new(Swim::new(config, me, rng, Time::ZERO), registry), store))

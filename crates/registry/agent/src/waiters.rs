@@ -25,8 +25,8 @@ pub(crate) struct Waiter<'w> {
 }
 
 impl Waiters {
-    /// Registers a waiter for these topics. To miss no change, call it while the queried registry
-    /// is still locked.
+    /// Registers a waiter for these topics. Call this while still holding the registry lock under
+    /// which the query ran, or a change could be missed.
     pub(crate) fn wait(&self, topics: Vec<Topic>) -> Waiter<'_> {
         let woken = Arc::new(Notify::new());
         let mut table = self.0.lock().unwrap_or_else(PoisonError::into_inner);

@@ -202,7 +202,7 @@ async fn a_registration_survives_a_crash_right_after_the_response() {
     let agent = start(folder.path()).await.expect("loopback is there");
     let body = r#"{"Name": "shop", "Port": 7}"#;
     ask(&agent, "PUT", "/v1/agent/service/register", body).await;
-    // A copy of the directory at this moment is what a crash would leave.
+    // Simulate a crash by copying the data directory while the agent is still running.
     for file in std::fs::read_dir(folder.path()).expect("it is there") {
         let file = file.expect("it can be read");
         std::fs::copy(file.path(), copy.path().join(file.file_name())).expect("there is room");

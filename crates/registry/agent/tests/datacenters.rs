@@ -38,7 +38,7 @@ async fn start_with(
     Agent::start(options).await.expect("loopback is there")
 }
 
-/// The WAN settings that join this agent's WAN address.
+/// WAN settings with which another agent joins the WAN pool through `agent`.
 fn beside(agent: &Agent) -> Option<Wide> {
     let address = agent.wide()?.with_members(|swim| swim.me().address.to_string());
     Some(Wide { port: 0, join: vec![address] })

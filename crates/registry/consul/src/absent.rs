@@ -1,7 +1,7 @@
 //! The Consul endpoints that a Quorate agent does not support, each with an alternative.
 //!
-//! The status is one that clients treat as an error. It is not 404, which they treat as a missing
-//! key.
+//! These endpoints return an HTTP status that clients treat as an error. They never return 404,
+//! because clients treat that as a missing key.
 
 use crate::refusal::Refusal;
 

@@ -111,8 +111,8 @@ impl<'a> HealthShape<'a> {
     }
 }
 
-/// Fills in the latest output of each check. Unless the status changed, other agents receive that
-/// output later.
+/// Fills in the latest output of each local check. Other agents receive a new output only after a
+/// delay, unless the check's status changed too.
 fn update(api: &Api<'_>, checks: &mut [CheckShape<'_>]) {
     for shape in checks {
         let key = Key::Check(api.site.name.clone(), shape.check_id.to_owned());

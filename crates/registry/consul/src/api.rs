@@ -203,7 +203,7 @@ impl Call<'_> {
     }
 }
 
-/// Adds the header that reports that apparently failing instances are being offered.
+/// Adds the `X-Quorate-Guard` header if the response offers instances that appear to have failed.
 pub(crate) fn add_guard(answer: &mut Answer, guard: Option<Guard>) {
     if let Some(Guard { lost, of, .. }) = guard {
         let text =

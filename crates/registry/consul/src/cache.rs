@@ -2,8 +2,8 @@
 //!
 //! A body is valid for one index, and is rendered again when the registry's result has a different
 //! index. The cache has two generations. A body that is used moves to the young generation. When
-//! that is full, the old generation is dropped and the young one becomes the old. Unused bodies are
-//! thus evicted without bookkeeping on each hit.
+//! the young generation is full, the old generation is dropped and the young one takes its place.
+//! Unused bodies are thus evicted without bookkeeping on each hit.
 
 use bytes::Bytes;
 use std::collections::BTreeMap;

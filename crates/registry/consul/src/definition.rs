@@ -114,7 +114,8 @@ fn kind(fields: &mut Fields, ttl: Duration) -> Result<Kind, Refusal> {
     })
 }
 
-/// The registry record of a check before its first run. The result in an earlier record is kept.
+/// Builds the registry record of a check that has not run yet. If the check had an earlier record
+/// (`before`), that record's result is kept.
 pub(crate) fn record(definition: &Definition, before: Option<Check>, since_ms: u64) -> Check {
     let ms = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
     let before = before.unwrap_or_else(|| Check {

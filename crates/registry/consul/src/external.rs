@@ -36,7 +36,8 @@ pub(crate) fn register(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refu
     check_meta(&node.meta)?;
 
     let mut records = Vec::new();
-    // An agent owns the record of its own host, and would revert this update.
+    // Leave the host's record unchanged if the host runs an agent. That agent owns the record and
+    // would revert the update.
     let has_agent = api.site.members.iter().any(|member| member.name == name);
     if keeps_node && api.registry.node(&name).1.is_none() {
         return Err(Refusal::new(500, format!("node {name:?} is not registered")));

@@ -53,7 +53,8 @@ struct Match {
 #[derive(Clone, Debug)]
 enum Test {
     Is(Value),
-    /// A list contains this string, a map this key, or a string this substring.
+    /// True if a list contains this string as an element, a map contains it as a key, or a string
+    /// contains it as a substring.
     Has(String),
     IsEmpty,
     Matches(Regex),

@@ -35,9 +35,9 @@ pub(crate) fn service(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refus
     Ok(Reply::Now(answer))
 }
 
-/// Whether `?passing` includes an instance. As in Consul, instances with a warning are excluded.
-/// Instances that are offered only because the registry distrusts the failure reports count as
-/// passing.
+/// Whether `?passing` includes an instance. As in Consul, instances with a warning are excluded. If
+/// the registry distrusts the reports of an instance's failure and still offers the instance, it
+/// counts as passing.
 fn is_passing(listed: &Listed) -> bool {
     match listed.standing {
         Standing::Healthy => listed.instance.status == Status::Passing,

@@ -11,8 +11,8 @@
 //! - A session acquires a lock only while the session's znode exists, and only if the key has no
 //!   holder. A session that has ended never gets a lock.
 //! - Each write of a key also updates all directory znodes above it. A directory's version
-//!   therefore shows whether anything below it has changed, and its last change is the index of all
-//!   keys in it.
+//!   therefore shows whether anything below it has changed, and the zxid of its last change serves
+//!   as the Consul index of the keys below it.
 //!
 //! Modules: `layout` defines the paths, `record` the data of a key's znode, and `session` the data
 //! of a session's znode. `view` holds the results of reads, and `operation` defines the client

@@ -157,6 +157,6 @@ impl<'a> MemberShape<'a> {
     }
 }
 
-/// The Consul version that the agent reports, whose client features work here. Some clients, such
-/// as Nomad, reject older versions.
+/// The Consul version that the agent reports. The client features of this version work with this
+/// agent. Some clients, such as Nomad, reject older versions.
 const CONSUL: &str = "1.20.0";

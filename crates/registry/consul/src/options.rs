@@ -24,7 +24,7 @@ pub(crate) struct Options<'r> {
     pub(crate) tags: Vec<&'r str>,
     /// Return only hosts with all of this metadata.
     pub(crate) node_meta: Vec<(&'r str, &'r str)>,
-    /// Sort the results on this host first.
+    /// The host from the `near` parameter. Results on this host are sorted first.
     pub(crate) near: Option<&'r str>,
     /// The round-trip times to other agents, if `near` is this agent. Times between two other
     /// agents are not measured.
@@ -111,8 +111,8 @@ impl<'r> Options<'r> {
     }
 }
 
-/// Fails unless the name is empty or is the local datacenter. The host has already forwarded the
-/// request if it had a route to the named datacenter.
+/// Fails unless the name is empty or is the local datacenter. A request for another datacenter gets
+/// here only if the host had no route on which to forward it.
 pub(crate) fn check_datacenter(name: &str, site: &Site) -> Result<(), Refusal> {
     if name.is_empty() || name == site.datacenter {
         return Ok(());

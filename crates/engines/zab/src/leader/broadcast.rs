@@ -28,7 +28,8 @@ impl Leading {
         let mut frame = Vec::with_capacity(size);
         for Proposal { context, at, item } in proposals {
             let is_next = at == core.history.last().next() && at.epoch() == self.start().epoch();
-            // Only one reconfiguration at a time: with two, decisions would need three quorums.
+            // Allow only one reconfiguration at a time. With two in progress, a commit would need
+            // quorums of three configurations.
             let is_second = core.ensemble.next().is_some() && core.changes_configuration(&item);
             if self.phase != Phase::Broadcast || !is_next || is_second {
                 let decision = Decision::Rejected(Refusal::OutOfOrder);
@@ -122,7 +123,7 @@ impl Leading {
         Err(format!("the new configuration makes {designated_leader} the leader"))
     }
 
-    /// The followers that have the entry on their disks, those with the longest history first.
+    /// The followers that have the entry `at` on disk, sorted by history, longest first.
     pub(super) fn best(&self, at: Zxid) -> Vec<NodeId> {
         let have = self.learners.values().filter(|l| l.counts() && l.acknowledged >= at);
         let mut best: Vec<(Zxid, NodeId)> = have.map(|l| (l.acknowledged, l.node)).collect();

@@ -2,8 +2,8 @@
 //!
 //! The leader receives FOLLOWERINFO with the largest epoch that each voter has promised, and sends
 //! LEADERINFO with a larger one. Once a quorum has sent ACKEPOCH, no earlier leader can commit
-//! anything, because it would need one of these voters. Source: Junqueira, Reed, Serafini, "Zab",
-//! DSN 2011, phase 1.
+//! anything, because every quorum includes at least one of these voters. Source: Junqueira, Reed,
+//! Serafini, "Zab", DSN 2011, phase 1.
 
 use super::handshake::{identity_of, leader_info, read_epoch_ack, read_info};
 use super::peers::{Stage, taken_over};
@@ -45,15 +45,16 @@ impl Leading {
             core.foreseen = core.foreseen.max(accepted);
         }
         if self.is_established() && accepted > self.epoch && core.ensemble.is_voter(who) {
-            // The voter's promise forbids it to join this epoch. The next epoch will be later.
+            // The voter has promised a later epoch, so it cannot join this one. Record its promise,
+            // so that this leader steps down and a later epoch begins.
             self.outdated = Some((who, accepted));
         }
         if self.phase > Phase::Discovery {
             self.offer(core, link, out);
             return Ok(());
         }
-        // Count it even if it connected as an observer: it may not yet know the configuration that
-        // makes it a voter.
+        // Count a voter even if it connected as an observer: it may not yet know the configuration
+        // that makes it a voter.
         if core.ensemble.is_voter(who) {
             self.connected.insert(who, accepted);
         }
@@ -77,8 +78,8 @@ impl Leading {
         Ok(())
     }
 
-    /// Handles a voter that elected this leader but is looking again. If this leader has waited
-    /// long enough for its quorum, it steps down and joins the new election.
+    /// Handles a voter that elected this leader but has started a new election. If this leader has
+    /// already waited long enough for its quorum, it steps down and joins that election.
     pub(crate) fn looks_again(
         &self,
         core: &Core,
@@ -96,8 +97,8 @@ impl Leading {
         Ok(())
     }
 
-    /// Proposes the epoch, once a quorum has connected: one more than any of these voters has
-    /// promised.
+    /// Proposes the new epoch once a quorum has connected. The new epoch is one higher than the
+    /// highest epoch that any of these voters has promised.
     pub(super) fn discover(&mut self, core: &mut Core, now: Time, out: &mut Vec<Output>) {
         let here = self.connected.keys().copied().collect();
         if self.phase != Phase::Discovery || !core.ensemble.decides(&here) {

@@ -27,7 +27,8 @@ pub(crate) fn read_info(core: &Core, packet: &Packet<'_>) -> Result<(LearnerInfo
             info.protocol_version
         ));
     }
-    // A tentative identity is replaced by this member's.
+    // Check only a confirmed identity. A learner replaces its tentative identity with this
+    // member's.
     core.check_identity(identity_of(packet).filter(|theirs| theirs.is_confirmed()))?;
     let accepted = i64::from(Zxid(packet.zxid).epoch());
     if accepted >= EPOCH_MAX {

@@ -92,7 +92,8 @@ impl Leading {
         let silent: Vec<(LinkId, Duration)> = (self.learners.iter())
             .map(|(link, learner)| (*link, learner.stage, now.since(learner.heard)))
             .filter(|(_, stage, silence)| {
-                // A registered learner sends nothing until a quorum has connected.
+                // A registered learner is exempt from the timeout: it has nothing to send until a
+                // quorum has connected.
                 let joined = *stage >= Stage::Installed;
                 *stage != Stage::Registered
                     && *silence > if joined { limits.sync_time() } else { limits.init_time() }

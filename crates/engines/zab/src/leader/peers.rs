@@ -24,8 +24,8 @@ pub(crate) struct Learner {
     pub(crate) identity: Option<Identity>,
     /// When the learner last sent data, or connected.
     pub(crate) heard: Time,
-    /// The zxid up to which the learner has acknowledged having the log on disk. It counts toward
-    /// quorums from the stage `Installed` on.
+    /// The zxid up to which the learner has acknowledged that its log is on disk. This
+    /// acknowledgement counts toward quorums once the learner reaches the stage `Installed`.
     pub(crate) acknowledged: Zxid,
     /// The end of the history that the learner was sent when it joined. Its `Ack` of NEWLEADER
     /// covers that history.
@@ -102,13 +102,13 @@ pub(crate) fn link_of(learners: &Learners, node: NodeId) -> Option<LinkId> {
     learners.iter().find(|(_, learner)| named(learner)).map(|(link, _)| *link)
 }
 
-/// Whether the limit on concurrent snapshot or DIFF transfers, whichever `plan` needs, has been
-/// reached. An observer must then wait.
+/// Whether the concurrency limit for the kind of transfer that `plan` needs (snapshot or DIFF) has
+/// been reached. If so, an observer must wait.
 pub(crate) fn is_full(core: &Core, learners: &Learners, plan: Plan) -> bool {
     let is_state = match plan {
         Plan::Snap => true,
         Plan::Diff { .. } | Plan::Trunc { .. } => false,
-        Plan::ReadLog => return false, // the log determines which limit applies
+        Plan::ReadLog => return false, // which limit applies is known only after the log is read
     };
     let limits = &core.limits;
     let most = if is_state { limits.snapshots_max } else { limits.differences_max };

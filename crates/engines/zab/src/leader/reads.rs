@@ -1,5 +1,5 @@
-//! Determines when a read can be served that must see all earlier commits, or even all earlier
-//! proposals.
+//! Decides when a read may be served. A linearizable read must see all earlier commits, and a
+//! `sync` request must see all earlier proposals.
 //!
 //! A linearizable read records the last committed zxid and then waits for a round of pings. If a
 //! quorum responds to pings that were sent after the read arrived, no later leader had been
@@ -18,10 +18,11 @@ use wire::quorum::{PacketKind, put_packet};
 /// Invariant: answered <= round.
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Reads {
-    /// Syncs. Each waits for the commit of this zxid, the last one proposed when the sync arrived.
+    /// Pending `sync` requests. Each waits until its zxid is committed. That zxid is the last one
+    /// that had been proposed when the request arrived.
     proposed: VecDeque<(Context, Zxid)>,
-    /// Linearizable reads. Each waits until a quorum has responded to this round, and can then be
-    /// served by a member that has applied this zxid.
+    /// Pending linearizable reads, each with a zxid and a ping round. Once a quorum has responded
+    /// to that round, any member that has applied the zxid can serve the read.
     rounds: VecDeque<(Context, Zxid, u64)>,
     /// The last round of pings that was sent.
     round: u64,
@@ -30,7 +31,7 @@ pub(super) struct Reads {
 }
 
 impl Reads {
-    /// The number of syncs that are waiting for earlier proposals to commit.
+    /// The number of `sync` requests that are waiting for earlier proposals to commit.
     pub(super) fn pending_syncs(&self) -> usize {
         self.proposed.len()
     }

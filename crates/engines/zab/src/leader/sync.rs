@@ -18,19 +18,21 @@ use base::Zxid;
 pub(crate) enum Plan {
     /// The learner's history is a prefix of the leader's. It gets the entries starting at `from`.
     Diff {
-        /// The last of these entries. It is sent to the learner, which does not use it.
+        /// The zxid of the last entry to send. The DIFF packet carries it, but the learner ignores
+        /// it.
         upto: Zxid,
         /// The first entry that the learner lacks.
         from: usize,
     },
     /// The learner truncates its log to `to`, then gets the entries starting at `from`.
     Trunc {
-        /// The last entry that both have.
+        /// The last entry that the leader and the learner have in common.
         to: Zxid,
         /// The first entry that the learner lacks.
         from: usize,
     },
-    /// The learner is behind the entries in memory. The log on disk may go back far enough.
+    /// The learner needs entries older than those in the leader's memory. The leader's log on disk
+    /// may still have them.
     ReadLog,
     /// The learner gets a snapshot.
     Snap,
@@ -44,8 +46,9 @@ pub(crate) enum Plan {
 /// - A learner that ends at `before`. The members of a new ensemble therefore exchange no
 ///   snapshots.
 /// - A learner that ends between `before` and the first entry. `before` is treated as an entry.
-/// - A learner that ends at the start of an epoch after all entries. The leader of that epoch was
-///   established, so every later leader has its history, and nothing was committed in that epoch.
+/// - A learner that ends at the start of an epoch that is later than all of `entries`. The leader
+///   of that epoch was established, so every later leader has that leader's history. Nothing was
+///   committed in that epoch.
 pub(crate) fn choose(
     p: Zxid,
     before: Option<Zxid>,

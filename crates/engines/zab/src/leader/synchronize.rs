@@ -42,8 +42,8 @@ impl Leading {
         self.send_difference(core, link, (p, plan), &[], out);
     }
 
-    /// Whether a learner has joined as an observer, but is a voter by the latest configuration, and
-    /// so counts for the quorum that establishes this leader.
+    /// Whether a learner joined as an observer although the latest configuration makes it a voter.
+    /// Such a learner counts toward the quorum that establishes this leader.
     fn is_early(&self, core: &Core, link: LinkId) -> bool {
         let votes = |learner: &Learner| learner.observes && core.ensemble.is_voter(learner.node);
         self.learners.get(&link).is_some_and(votes) && !self.is_established()
@@ -55,8 +55,9 @@ impl Leading {
         self.phase != Phase::Broadcast && p > applied(core)
     }
 
-    /// Whether a learner must wait because a snapshot would discard such entries. If the other
-    /// learners do not form a quorum in time, this one is needed, and is sent the snapshot anyway.
+    /// Whether a learner must wait because a snapshot would discard log entries that may be
+    /// committed. If the other learners do not form a quorum in time, the leader needs this learner
+    /// and sends the snapshot anyway.
     fn must_wait(&self, core: &Core, p: Zxid, plan: Plan) -> bool {
         plan == Plan::Snap && self.voids(core, p) && !self.is_late
     }
@@ -196,10 +197,10 @@ pub(crate) struct SyncTarget {
     pub(crate) epoch: i64,
 }
 
-/// Whether, under this plan, the `Ack` of `NewLeader` from a member that connected as an observer
-/// proves that it has everything on disk. ZooKeeper's observers acknowledge a DIFF before logging
-/// it. They acknowledge a SNAP or TRUNC only after storing a snapshot that includes everything sent
-/// with it.
+/// Whether an observer's `Ack` of `NewLeader` proves, under this plan, that the observer has the
+/// whole history on disk. ZooKeeper's observers acknowledge a DIFF before logging it. They
+/// acknowledge a SNAP or TRUNC only after storing a snapshot that includes all entries sent during
+/// synchronization.
 fn is_safe_for_observers(plan: Plan, count: usize) -> bool {
     match plan {
         Plan::Diff { from, .. } => from >= count,
@@ -226,9 +227,9 @@ pub(crate) fn choose_with_log<'l>(
     let recent = core.history.entries().range(..decided);
     let first = recent.clone().next().map(|entry| entry.at);
     let min = first.unwrap_or(last);
-    // There is no gap if the log holds the first entry in memory, or the entry just before it. If
-    // no entries are in memory, as after a start from a snapshot alone, the log must hold
-    // everything.
+    // The log connects to the entries in memory without a gap if it holds the first of them, or the
+    // entry just before that one. If no entries are in memory, as after a start from a snapshot
+    // alone, the log must reach the end of the history.
     let holds = |(at, _): &(Zxid, Item)| *at >= min || *at == core.history.before();
     let joins = log.iter().any(holds);
     let is_before = |at: Zxid| first.map_or(at <= last, |first| at < first);
@@ -242,9 +243,9 @@ pub(crate) fn choose_with_log<'l>(
     (choose(p, None, places.iter().copied(), last), log)
 }
 
-/// Encodes the packets that this plan sends to a learner, up to NEWLEADER. A snapshot is sent
-/// directly, and only the packets after it are returned. `log` holds the entries before those in
-/// memory, if the plan uses them.
+/// Encodes the packets that this plan sends to a learner, up to NEWLEADER. If the plan includes a
+/// snapshot, this function sends the snapshot itself and returns only the packets that follow it.
+/// `log` holds the entries before those in memory, if the plan uses them.
 pub(crate) fn put_difference(
     core: &Core,
     to: SyncTarget,
@@ -265,8 +266,8 @@ pub(crate) fn put_difference(
         }
         Plan::Snap | Plan::ReadLog => {
             // The snapshot includes the entries that are committed and locally durable; the rest
-            // are sent after it. Its zxid must be that of an entry, because other members could not
-            // compare the start of an epoch.
+            // are sent after it. The snapshot's zxid must belong to a real entry, not to the start
+            // of an epoch, so that other members can compare it with their histories.
             let at = last.min(applied(core)).min(core.history.last_entry());
             put_packet(&mut frame, PacketKind::Snap, at.0, None);
             let frame = std::mem::take(&mut frame).into();
@@ -299,8 +300,8 @@ pub(crate) fn decided_by_quorum(core: &Core) -> (Zxid, usize) {
 }
 
 /// The zxid up to which the history is sent to learners as committed, and the number of in-memory
-/// entries up to it. Before the leader is established, this is the whole history, which its quorum
-/// will commit.
+/// entries up to that zxid. Before the leader is established, its whole history is sent as
+/// committed, because its quorum is about to commit all of it.
 fn decided(core: &Core, phase: Phase) -> (Zxid, usize) {
     let entries = core.history.entries();
     if phase == Phase::Broadcast {

@@ -68,8 +68,8 @@ impl Learning {
         }
     }
 
-    /// Activates a configuration. The role ends if the configuration designates another leader or
-    /// changes this member's own role.
+    /// Activates a configuration. The member leaves the learner role if the configuration
+    /// designates another leader, or changes the leader's addresses or this member's own role.
     fn activate(
         &mut self,
         core: &mut Core,

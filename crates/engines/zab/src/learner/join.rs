@@ -45,8 +45,8 @@ impl Learning {
         } else {
             None // already promised, perhaps to another leader; a promise counts only once
         };
-        // After a lost disk, a snapshot from an earlier attempt to join may lack the entries that
-        // followed it.
+        // A member that lost its disk requests a new snapshot. It may have a snapshot from an
+        // earlier attempt to join, but not the entries that followed that snapshot.
         core.wants_snapshot |= core.is_lost;
         let last = match (core.is_lost, core.wants_snapshot) {
             (true, _) => NOT_INITIALISED,
@@ -166,8 +166,8 @@ impl Learning {
         self.go_on(core, now, out)
     }
 
-    /// Resumes once state and history agree again: handles the buffered packets, or ends the role
-    /// if the connection was lost.
+    /// Resumes once the service's state matches the history again. Handles the buffered packets, or
+    /// leaves the learner role if the connection was lost in the meantime.
     fn go_on(&mut self, core: &mut Core, now: Time, out: &mut Vec<Output>) -> Result<(), Lost> {
         self.stage = Stage::Syncing;
         self.heard = now;
@@ -210,9 +210,9 @@ impl Learning {
         Err(format!("cannot roll back the state: {reason}; a full snapshot is needed"))
     }
 
-    /// Handles a packet between DIFF, TRUNC or SNAP and UPTODATE. Proposals are queued. Those
-    /// before NEWLEADER belong to the history that its ACK covers; later ones belong to the new
-    /// epoch.
+    /// Handles a packet that arrives after DIFF, TRUNC or SNAP and before UPTODATE. Proposals are
+    /// queued. Proposals before NEWLEADER belong to the history that the ACK of NEWLEADER covers;
+    /// later proposals belong to the new epoch.
     pub(super) fn syncing(
         &mut self,
         core: &mut Core,
@@ -315,7 +315,7 @@ impl Learning {
     /// ZooKeeper serves first, and can expose such a mixed state.
     fn up_to_date(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         self.stage = Stage::Active;
-        let observes = is_observer(core); // the new configuration may change that
+        let observes = is_observer(core); // the new configuration may change the role
         core.setbacks = 0;
         core.elected.epoch = self.epoch;
         // A configuration that the leader has only proposed takes effect when it is committed.
@@ -346,8 +346,9 @@ impl Learning {
     }
 }
 
-/// Whether this member's history is that of a standalone server, and nothing shows that the leader's
-/// continues it. Such entries were acknowledged, although no quorum has them.
+/// Whether joining this leader could lose a standalone server's data. That is the case if this
+/// member has a standalone history, and nothing shows that the leader's history includes it. The
+/// standalone server acknowledged those entries to clients, although no quorum has them.
 fn would_lose_standalone_data(core: &Core) -> bool {
     let (epoch, last) = core.standing();
     let elected = core.elected.zxid;

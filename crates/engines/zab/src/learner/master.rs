@@ -39,8 +39,8 @@ pub(crate) struct ObserverMaster {
     listen_at: Option<Time>,
     /// Requests that were relayed to the leader and await a response.
     asked: PendingRequests,
-    /// The sessions that have been active on observers since the last response to a leader's ping,
-    /// each with its timeout in ms.
+    /// The sessions that have been active on observers since this follower last responded to the
+    /// leader's ping, each with its timeout in ms.
     touched: BTreeMap<i64, i32>,
 }
 

@@ -113,8 +113,8 @@ fn leader_with_silent_followers_steps_down_within_sync_limit() {
     assert_eq!(cluster.status(3).role, PeerState::Looking, "syncLimit is 10 s");
 }
 
-/// The leader is established once its own disk is ready. By then, the follower that completed its
-/// quorum has crashed.
+/// The leader's own disk is the last to become durable. By then, the follower that completed the
+/// leader's quorum has crashed.
 #[test]
 fn leader_that_lost_its_quorum_before_it_was_established_steps_down() {
     let mut cluster = Cluster::empty(&ensemble_text(3, 0));

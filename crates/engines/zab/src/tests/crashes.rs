@@ -32,8 +32,8 @@ fn ensemble(way: Way) -> Cluster {
     cluster
 }
 
-/// Member 2 has lost its disk and restarted. Member 1 has promised the epoch of 3, and nothing
-/// further reaches its disk. `hold` delays the synchronization of 2.
+/// Member 2 has lost its disk and restarted. Member 1 has promised the epoch of leader 3, and no
+/// later write of member 1 becomes durable. `hold` delays the synchronization of member 2.
 fn after_a_loss(hold: impl FnOnce(&mut Cluster)) -> Cluster {
     let mut cluster = ensemble(Way::Diff);
     cluster.lose_disk(2);
@@ -47,8 +47,8 @@ fn after_a_loss(hold: impl FnOnce(&mut Cluster)) -> Cluster {
     cluster
 }
 
-/// Asserts that 1 and 2 form a quorum only if 2 `has_all` entries again. Otherwise 1 must not have
-/// entered a new epoch.
+/// Asserts that members 1 and 2 form a quorum only if 2 has recovered all entries (`has_all`).
+/// Otherwise member 1 must not have entered a new epoch.
 fn are_a_quorum(cluster: &Cluster, has_all: bool, after: usize) {
     assert_eq!(cluster.leader(), has_all.then_some(2), "after {after} steps");
     assert_eq!(cluster.epochs(1).1 > 1, has_all, "after {after} steps");
@@ -64,8 +64,8 @@ fn nothing_is_lost(mut cluster: Cluster) {
     cluster.assert_all(&["a", "b", "c", "d", "e"]);
 }
 
-/// The promises and acknowledgements of 2 are lost with its disk. Member 1, which never had those
-/// entries, must not form a quorum with 2 until 2 has recovered all of them.
+/// Member 2 loses its disk, and with it the promises and entries that it had acknowledged. Member 1
+/// never had those entries, so it must not form a quorum with 2 until 2 has recovered all of them.
 #[test]
 fn member_with_lost_disk_votes_only_after_installing_an_epoch() {
     let mut came_back = [false, false];

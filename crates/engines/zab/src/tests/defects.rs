@@ -8,8 +8,8 @@ use broadcast::Input;
 use trace::SyncMethod;
 use wire::quorum::PacketKind;
 
-/// The in-memory state that was kept across an election hid entries that were logged but not
-/// applied.
+/// A server kept its in-memory state across an election, and so overlooked entries that it had
+/// logged but not applied.
 #[test]
 fn zk_2845_logged_but_uncommitted_entries_are_not_hidden() {
     let mut cluster = Cluster::of(3);
@@ -30,7 +30,8 @@ fn zk_2845_logged_but_uncommitted_entries_are_not_hidden() {
     assert_eq!(cluster.on_disk(3), ["a"]);
 }
 
-/// A zxid within the range of the leader's entries, but not among them, got a plain DIFF.
+/// A learner got a plain DIFF although its last zxid only fell within the range of the leader's
+/// entries and matched none of them.
 #[test]
 fn zk_1154_a_zxid_in_range_is_looked_up() {
     let mut cluster = Cluster::empty(&ensemble_text(3, 0));
@@ -97,7 +98,7 @@ fn zk_4643_the_epoch_is_written_after_the_history() {
     }
 }
 
-/// The history was handed to the log's thread, and acknowledged before it was synced.
+/// A follower handed the history to its log thread, and acknowledged the history before the fsync.
 #[test]
 fn zk_4646_zk_4785_an_acknowledgement_waits_for_fsync() {
     let mut cluster = Cluster::empty(&ensemble_text(3, 0));

@@ -72,8 +72,9 @@ fn leader_whose_voter_follows_another_starts_a_new_election() {
     assert_eq!(cluster.marks(3).accepted_epoch, 0, "and no epoch was used up");
 }
 
-/// The elected member may still be waiting for a better vote, and so may its voters, so the timeout
-/// must include that wait. Found by seed 38433 of the engine simulation.
+/// After voting, the elected member and its voters may each still be waiting for a better vote (the
+/// finalize wait). The timeout must include that wait. Found by seed 38433 of the engine
+/// simulation.
 #[test]
 fn timeout_after_an_election_includes_the_finalize_wait() {
     let mut cluster = led_by_3();
@@ -288,7 +289,8 @@ fn by_default_a_leader_keeps_waiting_despite_a_disloyal_voter() {
     assert_eq!(cluster.status(3).role, PeerState::Leading);
 }
 
-/// With a short `initLimit`, the last member of the quorum may still wait for a better vote.
+/// With a short `initLimit`, an early learner could time out while the last member of the quorum is
+/// still waiting for a better vote.
 #[test]
 fn a_learner_that_waits_for_the_quorum_is_not_dropped_as_silent() {
     let mut cluster = Cluster::empty(&ensemble_text(4, 0));

@@ -214,7 +214,8 @@ fn non_voter_does_not_oscillate_between_partitioned_voters() {
     assert_eq!(cluster.votes(2, two).last(), Some(&(Looking, 2, 5)), "1 looks no more");
 }
 
-/// Each member receives the round that the other one was in before.
+/// Members 1 and 2 are in different rounds, and their notifications cross in flight. Both must
+/// settle on the higher round.
 #[test]
 fn two_members_without_a_vote_do_not_chase_each_others_rounds() {
     let mut cluster = Cluster::empty(&ensemble_text(5, 0));
@@ -239,7 +240,8 @@ fn two_members_without_a_vote_do_not_chase_each_others_rounds() {
     assert_eq!([1, 2].map(|id| cluster.marks(id).round), [17, 17]);
 }
 
-/// Two members that consider each other non-voters each treat the other's response as a request.
+/// If two members consider each other non-voters, each treats the other's response as a new
+/// request. Without a rate limit they would respond to each other endlessly.
 #[test]
 fn looking_member_rate_limits_responses_to_non_voters() {
     let (mut cluster, _) = observing();
@@ -286,7 +288,7 @@ fn election_ends_immediately_when_all_reachable_voters_agree() {
     assert_eq!(cluster.leader(), Some(2), "3 refuses connections");
 }
 
-/// Members 1 and 3 still send the votes for 2 from before it lost its disk.
+/// Members 1 and 3 still send the votes that they cast for member 2 before it lost its disk.
 #[test]
 fn member_with_lost_disk_is_not_elected_by_stale_votes() {
     let mut cluster = Cluster::of(3);

@@ -2,8 +2,8 @@
 //!
 //! ZAB has its own disk and network model: its log holds entries instead of slots, it listens on
 //! three ports, and it streams snapshots as bytes. All events run in one FIFO order, unless a test
-//! holds a direction or a disk. The harness checks that all members apply the same order, and that
-//! no packet is sent before the records that it claims are durable.
+//! delays one direction of a link, or a disk. The harness checks that all members apply the same
+//! order, and that no packet is sent until the records that it acknowledges are durable.
 
 mod control;
 mod decode;
@@ -50,7 +50,7 @@ pub(super) struct Cluster {
     /// The queued inputs of each paused member.
     paused: BTreeMap<u64, Vec<Input>>,
     net: Net,
-    /// All items that any member has applied.
+    /// All entries that any member has applied, in order.
     order: Vec<(Zxid, Item)>,
     contexts: u64,
 }
@@ -72,7 +72,8 @@ struct Fetching {
     bytes: Vec<u8>,
 }
 
-/// The text of an ensemble: participants 1 to `voters`, then as many observers.
+/// The configuration text of an ensemble: participants 1 to `voters`, followed by `observers`
+/// observers.
 pub(super) fn ensemble_text(voters: u64, observers: u64) -> String {
     let line = |id: u64| {
         let role = if id > voters { "observer" } else { "participant" };
@@ -81,7 +82,7 @@ pub(super) fn ensemble_text(voters: u64, observers: u64) -> String {
     (1..=voters + observers).map(line).collect()
 }
 
-/// The text of an ensemble of these participants.
+/// The configuration text of an ensemble with these participants.
 pub(super) fn members_text(ids: &[u64]) -> String {
     ids.iter().map(|id| format!("server.{id}=m{id}:2888:3888:participant\n")).collect()
 }
@@ -209,13 +210,13 @@ impl Cluster {
         self.flow();
     }
 
-    /// Stops the automatic syncs of a disk.
+    /// Stops the automatic fsyncs of a member's disk.
     pub(super) fn hold_disk(&mut self, id: u64) {
         self.transcript.note(self.now, &format!("the disk of {id} is slow"));
         self.disks.entry(id).or_default().held = true;
     }
 
-    /// Syncs a disk and resumes its automatic syncs.
+    /// Fsyncs a member's disk and resumes its automatic fsyncs.
     pub(super) fn release_disk(&mut self, id: u64) {
         self.transcript.note(self.now, &format!("the disk of {id} is quick"));
         self.disks.entry(id).or_default().held = false;
@@ -297,7 +298,8 @@ impl Cluster {
         }
     }
 
-    /// Checks the member's whole state against the order, and extends the order.
+    /// Checks the entries that the member has applied against `order`, and appends any new ones to
+    /// `order`.
     fn applied(&mut self, id: u64) {
         let state = &self.members[&id].state;
         let both = state.len().min(self.order.len());

@@ -157,7 +157,7 @@ fn observer_ahead_of_its_master_waits_and_is_not_truncated() {
     cluster.play(4);
     cluster.hold(3, 1, QUORUM);
     cluster.propose(3, &["a", "b"]);
-    // The observer has received entries from 2 that 1 does not have yet.
+    // The observer has received entries from member 2 that follower 1 does not have yet.
     let link = played(&mut cluster, 1, z(1, 2));
     let kinds =
         |cluster: &Cluster| cluster.received(4, link).into_iter().map(|(kind, _)| kind).collect();

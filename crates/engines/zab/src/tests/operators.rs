@@ -150,8 +150,8 @@ fn shrinking_by_edited_files_never_gives_two_leaders() {
     }
 }
 
-/// All members start an election at the same time, two with the old file and three with the new
-/// one.
+/// All members start an election at the same time, two with the old configuration file and three
+/// with the new one.
 #[test]
 fn members_with_different_files_elect_one_that_all_files_list() {
     let mut cluster = guarded(5);
@@ -163,7 +163,8 @@ fn members_with_different_files_elect_one_that_all_files_list() {
     assert_eq!(cluster.elect(), 3);
 }
 
-/// ZooKeeper's servers, and those of earlier releases, vote as if all had the same file.
+/// ZooKeeper servers and earlier Quorate releases vote as if all members had the same configuration
+/// file.
 #[test]
 fn no_election_ends_while_others_could_elect_a_leader_under_another_file() {
     use wire::quorum::{Notification, ServerState, put_notification};

@@ -64,7 +64,8 @@ fn lone_leader_steps_down_when_the_oracle_withdraws_permission() {
     assert_eq!(cluster.status(2).role, PeerState::Looking);
 }
 
-/// The other voter may have committed entries alone, which this one lacks.
+/// The other voter may have committed entries on its own, and the starting member would lack those
+/// entries.
 #[test]
 fn a_member_that_starts_gives_the_other_time_to_start() {
     let mut cluster = Cluster::empty(&ensemble_text(2, 0));

@@ -13,8 +13,8 @@ fn ensemble(size: u64) -> Cluster {
     cluster
 }
 
-/// Only leader 3 has logged a reconfiguration. The others continue without it in a new epoch. Then
-/// 3 receives their snapshot, and its disk has stored nothing after that.
+/// Only leader 3 has logged a reconfiguration. The other members continue without that entry in a
+/// new epoch. Member 3 then stores their snapshot, and none of its later writes is durable.
 fn with_a_dropped_reconfiguration() -> Cluster {
     let mut cluster = ensemble(3);
     cluster.propose(3, &["a"]);

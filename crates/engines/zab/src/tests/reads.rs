@@ -67,8 +67,8 @@ fn reads_are_answered_in_order_and_share_rounds() {
     assert_eq!(cluster.outcome(1, refused), Some(not_primary));
 }
 
-/// A learner does not respond to pings before it serves. The leader must not wait for those
-/// responses later.
+/// A learner ignores pings until it serves clients. The leader must not later wait for responses to
+/// those ignored pings.
 #[test]
 fn a_read_is_quick_after_a_learner_was_pinged_while_it_joined() {
     let mut cluster = Cluster::of(3);

@@ -197,8 +197,9 @@ fn an_observer_becomes_a_participant() {
     assert_eq!(cluster.state(3)[1..], ["a"], "2 and 3 are a quorum");
 }
 
-/// Participants 1 and 3 have logged that observer 2 replaces 1, but no member knows that this is
-/// committed. Both restart, and 2 has seen more election rounds than they have.
+/// Participants 1 and 3 have logged a reconfiguration in which observer 2 replaces 1, but no member
+/// knows that it is committed. Members 1 and 3 restart, so 2 is in a later election round than they
+/// are.
 #[test]
 fn observer_unaware_of_its_promotion_votes_when_needed() {
     let mut cluster = Cluster::empty(&format!("{}{}", members(&[1, 3]), observer(2)));
@@ -222,8 +223,8 @@ fn observer_unaware_of_its_promotion_votes_when_needed() {
     assert_eq!(cluster.state(2)[2..], ["b"], "2 and 3 are a quorum");
 }
 
-/// A leader with that reconfiguration in its log, elected with the vote of an observer that does
-/// not know about it.
+/// Leader 3 has logged a reconfiguration that promotes an observer. That observer voted for 3, but
+/// does not know about the reconfiguration.
 fn led_by_3_with_an_observer() -> (Cluster, LinkId) {
     let mut cluster = Cluster::empty(&format!("{}{}", members(&[1, 3]), observer(2)));
     cluster.setup.reconfig = true;
@@ -357,9 +358,10 @@ fn added_member_opens_its_election_port() {
     assert!(cluster.follows(1, Some(4)), "and is called by them");
 }
 
-/// One member missed the reconfiguration. Another was removed by it, and restarts with a file of
-/// version 0. Together they are a quorum of the old configuration, but lack the entries committed
-/// since. Found by seed 530 of the whole-member simulation.
+/// One member missed a reconfiguration. A second member was removed by that reconfiguration, and
+/// restarts with a configuration file of version 0. The two are a quorum of the old configuration,
+/// but lack the entries committed after the reconfiguration. Found by seed 530 of the whole-member
+/// simulation.
 #[test]
 fn removed_member_ignores_an_outdated_configuration() {
     let mut cluster = changeable(3);

@@ -10,7 +10,7 @@ use trace::SyncMethod;
 use wire::quorum::PacketKind;
 use wire::quorum::PeerState;
 
-/// Three members with "a" and "b" everywhere, and 1 crashed before "c" and "d".
+/// Three members that all have "a" and "b". Member 1 crashed before "c" and "d" were proposed.
 fn one_behind(tune: impl Fn(&mut Cluster)) -> Cluster {
     let mut cluster = Cluster::empty(&ensemble_text(3, 0));
     tune(&mut cluster);

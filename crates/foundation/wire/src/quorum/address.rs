@@ -64,8 +64,8 @@ impl fmt::Display for Bracketed<'_> {
     }
 }
 
-/// Splits `host:rest` and removes brackets around the host. `None` if there is no rest, or a
-/// bracket is not closed before a colon.
+/// Splits `host:rest` and removes brackets around the host. Returns `None` if there is no colon
+/// after the host, or if an opening bracket has no matching `]:`.
 pub(super) fn split_host(text: &str) -> Option<(&str, &str)> {
     match text.strip_prefix('[') {
         Some(inner) => inner.split_once("]:"),

@@ -216,7 +216,8 @@ pub struct Notification<'a> {
 /// The size in bytes of a notification from members older than 3.4, which has no epoch.
 const SIZE_WITHOUT_EPOCH: usize = 28;
 
-/// The size in bytes of a notification whose last four bytes, which may be a version, are ignored.
+/// The size in bytes of the older notification form. Its last four bytes may hold a version, but
+/// are ignored.
 const SIZE_WITHOUT_VERSION: usize = 40;
 
 impl<'a> Notification<'a> {

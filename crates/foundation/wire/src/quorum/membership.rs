@@ -1,8 +1,8 @@
 //! The configuration of an ensemble: its servers, and which sets of them form a quorum.
 //!
 //! The text form has one line for each server, group and weight, and one for the version. It
-//! appears in the configuration znode, in notifications and in the leader's NEWLEADER packet, and,
-//! without the version, in a file.
+//! appears in the configuration znode, in notifications and in the leader's NEWLEADER packet. The
+//! configuration file holds the same text without the version.
 //!
 //! Without groups, a quorum is a majority of the participants. With groups, it needs more than half
 //! of the weight in each of a majority of the groups. Every member of a group has a weight and is
@@ -290,9 +290,9 @@ impl fmt::Display for Hierarchy {
     }
 }
 
-/// Sorts ids in the iteration order of a Java hash table of that size, which is ascending for small
-/// ids. Ids in the same bucket keep their input order; in ZooKeeper they are in the order in which
-/// it read them.
+/// Sorts ids in the order in which a Java hash table that holds them would iterate. For small ids,
+/// that order is ascending. Ids in the same bucket keep their input order here, whereas ZooKeeper
+/// lists them in the order in which it parsed them.
 fn table_order(ids: impl Iterator<Item = i64>) -> Vec<i64> {
     let mut ids: Vec<i64> = ids.collect();
     // A table starts with 16 buckets and doubles when it is more than three quarters full.

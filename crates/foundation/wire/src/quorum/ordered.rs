@@ -28,8 +28,9 @@ pub struct OrderedRequest<'a> {
     pub op: i32,
     /// The submitting member's wall-clock time in ms, used as the timestamp of new znodes.
     pub time: i64,
-    /// A transaction that the submitting member had already applied, and its tree digest after that
-    /// transaction; (0, 0) if absent. All members must have had the same digest.
+    /// The zxid of a transaction that the submitting member had already applied, and that member's
+    /// tree digest after the transaction; (0, 0) if absent. Every member must have had the same
+    /// digest at that zxid.
     pub seen: (i64, u64),
     /// The operation's arguments. For a client's write, the request bytes after the header.
     pub body: &'a [u8],
@@ -50,8 +51,8 @@ impl<'a> OrderedRequest<'a> {
     /// The byte offset of [`OrderedRequest::time`].
     pub const TIME_AT: usize = 18;
 
-    /// The operation that records the settings under which requests are executed. A release that
-    /// does not know an operation fails it and changes nothing.
+    /// The opcode that records the settings under which requests are executed. On a release that
+    /// does not know this opcode, the request fails and changes nothing.
     pub const SETTINGS: i32 = -1000;
     /// A reconfiguration that must fail, because too few of the new voters are running.
     pub const RECONFIG_WITHOUT_QUORUM: i32 = -1001;

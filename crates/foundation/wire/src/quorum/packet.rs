@@ -54,8 +54,8 @@ packet_kinds! {
     /// but does not apply it yet.
     Proposal = 2,
     /// From a follower to the leader: everything up to the zxid is on the follower's disk. This is
-    /// the response to `Proposal`. With the start of the epoch as its zxid, it is the response to
-    /// `NewLeader` and `UpToDate`.
+    /// the response to `Proposal`. An `Ack` whose zxid is the start of the epoch responds to
+    /// `NewLeader` or `UpToDate` instead.
     Ack = 3,
     /// From the leader to a follower: a quorum has the proposal with this zxid on disk. The
     /// follower applies it. Commits arrive in proposal order.
@@ -68,8 +68,9 @@ packet_kinds! {
     /// validate the session, [`super::Revalidate`]. The leader responds with
     /// [`super::RevalidateReply`].
     Revalidate = 6,
-    /// From the leader to a learner: the learner may reply to its oldest pending sync. Everything
-    /// that was proposed before the sync was sent to the learner ahead of this packet.
+    /// From the leader to a learner: the learner may reply to its oldest pending `sync` request.
+    /// Before this packet, the leader has sent the learner every transaction that was proposed
+    /// before that request.
     Sync = 7,
     /// From the leader to an observer: a committed transaction. It combines `Proposal` and
     /// `Commit`, because observers do not acknowledge proposals.
@@ -81,9 +82,9 @@ packet_kinds! {
     /// is complete. The data is the text of the leader's latest configuration. The learner writes
     /// the history and then the epoch to disk, and responds with `Ack`.
     NewLeader = 10,
-    /// From a follower to the leader, as the first packet of a connection: its identity,
-    /// [`super::LearnerInfo`], and in the zxid the highest epoch that it has promised. The new
-    /// epoch will be higher than that of every follower in the quorum.
+    /// From a follower to the leader, as the first packet of a connection. The data is
+    /// [`super::LearnerInfo`], and the zxid holds the highest epoch that the follower has promised.
+    /// The new epoch will be higher than that of every follower in the quorum.
     FollowerInfo = 11,
     /// From the leader to a learner: a quorum has the leader's history, so all of it is committed.
     /// The learner applies it and starts serving clients.
@@ -253,7 +254,8 @@ impl Encode for AuthIds<'_> {
 ///
 /// # Errors
 /// [`Error::BadLength`] as soon as the bytes cannot be the start of a packet of at most `limit`
-/// bytes. It contains the negative or excessive length of the data, the identity list or a string.
+/// bytes. The error holds the offending length, which belongs to the data, the identity list or a
+/// string.
 #[inline]
 pub fn packet_len(bytes: &[u8], limit: usize) -> Result<Option<usize>, Error> {
     let Some(after_data) = field_end(bytes, HEAD_SIZE, limit.saturating_sub(4))? else {

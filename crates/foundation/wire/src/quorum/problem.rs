@@ -1,7 +1,7 @@
 //! Errors in the text of a configuration, and the settings that affect validation.
 //!
-//! Source: `QuorumPeerConfig` and `PrepRequestProcessor` of ZooKeeper. The exception that a problem
-//! raises there determines the error code that a reconfig client receives.
+//! Source: `QuorumPeerConfig` and `PrepRequestProcessor` of ZooKeeper. For each problem, a reconfig
+//! client receives the error code that corresponds to the exception that ZooKeeper throws.
 
 use crate::ErrorCode;
 
@@ -33,7 +33,7 @@ pub struct MembershipError {
 /// The problems that the text of a configuration can have.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
-    /// The key is none of a configuration.
+    /// The key is not a valid key of an ensemble configuration.
     #[error("not a valid membership key")]
     UnknownKey,
     /// An id, a weight or a version is not a number.
@@ -54,7 +54,7 @@ pub enum Problem {
     /// The quorum port and the election port are the same.
     #[error("{0} cannot be both the quorum and the election port")]
     SamePorts(u16),
-    /// Several addresses are not enabled.
+    /// A server has several addresses, but `multiAddress.enabled` is off.
     #[error("multiple addresses require multiAddress.enabled")]
     SeveralAddresses,
     /// The addresses of one server have different roles.

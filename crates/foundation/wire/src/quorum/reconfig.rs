@@ -1,8 +1,9 @@
 //! Computes the result of a reconfiguration: either members join and leave, or all are replaced.
 //!
 //! This module performs the checks that need only the configuration, in ZooKeeper's order. The
-//! caller must check that reconfiguration is enabled and none is in progress, the version that the
-//! client expects, that a quorum of the new members is synced, and the ACL.
+//! caller must check the rest: that reconfiguration is enabled, that no other reconfiguration is in
+//! progress, that the version matches the client's, that a quorum of the new members is synced, and
+//! that the ACL permits the request.
 //! Source: `PrepRequestProcessor` of ZooKeeper. Deviations: hosts are compared as text, whereas
 //! ZooKeeper compares the resolved addresses. After members join, servers with ids of 8 or more may
 //! be listed in a different order than in ZooKeeper, whose hash table has grown.
@@ -86,8 +87,8 @@ impl Membership {
     }
 }
 
-/// Whether the address belongs to one machine. Every machine has a loopback and a wildcard address,
-/// so two servers may name the same one.
+/// Whether the address identifies a single machine. Loopback and wildcard addresses do not: every
+/// machine has them, so two servers may both use such an address.
 fn is_of_one_machine(address: &Address) -> bool {
     !address.is_wildcard() && !address.is_loopback()
 }

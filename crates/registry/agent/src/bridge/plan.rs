@@ -163,11 +163,11 @@ fn writes(
     writes
 }
 
-/// Adds a metadata pair, provided that it is valid for the registry and for Consul's clients and
-/// that the limit on pairs allows it.
+/// Adds a metadata pair to the service. The pair is skipped if it is invalid for the registry or
+/// for Consul's clients, or if the service already has the maximum number of pairs.
 pub(crate) fn keep(service: &mut Service, key: &str, value: &str) {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == '-';
-    // One pair is reserved for the origin.
+    // One pair is reserved for the `ORIGIN` key.
     let has_room = service.meta.len() + 1 < PAIRS_MAX && value.len() <= VALUE_MAX;
     if has_room && !key.is_empty() && key.len() <= KEY_MAX && key.chars().all(is_plain) {
         service.meta.insert(key.to_owned(), value.to_owned());

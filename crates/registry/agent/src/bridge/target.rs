@@ -24,10 +24,10 @@ pub enum Layout {
 /// Why a string is not a valid target.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadTarget {
-    /// The layout has another name.
+    /// The layout is neither `curator` nor `dubbo`.
     #[error("{0:?} must start with curator: or dubbo:")]
     Layout(String),
-    /// The rest is no path of a node.
+    /// The part after the colon is not a valid znode path.
     #[error("{0:?} is not a valid znode path: it must start with a slash and name a node")]
     Folder(String),
 }

@@ -1,12 +1,13 @@
 //! Imports the instances of an ensemble into the registry.
 //!
-//! They are registered on an agentless host that is named after the target. Their health therefore
-//! depends only on their checks, not on the agent that registered them, and the next bridging agent
-//! can take them over.
+//! Imported instances are registered on an agentless host that is named after the target. Their
+//! health therefore depends only on their checks, not on the agent that registered them, and the
+//! next bridging agent can take them over.
 //!
 //! When a znode disappears, the bridge cannot know whether the program exited or only lost its
-//! session. The instance is therefore first marked critical, and the registry distrusts that status
-//! if too many instances are lost at once.
+//! session. The bridge therefore first marks the instance critical instead of deregistering it. If
+//! too many instances are lost at once, the registry distrusts that status and keeps offering them
+//! to clients.
 
 use crate::bridge::{Plan, Target};
 use base::{Time, WallTime};
@@ -48,7 +49,8 @@ pub(super) fn take(
     for (id, instance) in there.iter().filter(|(id, _)| !ids.contains(id)) {
         let key = Key::Service(host.clone(), id.clone());
         let is_over = plan.moved.contains(id) || is_long_gone(instance, wall);
-        // Removing a contested record could expose the stale record of a dead agent.
+        // Keep a record that another agent has also registered (a contested record). Removing it
+        // could expose the stale record of a dead agent.
         if is_over && instance.owner == me && !registry.is_contested(&key) {
             // The record exists: it was just read under the same lock.
             let _ = registry.deregister(now, &key, out);
@@ -67,8 +69,8 @@ pub(super) fn take(
     refused
 }
 
-/// Whether the znode of an instance has been missing for so long that the registry no longer
-/// distrusts the loss.
+/// Whether the znode of an instance has been missing for at least `GONE_MAX_MS`. By then the
+/// registry accepts that the instance is lost.
 fn is_long_gone(instance: &Instance, wall: WallTime) -> bool {
     let check = instance.checks.first().map(|view| &view.check);
     check.is_some_and(|check| {
@@ -118,8 +120,8 @@ fn records(host: &str, id: &str, service: &Service, check: Check) -> [(Key, Valu
     [(Key::Service(host.to_owned(), id.to_owned()), service), (key, Value::Check(check))]
 }
 
-/// The check that reflects the state of an instance's znode. If status and output are unchanged, it
-/// keeps its timestamp.
+/// Builds the check that reflects the state of an instance's znode. The check keeps its old
+/// timestamp if its status and output are unchanged.
 fn check(id: &str, old: Option<&Arc<Instance>>, said: (Status, &str), wall: WallTime) -> Check {
     let (status, output) = said;
     let old = old.and_then(|old| old.checks.first()).map(|view| &view.check);
@@ -139,5 +141,6 @@ const BRIDGE: &str = "bridge";
 const THERE: &str = "the znode exists";
 const OFF: &str = "the instance is disabled";
 const GONE: &str = "the znode was deleted";
-/// How long the registry may distrust the loss of an instance, in milliseconds.
+/// The longest time for which the registry may keep offering an instance whose znode is missing, in
+/// milliseconds.
 const GONE_MAX_MS: u64 = 600_000;

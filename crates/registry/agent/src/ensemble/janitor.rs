@@ -48,8 +48,8 @@ impl Ensemble {
         self.make_folders(client, &[]).await?;
         let guard = client.leadership(&self.0.layout.janitor()).take().await?;
         loop {
-            // The order of the reads matters: a session created in between is at least in the
-            // second list.
+            // Read `held` before the live sessions. A session that is created between the two reads
+            // then appears as alive, so its locks are not released by mistake.
             let held = client.children(&self.0.layout.all_held()).await?;
             let sessions = self.0.layout.sessions();
             let (alive, mut change) = client.children_watched(&sessions).await?;

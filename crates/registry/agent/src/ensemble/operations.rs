@@ -39,7 +39,8 @@ impl Ensemble {
     ) -> Result<Outcome, EnsembleError> {
         for attempt in 1..=ATTEMPTS_MAX {
             let plan = self.plan(client, operations, is_stale).await?;
-            // A list need not be a consistent snapshot: its index is that of its first read.
+            // After several attempts, accept a list that is not a consistent snapshot. That is safe
+            // because the list reports the index of its first read.
             let is_enough = operations.len() == 1 && attempt >= READS_MAX;
             if let Some(outcome) = self.commit(client, plan, is_enough).await? {
                 return Ok(outcome);
@@ -54,8 +55,8 @@ impl Ensemble {
         operations: &[Operation],
         is_stale: bool,
     ) -> Result<Plan, EnsembleError> {
-        // The sync is pipelined: the server queues the reads after it, so it costs no extra round
-        // trip.
+        // The ZooKeeper `sync` request is pipelined: the server queues the reads after it, so it
+        // costs no extra round trip.
         let synced = (!is_stale).then(|| client.sync("/"));
         let mut view = View::default();
         let mut size = 0;
@@ -162,7 +163,8 @@ impl Ensemble {
         }
         for call in calls {
             match call.await {
-                // An ancestor may have been deleted in the meantime. The caller detects that.
+                // `NoNode` means that an ancestor was deleted concurrently. The caller detects the
+                // missing parent.
                 Ok(_) | Err(Error::NodeExists | Error::NoNode) => {}
                 Err(error) => return Err(error.into()),
             }
@@ -190,7 +192,7 @@ impl Ensemble {
             let (stat, mut change) = client.exists_watched(&path).await?;
             let index = match stat {
                 Some(stat) => unsigned(stat.mzxid),
-                // A missing key takes its index from its ancestors.
+                // The index of a missing key is derived from its parent directories.
                 None => self.run_once(&client, std::slice::from_ref(operation), true).await?.index,
             };
             if index > wait.index || tokio::time::timeout_at(until, change.next()).await.is_err() {
@@ -254,7 +256,8 @@ pub(super) fn unsigned(number: i64) -> u64 {
 
 /// How many attempts are made before conflicts fail the request.
 const ATTEMPTS_MAX: usize = 50;
-/// How many times a list is read before a result that mixes several states is accepted.
+/// How many times a list is read before an inconsistent result, which mixes data from before and
+/// after a concurrent write, is accepted.
 const READS_MAX: usize = 4;
 /// The maximum number of reads in flight for one client request.
 pub(super) const PIPELINE_MAX: usize = 64;

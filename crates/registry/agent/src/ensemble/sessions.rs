@@ -30,7 +30,8 @@ impl Ensemble {
         let data = Bytes::from(serde_json::to_vec(session).expect("all keys are texts"));
         let layout = &self.0.layout;
         let create = || {
-            // The persistent copy is needed for the cleanup after the ephemeral znode is deleted.
+            // Also create a persistent copy, because the cleanup needs the session's data after the
+            // ephemeral znode has been deleted.
             let both = Transaction::new()
                 .create(&layout.session(&id), data.clone(), Mode::Ephemeral)
                 .create(&layout.held(&id), data.clone(), Mode::Persistent);
@@ -139,7 +140,7 @@ impl Ensemble {
         Ok(renewed.map(|_| (id.to_owned(), session, unsigned(stat.czxid))))
     }
 
-    /// Lists sessions, with the index at which a session was last created or ended.
+    /// Lists sessions, along with the index of the most recent creation or end of any session.
     pub(super) async fn sessions(
         &self,
         which: &Which,

@@ -7,7 +7,7 @@ use quorate_client::Error;
 pub(super) enum EnsembleError {
     #[error("{0}")]
     Client(#[from] Error),
-    /// Others were quicker each time.
+    /// Every attempt conflicted with a concurrent write to the same keys.
     #[error("too many concurrent changes to the same keys: try again")]
     Busy,
     #[error("these keys hold more than {0} MiB: request fewer keys, or only their names")]
@@ -21,7 +21,7 @@ pub(super) enum EnsembleError {
 
 impl EnsembleError {
     /// The HTTP response for this error. Clients retry after status 500, and treat any other status
-    /// as their own error.
+    /// as a mistake in their request.
     pub(super) fn answer(&self, servers: &str) -> Answer {
         match self {
             EnsembleError::Client(error @ (Error::NoAuth | Error::AuthFailed)) => {

@@ -36,8 +36,9 @@ impl Host {
         }
     }
 
-    /// Saves this agent's own registrations if they have changed. A caller that waits for a
-    /// concurrent save usually finds that the save included its change too.
+    /// Saves this agent's own registrations if they have changed. If another save is in progress,
+    /// the caller waits for it. That save usually includes the caller's change, so no second write
+    /// is needed.
     pub(crate) async fn save_own(&self) {
         let Some(store) = self.0.store.clone() else { return };
         let mut saved = self.0.own_saved.lock().await;
@@ -70,5 +71,6 @@ impl Host {
     }
 }
 
-/// Saving can be infrequent, because other agents have everything except this agent's own records.
+/// The interval between saves. It can be long, because other agents have copies of everything
+/// except this agent's own records, which are saved immediately.
 const SAVE_EVERY: Duration = Duration::from_secs(10);

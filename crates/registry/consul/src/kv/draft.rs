@@ -1,5 +1,5 @@
-//! The state of a plan under construction: the data that was read, with the operations so far
-//! applied.
+//! The state of a plan under construction: the data that was read, plus the effects of the
+//! operations applied so far.
 
 use crate::kv::layout::{Child, Layout, folder_of};
 use crate::kv::operation::{Entry, Failure};
@@ -15,15 +15,16 @@ use std::ops::Bound;
 pub(crate) struct Draft<'a> {
     pub(crate) layout: &'a Layout,
     view: &'a View,
-    /// The reads that are still needed: directories first, then the rest. A directory's version
-    /// validates only the data that was read after it.
+    /// The reads that are still needed: directories first, then the rest. Directories go first
+    /// because a directory's version validates only data that was read after the directory.
     missing: (Vec<Read>, Vec<Read>),
     keys: BTreeMap<String, Slot>,
     /// The znodes that are not keys.
     others: BTreeMap<String, Other>,
     /// Whether any operation may write. Writes require additional reads.
     has_writes: bool,
-    /// The directories and marks that must not change.
+    /// The directories and marks (see `Layout::mark`) that must stay unchanged for the plan to be
+    /// valid.
     guards: BTreeMap<String, Option<State>>,
     /// The index of the data read so far.
     pub(crate) index: u64,
@@ -47,9 +48,9 @@ struct Other {
 /// The values that show whether a znode is unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct State {
-    /// The version, for conditional writes. It restarts when the znode is recreated.
+    /// The znode's version, for conditional writes. It restarts at 0 when the znode is recreated.
     pub(crate) version: i32,
-    /// The zxid of the last change, for validation by reading again.
+    /// The zxid of the last change. A plan without writes is validated by reading this value again.
     pub(crate) modified: u64,
 }
 
@@ -127,10 +128,10 @@ impl<'a> Draft<'a> {
         if is_known { Ok(keys) } else { Err(Stop::Unknown) }
     }
 
-    /// Guards the deepest existing directory above a key or prefix: while its version is unchanged,
-    /// nothing below it has changed. This covers only data that was read after the directory.
-    /// `seen` is the position of that read, and the caller must repeat the read if this returns
-    /// false.
+    /// Makes the plan depend on the deepest existing directory above a key or prefix. While that
+    /// directory's version is unchanged, nothing below it has changed. This validates only data
+    /// that was read after the directory. `seen` is the position of the data's read among all
+    /// reads. If this returns false, the caller must read the data again.
     fn guard(&mut self, prefix: &str, seen: Option<u64>) -> bool {
         let mut deepest = None;
         let mark = self.layout.folder_mark();
@@ -179,7 +180,8 @@ impl<'a> Draft<'a> {
         true
     }
 
-    /// Whether a guarded directory that was read before a key proves that the key is unchanged.
+    /// True if the plan already depends on one of the key's directories, and that directory was
+    /// read before the key. The directory's version then proves that the key is unchanged.
     fn is_guarded(&self, key: &str, path: &str) -> bool {
         let at = |path: &str| self.view.node(path).map(|(at, _)| at);
         let is_guard = |folder: &String| self.guards.contains_key(folder) && at(folder) < at(path);
@@ -248,8 +250,8 @@ impl<'a> Draft<'a> {
         Ok(other.now.clone().map(|data| Node { data, ..node() }))
     }
 
-    /// Reads the znode that records that a session holds a key. That read must be no older than the
-    /// read of the key.
+    /// Reads the znode that records that a session holds a key. This znode must not have been read
+    /// before the key.
     pub(crate) fn hold(&mut self, path: &str, key: &str) -> Found<Option<Node>> {
         let at = |path: &str| self.view.node(path).map(|(at, _)| at);
         if at(path) < at(&self.layout.key(key)) {

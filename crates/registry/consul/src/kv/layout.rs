@@ -12,7 +12,8 @@
 //! ```
 //!
 //! A znode that is deleted and recreated restarts at version 0. The version alone therefore does
-//! not prove that a key is unchanged: the version of the key's mark must be unchanged as well.
+//! not prove that a key is unchanged: the version of the key's *mark* must be unchanged as well.
+//! The mark is the znode under `ROOT/marks` that is written whenever the key is deleted.
 
 use crate::kv::escape::{FOLDER, escape, unescape};
 
@@ -37,8 +38,8 @@ impl Layout {
         Layout { root: root.to_owned() }
     }
 
-    /// Whether a key or prefix is within the limits. Slashes are limited because each one adds a
-    /// directory, and each write of a key updates all of its directories.
+    /// Whether a key or prefix is within the limits. The number of slashes is limited because each
+    /// slash adds a directory, and each write of a key updates all of its directories.
     #[must_use]
     pub fn takes(key: &str) -> bool {
         key.len() <= KEY_MAX_BYTES
@@ -163,7 +164,8 @@ impl Layout {
         format!("{}/{}", self.delays(), escape(key))
     }
 
-    /// The znode that is written to read the ensemble's time from its modification time.
+    /// The znode that serves as the ensemble's clock: an agent writes it, and reads the time from
+    /// its modification time.
     #[must_use]
     pub fn clock(&self) -> String {
         format!("{}/clock", self.root)

@@ -67,7 +67,7 @@ pub enum Operation {
     CheckSession(String, String),
     /// Requires that the key does not exist.
     CheckAbsent(String),
-    /// Releases a key that an ended session may have held.
+    /// Releases the lock on a key, if a session that has ended still holds it.
     Free {
         /// The key.
         key: String,

@@ -12,9 +12,9 @@ pub struct Plan {
     /// The writes to apply in one transaction, in this order. A rejected write means a conflict:
     /// read everything again and make a new plan.
     pub writes: Vec<Write>,
-    /// For a plan without writes: the znodes to validate after all reads. Each must still exist
-    /// with this zxid as its last change, or with any for `None`. Otherwise the result mixes
-    /// several states.
+    /// For a plan without writes: the znodes to validate after all reads. Each must still exist,
+    /// and its last change must have the given zxid; `None` accepts any zxid. If the validation
+    /// fails, a concurrent write has made the result inconsistent.
     pub proof: Vec<(String, Option<u64>)>,
     /// The directories that the writes need, each after its parent. If a write fails for a missing
     /// znode, write [`Layout::folder_mark`], create the missing directories, and read everything
@@ -110,5 +110,5 @@ impl Plan {
     }
 }
 
-/// The placeholder index of the plan's own writes.
+/// A placeholder for the index of the plan's own writes, which is not known until they commit.
 pub(crate) const NOW: u64 = u64::MAX;

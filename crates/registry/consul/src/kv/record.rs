@@ -1,8 +1,8 @@
 //! The data format of a key's znode.
 //!
 //! A key without metadata is stored as its plain value, which any ZooKeeper client can read and
-//! write. Otherwise, or if the value starts with a zero byte, a header that starts with a zero byte
-//! precedes the value:
+//! write. If the key has metadata, or if its value starts with a zero byte, the value is preceded
+//! by a header. The header itself starts with a zero byte:
 //!
 //! ```text
 //! 0, 1 byte; flags, 8 bytes; locks, 8 bytes; length of the session's id, 1 byte; the id; the value

@@ -43,7 +43,7 @@ impl ObserverMaster {
         }
     }
 
-    /// OBSERVERINFO.
+    /// Handles OBSERVERINFO, with which an observer identifies itself.
     fn info(
         &mut self,
         core: &Core,

@@ -1,8 +1,8 @@
 //! The messages that a follower relays between its observers and the leader.
 //!
 //! The leader sees a single learner, and does not know which observer sent a request. It responds
-//! to syncs in arrival order, and identifies session renewals by session id. The follower therefore
-//! records the origin of each request: an observer or its own service.
+//! to `sync` requests in arrival order, and identifies session renewals by session id. The follower
+//! therefore records the origin of each request: an observer or its own service.
 
 use super::ObserverMaster;
 use crate::core::Core;
@@ -24,7 +24,7 @@ type RequestOrigin = Option<LinkId>;
 /// The requests that await a response from the leader.
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct PendingRequests {
-    /// The origin of each sync, oldest first.
+    /// The origin of each `sync` request, oldest first.
     syncs: VecDeque<RequestOrigin>,
     /// The session id and origin of each renewal.
     renewals: VecDeque<(i64, RequestOrigin)>,

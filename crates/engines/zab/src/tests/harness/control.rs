@@ -34,7 +34,7 @@ impl Cluster {
         self.leader().expect("there is a leader")
     }
 
-    /// Waits until these members serve under one of them.
+    /// Waits until these members have elected a leader among themselves and all serve clients.
     pub(in crate::tests) fn elect_among(&mut self, ids: &[u64]) -> u64 {
         self.until("they serve under one of them", |cluster| {
             let leader = cluster.leader().filter(|leader| ids.contains(leader));
@@ -138,7 +138,7 @@ impl Cluster {
         self.disks.entry(id).or_default().registers.insert(crate::CURRENT_EPOCH, epoch);
     }
 
-    /// Gives a member that is down the history of another, as a snapshot does.
+    /// Copies another member's history to a member that is down, as a snapshot transfer would.
     pub(in crate::tests) fn copy_history(&mut self, from: u64, to: u64) {
         let (entries, last) = (self.disks[&from].entries.clone(), self.disks[&from].last());
         let disk = self.disks.entry(to).or_default();
@@ -253,7 +253,7 @@ impl Cluster {
         self.members[&id].fatal.as_deref()
     }
 
-    /// Checks the claims of a packet against its sender's disk.
+    /// Checks that everything a packet promises or acknowledges is on its sender's disk.
     pub(super) fn check_claim(&self, from: u64, piece: &[u8]) {
         if !self.members.contains_key(&from) {
             return; // a fake peer has no disk

@@ -21,7 +21,7 @@ pub(super) struct Disk {
     pub(super) snapshot: Zxid,
     pub(super) registers: BTreeMap<&'static str, i64>,
     texts: BTreeMap<&'static str, String>,
-    /// The version of the configuration that the state shows.
+    /// The version of the configuration in the service's state.
     pub(super) shown_configuration: i64,
     /// Whether the previous disk was lost, and the member has not installed an epoch since.
     pub(super) lost: bool,
@@ -56,8 +56,8 @@ impl Disk {
         self.held = false;
     }
 
-    /// Syncs the next `count` writes. Returns the last durable record, and other inputs for the
-    /// engine.
+    /// Makes the next `count` writes durable. Returns the LSN of the last durable record, and other
+    /// inputs for the engine.
     pub(super) fn flush(&mut self, count: usize) -> (Option<Lsn>, Vec<Input>) {
         let (mut durable, mut facts) = (None, Vec::new());
         for (lsn, written) in self.written.sync_oldest(count) {

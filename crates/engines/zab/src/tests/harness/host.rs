@@ -1,4 +1,5 @@
-//! The host's duties: performs gated outputs, transfers snapshots, and syncs the disk.
+//! The host's duties: it executes outputs once the records they wait for are durable, transfers
+//! snapshots, and fsyncs the disk.
 
 use super::{Cluster, Harness, decode};
 use broadcast::{Context, Input, Item, LinkId, Output, View};
@@ -15,7 +16,7 @@ impl Cluster {
         self.flow();
     }
 
-    /// Performs the outputs whose gates are open.
+    /// Executes the outputs that no longer wait for a record to become durable.
     pub(super) fn pump(&mut self, id: u64) {
         let Some(member) = self.members.get_mut(&id) else { return };
         for output in member.release() {

@@ -1,5 +1,5 @@
-//! Links: bytes arrive in order, whole or in chunks, unless a test holds a direction or partitions
-//! two members.
+//! Simulated links. Bytes arrive in order, whole or in chunks, unless a test delays one direction
+//! of a link or partitions two members.
 
 use super::{Cluster, Harness, decode};
 use crate::ELECTION;

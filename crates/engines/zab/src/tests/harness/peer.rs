@@ -71,7 +71,7 @@ impl Cluster {
         self.flow();
     }
 
-    /// Whether the member has not closed the link.
+    /// True while the real member keeps the link open.
     pub(in crate::tests) fn connected(&self, id: u64, link: LinkId) -> bool {
         self.is_open((id, link))
     }
@@ -150,7 +150,7 @@ impl Cluster {
         link
     }
 
-    /// The peer votes a real member into leading, in the first round.
+    /// The peer votes for a real member in the first round, so that the member becomes leader.
     pub(in crate::tests) fn support(&mut self, id: u64, leader: u64) {
         let link = self.link_to(id, ELECTION);
         let (epoch, last) = self.members[&leader].engine.standing();
@@ -190,7 +190,7 @@ impl Cluster {
         self.send(id, link, &packet(PacketKind::Ack, at, None));
     }
 
-    /// The peer is elected by a member with a smaller id, which then connects.
+    /// Makes the real member `of`, which must have a smaller id, elect the peer and connect to it.
     pub(in crate::tests) fn lead(&mut self, id: u64, of: u64, epoch: i64, zxid: i64) -> LinkId {
         let link = self.open(id, of);
         let round = self.marks(of).round;

@@ -109,7 +109,7 @@ fn describe(kind: PacketKind, packet: &Packet<'_>) -> String {
     }
 }
 
-/// The record in the data, which must encode to the same bytes.
+/// Decodes the record in `data`, and asserts that it re-encodes to the same bytes.
 fn same<'a, T: Decode<'a> + Encode>(data: Option<&'a [u8]>) -> T {
     let value = T::decode(&mut Reader::new(data.unwrap())).unwrap();
     assert_eq!(bytes_of(&value), data.unwrap());
