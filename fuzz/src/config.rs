@@ -16,7 +16,8 @@ pub(crate) fn zoo_cfg(data: &[u8]) {
     reads_back(key, value);
 }
 
-/// Checks that a written entry reads back, except for the whitespace around key and value.
+/// Checks that parsing a written entry gives the same entry, except for the whitespace around key
+/// and value.
 fn reads_back(key: &str, value: &str) {
     let text = properties::write_entry(key, value);
     let again = properties::read("again", text.as_bytes());

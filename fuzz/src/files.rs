@@ -24,8 +24,9 @@ pub(crate) fn log(data: &[u8]) {
     read_log(data);
 }
 
-/// A log file of records with valid checksums. Each chunk of the input is a payload. Its zxid is
-/// rewritten to be in order, unless a preceding mark says to keep it.
+/// Builds and reads a log file whose records have valid checksums. Each chunk of the input is the
+/// payload of a record. The payload's zxid is rewritten to be in order, unless a preceding
+/// `Chunk::Mark` says to keep it.
 pub(crate) fn log_records(data: &[u8]) {
     let mut file = Vec::new();
     SnapshotHeader::LOG.encode(&mut file);
@@ -169,8 +170,8 @@ fn write(
     Ok(())
 }
 
-/// Decodes a node: a byte with the length of its path, which also selects its ACL and owner, then
-/// the path, then the data.
+/// Decodes a node from a chunk. The first byte is the length of the path, and also selects the
+/// node's ACL and owner. The path and the data follow.
 fn node(chunk: Chunk<'_>) -> Option<NodeRecord<'_>> {
     let Chunk::Bytes(bytes) = chunk else { return None };
     let (size, rest) = bytes.split_first()?;

@@ -43,8 +43,8 @@ struct Client {
     asked: VecDeque<i32>,
     /// Whether the handshake response has arrived.
     greeted: bool,
-    /// Whether replies can be distinguished from events, because no request has used the xid of
-    /// events.
+    /// Whether replies can be distinguished from watch events. True until a request uses the xid
+    /// that is reserved for events.
     is_plain: bool,
     zxid: i64,
     session: SessionId,
@@ -361,8 +361,9 @@ impl Harness {
 }
 
 impl Client {
-    /// Takes the single reply to a request that is answered on arrival, ahead of pending requests.
-    /// The output was empty before. A malformed request closes the connection without a reply.
+    /// Takes the reply to a request that is answered on arrival, ahead of pending requests. The
+    /// connection's output was empty before the request, so it holds only this reply. A malformed
+    /// request closes the connection without a reply.
     fn take_immediate(&mut self, xid: i32) {
         let mut bytes = Vec::new();
         self.connection.take_output(&mut bytes);

@@ -16,8 +16,9 @@ pub(crate) fn segment(data: &[u8]) {
     recover(data, *b"a cluster of one", NodeId(7));
 }
 
-/// A segment whose records have valid, chained checksums. Each chunk is a kind and a payload. A
-/// mark inserts that many garbage bytes between two records.
+/// Builds and recovers a segment whose records have valid, chained checksums. Each chunk of the
+/// input holds a record's kind and payload. A `Chunk::Mark(n)` inserts `n` garbage bytes between
+/// two records.
 pub(crate) fn records(data: &[u8]) {
     let mut file = header();
     let salt = crc32c::crc32c_append(crc32c::crc32c(&file[..12]), &file[16..]);

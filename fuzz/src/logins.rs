@@ -12,7 +12,8 @@ fn client() -> Client {
     Client::new(BETWEEN_SERVERS, "a", Password::new("b"), [1; 16])
 }
 
-/// Uses the bytes as each token of each side, and as packets between members.
+/// Passes the bytes to the client and to the server in place of each SASL token, and also uses them
+/// as packets between members.
 pub(crate) fn tokens(data: &[u8]) {
     let (mut login, mut client) = (accounts().begin(1), client());
     assert!(!matches!(login.step(data), Ok(Answer::Accepted(_))));

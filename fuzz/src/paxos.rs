@@ -38,8 +38,8 @@ struct PaxosHost {
     engine: Paxos,
     now: Time,
     durable: Lsn,
-    /// The links that members 2 and 3 have dialled. `answers` has the links that this member has
-    /// dialled to them.
+    /// `asks` holds the links that members 2 and 3 have opened to this member. `answers` holds the
+    /// links that this member has opened to them.
     asks: [Option<LinkId>; 2],
     answers: [Option<LinkId>; 2],
     links: u64,

@@ -95,7 +95,7 @@ pub(crate) fn opening(data: &[u8]) {
     }
 }
 
-/// The messages of an election link, and the bytes as a message.
+/// Decodes the bytes as a single election message, and then as a stream of such messages.
 pub(crate) fn notifications(data: &[u8]) {
     notification(data);
     let mut stream = data;
@@ -113,7 +113,7 @@ fn notification(message: &[u8]) {
     quorum::put_notification(&mut bytes, &vote);
     let again = Notification::decode(&bytes[4..]).expect("just written");
     let config = if vote.version > 1 { Some(vote.config.unwrap_or_default()) } else { None };
-    // In the form without a configuration, the version is ignored.
+    // The older message formats have no configuration, and their version field does not round-trip.
     let version = if vote.version > 1 { vote.version } else { 0 };
     assert_eq!(again, Notification { config, version, ..vote });
 }

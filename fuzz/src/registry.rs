@@ -40,7 +40,8 @@ impl Agent {
             0 | 1 => self.give(Input::Heard(bytes)),
             2 => self.give(Input::Asked { call: CallId(0), bytes }),
             3 => {
-                // Report a different hash first, so that the agent sends a request to respond to.
+                // Report a different hash first. The agent then sends a request, and the fuzzed
+                // bytes serve as the response.
                 self.give(Input::Knows { name, hash: u64::from(what) });
                 if let Some(call) = self.calls.pop() {
                     let answer = (what & 16 == 0).then_some(bytes);

@@ -8,9 +8,10 @@ use arbitrary::{Arbitrary, Unstructured};
 use std::time::Duration;
 use wire::OpCode;
 
-/// Frames of arbitrary bytes, in any phase of a connection. The first byte selects the tree and the
-/// configuration. Frames from the most recently selected client follow, each prefixed with two
-/// length bytes, and interleaved with steps of the harness.
+/// Sends frames of arbitrary bytes, in any phase of a connection. The first byte of the input
+/// selects the tree and the configuration. The rest consists of frames, each prefixed with two
+/// length bytes, interleaved with steps of the harness. Each frame is sent by the most recently
+/// selected client.
 pub(crate) fn connection(data: &[u8]) {
     let Some((options, data)) = data.split_first() else { return };
     let mut house = house(*options);

@@ -22,7 +22,8 @@ pub(crate) fn record(data: &[u8]) {
 }
 
 /// Applies a sequence of records, each prefixed with two length bytes. The tree must stay valid
-/// whatever they contain. A mark in place of a length advances a snapshot.
+/// whatever they contain. A `Chunk::Mark` in place of a record advances a snapshot that is taken
+/// meanwhile.
 pub(crate) fn replay(data: &[u8]) {
     let (mut tree, data) = match data.split_first() {
         Some((0, rest)) => (trees::empty(), rest),
@@ -39,7 +40,8 @@ pub(crate) fn replay(data: &[u8]) {
             }
             Chunk::Bytes(payload) => {
                 let Ok(mut record) = TxnRecord::decode(payload) else { continue };
-                // Checking the order of the records is the log's job.
+                // Put the record in order: the log, not the tree, is responsible for checking the
+                // order of records.
                 record.header.zxid = tree.last_zxid().next().0;
                 record.digest = None;
                 let applied = tree.apply(&record, &mut |change| {
@@ -63,7 +65,8 @@ pub(crate) struct Chunks<'a>(pub(crate) &'a [u8]);
 
 pub(crate) enum Chunk<'a> {
     Bytes(&'a [u8]),
-    /// A control value: the low byte of a length whose high byte is 0xff.
+    /// A control value instead of data. It is the low byte of a length prefix whose high byte is
+    /// 0xff.
     Mark(u8),
 }
 

@@ -33,7 +33,8 @@ fn main() {
 
 /// LLD, mold and gold support this option; GNU ld rejects it.
 const MERGE_FUNCTIONS: &str = "-Wl,--icf=all";
-/// Only glibc 2.36 and later can load such a program, so the probe must also be run.
+/// Only glibc 2.36 and later can load a program linked with this option, so the probe program must
+/// be run as well as linked.
 const PACK_RELOCATIONS: &str = "-Wl,-z,pack-relative-relocs";
 
 /// Links a trivial program with this option. Returns its path if the linker of this build accepts

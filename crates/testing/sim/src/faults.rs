@@ -1,4 +1,5 @@
-//! The faults that seeds draw from, by kind of run. Adding to a list changes the runs of all seeds.
+//! The lists of faults from which a run draws, one list for each kind of run. Adding a fault to a
+//! list changes the runs of all seeds.
 
 use sim_kit::Fault;
 

@@ -1,8 +1,8 @@
 //! Records every entry that any member has logged, and which entries are decided.
 //!
 //! An entry is identified by its key. With ZAB the key is the zxid, which denotes one transaction
-//! with one predecessor on every member. With Raft that holds only within a term, so the key also
-//! has the term in its upper half.
+//! with one predecessor on every member. With Raft a zxid is unique only within a term, so the
+//! upper 32 bits of the key hold the term.
 //!
 //! An entry is decided once a serving member has applied it. Every other serving member must have
 //! applied a prefix of the same order, and a leader must have the whole order. Trees with the same
@@ -38,8 +38,9 @@ struct Entry {
 #[derive(Clone, Debug, Default)]
 pub struct Ledger {
     entries: BTreeMap<i64, Entry>,
-    /// Maps the first zxid of each established leader to the last entry before it. With Raft, maps
-    /// each leader's term to the last entry that the leader had to have.
+    /// Maps the first zxid of each established leader to the last entry before that zxid. With
+    /// Raft, maps each leader's term to the last entry that the leader's log was required to
+    /// contain.
     epochs: BTreeMap<i64, i64>,
     /// The decided entries, and the last of them.
     order: BTreeSet<i64>,
@@ -107,7 +108,7 @@ impl Ledger {
         self.append_in(0, tip, at, record)
     }
 
-    /// As [`Ledger::append`], for an entry of this term.
+    /// Like [`Ledger::append`], but for an entry that belongs to `term`.
     pub(crate) fn append_in(
         &mut self,
         term: u64,
@@ -204,8 +205,9 @@ impl Ledger {
     /// contain everything decided in earlier terms.
     pub(crate) fn leads_in(&mut self, term: i64, tip: i64) -> Result<(), Violation> {
         let due = if self.renews {
-            // Keys of ordered requests have no terms. A leader that started late may lack entries
-            // decided in later terms, because it can no longer decide anything.
+            // When the engine orders requests, keys contain no term. A leader that started late may
+            // lack entries that were decided in later terms. That is harmless, because such a
+            // leader can no longer decide anything.
             self.epochs.range(term..).map(|(_, due)| *due).min().unwrap_or(self.decided)
         } else {
             self.order.range(..term << 32).next_back().copied().unwrap_or(0)
@@ -234,9 +236,9 @@ impl Ledger {
         at
     }
 
-    /// Records an established leader whose epoch starts at `zxid` and whose log ends with `tip`. It
-    /// may lack entries that later leaders decided: in that case it started late and can no longer
-    /// decide anything.
+    /// Records an established leader whose epoch starts at `zxid` and whose log ends with `tip`.
+    /// The log may lack entries that later leaders decided. In that case the leader started late
+    /// and can no longer decide anything.
     pub fn begin_epoch(&mut self, zxid: i64, tip: i64) -> Result<(), Violation> {
         let (last, due) = (self.back_to(zxid, tip), self.back_to(zxid, self.decided));
         if !self.leads_to(due, last) {
@@ -335,7 +337,7 @@ impl Ledger {
         entries.flat_map(|entry| entry.changes.iter().cloned()).collect()
     }
 
-    /// Whether the decided order determines what a tree with this last zxid holds.
+    /// Whether the contents of a tree with this last zxid can be derived from the decided entries.
     pub(crate) fn is_known(&self, zxid: i64) -> bool {
         if self.by_terms {
             return zxid == 0 || self.by_zxid.contains_key(&zxid);

@@ -274,7 +274,8 @@ impl World {
         Ok(())
     }
 
-    /// The ensemble id, which a ZAB server reads from disk unless it runs in memory only.
+    /// Returns a `Log` that holds the ensemble id. A ZAB server reads that id from disk, unless the
+    /// server runs in memory only.
     fn zab_registers(&self, member: usize) -> Log {
         let (site, mut log) = (&self.sites[member], Log::default());
         if !self.options.forgets(site.node) {

@@ -1,4 +1,5 @@
-//! Complete servers as a [`Simulation`], which a caller steps and injects faults into.
+//! Exposes complete servers as a [`Simulation`], so that a caller can run them step by step and
+//! inject faults.
 
 use crate::ensemble_faults::FaultStep;
 use crate::events::{Event, World};

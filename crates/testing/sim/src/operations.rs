@@ -14,20 +14,23 @@ use std::time::Duration;
 use wire::{CreateKind, Txn, TxnRecord};
 
 impl World {
-    /// Edits the configuration files of all members and restarts them: one by one, all at once, or
-    /// only some. The rest restart when the faults end.
+    /// Edits the configuration files of all members, and restarts the members one by one or all at
+    /// once. Sometimes only a subset is restarted; the other members then restart when the faults
+    /// end.
     pub(crate) fn change_setting(&mut self, hold: Duration) {
-        // When a leader prepares transactions, all members must interpret ephemeral owners the same
-        // way. The model supports only one switch of this setting, and after a reconfiguration a
-        // quorum of other members could revert it.
+        // When a leader prepares the transactions, all members must interpret ephemeral owners the
+        // same way, so TTL znodes are enabled here only if the engine orders requests.
+        // Reconfiguration must also be off: the model supports only one switch of this setting, and
+        // after a reconfiguration a quorum of other members could switch it back.
         let enables_ttls =
             self.options.orders_requests() && !self.options.reconfig() && self.rng.one_in(2);
         let (pause, only_some) = (hold * self.rng.below(2) as u32, self.rng.one_in(4));
         for member in 0..self.sites.len() {
             let config = Arc::make_mut(&mut self.sites[member].keeper_config);
             config.enforce_quota ^= true;
-            // This changes the transactions, which the ledger compares. The recipe checks need the
-            // list of deleted paths.
+            // Toggling this setting changes the transactions, which the ledger compares between
+            // members. It is not toggled in recipe runs, whose checks need the list of deleted
+            // paths.
             config.close_session_txn ^= self.options.apps.is_none();
             config.owners.extended_types |= enables_ttls;
             if !only_some || self.rng.one_in(2) {
@@ -132,9 +135,10 @@ impl World {
         }
     }
 
-    /// Checks that no znode expires long before its TTL has passed in simulated time. A member's
-    /// clock may run twice as fast as simulated time. A deletion can target an earlier znode with
-    /// the same path, so the earliest expiry of a path is used.
+    /// Checks that no znode expires long before its TTL has passed in simulated time. The check
+    /// allows for a member's clock running twice as fast as simulated time. A deletion can target
+    /// an earlier znode with the same path, so the check uses the earliest expiry time of that
+    /// path.
     pub(crate) fn check_ttls(&mut self, record: &[u8]) -> Step {
         let Ok(TxnRecord { txn, .. }) = TxnRecord::decode(record) else { return Ok(()) };
         if let Txn::Multi(multi) = &txn {

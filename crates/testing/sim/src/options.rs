@@ -9,7 +9,8 @@ use sim_kit::chance::log_uniform;
 use std::fmt;
 use std::time::Duration;
 
-/// The parameters of a run. They are printed before it, and a replay uses the same ones.
+/// The parameters of a run. They are printed before the run starts, and a replay uses the same
+/// parameters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
     /// The faults enabled for a standalone server. An ensemble has planned faults instead.
@@ -34,7 +35,7 @@ pub struct Options {
     pub log_size: Option<u64>,
     /// Whether old snapshots are purged.
     pub purge: bool,
-    /// Whether the tree is large enough for snapshots of several batches.
+    /// Whether the tree is so large that writing a snapshot takes several batches.
     pub bulk: bool,
     /// Whether the member keeps working while an fsync is in progress.
     pub overlap: bool,

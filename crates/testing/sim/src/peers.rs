@@ -12,7 +12,8 @@ use std::time::Duration;
 use storage::RecoveryOptions;
 use trace::{Ensemble, Event as Happened, SyncMethod};
 
-/// A state transfer in progress on a link, and the link's outputs that are queued after it.
+/// A state transfer in progress on a link, and the outputs for that link that must wait until the
+/// transfer ends.
 pub(crate) struct StateTransfer {
     sender: SnapshotSender,
     behind: Vec<Output>,
@@ -246,8 +247,8 @@ impl World {
                 };
                 return self.ledger.leads_in(term, site.tip);
             }
-            // A leader that transfers leadership immediately is never seen serving, but still
-            // counts.
+            // A leader that transfers leadership immediately is never seen serving, but is still
+            // counted as an established leader.
             Ensemble::Established { epoch, .. } if !self.ledger.is_begun(epoch << 32) => {
                 self.reached.leaders += 1;
                 self.led_since = self.now;

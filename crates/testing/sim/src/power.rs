@@ -2,8 +2,8 @@
 //!
 //! A countdown, the fuse, counts the operations that could change what survives a crash. When it
 //! reaches zero, that operation and all later ones fail, and the simulator crashes the member.
-//! Planned errors fail single operations. Both are counted in operations, so a test can try every
-//! position.
+//! Planned errors fail single operations. The fuse and the planned errors are both positioned by
+//! counting operations, so a test can try every position.
 
 use std::io;
 use std::path::Path;
@@ -27,8 +27,8 @@ pub(crate) struct PoweredFile {
 
 #[derive(Debug, Default)]
 struct Power {
-    /// How many more operations succeed before the power fails. Counts operations of one kind, or
-    /// all mutating operations.
+    /// The number of operations that still succeed before the power fails, and the kind of
+    /// operation to count. Without a kind, all mutating operations are counted.
     fuse: Option<(u64, Option<Operation>)>,
     off: bool,
     /// Planned errors: the kind of operation, and how many of that kind succeed first.

@@ -35,8 +35,8 @@ impl World {
         let Some(operator) = self.clients.iter().position(|client| client.operates) else {
             return false;
         };
-        // If the new quorum needs a member with a lost disk, and the leader is lost too, the change
-        // may never be decided.
+        // Do not reconfigure while a member has a lost disk. If the new quorum needed that member
+        // and the leader were lost too, the change might never be decided.
         let is_whole = self.whole().len() == self.sites.len();
         if self.clients[operator].script.len() >= CHANGES_MAX || !is_whole {
             return false;
@@ -108,8 +108,8 @@ impl World {
         self.core.iter().copied().filter(is_in).collect()
     }
 
-    /// Records which reconfigurations have completed, for engines that apply them after the service
-    /// does.
+    /// Records which reconfigurations have completed. An engine that orders requests applies a
+    /// reconfiguration later than the service does.
     pub(crate) fn note_changes(&mut self, member: usize) {
         if !self.options.orders_requests() {
             return;
@@ -131,7 +131,8 @@ impl World {
         let decided = self.ledger.decided();
         let mut all: Vec<Configuration> = self.in_force(decided).into_iter().collect();
         if self.options.orders_requests() {
-            // The client that requested a later change has no response yet and may not rely on it.
+            // Reconfigurations after `changes_ended` have not completed. The clients that requested
+            // them have no response yet, and cannot rely on them.
             all.extend(self.in_force(self.changes_ended));
             all.extend(self.ledger.changes(self.changes_ended, decided).cloned());
         }
@@ -187,8 +188,8 @@ impl World {
         Ok(())
     }
 
-    /// Checks that a configuration is decided when it takes effect on a member. The initial
-    /// configuration has no entry: its version is the start of an epoch.
+    /// Checks that a configuration is already decided when it takes effect on a member. The initial
+    /// configuration has no log entry: its version is the first zxid of an epoch.
     pub(crate) fn check_configuration(&self, member: usize, version: i64) -> Step {
         // With Raft, a configuration takes effect as soon as it is in the log, and its version is
         // its index.

@@ -56,7 +56,7 @@ pub struct Reached {
     pub marks: BTreeMap<&'static str, u64>,
     pub judged: Counts,
     /// Why a standalone server refused to start on its corrupt disk. The refusal is correct and
-    /// ends the run. Totals of several runs omit it.
+    /// ends the run. This field is not carried over into the totals of several runs.
     pub refusal: Option<String>,
 }
 

@@ -22,8 +22,8 @@ impl World {
         Ok(())
     }
 
-    /// As [`World::check_recovered_log`], for a journal of requests. The transactions after the snapshot
-    /// are computed again and must be the same.
+    /// Like [`World::check_recovered_log`], but for a journal of requests. The member recomputes
+    /// the transactions after its snapshot, and they must equal those computed before the crash.
     pub(crate) fn check_recovered_requests(&mut self, member: usize, log: &Log) -> Step {
         let logged = log.slots.last().map_or(log.applied, |slot| slot.at.max(log.applied));
         let (has, state) = (self.entry_of_state(logged), self.entry_of_state(log.applied));
@@ -44,6 +44,6 @@ pub(crate) fn session_of(record: &[u8]) -> i64 {
     record.get(..8).and_then(|b| b.try_into().ok()).map_or(0, i64::from_be_bytes)
 }
 
-/// The period of all transactions when requests are ordered, since each position has only one
-/// transaction.
+/// The period (term) that all transactions get when the engine orders requests. One constant
+/// suffices, because each position only ever has one transaction.
 pub(crate) const PERIOD: u64 = 1;

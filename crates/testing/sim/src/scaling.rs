@@ -15,8 +15,9 @@ use std::time::Duration;
 #[derive(Clone, Debug)]
 pub(crate) struct Files {
     pub(crate) setup: Setup,
-    /// For each edit, the configurations before and after it. The engines switch between them
-    /// without a transaction, so the ledger cannot determine which is in effect.
+    /// For each edit, the configurations before and after it. The engines switch from one to the
+    /// other without a transaction, so the ledger cannot determine which configuration is in
+    /// effect.
     pub(crate) edits: Vec<Configuration>,
 }
 
@@ -28,8 +29,8 @@ impl World {
         };
         let step_max = match ensemble.engine {
             _ if ensemble.reconfig => return false,
-            // Each member counts votes by its own file, so only overlapping quorums are safe in a
-            // partition.
+            // A ZAB member counts votes against the voters in its own file. During a partition an
+            // edit is therefore safe only if the old and new quorums overlap.
             Engine::Zab => 1,
             Engine::Raft(_) | Engine::Paxos(_) | Engine::Totem(_) => 2,
             Engine::Other(_) => return false,
@@ -93,7 +94,8 @@ impl World {
             .is_some_and(|files| files.setup.voters != self.sites[member].voters_read)
     }
 
-    /// Whether a member has read the last edit and reports its voters as the ones in effect.
+    /// Whether a member has read the last edit, and reports that the voters listed in that edit are
+    /// in effect.
     pub(crate) fn has_listed_voters(&self, member: usize) -> bool {
         let Some(files) = self.files.as_ref().filter(|files| !files.edits.is_empty()) else {
             return true;

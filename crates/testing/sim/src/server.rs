@@ -1,4 +1,4 @@
-//! Runs a member and its host: the work of a server's threads, one step at a time.
+//! Runs a member and its host: simulates the work of a server's threads, one step at a time.
 //!
 //! The steps match the real server: feed inputs to the member, perform the outputs in order, fsync
 //! the journal once, notify the member of what is durable, and then serve each connection that has
@@ -77,7 +77,8 @@ impl World {
             }
             self.handle(member, Input::Submitted { submissions, wall })?;
         }
-        // Requests and connection closes that arrived meanwhile also precede the timers.
+        // Requests and connection closes that arrived during this cycle are also handled before the
+        // timers.
         if let Some(host) = &mut self.sites[member].host
             && !host.inbox.is_empty()
         {
@@ -245,7 +246,7 @@ impl World {
             self.check_quorums(before, entry)?;
         }
         if self.sites[member].is_diverged {
-            return Ok(()); // it may not know yet: refused requests carry no digest
+            return Ok(()); // it may not have noticed the divergence: refusals carry no digest
         }
         self.ledger.digest(entry, digest)?;
         if begins && self.options.ensemble.is_some() {
@@ -262,8 +263,8 @@ impl World {
         Ok(())
     }
 
-    /// Records the sessions that the member closes. It refuses them from now on, even if the
-    /// entries never reach the disk.
+    /// Records the sessions that the member closes. The member refuses these sessions from now on,
+    /// even if the entries that close them never reach the disk.
     fn note_ends(&mut self, member: usize, out: &[Output]) {
         let Some(host) = &self.sites[member].host else { return };
         if host.member.order() == node::Order::Requests {
@@ -312,7 +313,8 @@ impl World {
             }
             self.logged(member, logged)?;
             if let Output::BeginInstall { at } = &output {
-                // When requests are ordered, the state may turn out to be newer than announced.
+                // When the engine orders requests, the received snapshot may be newer than the
+                // sender announced.
                 let host = self.sites[member].host.as_ref().filter(|_| works_out);
                 let coming = self.entry_of_state(host.map_or(*at, |host| Zxid(host.last())));
                 if let Some(slots) = &mut self.sites[member].slots {
@@ -354,8 +356,9 @@ impl World {
         Ok(())
     }
 
-    /// The key of the last entry in a state that another member sends. The sender need not be
-    /// serving clients yet, so with Raft the entry can be decided before the simulator knows it.
+    /// The key of the last entry in a snapshot that another member sends. The sender need not be
+    /// serving clients yet, so with Raft the entry can be decided before the simulator has recorded
+    /// it as decided.
     pub(crate) fn entry_of_state(&self, at: Zxid) -> i64 {
         if self.options.orders_requests() {
             return if at == Zxid::ZERO { 0 } else { self.ledger.key(PERIOD, at) };
@@ -386,8 +389,8 @@ impl World {
         if let Work::Open { .. } = commit.work {
             self.heard.insert(commit.session, self.now);
         }
-        // The ledger classifies every failed internal request as `ReapFailed`, and of those only
-        // renewals name a session.
+        // The ledger classifies every failed internal request as `ReapFailed`. Among those
+        // requests, only session renewals name a session.
         if matches!(commit.work, Work::ReapFailed { .. })
             && self.ledger.opened(commit.session).is_none()
         {

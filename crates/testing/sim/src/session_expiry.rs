@@ -7,8 +7,9 @@ use base::{ConnectionId, Time};
 use checker::{Silence, Violation};
 use std::time::Duration;
 
-/// When a member last had contact with a session's client, by the member's clock. A handshake may
-/// count from its arrival or from its completion, so there are two times.
+/// When a member last had contact with a session's client, by the member's clock. The member may
+/// date a handshake from its arrival or from its completion, so both an earliest and a latest time
+/// are kept.
 #[derive(Clone, Copy)]
 pub(crate) struct Contact {
     pub(crate) earliest: Time,
@@ -17,9 +18,9 @@ pub(crate) struct Contact {
 }
 
 impl World {
-    /// Checks a member's decision to expire a session. The client's silence is measured now,
-    /// because a leader whose window is full appends the entry much later and may read from the
-    /// client in between.
+    /// Checks a member's decision to expire a session. The client's silence is measured at the time
+    /// of the decision, not when the entry is logged. A leader whose window is full appends the
+    /// entry much later, and may receive a request from the client in between.
     pub(crate) fn check_decided_expiry(&mut self, member: usize, session: i64) -> Step {
         if self.ledger.opened(session).is_none() {
             return self.check_expiry(member, session); // local sessions have no entry
@@ -84,7 +85,8 @@ impl World {
 
     /// Returns whether abandoned sessions remain, and checks that none lives too long. A session's
     /// timeout runs from its client's last request or from the start of the current leader,
-    /// whichever is later. Members need a few more ticks, and their clocks differ.
+    /// whichever is later. The check adds a margin, because members need a few more ticks to expire
+    /// a session and their clocks differ.
     pub(crate) fn has_abandoned_sessions(&self) -> Result<bool, Violation> {
         let leader = self.core.iter().find(|member| self.sites[**member].leads());
         let Some(site) = leader.map(|leader| &self.sites[*leader]) else { return Ok(false) };

@@ -11,8 +11,8 @@ use sim_kit::partition::pairs;
 use std::time::Duration;
 
 impl World {
-    /// Ends all faults, either for all members or for a quorum. The other members are partitioned
-    /// away and not repaired.
+    /// Ends all faults, either for all members or only for a quorum. In the second case, the
+    /// members outside the quorum are partitioned away and not repaired.
     pub(crate) fn heal(&mut self) -> Step {
         (self.healed, self.healed_at) = (true, self.now);
         self.note("heal", 0, 0, &[]);
@@ -64,7 +64,7 @@ impl World {
         core
     }
 
-    /// Whether a member can complete a quorum. A member that joined with an empty disk is
+    /// Whether a member can count toward a quorum. A member that joined with an empty disk is
     /// indistinguishable from one whose disk was replaced, so it does not vote until it has caught
     /// up.
     fn has_vote(&self, member: usize) -> bool {

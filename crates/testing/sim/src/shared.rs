@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A handle to the tree, the watches and the connections.
 pub(crate) type Shared = OneThread<Table>;
 
-/// The connections, and which of them the member has changed since they were last served.
+/// The connections, and the set of those that the member has changed since the host last served
+/// them.
 #[derive(Default)]
 pub(crate) struct Table {
     pub(crate) connections: BTreeMap<ConnectionId, Connection>,

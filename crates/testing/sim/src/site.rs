@@ -35,12 +35,14 @@ pub(crate) struct Site {
     /// knows to be durable. After a crash the log must end between the two.
     pub(crate) tip: i64,
     pub(crate) durable: i64,
-    /// The end of the log before the truncation in progress. If the log does not reach back to the
-    /// truncation point, it is left unchanged, which only reading the log can reveal.
+    /// Where the log ended before the truncation that is in progress. If the log does not reach
+    /// back to the truncation point, the truncation leaves it unchanged. The simulator can detect
+    /// that case only by reading the log.
     pub(crate) uncut: Option<i64>,
-    /// The last entry of a state that will replace the log, while that state is being written.
+    /// The last entry in a received snapshot that will replace the log. Set while that snapshot is
+    /// being written.
     pub(crate) installing: Option<i64>,
-    /// The last durable entry before that state arrived.
+    /// The last entry that was durable before the snapshot in `installing` arrived.
     replaced: i64,
     /// What a member with a journal has logged in addition to transactions.
     pub(crate) slots: Option<Box<Slots>>,
@@ -49,7 +51,8 @@ pub(crate) struct Site {
     pub(crate) paused_until: Time,
     pub(crate) slow_sync_until: Time,
     pub(crate) cannot_dial_until: Time,
-    /// The prefix of the only address that the member can dial until then, if any.
+    /// The prefix of the only address that the member can dial before `cannot_dial_until`, if there
+    /// is such an address.
     pub(crate) can_dial: Option<String>,
     /// When the member was last stalled.
     pub(crate) stalled_at: Time,
@@ -111,8 +114,8 @@ impl Site {
         self.host.as_ref().is_some_and(|host| alone || host.member.keeper().is_serving())
     }
 
-    /// Records that everything logged after this entry is discarded. Until the next fsync, a crash
-    /// may still restore it.
+    /// Records that all entries logged after the entry `to` are discarded. Until the next fsync, a
+    /// crash may still bring them back.
     pub(crate) fn retract(&mut self, to: i64) {
         if to != self.tip {
             self.uncut.get_or_insert(self.tip);
@@ -189,7 +192,8 @@ impl Site {
         new
     }
 
-    /// With Paxos, the transactions that result from the votes after an installed state.
+    /// With Paxos, returns the transactions that result from the votes for slots after an installed
+    /// snapshot.
     pub(crate) fn votes_after_state(&mut self) -> Vec<Counted> {
         let Some(slots) = &mut self.slots else { return Vec::new() };
         let (Some(votes), Some(base)) = (&mut slots.votes, &slots.announced) else {
@@ -223,8 +227,8 @@ impl Site {
         if self.installing.is_none() {
             self.durable = self.tip;
         } else if self.slots.as_ref().is_some_and(|slots| slots.votes.is_some()) {
-            // A vote cast just before the state arrived is now durable, and survives the
-            // installation.
+            // A vote cast just before the snapshot arrived is now durable, and survives the
+            // installation of the snapshot.
             self.replaced = self.tip;
         }
         if let Some(slots) = &self.slots {
@@ -232,7 +236,7 @@ impl Site {
         }
     }
 
-    /// Records that the member has finished writing the snapshot of a received state. The state
+    /// Records that the member has finished writing a received snapshot to disk. The snapshot
     /// counts as durable in the same step.
     pub(crate) fn installs(&mut self, out: &[Output]) {
         if let Some(entry) = self.installing
@@ -245,7 +249,7 @@ impl Site {
     /// Checks that the log may end with the entry `last` after a crash.
     pub(crate) fn check_log_end(&self, ledger: &Ledger, last: i64) -> Result<(), String> {
         let last = if self.slots.is_some() { last } else { ledger.entry_at(last) };
-        // With Paxos, votes after the state are kept.
+        // With Paxos, votes for slots after the installed snapshot are kept.
         let has_votes = self.slots.as_ref().is_some_and(|slots| slots.votes.is_some());
         let is_from = |state: i64| last == state || has_votes && ledger.leads_to(state, last);
         if self.installing.is_some_and(is_from) {
@@ -269,9 +273,9 @@ impl Site {
         (self.epochs, self.lost) = (Epochs::default(), true);
     }
 
-    /// Whether the entry is durable on the disk, or was until a state began to replace the log. A
-    /// lost disk counts as holding the entry, because a member without state does not help elect a
-    /// leader.
+    /// Whether the entry is durable on the disk, or was durable until a received snapshot began to
+    /// replace the log. A lost disk counts as holding the entry, because a member that has lost its
+    /// data does not help elect a leader.
     pub(crate) fn holds(&self, ledger: &Ledger, entry: i64) -> bool {
         if self.lost {
             return true;
@@ -287,8 +291,8 @@ impl Site {
     }
 
     /// The configurations that recovery finds: the committed one and the last one seen. If the
-    /// committed one omits the member, the operator adds a line for it, because a server does not
-    /// start without its own line.
+    /// committed configuration omits this member, the operator adds a server line for the member,
+    /// because a server does not start without its own line.
     pub(crate) fn configurations(&self) -> [Option<Membership>; 2] {
         let parse = |text: &str| Membership::parse(text, &Rules::DEFAULT).ok();
         let kept = [wire::quorum::CONFIGURATION, wire::quorum::NEXT_CONFIGURATION];
@@ -321,9 +325,9 @@ impl Site {
 pub(crate) struct Slots {
     /// For each slot, by its index, the key of the last transaction up to it.
     pub(crate) ends: BTreeMap<u64, i64>,
-    /// Where the log will begin once the member has received an announced state.
+    /// Where the log will begin once the member has received the snapshot that was announced to it.
     pub(crate) announced: Option<Base>,
-    /// The key of the last transaction in that state.
+    /// The key of the last transaction in the announced snapshot.
     pub(crate) coming: i64,
     /// The last term or round that was written.
     pub(crate) term: i64,
@@ -351,7 +355,7 @@ pub(crate) enum Done {
     Begun(i64),
     /// All entries after this zxid are removed.
     Truncated(i64),
-    /// A state with this last zxid has replaced everything.
+    /// A received snapshot with this last zxid has replaced everything.
     Installed(i64),
 }
 
@@ -370,7 +374,8 @@ impl Done {
     }
 }
 
-/// The name of the file that holds the epoch whose initial history the member has.
+/// The name of the file that holds the current epoch: the epoch whose initial history the member
+/// has stored.
 const CURRENT_EPOCH: &str = "currentEpoch";
 /// The time on a correct wall clock at the start of a run, in ms.
 pub(crate) const WALL_AT_START: i64 = 1_700_000_000_000;

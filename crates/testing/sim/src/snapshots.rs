@@ -1,5 +1,5 @@
-//! Takes snapshots of a running member in steps, between which it keeps serving, and then purges
-//! old snapshots.
+//! Takes snapshots of a running member in steps, and then purges old snapshots. The member keeps
+//! serving between the steps.
 
 use crate::events::{Action, Step, World};
 use crate::power::PoweredDisk;

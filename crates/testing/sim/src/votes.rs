@@ -15,8 +15,9 @@ pub(crate) struct VotedLog {
 }
 
 impl VotedLog {
-    /// Starts the log after a state whose last transaction has the key `root`. Returns the
-    /// transactions that result from the votes after it; pass their keys to [`VotedLog::push`].
+    /// Starts the log after a snapshot whose last transaction has the key `root`. Returns the
+    /// transactions that result from the votes after the snapshot. The caller must pass their keys
+    /// to [`VotedLog::push`].
     pub(crate) fn begin(&mut self, base: &Base, root: i64) -> Vec<Counted> {
         self.root = root;
         self.keys.clear();

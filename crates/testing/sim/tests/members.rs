@@ -47,7 +47,7 @@ fn service_runs_on_a_custom_engine() {
             // This engine decides nothing without its sequencer, so the sequencer must be healed.
             (ensemble.reconfig, ensemble.core_only) = (false, false);
             ensemble.joiners.clear();
-            // It also cannot recover from disk errors.
+            // The engine also cannot recover from disk errors.
             let beyond = [Fault::Reconfigure, Fault::SyncError, Fault::WriteError, Fault::DiskFull];
             ensemble.strikes.retain(|strike| !beyond.contains(&strike.fault));
         }
@@ -167,7 +167,7 @@ fn tracing_does_not_change_a_run() {
     }
 }
 
-/// A planned fault stays the same if others are left out.
+/// Omitting some planned faults does not change the remaining ones.
 #[test]
 fn planned_faults_can_be_omitted_individually() {
     let options: Options = members(5);

@@ -8,7 +8,8 @@ use sim_kit::Campaign;
 use sim_kit::strikes::Strike;
 use std::time::Duration;
 
-/// The options of a seed, modified by `change`, with only `fault`, injected `times` times.
+/// The options of a seed, modified by `change`. The only fault is `fault`, which is injected
+/// `times` times.
 fn with_strikes(
     engine: EngineKind,
     seed: u64,
@@ -50,7 +51,8 @@ fn changed_settings_do_not_alter_replayed_transactions() {
 fn every_engine_follows_edited_server_lines() {
     for engine in [EngineKind::Zab, EngineKind::Raft, EngineKind::Paxos, EngineKind::Totem] {
         let reached = with_only((engine, 12), Fault::EditMembers, 4, |options| {
-            // An edit is skipped while the previous one is rolling out, or if it draws a spare.
+            // Lengthen the run, because an edit is skipped while the previous edit is rolling out,
+            // or if it randomly picks a spare member.
             (options.duration, options.think) = (options.duration * 3, options.think * 6);
             if let Some(ensemble) = &mut options.ensemble {
                 let first = ensemble.setup.members().len() as u64 + 1;
@@ -77,14 +79,15 @@ fn a_preferred_voter_that_cannot_dial_causes_no_elections() {
     let large = (24..).map(plan).filter(|(_, options)| is_large(options)).take(12);
     for (seed, mut options) in (0..24).map(plan).chain(large) {
         let Some(ensemble) = &mut options.ensemble else { panic!("{options}") };
-        // The first draw of a fault chooses its victim.
+        // The first random number from a fault's seed selects the member that the fault hits.
         let victim = Rng::new(ensemble.strikes[0].seed).below(ensemble.everyone().len() as u64);
         ensemble.preferred = Some(NodeId(victim + 1));
         let report = run(seed, options);
         assert_eq!(report.violation, None, "{report}");
-        // Four leaders are expected: the first one, the preferred voter, another during the fault,
-        // and the preferred voter again. A leadership transfer may also fail once at each end of
-        // the fault, while connectivity reports are stale.
+        // Four leaders are expected: the initial leader, the preferred voter, another member during
+        // the fault, and the preferred voter again. Two more are allowed, because a leadership
+        // transfer may fail once when the fault starts and once when it ends, while connectivity
+        // reports are stale.
         assert!(report.counts.leaders <= 6, "{report}");
     }
 }

@@ -86,8 +86,8 @@ impl Server {
         self.settings.extend(settings);
     }
 
-    /// Writes a file that only the server's user can read into the data directory. PostgreSQL's
-    /// settings refer to it by name, MariaDB's by path.
+    /// Writes a file into the data directory, readable only by the server's user. PostgreSQL's
+    /// settings refer to such a file by name, and MariaDB's settings by path.
     ///
     /// # Errors
     /// If the file cannot be written.
@@ -356,8 +356,8 @@ fn postgres_user() -> Result<Option<(u32, u32)>> {
     Ok(Some((id("-u")?, id("-g")?)))
 }
 
-/// A command for a server program that is killed when this process exits. If this process is root,
-/// PostgreSQL and PgBouncer run as the `postgres` user.
+/// Builds a command that runs a server program, which is killed when this process exits. If this
+/// process is root, PostgreSQL and PgBouncer run as the `postgres` user.
 fn as_its_user(program: &Path) -> Command {
     let mut command = Command::new("setpriv");
     command.args(["--pdeathsig", "KILL"]);

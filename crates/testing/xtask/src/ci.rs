@@ -1,4 +1,5 @@
-//! `cargo xtask ci`: runs the gate, the full tier, or single steps. [`steps`] lists the steps.
+//! `cargo xtask ci`: runs the gate (the checks for every change), the full tier, or single steps.
+//! [`steps`] lists the steps.
 
 mod steps;
 

@@ -92,9 +92,9 @@ fn complaint(name: &str, difference: Option<f64>) -> Option<String> {
     }
 }
 
-/// The versions of the compiler and of everything else that affects the instruction count of the
-/// same source. The processor model does not matter: valgrind presents a virtual processor with the
-/// newest features that it supports.
+/// The versions of the compiler and of everything else, apart from the source, that affects
+/// instruction counts. The processor model does not matter: valgrind presents a virtual processor
+/// with the newest features that it supports.
 fn tools() -> Result<String> {
     let rustc = output(Command::new("rustc").arg("--version"))?;
     let valgrind = output(Command::new("valgrind").arg("--version"))?;

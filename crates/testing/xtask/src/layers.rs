@@ -67,7 +67,7 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
         quorate-client quorate-test agent sim bench commands"),
 ];
 
-/// The message if `from` may not use `to`.
+/// Returns an error message if the crate `from` is not allowed to depend on the crate `to`.
 pub(crate) fn complaint(from: &str, to: &str) -> Option<String> {
     let Some((_, allowed)) = LAYERS.iter().find(|(name, _)| *name == from) else {
         return Some(format!("crate {from} has no row in the table of layers"));

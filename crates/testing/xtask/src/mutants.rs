@@ -80,8 +80,8 @@ fn all() -> Result<Vec<Mutant>> {
     Ok(mutants)
 }
 
-/// Reports each mutant that no longer applies to the code. Any code change can cause that, and the
-/// mutants themselves run only in the full tier.
+/// Reports each mutant that no longer applies to the code. This separate check is needed because
+/// any code change can invalidate a mutant, and the mutants themselves run only in the full tier.
 pub(crate) fn check(complaints: &mut Vec<String>) -> Result<()> {
     for mutant in all()? {
         if let Err(error) = place(&tree::text(Path::new(&mutant.file))?, &mutant) {
@@ -145,8 +145,8 @@ const TIMED_OUT: i32 = 124;
 /// How long a mutant may run, in seconds. A mutant that loops forever counts as caught.
 const SECONDS_MAX: u32 = 300;
 
-/// Updates the copy of all tracked and new files below `target`, and locks it against a concurrent
-/// run.
+/// Updates the copy of the source tree (all tracked and new files), which is kept under `target`.
+/// Locks the copy against a concurrent run.
 fn copy_tree() -> Result<(PathBuf, File)> {
     let copy = std::path::absolute(tree::target().join("mutants/tree"))?;
     fs::create_dir_all(&copy)?;
@@ -162,8 +162,8 @@ fn copy_tree() -> Result<(PathBuf, File)> {
 }
 
 /// Makes `to` contain exactly these files of `from`. Unchanged files keep their modification times,
-/// so that cargo does not rebuild them. Changed files get the current time: with the time of the
-/// original, cargo would keep its build of the last mutant.
+/// so that cargo does not rebuild them. Changed files get the current time. If they kept the
+/// modification time of the original, cargo would reuse its build of the last mutant.
 fn mirror(from: &Path, names: &BTreeSet<&Path>, to: &Path) -> Result<()> {
     for path in tree::files(to, "")? {
         if !names.contains(path.strip_prefix(to)?) {

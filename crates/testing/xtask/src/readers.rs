@@ -1,11 +1,12 @@
 //! Checks that readers on different cores do not contend for cache lines.
 //!
-//! The server's test `readers` runs two readers, from socket to socket. Each has its own thread,
-//! and runs between two marks. valgrind's tool lackey prints every memory access, and this module
-//! groups the accesses by reader and cache line. A line that one reader writes and the other reads
-//! would bounce between their cores with every request, so no such line may exist. Lines are
-//! treated in pairs, because processors prefetch adjacent lines. With `--scale` the same test
-//! compares the time of two readers with that of one.
+//! The server's test `readers` runs two readers through the whole read path, from socket to socket.
+//! Each reader has its own thread, and its run is delimited by two marks (accesses to a known
+//! address). valgrind's tool lackey prints every memory access, and this module groups the accesses
+//! by reader and cache line. A cache line that one reader writes and the other reads would bounce
+//! between their cores with every request, so no such line may exist. Lines are treated in pairs,
+//! because processors prefetch adjacent lines. With `--scale` the same test compares the time of
+//! two readers with that of one.
 
 use crate::tree;
 use anyhow::{Context, Result, bail};
@@ -17,7 +18,8 @@ const TEST: &str = "readers_beside_each_other_are_all_answered";
 const LINE_SHIFT: u32 = 7;
 const MARK_SIZE: u64 = 128;
 const READERS: usize = 2;
-/// The minimum number of lines that a reader touches. With fewer, the marks or the test are wrong.
+/// The minimum number of cache lines that a reader touches. If it touches fewer, the marks or the
+/// test are wrong.
 const LINES_MIN: usize = 50;
 
 pub(crate) fn run(args: &[&str]) -> Result<()> {
@@ -97,7 +99,7 @@ fn server_tests() -> Result<String> {
     Ok(found.context("the server has no tests")?.to_owned())
 }
 
-/// The first instruction that wrote to a line, and the first that read it.
+/// The first instruction that wrote to a cache line, and the first that read it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Touch {
     written: Option<u64>,
@@ -174,7 +176,7 @@ impl Trace {
         (written, touches().filter(|touch| touch.seen.is_some()).count())
     }
 
-    /// All shared lines. A line that both readers write is listed once.
+    /// All shared cache lines. A line that both readers write is listed once.
     fn shared(&self) -> Vec<Shared> {
         let of_line = |(line, touches): (&u64, &[Touch; READERS])| {
             [(0, 1), (1, 0)].into_iter().find_map(|(one, other)| {

@@ -1,5 +1,5 @@
-//! Checks that the compiler does not make: file headers and sizes, layers, banned words, rows of
-//! COMPAT.md, quotes, Markdown pages, whether mutants still apply, and the reasons of ignored
+//! Project checks beyond those of the compiler: file headers and sizes, layers, banned words, rows
+//! of COMPAT.md, quotes, Markdown pages, whether mutants still apply, and the reasons of ignored
 //! tests.
 
 mod pages;

@@ -34,8 +34,8 @@ impl Access {
     /// If the file, or a file that it refers to, is unreadable or invalid.
     pub fn read(path: &Path) -> Result<Access> {
         let properties = Properties::read(path)?;
-        // Every connection would query the revocation responder, so the benchmark would measure the
-        // responder.
+        // Online revocation checks are rejected: every connection would query the revocation
+        // responder, so the benchmark would measure the responder.
         let asks = |tls: &Options| tls.revocation_online != Online::Off;
         if properties.tls.as_ref().is_some_and(asks) {
             bail!(

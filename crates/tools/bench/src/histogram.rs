@@ -64,8 +64,7 @@ impl Histogram {
         if self.count == 0 { 0.0 } else { self.sum as f64 / self.count as f64 }
     }
 
-    /// The value in ns that `percent` of all values do not exceed, rounded up to the end of its
-    /// bucket; 0 if there are no values.
+    /// The given percentile in ns, rounded up to the end of its bucket; 0 if there are no values.
     #[must_use]
     pub fn percentile(&self, percent: f64) -> u64 {
         let wanted = ((self.count as f64 * percent / 100.0).ceil() as u64).clamp(1, u64::MAX);

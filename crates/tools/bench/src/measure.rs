@@ -140,7 +140,7 @@ impl<'a> Collector<'a> {
         let after = self.sample()?;
         self.progress.finish();
         // All sessions must be closed before the nodes are removed. The channel disconnects when
-        // all workers have closed theirs.
+        // all workers have closed their sessions.
         while let Ok(news) = news.recv() {
             if let WorkerMessage::Failed(error) = news {
                 return Err(error);

@@ -1,6 +1,6 @@
-//! Emulation of ZooKeeper's scripts: a link to the binary that has the name of a script behaves
-//! like that script. Cron jobs, monitoring and operators' habits therefore keep working without
-//! Java.
+//! Emulation of ZooKeeper's scripts: when the binary is invoked through a link that is named after
+//! a script, it behaves like that script. Cron jobs, monitoring and operators' habits therefore
+//! keep working without Java.
 
 mod environment;
 mod pid_file;

@@ -11,7 +11,7 @@ use std::task::Poll;
 use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// Receives the signals. Once it exists, they no longer terminate the process.
+/// Receives the signals. Once this value exists, the signals no longer terminate the process.
 pub(crate) struct Signals {
     runtime: Runtime,
     terminate: Signal,
@@ -40,8 +40,8 @@ impl Signals {
             .unwrap_or_else(|never| match never {})
     }
 
-    /// Waits for a signal or for `other`, whichever is first. Returns the signal's name, or the
-    /// result of `other` as the error.
+    /// Waits until a signal arrives or `other` completes. Returns `Ok` with the signal's name, or
+    /// `Err` with the result of `other`.
     pub(crate) fn wait_beside<T>(
         &mut self,
         other: impl Future<Output = T>,

@@ -62,8 +62,8 @@ pub(crate) fn finish(sources: Sources) -> Result<Loaded, String> {
 }
 
 /// Collects the JVM flags from the environment, from the scripts next to `file`, and from the
-/// scripts in the configuration directory. ZooKeeper reads only the latter scripts, so they take
-/// precedence.
+/// scripts in the configuration directory. ZooKeeper reads only the scripts in the configuration
+/// directory, so those take precedence over the scripts next to `file`.
 fn flags(file: Option<&Path>, config_dir: Option<&Path>) -> Sources {
     let config_dir =
         config_dir.map(Path::to_owned).or_else(|| variable("ZOOCFGDIR").map(PathBuf::from));

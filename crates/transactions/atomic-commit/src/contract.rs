@@ -102,7 +102,7 @@ pub enum Input {
     },
     /// All records up to this one are durable.
     Durable(Lsn),
-    /// The ensemble has chosen this outcome, which any process may have proposed.
+    /// The ensemble has chosen this outcome. It may have been proposed by another process.
     Chosen(Outcome),
     /// The deadline has passed.
     TimerExpired,
@@ -118,7 +118,7 @@ pub enum Output {
         /// The complete state that the process must remember.
         record: Record,
     },
-    /// Send this message as soon as a record is durable.
+    /// Send this message as soon as the record named in `after` is durable.
     Send {
         /// The receiver.
         to: NodeId,
@@ -127,10 +127,11 @@ pub enum Output {
         /// The record that must be durable first; [`Lsn::ZERO`] if none.
         after: Lsn,
     },
-    /// Propose this outcome to the ensemble, which keeps an earlier choice if it has one. Report
-    /// the result with [`Input::Chosen`].
+    /// Propose this outcome to the ensemble. If the ensemble has already chosen an outcome, it
+    /// keeps that one. Report the chosen outcome with [`Input::Chosen`].
     Propose(Outcome),
-    /// From the coordinator: respond to the client as soon as a record is durable.
+    /// From the coordinator: respond to the client as soon as the record named in `after` is
+    /// durable.
     Answer {
         /// The outcome of the client's transaction.
         outcome: Outcome,

@@ -26,8 +26,8 @@ enum Phase {
     PreCommitting(BTreeSet<NodeId>),
     /// An outcome was proposed to the ensemble.
     Proposing(Outcome),
-    /// In three-phase commit, after a restart: the participants may have decided without the
-    /// coordinator.
+    /// In three-phase commit, after a restart: the coordinator asks the participants, because they
+    /// may have decided without it.
     Asking,
     /// These participants have not acknowledged the outcome yet.
     Telling(Outcome, BTreeSet<NodeId>),
@@ -147,7 +147,8 @@ impl Coordinator {
         let all: BTreeSet<NodeId> = self.config.participants.iter().copied().collect();
         send(all.iter().copied(), Message::Decision(outcome), after, out);
         if outcome == Outcome::Abort {
-            // A participant that misses the abort asks later, and finds no commit.
+            // An abort is not retransmitted. A participant that misses it asks later, and presumes
+            // an abort because no commit is recorded.
             self.phase = Phase::Ended(outcome);
             self.deadline = None;
             return;
@@ -156,8 +157,8 @@ impl Coordinator {
         self.wait(now);
     }
 
-    /// Ends the protocol after all participants have committed. None will ask again, so none can
-    /// get a presumed abort in place of the commit.
+    /// Ends the protocol after all participants have committed. Forgetting the commit is now safe:
+    /// no participant will ask again, so none can wrongly be given a presumed abort.
     fn end(&mut self, out: &mut Vec<Output>) {
         if self.config.protocol != Protocol::Replicated {
             self.journal.write(Record::Ended, out);
@@ -170,7 +171,8 @@ impl Coordinator {
         match &self.phase {
             Phase::Idle | Phase::Ended(_) => self.deadline = None,
             Phase::Voting(_) => self.decide(now, Outcome::Abort, out),
-            // The silent participants have voted yes, and learn the outcome when they recover.
+            // The participants that have not acknowledged `PreCommit` did vote yes, so commit. They
+            // learn the outcome when they recover.
             Phase::PreCommitting(_) => self.settle(now, Outcome::Commit, out),
             Phase::Proposing(outcome) => {
                 out.push(Output::Propose(*outcome));

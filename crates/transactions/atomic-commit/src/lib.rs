@@ -8,7 +8,7 @@
 //! |---|---|---|---|
 //! | `TwoPhase` | the coordinator's record is durable | participants block | participants block |
 //! | `ThreePhase` | no participant is in doubt any more | participants finish without it | **the two sides may decide differently** |
-//! | `Replicated` | an ensemble has chosen it | any process asks the ensemble | so does each side that reaches a quorum |
+//! | `Replicated` | an ensemble has chosen it | any process asks the ensemble | each side that reaches a quorum asks the ensemble |
 //!
 //! Two-phase commit uses presumed abort: an abort is not recorded, and a missing record means
 //! abort. Three-phase commit is included for study only. Use the replicated protocol.
@@ -27,9 +27,9 @@
 //! - **Messages.** Hold each message back until the record that it names in `after` is durable.
 //!   Messages may be lost, duplicated and reordered.
 //! - **The ensemble.** [`Output::Propose`] is a compare-and-set that only the first proposer wins,
-//!   such as creating a znode. The value stored afterwards is the outcome: report it with `Chosen`.
-//!   A proposal that is not acknowledged may still be chosen, so no outcome is announced before
-//!   `Chosen`.
+//!   such as creating a znode. Whichever value the ensemble holds afterwards is the outcome; report
+//!   that value with `Chosen`. A proposal that is not acknowledged may still be chosen, so no
+//!   outcome is announced before `Chosen`.
 //! - **A lost disk.** Never recover a `TwoPhase` coordinator without its disk: it would report its
 //!   commits as aborts.
 //!

@@ -2,9 +2,9 @@
 //!
 //! A database with `PREPARE TRANSACTION` or `XA` never asks for the outcome and never proposes one.
 //! The process that began the transaction therefore drives the whole protocol: it is the
-//! [`Manager`]. An ensemble stores the commit record and *fences* the process: once its session has
-//! ended, it can no longer record anything. Any process may then finish the branches that it left
-//! behind: see [`crate::sweep`].
+//! [`Manager`]. An ensemble stores the commit record and *fences* the process: once the process's
+//! session has ended, the process can no longer record anything. Any other process may then finish
+//! the branches that were left behind: see [`crate::sweep`].
 //!
 //! # How to host it
 //! Perform every [`Order`], and report its result as a [`Fact`]. A branch gets one order at a time.
@@ -178,7 +178,8 @@ impl Manager {
         }
     }
 
-    /// Prepares and records even if fewer than two branches have written.
+    /// Makes the manager prepare the branches and record the commit even if fewer than two branches
+    /// have written.
     pub fn always_record(&mut self) {
         self.always_records = true;
     }
@@ -221,7 +222,7 @@ impl Manager {
         !self.parts.iter().any(|part| part.is_busy)
     }
 
-    /// Starts the vote, once all branches have reported whether they have written.
+    /// Starts the vote. Called once all branches have reported whether they have written anything.
     fn vote(&mut self, out: &mut Vec<Order>) {
         let writers: Vec<Branch> =
             (0..self.parts.len()).filter(|at| self.parts[*at].has_written).collect();
@@ -333,12 +334,14 @@ impl Manager {
                     self.answer_early(out);
                     self.wait(now);
                 } else {
-                    // The order that was in flight when the outcome was fixed has completed.
+                    // The outcome was fixed while this branch had an order in flight. That order
+                    // has now completed, so send the outcome.
                     self.tell(branch, outcome, out);
                 }
             }
             (Phase::Alone(_), Fact::Unclear(_)) => {
-                // The database has decided alone, and its decision cannot be queried.
+                // The database has decided the one-phase commit by itself, and its decision cannot
+                // be queried.
                 self.parts[branch].is_over = true;
                 self.finish(now, Outcome::Commit, Answer::Unknown, out);
             }
@@ -377,9 +380,9 @@ impl Manager {
                 self.next = None;
                 out.push(Order::LookUp);
             }
-            // Other processes may have finished the transaction and deleted its record. If it
-            // committed, no branch is still prepared, so any branch that is still prepared was
-            // aborted.
+            // Other processes may have finished the transaction and deleted its record, so the
+            // outcome is unknown. Rolling back is still safe: if the transaction had committed,
+            // none of its branches would still be prepared.
             Fact::Absent if self.may_be_recorded => {
                 self.finish(now, Outcome::Abort, Answer::Unknown, out);
             }

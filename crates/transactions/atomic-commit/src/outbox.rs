@@ -19,7 +19,8 @@ impl Journal {
         self.last
     }
 
-    /// The number of the last record. Outputs that depend on the current state wait for it.
+    /// The number of the last record. An output that depends on the current state must wait until
+    /// this record is durable.
     pub(crate) const fn last(&self) -> Lsn {
         self.last
     }

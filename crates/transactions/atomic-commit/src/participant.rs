@@ -1,7 +1,7 @@
-//! A participant: votes, and finishes with the same outcome as all others.
+//! A participant: votes, and finishes with the same outcome as all other participants.
 //!
-//! Invariant: after voting yes, it finishes only with an outcome that it learns from a source that
-//! can know it.
+//! Invariant: after voting yes, a participant never guesses the outcome. It accepts an outcome only
+//! from a source that is in a position to know it.
 
 use crate::contract::{Config, Input, Message, Outcome, Output, Protocol, Record, Stage};
 use crate::outbox::{Journal, send};
@@ -15,8 +15,8 @@ pub struct Participant {
     stage: Stage,
     journal: Journal,
     search: Search,
-    /// Whether the participant has restarted. The others may have decided in the meantime, so it
-    /// can conclude that none has only if all of them say so.
+    /// Whether the participant has restarted. The other processes may have decided while it was
+    /// down, so it assumes that no decision exists only if all of them confirm that.
     was_away: bool,
     /// The number of inquiries that did not yield the outcome.
     tries: u32,
@@ -28,10 +28,10 @@ pub struct Participant {
 enum Search {
     /// It is waiting for the coordinator.
     Waits,
-    /// It has asked the others, and collects their stages.
+    /// It has asked the other participants, and collects their stages.
     Asks(BTreeMap<NodeId, Stage>),
-    /// In three-phase commit, it has replaced the coordinator. These participants may not know yet
-    /// that all have voted yes.
+    /// In three-phase commit, it has taken over from the coordinator. The set holds the
+    /// participants that may not know yet that all have voted yes.
     Leads(BTreeSet<NodeId>),
 }
 
@@ -179,7 +179,8 @@ impl Participant {
         }
     }
 
-    /// No responding participant knows the outcome, so the one with the lowest id determines it.
+    /// Called when none of the participants that responded knows the outcome. The participant with
+    /// the lowest id then determines it.
     fn conclude(&mut self, answers: &BTreeMap<NodeId, Stage>, out: &mut Vec<Output>) {
         let coordinator = self.config.coordinator;
         let mut others = answers.keys().filter(|other| **other != coordinator);
@@ -190,7 +191,8 @@ impl Participant {
         }
         let stages = answers.values().copied().chain([self.stage]);
         if !stages.into_iter().any(|stage| stage == Stage::PreCommitted) {
-            // No process can have committed while one of these was in doubt.
+            // None of these participants has pre-committed, so no process can have committed, and
+            // aborting is safe.
             return self.proclaim(Outcome::Abort, out);
         }
         let doubts = answers

@@ -2,12 +2,13 @@
 //!
 //! Any process may sweep, and several may do so concurrently: all reach the same outcome. A sweep
 //! has these steps, whose order matters:
-//! 1. Read the ensemble, into a [`View`] that contains everything recorded before.
+//! 1. Read the ensemble, into a [`View`] that contains everything recorded before the sweep began.
 //! 2. Then list the prepared branches of each database: [`Listed`].
 //! 3. Then check which transactions are still in progress in this process, and make the [`plan`].
 //!
-//! In another order, a branch that was prepared in the meantime could be mistaken for a committed
-//! one, or an active transaction of this process for an abandoned one.
+//! If the steps ran in another order, a branch that was prepared during the sweep could be mistaken
+//! for a committed branch. An active transaction of this process could also be mistaken for an
+//! abandoned one.
 
 use crate::contract::Outcome;
 use crate::manager::Branch;
@@ -60,8 +61,8 @@ pub enum Step<D> {
 /// Computes the actions of a sweep.
 ///
 /// `is_under_way` returns whether this process is still working on a transaction. `mine` holds all
-/// epochs of this process, including the current one: only this process can know which of their
-/// transactions it has abandoned.
+/// epochs of this process, including the current one. Only this process can know which transactions
+/// of those epochs it has abandoned.
 pub fn plan<D: Ord + Clone>(
     view: &View<D>,
     listed: &Listed<D>,
@@ -81,7 +82,8 @@ pub fn plan<D: Ord + Clone>(
                     steps.push(Step::Ask(database.clone(), id, branch));
                     continue;
                 }
-                // The owner has not recorded a commit, and no longer can.
+                // The process that began the transaction has not recorded a commit, and can no
+                // longer record one.
                 None => Outcome::Abort,
             };
             steps.push(Step::Finish(database.clone(), id, branch, outcome));
@@ -95,8 +97,8 @@ pub fn plan<D: Ord + Clone>(
     steps
 }
 
-/// Whether the record may be deleted: it is an abort, or all its databases have responded and none
-/// still has its branch.
+/// Whether the record may be deleted. An abort record always may. A commit record may once all its
+/// databases have responded and none of them still lists a branch of the transaction.
 fn has_finished<D: Ord>(id: Id, record: &Record<D>, listed: &Listed<D>) -> bool {
     record.outcome == Outcome::Abort
         || record.branches.iter().all(|(branch, database)| {

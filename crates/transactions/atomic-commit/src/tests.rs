@@ -291,9 +291,10 @@ mod sweeps {
         Id { epoch, number: 1 }
     }
 
-    /// The steps of a sweep if the first transaction of each epoch in `prepared` is prepared at the
-    /// bank. The first transaction of `recorded` has a commit record with branches at the bank and
-    /// the shop. `has_shop` says whether the shop responded.
+    /// Plans a sweep over two databases, the bank and the shop, and returns its steps. For each
+    /// epoch in `prepared`, the epoch's first transaction is prepared at the bank. The first
+    /// transaction of the epoch `recorded` has a commit record with branches at both databases.
+    /// `has_shop` says whether the shop responded.
     fn sweeps(prepared: &[u64], recorded: Option<u64>, has_shop: bool) -> Vec<Step<&'static str>> {
         let branches = vec![(0, "bank"), (1, "shop")];
         let record = |epoch| (first_of(epoch), Record { outcome: Outcome::Commit, branches });

@@ -104,7 +104,7 @@ async fn measure_recovery(house: &Testbed, servers: &str, count: usize) -> Outco
     let listed = house.coordinator.survey().await?.records.len();
     println!("{listed} open transactions are listed in {:?}", begun.elapsed());
     let begun = Instant::now();
-    // The coordinator's background sweep may get there first.
+    // The coordinator's background sweep may delete the records before this sweep does.
     let forgotten = house.coordinator.sweep().await?.forgotten;
     println!("{forgotten} are recovered in {:?}", begun.elapsed());
     let begun = Instant::now();

@@ -1,8 +1,8 @@
 //! A table that makes a TCC or saga service safe against repeated, missing and late calls.
 //!
 //! Call the barrier first in the local transaction that does the work, and commit that transaction
-//! whatever the [`Verdict`] is. A cancel also inserts the row of its try, so the primary key orders
-//! the two even when they run at the same time.
+//! whatever the [`Verdict`] is. A cancel also inserts the row that its try would insert. The
+//! primary key therefore serializes a try and its cancel, even when they run at the same time.
 
 use crate::is_name;
 use mysql_async::prelude::Queryable;

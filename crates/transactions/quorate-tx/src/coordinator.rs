@@ -68,8 +68,9 @@ impl Session {
         &self.0.root
     }
 
-    /// The znode that exists as long as this transaction can still commit. A write that checks it
-    /// cannot succeed after a sweep has begun to finish the transaction.
+    /// The path of a znode that exists only as long as this transaction can still commit. A write
+    /// that is conditional on this znode cannot succeed after a sweep has begun to finish the
+    /// transaction.
     #[must_use]
     pub fn guard(&self, id: Id) -> String {
         self.0.live_path(id.epoch)
@@ -135,8 +136,8 @@ impl Coordinator {
         Session(Arc::clone(&self.shared.ledger))
     }
 
-    /// Waits until other processes can see the outcomes that this one has reported so far, or the
-    /// attempt to write them has failed.
+    /// Waits until the outcomes that this process has reported so far are visible to other
+    /// processes, or until writing them to the ensemble has failed.
     pub async fn flush(&self) {
         let (answer, told) = tokio::sync::oneshot::channel();
         self.shared.ledger.write(Entry::Flush(answer));
@@ -189,7 +190,7 @@ impl Coordinator {
     }
 
     /// Waits at most `time` for the transactions in progress to end. Other processes may then
-    /// finish the remaining ones immediately.
+    /// finish any remaining transactions immediately.
     pub async fn close(self, time: Duration) {
         let is_idle = async {
             while !self.shared.under_way().is_empty() {
@@ -240,7 +241,8 @@ impl Setup {
     }
 
     /// Records every commit in the ensemble, even of a transaction that has written to one database
-    /// only, and marks every abort. [`Coordinator::status`] then knows the outcome of each transaction.
+    /// only, and also stores a mark for every abort. [`Coordinator::status`] then knows the outcome
+    /// of each transaction.
     pub fn record_every_outcome(mut self) -> Setup {
         self.retention.is_complete = true;
         self
@@ -297,8 +299,8 @@ pub(crate) struct UnderWay {
 
 impl UnderWay {
     fn new(shared: &Arc<Shared>, seat: &Seat) -> UnderWay {
-        // An assigned number that is not in the table counts as ended, so both change under the
-        // lock.
+        // A transaction whose number is assigned but missing from `under_way` counts as ended. So
+        // the number is assigned and inserted while the lock is held.
         let mut under_way = shared.under_way();
         let id = Id { epoch: seat.epoch, number: seat.next.fetch_add(1, Ordering::Relaxed) };
         under_way.insert(id, Instant::now());

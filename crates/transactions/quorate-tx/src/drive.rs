@@ -28,7 +28,8 @@ pub(crate) struct Drive {
     pub(crate) under_way: UnderWay,
     pub(crate) seat: Arc<Seat>,
     pub(crate) slots: Vec<Held>,
-    /// Whether the statements of a lent branch were handed out more than once.
+    /// Whether the statements of a lent branch (one that a client runs on its own connection) were
+    /// handed out more than once.
     pub(crate) is_shared: bool,
     /// The time within which all branches must be prepared.
     pub(crate) time: Duration,
@@ -55,7 +56,8 @@ impl Drive {
         loop {
             manager.handle(now(), fact, &mut orders);
             let may_be_recorded = manager.may_be_recorded();
-            // A caller that gets the result "unknown" queries the ensemble later.
+            // A caller that gets the result "unknown" queries the ensemble later, so an abort must
+            // then be marked in the ensemble.
             marks_abort |= orders.contains(&Order::Answer(Answer::Unknown));
             if manager.is_aborted() && std::mem::take(&mut marks_abort) {
                 self.write(Entry::Abort);
@@ -128,7 +130,8 @@ impl Drive {
             let seat = Arc::clone(&self.seat);
             // Report in the background: the ensemble may be unreachable, and the client is waiting.
             tokio::spawn(async move {
-                // Other processes finish the branches only after this one has lost its session.
+                // A sweep by another process can explain the missing branch only if this process
+                // has lost its session. In that case no report is needed.
                 if (!may_be_swept || seat.is_live().await)
                     && let Err(error) = ledger.report(&id, &text).await
                 {

@@ -10,7 +10,7 @@ pub enum Error {
     /// The ensemble cannot be used.
     #[error("the ensemble: {0}")]
     Ensemble(#[from] quorate_client::Error),
-    /// No session in time.
+    /// No session with the ensemble was available within this time.
     #[error("no session with the ensemble within {0:?}")]
     NoSession(Duration),
     /// A database rejects its branch, or is unreachable.
@@ -45,10 +45,10 @@ pub enum Error {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Abort {
-    /// Its owner wanted it so.
+    /// The client requested the rollback.
     #[error("on request")]
     GivenUp,
-    /// Its time was over.
+    /// The transaction timed out.
     #[error("timed out")]
     Late,
     /// This database could not prepare its branch.

@@ -38,8 +38,8 @@ pub(crate) struct Ledger {
 pub(crate) type Records = BTreeMap<Id, Record>;
 
 impl Ledger {
-    /// Opens the ledger, which maintains a seat until it is dropped. `label` identifies the process
-    /// to operators.
+    /// Opens the ledger, which keeps this process registered in the ensemble (see [`Seat`]) until
+    /// the ledger is dropped. `label` identifies the process to operators.
     pub(crate) fn open(
         builder: Builder,
         root: &str,
@@ -55,7 +55,7 @@ impl Ledger {
         ledger
     }
 
-    /// Waits for a seat, and returns it.
+    /// Waits until this process is registered in the ensemble, and returns its [`Seat`].
     pub(crate) async fn seat(&self) -> Arc<Seat> {
         let mut seats = self.seat.clone();
         if let Ok(taken) = seats.wait_for(Result::is_ok).await
@@ -108,9 +108,11 @@ impl Ledger {
         format!("{}/live/c-{epoch:010}", self.root)
     }
 
-    /// Records a commit, unless a record exists or the seat is lost.
+    /// Records a commit, unless the transaction already has a record or the registration `seat` was
+    /// lost.
     pub(crate) async fn record(&self, seat: &Arc<Seat>, commit: Commit) -> Fact {
-        // After a reset of the ensemble, another process may own a znode with the same name.
+        // Reject a seat that is no longer current. Checking its znode is not enough: after a reset
+        // of the ensemble, another process may own a znode with the same name.
         if self.seat.borrow().as_ref().is_ok_and(|now| !Arc::ptr_eq(now, seat)) {
             return Fact::Fenced;
         }
@@ -119,8 +121,9 @@ impl Ledger {
         told.await.unwrap_or(Fact::RecordUnclear)
     }
 
-    /// Looks up a commit through the current seat, after the seat that could record it was lost.
-    /// `recorded_in` is the domain in which the commit may have been recorded.
+    /// Looks up whether a commit was recorded. Called after the [`Seat`] that could have recorded
+    /// it was lost, so the lookup uses the current seat. `recorded_in` is the domain in which the
+    /// commit may have been recorded.
     pub(crate) async fn look_up(&self, id: Id, recorded_in: Option<Domain>) -> Fact {
         let seat = self.seat().await;
         if recorded_in.is_some_and(|domain| domain != seat.domain) {
@@ -238,7 +241,7 @@ impl Ledger {
         Ok(next_epoch(&client.get(&format!("{}/live", self.root)).await?.1))
     }
 
-    /// Everything recorded so far by dead processes and by the epochs that `wanted` selects.
+    /// Reads all records written so far by dead processes, and by the epochs that `wanted` selects.
     pub(crate) async fn view(
         &self,
         client: &Client,

@@ -1,5 +1,5 @@
-//! Lent branches, on which a client works over its own connection, such as a program in another
-//! language.
+//! Lent branches: branches that a client runs over its own database connection. The client may be a
+//! program in another language, for example.
 
 use crate::{Advice, BranchName, Failure, Found, Listing, MariaDb, Postgres, Prepared, Resource};
 use atomic_commit::Outcome;
@@ -19,7 +19,8 @@ pub struct Sql {
     pub prepare: Vec<String>,
     /// To run if the transaction has committed. Empty, because the coordinator commits the branch.
     pub commit: Vec<String>,
-    /// To run if the transaction was rolled back. They leave a prepared branch to the coordinator.
+    /// To run if the transaction was rolled back. These statements do not affect a prepared branch,
+    /// which the coordinator rolls back.
     pub roll_back: Vec<String>,
 }
 

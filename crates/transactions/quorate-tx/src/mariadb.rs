@@ -3,15 +3,15 @@
 //! A branch is detached from its connection as part of `XA PREPARE`. MySQL does that by default.
 //! MariaDB does it under `pseudo_slave_mode`, which `mariadb-binlog` uses for the same purpose.
 //!
-//! Otherwise MariaDB detaches a branch when its connection closes, in two steps: `THD::cleanup`
-//! offers the XID to other connections, and `THD::free_connection` later releases InnoDB's
-//! transaction. An `XA COMMIT` between the two finds nothing in InnoDB, returns OK, and removes the
-//! XID. The branch keeps its locks, and reappears at the next restart. No query shows when the
-//! second step is done.
+//! Without that mode, MariaDB detaches a branch when its connection closes, in two steps:
+//! `THD::cleanup` offers the XID to other connections, and `THD::free_connection` later releases
+//! InnoDB's transaction. An `XA COMMIT` between the two finds nothing in InnoDB, returns OK, and
+//! removes the XID. The branch keeps its locks, and reappears at the next restart. No query shows
+//! when the second step is done.
 //!
-//! `XA PREPARE` takes the same two steps, but before it returns. A client that works on its own
-//! connection holds a named lock until the statement has returned, and no other connection finishes
-//! a branch while the lock is held.
+//! With that mode, `XA PREPARE` takes the same two steps, but completes both before it returns. To
+//! cover the gap between them, a client that works on its own connection holds a named lock until
+//! the statement has returned, and no other connection finishes a branch while the lock is held.
 
 use crate::error::{SetupError, resource_name};
 use crate::pool::{Driver, Fault, Lease, Pool, Rows, first};
@@ -126,7 +126,8 @@ impl MariaDb {
     pub(crate) fn statements(branch: &BranchName, time: Option<Duration>) -> Statements {
         let xid = xid(branch);
         let limit = time.map_or("@@wait_timeout".to_owned(), |time| seconds(time).to_string());
-        // Do not wait for the lock: only a client that repeats the branch can find it taken.
+        // Do not wait for the lock. It is already taken only if a second client runs the same
+        // branch.
         let enter = format!(
             "SET @quorate_lock = GET_LOCK('{branch}', 0), @quorate_wait_timeout = @@wait_timeout, \
              SESSION wait_timeout = {limit}"
@@ -144,8 +145,9 @@ impl MariaDb {
         Statements {
             begin: vec![format!("XA START {xid}"), enter],
             prepare: vec![end.clone(), format!("{PREPARE} {xid}"), leave.clone()],
-            // MySQL has no conditionals outside of stored programs. There the first statement fails
-            // unless the branch is open, and the second must not run after that failure.
+            // MySQL has no conditionals outside of stored programs. On MySQL the first statement
+            // fails unless the branch is open, and the client must not run the second statement
+            // after such a failure.
             abandon: vec![
                 format!("{roll_back} /*!80000 {end} */"),
                 format!("/*M! DO 0 */ /*!80000 XA ROLLBACK {xid} */"),
@@ -157,7 +159,8 @@ impl MariaDb {
 
     /// The name under which the branch is listed, and whether a client is still preparing it.
     async fn look_for(&self, branch: &BranchName) -> Result<Option<(BranchName, bool)>, Failure> {
-        // Read the lock after the list, because the lock was taken before the branch was prepared.
+        // Check the lock after listing the branches. A client takes the lock before it prepares its
+        // branch, so a listed branch whose lock is free is completely prepared.
         let sql = format!("{LIST}; SELECT IS_USED_LOCK('{branch}')");
         let rows = self.pool.query(&sql).await?;
         let names = self.read_list(&rows)?.branches.into_iter();
@@ -237,8 +240,8 @@ impl Driver for Server {
             }
             // An error of a later statement surfaces only here.
             results.drop_result().await?;
-            // A list is valid only for the server that produced it, so prepend that server's
-            // identity.
+            // A list of branches is valid only for the server that produced it, so prepend that
+            // server's identity.
             if sql.starts_with(LIST) {
                 rows.insert(0, vec![link.identity.clone()]);
             }
@@ -271,7 +274,7 @@ impl Resource for MariaDb {
             true => (Stage::Reads, "START TRANSACTION READ ONLY".to_owned()),
             false => (Stage::Works, format!("XA START {}", xid(branch))),
         };
-        // The limit releases the locks of this process if it hangs.
+        // If this process hangs, the idle timeout makes the database release the branch's locks.
         let limit = seconds(time);
         let sql = |link: &mut Link| match std::mem::replace(&mut link.idle_limit, limit) == limit {
             true => begin.clone(),
@@ -362,7 +365,8 @@ impl Resource for MariaDb {
             Err(fault) if fault.code == DUPLICATE_XID => {}
             other => return Ok(other.map(drop)?),
         }
-        // Use one request, so that the connection id cannot date from before a database restart.
+        // Look up the connection id and kill the connection in one request, so that the id cannot
+        // date from before a database restart.
         let kill = format!("SET @quorate_holder = IS_USED_LOCK('{branch}'); KILL @quorate_holder");
         match self.pool.execute(&kill).await {
             Err(fault) if fault.code != UNKNOWN_CONNECTION => Err(fault.failure),
@@ -475,7 +479,8 @@ const VARIABLES: &str = "SHOW VARIABLES WHERE Variable_name IN \
     ('server_uid', 'server_uuid', 'hostname', 'port', 'xa_detach_on_prepare')";
 const LIST: &str = "SELECT 'read_only', @@read_only; XA RECOVER";
 const DURABILITY: &str = "SELECT @@innodb_flush_log_at_trx_commit";
-/// Lists blocked statements. The database does not report which InnoDB transaction is which branch.
+/// Lists blocked statements. The database does not report which branch an InnoDB transaction
+/// belongs to.
 const WAITING: &str = "SELECT CONCAT('InnoDB transaction ', b.trx_id), \
     LEFT(COALESCE(r.trx_query, ''), 200) FROM /*M! information_schema.innodb_lock_waits */ \
     /*!80000 (SELECT requesting_engine_transaction_id requesting_trx_id, \
@@ -483,7 +488,8 @@ const WAITING: &str = "SELECT CONCAT('InnoDB transaction ', b.trx_id), \
     JOIN information_schema.innodb_trx r ON r.trx_id = w.requesting_trx_id \
     JOIN information_schema.innodb_trx b ON b.trx_id = w.blocking_trx_id \
     WHERE b.trx_mysql_thread_id = 0";
-/// Counts detached transactions. Recent ones are excluded, because the table is a cache.
+/// Counts detached transactions. Recent transactions are excluded, because `innodb_trx` is a cache
+/// and may be stale.
 const DETACHED: &str = "SELECT COUNT(*) FROM information_schema.innodb_trx WHERE \
     trx_mysql_thread_id = 0 AND trx_state = 'RUNNING' AND trx_started < NOW() - INTERVAL 1 MINUTE";
 /// The default limit on open branches. The databases accept 151 connections in total by default.

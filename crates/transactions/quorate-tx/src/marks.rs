@@ -1,8 +1,10 @@
-//! The format in which outcomes are retained after their records are deleted: four bits each.
+//! The format in which outcomes are retained after their records are deleted: each outcome is a
+//! four-bit mark.
 //!
-//! `ROOT/outcomes/EPOCH` has a [`Header`], and its child `N` has the [`Mark`]s of the transactions
-//! from `N * BLOCK` on. The mark of a commit is written in the same request as its record, so a
-//! transaction without that mark has not committed through the ensemble.
+//! `ROOT/outcomes/EPOCH` holds a [`Header`]. Its child `N` holds one block of [`Mark`]s, for the
+//! transactions that start at number `N * BLOCK`. The mark of a commit is written in the same
+//! request as its record, so a transaction without that mark has not committed through the
+//! ensemble.
 
 use atomic_commit::Outcome;
 use std::fmt;
@@ -23,17 +25,20 @@ impl Retention {
     }
 }
 
-/// A retained outcome. The kinds of commit differ in how to interpret a prepared branch that
-/// appears later.
+/// A retained outcome. There are three kinds of commit. They differ in what it means if a prepared
+/// branch of the transaction is found after the commit has finished.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mark {
     Aborted = 1,
-    /// A later prepared branch means that the database has lost its commit.
+    /// Committed. A prepared branch that is found later means that the database has lost its
+    /// commit.
     Committed = 2,
-    /// A later prepared branch means that the database has lost its commit, or that a client has
-    /// run the branch's statements twice.
+    /// Committed, with a branch that a client ran on its own connection. A prepared branch that is
+    /// found later means that the database has lost its commit, or that a client has run the
+    /// branch's statements twice.
     CommittedLent = 3,
-    /// The statements of a branch were handed out twice, so a later prepared branch is a duplicate.
+    /// Committed, and the statements of a branch were handed out twice. A prepared branch that is
+    /// found later is therefore a duplicate.
     CommittedShared = 4,
 }
 
@@ -67,7 +72,7 @@ fn position(number: u64) -> (usize, u8) {
 /// The retention metadata of one epoch, stored as words `NAME=NUMBER`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Header {
-    /// The marks of lower numbers have expired.
+    /// The marks of transactions with a lower number than this have expired.
     pub(crate) low: u64,
     pub(crate) keep_ms: u64,
     pub(crate) is_complete: bool,
@@ -95,8 +100,9 @@ impl Header {
         })
     }
 
-    /// Whether the process can have used this number, given how many blocks it has. Other numbers
-    /// belong to an epoch with the same number from before a reset.
+    /// Whether the process can have used this transaction number, given how many blocks of marks it
+    /// has. A number outside that range has expired, or dates from before a reset of the ensemble,
+    /// when another process had the same epoch.
     pub(crate) fn covers(&self, number: u64, blocks: i32) -> bool {
         let written = u64::try_from(blocks).unwrap_or(0) * BLOCK;
         number.checked_sub(self.low).is_some_and(|offset| offset < written + UNMARKED_MAX)

@@ -54,8 +54,9 @@ impl Coordinator {
             return Ok(Status::NotKnown);
         }
         let has_ended = is_own && !self.shared.under_way().contains_key(&id);
-        // The order of the reads matters. A process that is seen as ended has already written all
-        // its records, and the expiry of a block is visible in a header that is read afterwards.
+        // The order of the reads matters. Liveness is read before the mark and the record, because
+        // a process that has ended has already written all its records. The header is read last, so
+        // that it shows whether a missing block has expired.
         let (client, outcomes) = (&seat.client, ledger.outcomes_path(id.epoch));
         client.sync(&ledger.root).await?;
         let (existed, live) = (client.exists(&outcomes), client.get(&ledger.live_path(id.epoch)));
@@ -173,11 +174,12 @@ async fn expire_ended(client: &Client, path: &str, now: u64) -> Result<u64, Refu
     }
     let due = header.ended_ms.saturating_add(header.keep_ms);
     if due <= now || is_useless {
-        // A block that is already deleted must not read as aborts.
+        // Clear `is_complete` before deleting blocks. Otherwise readers would interpret the missing
+        // marks of a deleted block as aborts.
         header.is_complete = false;
         client.set(path, header.to_string(), None).await?;
-        // A busy process can have more blocks than fit in one response. Their numbers are
-        // consecutive.
+        // A busy process can have too many blocks to list in one response. Block numbers are
+        // consecutive, so the excess blocks are deleted without listing them.
         let unlisted = u64::try_from(stat.num_children - LISTED_MAX).unwrap_or(0);
         let first = header.low / BLOCK;
         for block in first..first + unlisted {

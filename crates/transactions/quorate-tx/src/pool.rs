@@ -32,8 +32,8 @@ pub(crate) struct Pool<D: Driver> {
     pub(crate) driver: D,
     idle: Mutex<Vec<(D::Connection, Instant)>>,
     for_branches: Arc<Semaphore>,
-    /// A separate limit, because all branches may be waiting for the locks of a branch that must be
-    /// finished.
+    /// A separate connection limit for queries. All connections of open branches may be waiting for
+    /// the locks of a prepared branch, and finishing that branch needs another connection.
     for_queries: Arc<Semaphore>,
 }
 
@@ -86,8 +86,8 @@ impl<D: Driver> Pool<D> {
         self.take(&self.for_queries).await?.run_last(sql).await
     }
 
-    /// The failure for a server that is not the primary. Also closes the idle connections, because
-    /// the address may resolve to the primary by now.
+    /// Builds the failure to report when the server is not the primary. Also closes the idle
+    /// connections, because the address may resolve to the primary by now.
     pub(crate) fn not_primary(&self, what: &str) -> Failure {
         self.idle().clear();
         Failure::Unclear(format!(
@@ -130,7 +130,7 @@ impl<D: Driver> Lease<D> {
     pub(crate) async fn run(&mut self, sql: &str) -> Result<Rows, Fault> {
         let result = D::run(self, sql).await;
         if result.as_ref().is_err_and(Fault::is_unclear) {
-            // Whatever broke this connection has usually broken the idle ones too.
+            // The fault that broke this connection has usually broken the idle connections too.
             self.pool.idle().clear();
         }
         result

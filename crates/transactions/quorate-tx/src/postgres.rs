@@ -38,8 +38,9 @@ struct Server {
     /// Statements to run on each new connection.
     setup: String,
     identity: LastSeen,
-    /// Whether the last transaction wrote anything. If so, the next one is assumed to write too,
-    /// which saves a round trip, and at worst prepares a branch needlessly.
+    /// Whether the last transaction wrote anything. If so, the next transaction is assumed to write
+    /// too. The assumption saves a round trip; if it is wrong, a read-only branch is prepared
+    /// needlessly.
     writes: AtomicBool,
 }
 
@@ -111,7 +112,8 @@ impl Postgres {
 
     /// The outcome of the PostgreSQL transaction with this ID. `None` if the ID is too old.
     async fn status(&self, number: &str) -> Result<Option<Outcome>, Failure> {
-        // A record in the ensemble may hold any text.
+        // The ID is taken from a record in the ensemble, which may hold any text, so it must be
+        // validated.
         let Ok(number) = number.parse::<u64>() else { return Ok(None) };
         for _ in 0..STATUS_TRIES {
             let sql = format!("SELECT txid_status({number}), pg_is_in_recovery()");
@@ -129,9 +131,9 @@ impl Postgres {
         Err(Failure::Unclear("its transaction is still in progress".to_owned()))
     }
 
-    /// Queries the transaction ID, and runs `command` in the same request. After a failed
-    /// statement, `PREPARE TRANSACTION` and `COMMIT` would roll back without an error; the query
-    /// fails instead.
+    /// Queries the transaction ID, and runs `command` in the same request. The query also detects
+    /// that an earlier statement has failed. In that state `PREPARE TRANSACTION` and `COMMIT` would
+    /// roll back without an error, whereas the query fails.
     async fn end_with(&self, work: &mut PostgresWork, command: &str) -> Result<(), Failure> {
         let rows = work.lease.run(&format!("SELECT txid_current_if_assigned(); {command}")).await?;
         first(&rows).clone_into(&mut work.number);
@@ -220,8 +222,8 @@ impl Resource for Postgres {
         work: &mut PostgresWork,
         _branch: &BranchName,
     ) -> Result<(), Failure> {
-        // With the transaction ID, another connection can query the outcome if this one is lost
-        // now.
+        // Get the transaction ID first. If this connection is lost during the commit, another
+        // connection can use the ID to query the outcome.
         if work.number.is_empty() {
             self.end_with(work, "").await?;
         }
@@ -246,7 +248,8 @@ impl Resource for Postgres {
             (Outcome::Abort, true) => format!("ROLLBACK PREPARED '{branch}'"),
             (Outcome::Abort, false) => "ROLLBACK".to_owned(),
         };
-        // A standby rejects both commands with a different code than for a missing branch.
+        // A standby rejects the commit and the rollback with its own error code, so its rejection
+        // cannot be mistaken for a missing branch.
         let done = match work {
             Some(work) => work.lease.run_last(&command).await,
             None => self.pool.execute(&command).await,
@@ -283,8 +286,8 @@ impl Resource for Postgres {
     }
 
     async fn disconnect(&self, branch: &BranchName) -> Result<(), Failure> {
-        // `application_name` is local to the transaction, so a client that has moved on no longer
-        // matches.
+        // `application_name` is local to the transaction, so a client that has already left the
+        // branch is not disconnected.
         let sql = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name =";
         self.pool.query(&format!("{sql} '{branch}'")).await?;
         Ok(())
@@ -367,8 +370,8 @@ fn error_chain(error: &dyn std::error::Error) -> String {
 const STANDBY: &str = "a standby";
 /// The default limit on open branches. PostgreSQL accepts 100 connections in total by default.
 const CONNECTIONS_MAX: usize = 50;
-/// Without a connect timeout, a host that is powered off would block the hosts after it for
-/// minutes.
+/// The connect timeout for each host. Without it, a host that is powered off would delay the
+/// attempt on the next host by minutes.
 const NEXT_HOST_AFTER: Duration = Duration::from_secs(3);
 /// `initdb` assigns a cluster its system identifier, which its standbys share.
 const IDENTITY: &str = "SELECT system_identifier || '.' || (SELECT oid FROM pg_database \

@@ -21,17 +21,18 @@ use tokio::task::JoinSet;
 /// The state that one sweep passes to the next.
 #[derive(Debug, Default)]
 pub(crate) struct Sweep {
-    /// Branches with an unknown outcome. The ensemble may merely have been slower than the
-    /// database.
+    /// Branches whose outcome the previous sweep could not determine. They are reported only if the
+    /// next sweep finds them too, because the view of the ensemble may merely have been older than
+    /// the database's list.
     strangers: BTreeSet<String>,
     /// The leftovers that the last full sweep saw.
     seen: Option<Observation>,
-    /// The backoff: how many more sweeps stop early if nothing has changed, and the length of this
-    /// pause, which doubles each time.
+    /// The backoff: the number of upcoming sweeps that stop early if nothing has changed, and the
+    /// full length of the current backoff in sweeps. The length doubles each time.
     rests: (u32, u32),
 }
 
-/// The first observation of a sweep: dead epochs that left records, abandoned branches, and the
+/// What a sweep finds in its first step: dead epochs that left records, abandoned branches, and the
 /// databases that responded.
 type Observation = (Vec<u64>, BTreeSet<(DatabaseKey, Id, Branch)>, BTreeSet<DatabaseKey>);
 
@@ -136,8 +137,9 @@ impl Shared {
         Ok((swept, others))
     }
 
-    /// Corrects the plan by the retained outcomes. A branch without a record is rolled back, unless
-    /// its transaction has committed and the record was already deleted.
+    /// Corrects the plan using the retained outcomes (marks). The plan rolls back every branch
+    /// without a record, which is wrong if the transaction has committed and its record was already
+    /// deleted.
     async fn apply_marks(
         &self,
         client: &Client,
@@ -298,8 +300,8 @@ pub(crate) async fn list_all(
     Ok((DatabaseKey { name: database.name().to_owned(), identity }, names.collect()))
 }
 
-/// Sweeps at this interval. The oldest process also sweeps as soon as another process fails. If all
-/// did so, each failure would make all of them query all databases at once.
+/// Sweeps at this interval. The oldest process also sweeps as soon as another process fails. If
+/// every process reacted to a failure, they would all query all databases at once.
 pub(crate) async fn keep_sweeping(shared: Weak<Shared>, every: Duration) {
     let mut expiry = Expiry::default();
     while let Some(this) = shared.upgrade() {
@@ -340,8 +342,9 @@ pub(crate) async fn keep_sweeping(shared: Weak<Shared>, every: Duration) {
 /// The maximum number of consecutive sweeps that stop early if nothing changes: five minutes at the
 /// default interval.
 const RESTS_MAX: u32 = 31;
-/// The sweep interval is multiplied by the number of processes divided by this, up to
-/// [`SHARES_MAX`]: one minute at the default interval.
+/// With many processes, the sweep interval is multiplied by the number of processes divided by
+/// `SHARED_BY`. The factor is at most [`SHARES_MAX`], which gives one minute at the default
+/// interval.
 const SHARED_BY: u32 = 10;
 const SHARES_MAX: u32 = 6;
 /// The maximum number of branches that are finished concurrently.

@@ -11,8 +11,8 @@ impl Coordinator {
     /// Returns the actual outcome.
     ///
     /// # Errors
-    /// If the ensemble or a database cannot be used, or if `wish` is a commit and the transaction's
-    /// process is alive, so that it may not have prepared all branches yet.
+    /// If the ensemble or a database cannot be used. Also if `wish` is a commit and the
+    /// transaction's process is alive, because that process may not have prepared all branches yet.
     pub async fn resolve(&self, id: Id, wish: Outcome) -> Result<Outcome, Error> {
         let ledger = &self.shared.ledger;
         let seat = ledger.seat().await;
@@ -77,8 +77,9 @@ impl Coordinator {
         self.shared.ledger.forget_report(transaction).await
     }
 
-    /// Deletes the record of a commit whose database server is permanently lost, after finishing
-    /// the branches in the databases of this coordinator. Returns whether a record existed.
+    /// Deletes the record of a commit for which a database server is permanently lost. First
+    /// finishes the transaction's branches in the databases that this coordinator knows. Returns
+    /// whether a record existed.
     ///
     /// # Errors
     /// If the transaction's process is alive, or a database cannot be used.

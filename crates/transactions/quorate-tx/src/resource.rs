@@ -26,8 +26,8 @@ pub trait Resource: Clone + Send + Sync + 'static {
     fn name(&self) -> &str;
 
     /// The identity of the database, independent of its name: letters, digits and punctuation,
-    /// without spaces. It ensures that if two processes use one name for two databases, neither
-    /// treats the other's branches as finished.
+    /// without spaces. If two processes use the same name for different databases, the identity
+    /// keeps each process from treating the other's branches as finished.
     fn identity(&self) -> impl Future<Output = Result<String, Failure>> + Send;
 
     /// Begins a branch, which the database may abort after `time`.
@@ -74,8 +74,9 @@ pub trait Resource: Clone + Send + Sync + 'static {
     /// All prepared branches, including those of other software: see [`BranchName::parse`].
     fn prepared(&self) -> impl Future<Output = Result<Vec<Prepared>, Failure>> + Send;
 
-    /// The identity and the prepared branches of one server. A record is deleted when its branches are
-    /// missing here, so a server that may lag must fail instead.
+    /// The identity and the prepared branches of one server. A sweep deletes a commit record when
+    /// the record's branches are missing from this listing. A server that may lag, such as a
+    /// standby, must therefore return an error instead of a listing.
     fn listing(&self) -> impl Future<Output = Result<Listing, Failure>> + Send {
         async { Ok(Listing { identity: self.identity().await?, branches: self.prepared().await? }) }
     }

@@ -19,8 +19,9 @@ pub(crate) struct Seat {
     pub(crate) domain: Domain,
     /// The path of the ephemeral znode.
     pub(crate) live: String,
-    /// The number of the seat's first transaction. It is random, because epochs start over when the
-    /// root is deleted or restored, and services recognize a transaction by its ID alone.
+    /// The number of the seat's first transaction. It is random so that transaction IDs do not
+    /// repeat: epochs start over when the root is deleted or restored, and services recognize a
+    /// transaction by its ID alone.
     pub(crate) first: u64,
     /// The number of the seat's next transaction.
     pub(crate) next: AtomicU64,
@@ -110,7 +111,9 @@ pub(crate) async fn keep(
                 tracing::warn!(epoch = seat.epoch, "the registration in the ensemble is lost");
                 let _ = seats.send_replace(Err(None));
                 if !seat.client.status().state.is_final() {
-                    // A recursive delete may still be running, and a new znode would make it fail.
+                    // The session is alive, so the znode was deleted, perhaps by a recursive delete
+                    // that is still running. Wait, because creating a new znode would make that
+                    // delete fail.
                     tokio::time::sleep(AFTER_DELETE).await;
                 }
             }
@@ -129,5 +132,6 @@ const PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_
 const AFTER_DELETE: Duration = Duration::from_secs(2);
 const LEAVE_MAX: Duration = Duration::from_secs(2);
 const FIRST_MAX: u64 = 1_000_000_000_000_000;
-/// The first number ends in 001, so that operators can read the count from an id.
+/// A seat's first transaction number ends in 001, so that operators can see from an id how many
+/// transactions the seat has begun.
 const ROUND: u64 = 1_000;

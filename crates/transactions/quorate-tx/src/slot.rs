@@ -136,7 +136,8 @@ impl<R: Resource> Held<R> {
     }
 }
 
-/// How the database's status of a missing branch contradicts the outcome, if it does.
+/// Compares the outcome that the database reports for a missing branch (`truth`) with the decided
+/// `outcome`. Returns a description of the contradiction, if there is one.
 pub(crate) fn contradiction(
     truth: &Result<Option<Outcome>, Failure>,
     outcome: Outcome,

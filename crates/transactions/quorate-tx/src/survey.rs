@@ -25,8 +25,8 @@ pub struct Survey {
     pub waiting: Vec<Waiting>,
     /// Database settings that can lose data.
     pub warnings: Vec<String>,
-    /// The checks that failed, with reasons: databases that did not respond, and commits in
-    /// databases that were not seen.
+    /// The checks that failed, with reasons. These are databases that did not respond, and commit
+    /// records that name a database server which the survey did not reach.
     pub failures: Vec<String>,
 }
 
@@ -113,7 +113,8 @@ impl Coordinator {
                 return Ok(None);
             }
         };
-        // Read these after the list, so that they include every process that the list refers to.
+        // Read the processes after listing the branches, so that the result covers every process
+        // that a listed branch refers to.
         let (processes, next_epoch) = if branches.is_empty() {
             Default::default()
         } else {
@@ -135,7 +136,8 @@ impl Coordinator {
                 outcome = mark.map(Mark::outcome);
                 if mark == Some(Mark::CommittedLent) && self.status(id).await? == Status::Committed
                 {
-                    // Usually the branch has finished since the list was made.
+                    // Check again, because usually the branch has simply finished since it was
+                    // listed.
                     let again = list_one(database, seat.domain).await;
                     if again.is_ok_and(|(_, left)| !left.contains_key(&(id, branch.branch))) {
                         continue;

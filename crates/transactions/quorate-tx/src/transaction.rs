@@ -119,7 +119,8 @@ impl Transaction {
         let (answer, mut told) = oneshot::channel();
         let id = self.id();
         let Some(drive) = self.take_apart(Some(answer)) else { return Err(Error::Unknown { id }) };
-        // If a database is unreachable, the result arrives before the work completes.
+        // If a database is unreachable, the result arrives before `work` completes, and `work`
+        // continues in the background.
         let mut work = Continued::new(drive.run(wish));
         let told = tokio::select! {
             biased;

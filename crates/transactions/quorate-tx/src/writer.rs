@@ -1,6 +1,6 @@
 //! Writes records and marks, and deletes finished records. Entries that arrive while a request is
-//! in flight are batched into the next request, so many clients cost the ensemble little more than
-//! one.
+//! in flight are batched into the next request, so the load on the ensemble from many clients is
+//! little higher than from a single client.
 
 use crate::ledger::{AT_ONCE, Ledger};
 use crate::marks::Mark;
@@ -35,7 +35,8 @@ pub(crate) struct Commit {
 /// Blocks of marks by their paths.
 type Blocks = BTreeMap<String, Block>;
 
-/// A block is written with its version, because a request with an unknown outcome may have changed it.
+/// A cached block of marks. Writing it is conditional on its version, because an earlier request
+/// with an unknown outcome may have changed the znode.
 #[derive(Clone, Debug)]
 struct Block {
     marks: Vec<u8>,
@@ -89,8 +90,8 @@ impl Writer {
         }
         if !aborts.is_empty() || !forget.is_empty() {
             let seat = self.ledger.seat().await;
-            // Without its mark an abort is still known to this process, and to all once this
-            // process has ended.
+            // Failing to write the mark of an abort is tolerable. This process still knows the
+            // abort, and other processes can infer it once this process has ended.
             if let Err(error) = self.abort(&seat.client, &aborts).await {
                 tracing::debug!(%error, "cannot record aborts");
             }

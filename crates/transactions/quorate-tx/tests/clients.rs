@@ -154,7 +154,8 @@ async fn a_branch_that_is_prepared_again_after_the_commit_does_not_commit_twice(
         prepare(&mut conn, &sql, GIVE).await;
         coordinator.sweep().await.unwrap();
         if requests == 1 {
-            // The database could also have lost a commit, so an operator must decide.
+            // This branch cannot be distinguished from one whose commit the database has lost, so
+            // an operator must decide.
             let left = coordinator.survey().await.unwrap().branches.remove(0);
             assert_eq!((left.outcome, left.owner), (Some(Outcome::Commit), Owner::Unknown));
             let domain = coordinator.domain().await.unwrap();

@@ -1,4 +1,4 @@
-//! Pools, poolers, and which server a connection reaches.
+//! Tests of connection pools, of external poolers, and of which server a connection reaches.
 
 use crate::fixture::{Fixture, TIME, free_port, transfer};
 use mysql_async::Conn;

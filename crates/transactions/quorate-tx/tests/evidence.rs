@@ -1,4 +1,4 @@
-//! Which database responses allow a sweep to delete the record of a commit.
+//! Tests which database responses allow a sweep to delete the record of a commit.
 
 use crate::fixture::{Fixture, TIME, children, free_port, soon, transfer};
 use quorate_client::{Client, Mode};
@@ -67,7 +67,8 @@ async fn a_read_only_mariadb_is_no_evidence() {
     decided(&house, &coordinator).await;
     house.mariadb.run("SET GLOBAL read_only = 1").unwrap();
     assert_eq!((sweep_twice(&coordinator).await, house.balances(1)), (0, (0, 100)));
-    // An open connection would stay with this server when its name moves to the new primary.
+    // The connections must close. Otherwise they would keep reaching this server after its host
+    // name has moved to the new primary.
     let open = "SELECT count(*) FROM information_schema.processlist WHERE db = 'shop'";
     soon("its connections close", async || house.mariadb.run(open).unwrap() == "0").await;
     house.mariadb.run("SET GLOBAL read_only = 0").unwrap();

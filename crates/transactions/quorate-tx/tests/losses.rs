@@ -14,8 +14,8 @@ use tokio::sync::{Notify, oneshot};
 
 type Answer = oneshot::Receiver<Result<Committed, Error>>;
 
-/// Starts a process whose transaction is prepared in both databases, and continues when the witness
-/// votes.
+/// Starts a process whose transaction is prepared in both databases. The transaction stays paused
+/// until the witness votes.
 async fn stopped(house: &Arc<Fixture>) -> (Runtime, Witness, Answer) {
     let runtime = Runtime::new().unwrap();
     let witness = Witness { may_vote: Some(Arc::new(Notify::new())), ..Witness::default() };
@@ -54,7 +54,8 @@ async fn branches_of_a_dead_process_are_rolled_back_after_session_expiry() {
     let (runtime, ..) = stopped(&house).await;
     runtime.shutdown_background();
     let other = another(&house).await;
-    // The process may just be slow.
+    // The sweep does nothing yet, because the process's session has not expired and the process may
+    // just be slow.
     assert_eq!(other.sweep().await, Ok(Swept::default()));
     assert_eq!(house.prepared(), 2);
     expire(&house);

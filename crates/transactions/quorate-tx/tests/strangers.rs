@@ -29,8 +29,8 @@ async fn foreign_prepared_transactions_are_left_alone() {
     }
     assert_eq!(house.prepared(), 4);
 
-    // A branch of this ensemble that it does not know, as after a wipe or a restore to an older
-    // state.
+    // A branch in this ensemble's domain that the ensemble knows nothing about, as happens after a
+    // wipe or a restore to an older state.
     house.postgres.run("INSERT INTO accounts VALUES (3, 0)").unwrap();
     let sql = "BEGIN; UPDATE accounts SET balance = 1 WHERE id = 3; PREPARE TRANSACTION";
     house.postgres.run(&format!("{sql} 'quorate/{domain}/99-1/0'")).unwrap();

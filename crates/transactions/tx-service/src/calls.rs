@@ -67,8 +67,8 @@ impl Calls {
         Calls { shared: Arc::new(Shared { session, policy, caller, deliveries }) }
     }
 
-    /// Tries a step, with `until` as the deadline. A repeated step is tried again only if it got no
-    /// response.
+    /// Sends the try request of a step, with `until` as the deadline. If the client repeats a step,
+    /// the try is sent again only if the earlier try got no response.
     pub(crate) async fn attempt(
         &self,
         steps: &mut Steps,
@@ -93,8 +93,9 @@ impl Calls {
                     "the steps of a transaction must not exceed {LIST_MAX} bytes"
                 )));
             }
-            // After an error the ensemble may have the step. It stays in the list as not tried, so
-            // that the transaction cannot commit and confirm it.
+            // Even if storing fails, the ensemble may have stored the step. The step therefore
+            // stays in the list as not tried, which prevents the transaction from committing and
+            // confirming it.
             self.store(steps, text).await?;
         }
         let tried = &mut steps.list[at].1;
@@ -122,8 +123,8 @@ impl Calls {
             return Err(NotTried::Fenced);
         }
         loop {
-            // A sweep cancels the steps that it finds, so no step may be added once a sweep can
-            // begin.
+            // A sweep cancels only the steps that it finds, so no step may be added once a sweep
+            // can begin. The check on the guard znode enforces that.
             let request = Transaction::new().check(&guard, None);
             let request = match std::mem::replace(&mut steps.is_created, true) {
                 true => request.set(&node, text.clone(), None),

@@ -111,7 +111,8 @@ impl Calls {
         let Some(request) = request else { return Ok(()) };
         let fail = |why: &str| Failure::Unclear(format!("{} failed to {action}: {why}", step.name));
         if let Some(trouble) = step.failure.as_ref().filter(|trouble| trouble.attempts > 0) {
-            // The other server's clock may be ahead.
+            // Another server may have recorded the last failure, and its clock may be ahead of this
+            // server's.
             let waited = Duration::from_millis(now_ms().abs_diff(trouble.last_ms));
             if step.is_suspended() || step.retry_interval().is_some_and(|pause| waited < pause) {
                 return Err(fail(&trouble.error));
@@ -122,8 +123,8 @@ impl Calls {
                 Some(error) => (error, 1),
                 None => return Ok(()),
             },
-            // Keep the recorded failure: another server may be allowed to call, and its errors are
-            // more informative.
+            // This server may not call the step. Keep the recorded failure: it may be from a server
+            // that is allowed to make the call, and that error is more informative.
             Err(Objection::Forbidden(why) | Objection::Invalid(why)) if step.failure.is_some() => {
                 return Err(fail(&why));
             }

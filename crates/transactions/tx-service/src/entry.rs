@@ -51,7 +51,8 @@ impl Entry {
         }
     }
 
-    /// Requests a commit or an abort, and waits for the first result.
+    /// Requests a commit or an abort, and waits until the transaction is no longer open. The
+    /// returned state need not be final.
     pub(crate) async fn end(&self, commits: bool) -> State {
         self.wish.send_if_modified(|wish| wish.is_none() && wish.replace(commits).is_none());
         self.ended().await

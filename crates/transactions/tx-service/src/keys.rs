@@ -52,7 +52,8 @@ impl Keys {
         Ok(Key { client, path, bound, is_over_limit })
     }
 
-    /// Binds a key to a transaction that may take `time`. Returns false if another request was faster.
+    /// Binds an idempotency key to a transaction whose timeout is `time`. Returns false if another
+    /// request bound the key first.
     pub(crate) async fn bind(&self, key: &Key, id: &str, time: Duration) -> Result<bool, Error> {
         let data = format!("{id} {}", (time + self.keep).as_millis());
         let written = match key.bound {
@@ -81,7 +82,7 @@ impl Keys {
             |mtime: i64| Duration::from_millis(u64::try_from(stat.mtime - mtime).unwrap_or(0));
         for bucket in client.children(&self.parent()).await? {
             let bucket = format!("{}/{bucket}", self.parent());
-            // The bucket's mtime shows other servers that it has just been scanned.
+            // Skip a bucket with a recent mtime, which shows that a server has just scanned it.
             let due = client.exists(&bucket).await?;
             let due = due.filter(|it| it.num_children > 0 && age(it.mtime) > self.period() / 2);
             let Some(due) = due else { continue };

@@ -1,7 +1,8 @@
-//! The transactions that clients of this server begin, and the outcomes of all servers.
+//! Tracks the transactions that clients begin on this server, and looks up the outcome of a
+//! transaction of any server.
 //!
-//! The table holds the transactions whose outcome is not final, and a cache of recent outcomes. All
-//! other outcomes are read from the ensemble.
+//! This server's table holds its transactions whose outcome is not final, and a cache of recent
+//! outcomes. All other outcomes are read from the ensemble.
 
 use crate::Calls;
 use crate::calls::{ENSEMBLE_MAX, NotTried, Tried};
@@ -29,10 +30,10 @@ pub enum Database {
 /// The limits of a server.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// How long a key is kept after its transaction's timeout. The coordinator must keep outcomes for
-    /// at least as long.
+    /// How long an idempotency key is kept after its transaction's timeout. The coordinator must
+    /// keep outcomes for at least as long.
     pub keep_keys: Duration,
-    /// The approximate maximum number of keys in the ensemble.
+    /// The approximate maximum number of idempotency keys in the ensemble.
     pub keys_max: u32,
     /// The maximum number of transactions on this server that have no final outcome.
     pub open_max: usize,
@@ -131,8 +132,9 @@ impl Service {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Begins a transaction, or returns the transaction that any server has begun with this key.
-    /// With `retries`, a key whose transaction was aborted gets a new transaction.
+    /// Begins a transaction, or returns the transaction that any server has already begun with the
+    /// idempotency key `name`. With `retries`, a key whose transaction was aborted gets a new
+    /// transaction.
     pub(crate) async fn begin_once(
         self: &Arc<Service>,
         name: &str,
@@ -373,8 +375,8 @@ impl std::fmt::Debug for Service {
     }
 }
 
-/// Applies a timeout, because a request to an ensemble without a quorum would block until it has
-/// one again.
+/// Applies a timeout, because a request to an ensemble without a quorum would block until the
+/// quorum is restored.
 async fn in_time<T>(work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
     tokio::time::timeout(ENSEMBLE_MAX, work).await.unwrap_or(Err(Error::NoSession(ENSEMBLE_MAX)))
 }

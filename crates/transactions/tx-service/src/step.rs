@@ -173,8 +173,8 @@ impl Step {
         Ok(all.into_iter().collect())
     }
 
-    /// The step as the ensemble stores it. No other server sends the try, so its body and headers
-    /// are omitted.
+    /// The step as the ensemble stores it. The body and headers of the try request are omitted,
+    /// because no other server ever sends that request.
     pub(crate) fn stored(&self) -> Step {
         let url = self.attempt.url.split('?').next().unwrap_or_default().to_owned();
         Step { attempt: Request { url, body: None, headers: Headers::new() }, ..self.clone() }

@@ -40,7 +40,8 @@ impl Kind for Barriers {
         Ok(())
     }
 
-    /// Checks that each client that passed was present at a moment when there were enough members.
+    /// Checks that every client that passed the barrier was a member at some moment when the
+    /// barrier had enough members.
     fn judge(&self, changes: &[Change]) -> Step {
         let parent_path = format!("{ROOT}/b/");
         // For each member, whether it was present when there were enough members.

@@ -253,7 +253,8 @@ impl Program for Caches {
                 Changed::Deleted => _ = nodes.remove(change.path.as_str()),
             }
             // A restarted client may have an older session whose last writes are ordered after all
-            // final znodes. So a copy must equal the tree at some point after the final znodes.
+            // final znodes. So a copy need only equal the tree at some point after the final znodes
+            // were created.
             copies.retain(|(_, last, copy)| change.zxid < *last || *copy != nodes);
         }
         let Some((at, _, copy)) = copies.first() else { return Ok(()) };

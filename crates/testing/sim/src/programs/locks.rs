@@ -1,13 +1,14 @@
 //! Locks, read-write locks and leader election.
 //!
 //! Each client repeatedly queues for one of two locks, and sometimes cancels at a random moment. A
-//! holder makes guarded writes, which check the lock's znode in the same transaction, and writes to
-//! an external store that sees only the fencing token. After losing the lock a client keeps working
-//! for a while, as real programs do.
+//! holder makes guarded writes, which check the lock's znode in the same transaction. It also
+//! writes to an external store, which sees only the fencing token. After losing the lock a client
+//! keeps working for a while, as real programs do.
 //!
 //! Invariants:
 //! - Two clients with conflicting claims never both count as holders, each by its own clock.
-//! - A client that counts as a holder never offers the store a token smaller than one it has seen.
+//! - A client that counts as a holder never offers the store a token smaller than one that the
+//!   store has already seen.
 //! - Guarded writes of different holders never interleave, regardless of clock drift and manual
 //!   deletions.
 

@@ -14,8 +14,9 @@
 //!
 //! # How a program works
 //!
-//! One value drives all clients of a run, so it can compare their views. The simulator calls it
-//! whenever something happens to a client, identified by its index `at`:
+//! A single instance of the program drives all clients of a run, so it can compare their views. The
+//! simulator calls the program whenever something happens to a client, identified by its index
+//! `at`:
 //!
 //! - [`Program::begin`]: the process has started, or has opened a new session after the previous
 //!   one ended. The client has lost all its state and everything that it held.
@@ -24,29 +25,30 @@
 //! - [`Program::answer`]: one of the client's own requests has completed.
 //! - [`Program::alarm`]: an alarm that the client set has fired.
 //!
-//! The program acts through the [`ProgramContext`]: it starts and stops recipes, sends requests and sets
-//! alarms. Its orders reach the session a moment later, as if from another task, or after a pause
-//! of the whole process. To model a caller that cancels at a random moment, set an alarm that stops
-//! the recipe.
+//! The program acts through the [`ProgramContext`]: it starts and stops recipes, sends requests and
+//! sets alarms. These actions reach the session a moment later, as if from another task, or after a
+//! pause of the whole process. To model a caller that cancels at a random moment, set an alarm that
+//! stops the recipe.
 //!
 //! Invariants are checked in three places:
 //!
 //! - [`Program::check`], after each step of any client, compares what clients believe *now*. Use
-//!   [`ProgramContext::is_certain`] for what a client believes by its own clock. Do not check anything that
-//!   manual deletions may break (see [`Program::meddle`]), or anything that needs bounded clock
-//!   drift while [`ProgramContext::has_even_clocks`] is false.
+//!   [`ProgramContext::is_certain`] for what a client believes by its own clock. Do not check
+//!   anything that manual deletions may break (see [`Program::meddle`]), or anything that needs
+//!   bounded clock drift while [`ProgramContext::has_even_clocks`] is false.
 //! - [`Program::judge`], at the end, receives all changes under [`ROOT`] in the order in which the
 //!   ensemble decided them, whether or not a client saw them. Check a recipe's guarantees about its
 //!   writes here.
-//! - [`Program::is_done`] checks liveness. After all faults have ended ([`ProgramContext::is_calm`]), every
-//!   client must succeed once more, stop all its recipes and report that it is done. A client that
-//!   does not finish in time has starved. When all are done, no ephemeral znode may remain.
+//! - [`Program::is_done`] checks liveness. After all faults have ended
+//!   ([`ProgramContext::is_calm`]), every client must succeed once more, stop all its recipes and
+//!   report that it is done. A client that does not finish in time has starved. When all are done,
+//!   no ephemeral znode may remain.
 //!
 //! The simulator itself checks that no recipe outlives its session.
 //!
-//! [`ProgramContext::mark`] counts occurrences, and the summary prints the counts; use them to verify that
-//! rare cases are reached. Then put a known bug into the recipe, confirm that a seed finds it, and
-//! keep it as a mutant in `mutants.txt`.
+//! [`ProgramContext::mark`] counts occurrences, and the summary prints the counts; use them to
+//! verify that rare cases are reached. Then put a known bug into the recipe, confirm that a seed
+//! finds it, and keep it as a mutant in `mutants.txt`.
 
 mod barriers;
 mod caches;
@@ -87,8 +89,8 @@ pub(crate) type Step = Result<(), Violation>;
 /// The behavior of the clients of one recipe, and the invariants among them.
 #[allow(unused_variables)] // the argument names document the methods
 pub(crate) trait Program {
-    /// Called when a client's process has started, or has opened a new session after the last
-    /// ended.
+    /// Called when a client's process has started, or has opened a new session after its previous
+    /// session ended.
     fn begin(&mut self, at: usize, cx: &mut ProgramContext<'_>) -> Step;
 
     /// Called when one of the client's recipes reports an event.
@@ -116,7 +118,8 @@ pub(crate) trait Program {
     /// operator might.
     fn meddle(&mut self, at: usize, cx: &mut ProgramContext<'_>) {}
 
-    /// Whether the client holds a contended resource. Faults prefer such clients.
+    /// Whether the client holds a contended resource. The simulator prefers such clients as the
+    /// targets of faults.
     fn holds(&self, at: usize) -> bool {
         false
     }
@@ -192,7 +195,8 @@ impl ProgramContext<'_> {
         self.orders.push(Order::Stop(id));
     }
 
-    /// Sends a request. A watcher on it receives no events here; recipes have their own watchers.
+    /// Sends a request. If the request sets a watch, the program receives no events for it; recipes
+    /// have their own watchers.
     pub(crate) fn ask(&mut self, request: Request) -> u64 {
         let number = u64::from(self.number());
         self.orders.push(Order::Ask(number, request));

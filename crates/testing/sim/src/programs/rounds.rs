@@ -20,8 +20,8 @@ pub(super) trait Kind: Debug {
     /// Starts the next recipe of a client.
     fn start(&mut self, at: usize, cx: &mut ProgramContext<'_>) -> RecipeId;
 
-    /// Handles an event that grants the client something. Called before the client counts as a
-    /// holder.
+    /// Handles an event that grants the client the resource or result that it waits for. Called
+    /// before the client counts as a holder.
     fn got(&mut self, at: usize, news: &News, cx: &mut ProgramContext<'_>) -> Step;
 
     /// Called when the client is done with what it holds, just before it stops the recipe.
@@ -67,7 +67,7 @@ struct Client {
     is_clean: bool,
 }
 
-/// Alarm names. The recipe's id is added to `LEAVE`.
+/// Alarm names. The name of a `LEAVE` alarm is that constant plus the recipe's id.
 const NEXT: u64 = 0;
 const LEAVE: u64 = 1 << 32;
 
@@ -106,7 +106,7 @@ impl<K: Kind> Rounds<K> {
             return;
         };
         if K::TOGETHER && cx.is_calm() && !self.clients[at].has_held && !self.is_served(at) {
-            // The other clients need this one.
+            // The other clients cannot be served without this client, so it postpones leaving.
             return cx.alarm(cx.pace, LEAVE | u64::from(id.0));
         }
         if self.clients[at].is_held {

@@ -43,8 +43,8 @@ struct Client {
     /// The group and its tasks, while the cache is current.
     nodes: Option<Nodes>,
     tasks: BTreeMap<usize, Turn>,
-    /// The request for the znode which marks that this client has seen all members and owns all its
-    /// tasks.
+    /// The request that creates this client's marker znode. The marker shows that the client has
+    /// seen all members and owns all its tasks.
     mark: Option<u64>,
     is_done: bool,
 }
@@ -61,7 +61,7 @@ struct Turn {
 
 mod alarm {
     pub(super) const GO_ON: u64 = 0;
-    /// Fires periodically, because the end of the faults may cause no event.
+    /// Fires periodically, because the client may receive no event when the faults end.
     pub(super) const LOOK: u64 = 1;
 }
 

@@ -43,7 +43,8 @@ pub(super) enum Due {
     Nothing,
 }
 
-/// Alarm names. All but the first belong to a turn, whose id is added to the name.
+/// Alarm names. Every alarm except `NEXT` belongs to a turn, and its name is the constant plus the
+/// turn's id.
 const NEXT: u64 = 0;
 const WORK: u64 = 1 << 32;
 const LEAVE: u64 = 2 << 32;
@@ -77,8 +78,9 @@ impl<T> Turns<T> {
         }
     }
 
-    /// Handles the recipe's report that the resource is held. The session must then be certain by
-    /// the client's own clock. Returns the turn's state, unless the turn was cancelled.
+    /// Handles the recipe's report that the resource is held. At that moment the client must be
+    /// sure, by its own clock, that its session is alive. Returns the turn's state, unless the turn
+    /// was cancelled.
     pub(super) fn held(
         &mut self,
         at: usize,

@@ -40,7 +40,7 @@ pub(crate) struct Host {
     pub(crate) snapshot_failed: bool,
     /// The last zxid that the simulator has checked against the decided order.
     pub(super) seen: i64,
-    /// Whether the member served clients at that time.
+    /// Whether the member was serving clients when `seen` was checked.
     pub(super) served: bool,
 }
 

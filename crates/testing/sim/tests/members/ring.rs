@@ -117,7 +117,8 @@ struct Peer {
     node: NodeId,
     votes: bool,
     acked: i64,
-    /// Whether a state transfer to it is in progress. It belongs to no view until that completes.
+    /// Whether a state transfer to this peer is in progress. The peer belongs to no view until the
+    /// transfer completes.
     fetches: bool,
 }
 
@@ -136,7 +137,8 @@ struct Ring {
     decided: i64,
     lsn: Lsn,
     view: i64,
-    /// A view that begins as soon as everything up to this position is delivered.
+    /// The next view and a position. The view begins as soon as everything up to that position is
+    /// delivered.
     next_view: Option<(i64, i64)>,
     is_serving: bool,
     /// This member's undelivered proposals in the current view.
@@ -146,7 +148,8 @@ struct Ring {
     uplink: Option<LinkId>,
     links: u64,
     timer: Option<Time>,
-    /// Whether a received state is being written to disk. No other state may be fetched meanwhile.
+    /// Whether a received snapshot is being written to disk. No other snapshot may be fetched
+    /// meanwhile.
     installs: bool,
     has_failed: bool,
 }
@@ -482,7 +485,8 @@ impl MemberEngine for Ring {
     }
 
     fn is_looking(&self) -> bool {
-        // A connected member is catching up, and read-only clients would miss the changes in a
+        // A connected member that is not serving is catching up, and does not count as looking.
+        // Otherwise it would serve read-only clients, which would miss the changes that arrive in a
         // state transfer.
         !self.is_serving && self.uplink.is_none()
     }

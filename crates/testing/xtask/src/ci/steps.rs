@@ -133,8 +133,8 @@ fn full(commit: u64) -> Result<Vec<Step>> {
         Binary::Test.path().display()
     );
     steps.extend([
-        // Replaces the release binary with one that has symbols, so it must follow the steps that
-        // run the release binary.
+        // This step replaces the release binary with one that has symbols, so it must follow the
+        // steps that run the release binary.
         step("package", "packaging/test"),
         step("counts", "cargo xtask counts"),
         step("installed", "interop/deployment/install"),

@@ -70,9 +70,11 @@ pub(crate) struct Connection {
     pub(crate) sent_at: u64,
     /// When the ping in flight was sent, if there is one.
     pub(crate) pinged_at: Option<u64>,
-    /// For a watcher, three sequence numbers of writes to the watched node: `asked` is the write
-    /// for which it has requested a watch, `armed` the write for which the watch is known to be
-    /// set, and `heard` the last write whose event it has received or does not need.
+    /// Used only by a watcher. Each of these three fields is the sequence number of a write to the
+    /// watched node:
+    /// - `asked`: the write for which the watcher has requested a watch.
+    /// - `armed`: the write for which the watch is known to be set.
+    /// - `heard`: the last write whose event the watcher has received or does not need.
     pub(crate) asked: u64,
     pub(crate) armed: u64,
     pub(crate) heard: u64,
@@ -104,8 +106,9 @@ impl Connection {
 
     /// Starts connecting, and queues the session request. The socket can be polled afterwards.
     ///
-    /// [`Connection::flush`] may be called immediately. It returns the error if connecting has
-    /// failed, and a local connection is already established by then.
+    /// [`Connection::flush`] may be called immediately. If connecting has failed, `flush` returns
+    /// that error. A connection to the local machine is already established when this function
+    /// returns.
     pub(crate) fn open(
         &mut self,
         (host, name): (SocketAddr, &str),

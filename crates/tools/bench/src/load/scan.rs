@@ -81,8 +81,8 @@ impl Scanner {
         if self.kept == HEAD_SIZE { self.left } else { 0 }
     }
 
-    /// Skips `count` bytes of the [`Scanner::rest`], which need not be read. Returns the frame if
-    /// this completes it.
+    /// Skips `count` of the unneeded bytes that [`Scanner::rest`] reports; the caller need not read
+    /// them. Returns the frame if it is now complete.
     ///
     /// # Panics
     /// If fewer bytes are left.

@@ -15,7 +15,8 @@ use anyhow::Result;
 use wire::{ErrorCode, xid};
 
 impl Worker<'_> {
-    /// Starts the load on all ready connections. After that, replies drive it.
+    /// Starts the load on all ready connections. From then on, incoming replies trigger the next
+    /// requests.
     pub(crate) fn begin(&mut self) -> Result<()> {
         let now = self.now();
         for index in 0..self.connections.len() {
@@ -193,7 +194,8 @@ impl Worker<'_> {
                 && self.is_watcher(index)
                 && !self.is_owed(index)
             {
-                // The reply was read immediately instead of being left in the socket.
+                // This reply confirms a watch. It was read immediately instead of being left in the
+                // socket, so mark the watch as set here.
                 self.set_armed(index);
             }
         }
@@ -223,10 +225,10 @@ impl Worker<'_> {
     /// that follows it.
     ///
     /// The reply only confirms that the watch is set, so it stays unread until the event arrives.
-    /// The worker requests the next watch before it reads an event. That request carries the TCP
-    /// ACK for the event, whereas after a read the kernel would send a separate ACK. If an event is
-    /// due, the worker reads everything immediately: the event may have arrived together with the
-    /// reply, and epoll would not report it again.
+    /// The worker requests the next watch before it reads an event. That request then carries the
+    /// TCP ACK for the event; if the worker read first, the kernel would send a separate ACK. If an
+    /// event is due, the worker reads everything immediately: the event may have arrived together
+    /// with the reply, and epoll would not report it again.
     pub(crate) fn serve_watcher(&mut self, index: usize) {
         if self.is_owed(index) {
             let now = self.now();

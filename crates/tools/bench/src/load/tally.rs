@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 /// Counts of one interval.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tally {
-    /// Latencies of successful requests, by slot.
+    /// Latencies of successful requests, with one histogram for each slot (kind of request).
     pub(crate) slots: Vec<Histogram>,
     /// Failed requests by error code.
     pub(crate) errors: BTreeMap<i32, u64>,

@@ -1,7 +1,10 @@
 //! Builds the requests that a workload's connections send.
 //!
-//! Under the root of a run, `k########` are the keys, `d######/n##########` the nodes that
-//! connection d creates, and `dlist/n########` the children to list.
+//! The nodes under the root of a run are named as follows, where `#` is a digit:
+//! - `k########`: the keys.
+//! - `d######/n##########`: the nodes that a connection creates, under a parent named after the
+//!   connection's number.
+//! - `dlist/n########`: the children to list.
 
 use crate::load::keys::Keys;
 use crate::load::plan::{Kind, Load};

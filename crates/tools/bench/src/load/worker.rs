@@ -372,7 +372,8 @@ impl<'a> Worker<'a> {
                 State::Closed | State::Closing => continue,
                 State::Opening | State::LoggingIn => connection.opened_at,
                 State::Ready => {
-                    // In an open loop the due time of a late request is long before it was sent.
+                    // In an open loop, a late request was due long before it was sent, so the wait
+                    // counts from the send time at the earliest.
                     let front = connection.pending.front().map(|p| p.since.max(connection.sent_at));
                     connection.pinged_at.or(front).unwrap_or(now)
                 }
@@ -404,7 +405,8 @@ const READ_SIZE_OF_LONG: usize = 512;
 /// How many bytes are discarded at a time. Only the part of the buffer used for reads is ever
 /// written.
 const BUFFER_SIZE: usize = 1024 * 1024;
-/// A remainder smaller than this is not discarded, but read together with the following data.
+/// If fewer bytes than this remain of a frame, they are not discarded, but read together with the
+/// following data.
 const DISCARD_MIN: usize = 4 * 1024;
 const NS_PER_MS: u64 = 1_000_000;
 /// The time limit for opening all sessions.

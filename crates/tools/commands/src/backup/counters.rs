@@ -1,9 +1,9 @@
 //! Advances the counters from which sequential nodes get their names.
 //!
-//! A restored parent counts only the children that the restore has created. New children would then
-//! sort before the restored ones, and fail with `NodeExists` when the counter reaches their names.
-//! No request can set a counter, so for each number a child is created and deleted in one
-//! transaction.
+//! The counter of a restored parent reflects only the children that the restore has created. New
+//! children would then sort before the restored ones, and creating one would fail with `NodeExists`
+//! once the counter reached the name of a restored child. No request can set a counter, so each
+//! increment is made by creating and deleting a child in one transaction.
 
 use crate::backup::apply::{Outcome, apply};
 use crate::backup::progress::Progress;
@@ -26,7 +26,7 @@ pub(crate) fn sequence_number(path: &str) -> Option<i32> {
 }
 
 /// Advances the counters. Prints a warning for each counter that is too far behind, or that the
-/// servers refuse to advance; its nodes are still restored.
+/// servers refuse to advance. The nodes under such a parent are still restored.
 pub(crate) async fn raise_all(client: &Client, counters: &[Counter]) -> Outcome {
     for counter in counters {
         match raise(client, counter).await {

@@ -99,7 +99,8 @@ fn replay(disk: &ReadOnly, dirs: &Dirs, at: Zxid) -> Result<State> {
     Ok(State { tree, zxid: at, is_exact, partial: None })
 }
 
-/// Builds the error for an unavailable state, which says what the logs do cover.
+/// Builds the error for a zxid whose state cannot be rebuilt. The message says which range the logs
+/// do cover.
 fn unreachable(disk: &ReadOnly, logs: &Path, at: Zxid) -> anyhow::Error {
     let first = list_logs(disk, logs).ok().and_then(|files| files.first().map(|file| file.first));
     let last = last_logged(disk, logs, READ).ok().flatten();
@@ -112,7 +113,8 @@ fn unreachable(disk: &ReadOnly, logs: &Path, at: Zxid) -> anyhow::Error {
     anyhow!("{}: cannot reconstruct the state after {at}: {text}", logs.display())
 }
 
-/// Finds the transaction that precedes the first transaction later than `time`.
+/// Finds the first transaction that is later than `time`, and returns the zxid of the transaction
+/// before it.
 fn last_before(disk: &ReadOnly, logs: &Path, time: WallTime) -> Result<Zxid> {
     let files = list_logs(disk, logs)?;
     let begins: Vec<(Zxid, WallTime)> =

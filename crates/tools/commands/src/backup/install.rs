@@ -29,7 +29,8 @@ pub(crate) fn install(state: &State, data: &Path, log: Option<&Path>) -> Result<
     make_dir(&StdDisk, &snapshots)?;
     make_dir(&StdDisk, &logs)?;
     let path = write(state, &snapshots, Compression::None)?;
-    // A member that had lost its database has one again, and may vote.
+    // If the member was marked as having lost its database, clear the mark, so that it may vote
+    // again.
     mark_lost(&StdDisk, &dirs, false)?;
     Ok(path)
 }

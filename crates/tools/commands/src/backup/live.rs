@@ -87,9 +87,10 @@ pub(crate) async fn missing_above(client: &Client, top: &str) -> Result<Vec<Stri
     Ok(missing)
 }
 
-/// Rereads all nodes that have changed, in one request, which the server answers from a single
-/// state. If no other node has changed by then, the whole result is consistent with that state.
-/// Returns false if other nodes change in every round.
+/// Rereads all nodes that have changed. It uses one request, which the server answers from a single
+/// state of its tree. If no other node has changed by then, the whole result is consistent with
+/// that state; otherwise another round follows. Returns false if further nodes change in every
+/// round.
 async fn catch_up(
     client: &Client,
     top: &str,
@@ -98,8 +99,8 @@ async fn catch_up(
 ) -> Result<bool> {
     let mut changed = BTreeSet::new();
     for _ in 0..ROUNDS_MAX {
-        // The server sends the events for all transactions that it has applied before its reply to
-        // the sync.
+        // Before it replies to the `sync` request, the server sends the watch events for all
+        // transactions that it has applied.
         client.sync(top).await.map_err(|error| about(error, top))?;
         match drain_events(watch, top) {
             WatchedChanges::Changed(paths) => changed.extend(paths),

@@ -20,7 +20,8 @@ use wire::{OwnerKind, parent_and_name, validate_path};
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Plan {
     pub(crate) steps: Vec<Step>,
-    /// The sequence counters that currently lag. The steps advance them part of the way.
+    /// The sequence counters that are currently too low. Creating the children in `steps` advances
+    /// them only part of the way.
     pub(crate) counters: Vec<Counter>,
     /// How many ephemeral nodes in the backup cannot be restored.
     pub(crate) lost_ephemerals: usize,
@@ -136,7 +137,7 @@ impl Plan {
     }
 }
 
-/// Finds the parents whose next sequence number would not be greater than those of all restored
+/// Finds the parents whose next sequential child would not get a higher number than all restored
 /// children.
 fn counters_behind(
     state: &State,
@@ -150,8 +151,8 @@ fn counters_behind(
         let in_backup = state.tree.find(&moved(parent, &way.to, &way.from)?)?;
         let to = state.tree.stat_persisted(in_backup).cversion;
         let from = present.get(parent).map_or(0, |node| sequence_counter(&node.stat));
-        // A number that the backup's counter had not reached is just part of a name that a client
-        // chose.
+        // If the backup's counter had not reached the number, it is not a sequence number, but part
+        // of a name that a client chose.
         (from..to).contains(&number).then(|| (parent.to_owned(), (from, to)))
     };
     let parents: BTreeMap<String, (i32, i32)> = wanted.iter().filter_map(behind).collect();

@@ -2,8 +2,8 @@
 //!
 //! A file is loaded completely before it is used. At that point every checksum has been verified,
 //! every node has a parent, and the digest shows whether the nodes are the exact state after one
-//! transaction. They may not be, because a server's snapshots are fuzzy: it writes them while it
-//! keeps applying transactions.
+//! transaction. The state may be inexact because a server's snapshots are fuzzy: it writes them
+//! while it keeps applying transactions.
 
 use crate::backup::disk::ReadOnly;
 use crate::backup::progress::Progress;
@@ -93,8 +93,9 @@ pub(crate) fn load(path: &Path, begun: Option<Zxid>) -> Result<State> {
     let digest = trailer
         .digest
         .filter(|digest| digest.version == TxnDigest::VERSION && digest.tree == tree.digest());
-    // The server may have applied more transactions after it took the digest, but it had already
-    // read the nodes by then. A new epoch has no digest.
+    // The server may have applied more transactions after it computed the digest, but it had
+    // already read all nodes by then, so the digest's zxid describes them. The start of a new epoch
+    // has no digest.
     let zxid = digest.filter(|digest| digest.zxid.epoch() == last.epoch());
     Ok(State {
         is_exact: digest.is_some() || begun == Some(last),

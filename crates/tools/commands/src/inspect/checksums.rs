@@ -1,10 +1,10 @@
 //! Finds complete transactions with wrong checksums, prints them, and corrects the checksums on
 //! request.
 //!
-//! A checksum mismatch shows that a bit in the checksum or in its record is wrong, but not which. A
-//! record can be kept if it ends where its length field says, holds a decodable transaction, and
-//! follows the previous record. Its content is printed so that the operator can review it.
-//! Afterwards the digests in the log show whether the tree is correct (`inspect verify`).
+//! A checksum mismatch does not show whether the checksum or the record is damaged. A record can be
+//! kept if it ends where its length field says, holds a decodable transaction, and follows the
+//! previous record. Its content is printed so that the operator can review it. Afterwards the
+//! digests in the log show whether the tree is correct (`inspect verify`).
 
 use crate::inspect::Verdict;
 use crate::inspect::backup::back_up;

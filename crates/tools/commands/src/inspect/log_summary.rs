@@ -17,7 +17,8 @@ struct Sums {
     /// The first and the last record, with zxid and time in ms.
     ends: Option<[(Zxid, i64); 2]>,
     sessions: BTreeSet<i64>,
-    /// The transactions by type. The parts of a multi are counted in addition to it.
+    /// The transactions by type. A multi is counted itself, and each of its operations is also
+    /// counted.
     types: BTreeMap<&'static str, Sum>,
     /// For each path, the changes to that node and its descendants. The root's path is "/".
     paths: BTreeMap<String, Sum>,

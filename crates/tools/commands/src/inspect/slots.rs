@@ -66,13 +66,14 @@ impl Slots {
         }
     }
 
-    /// Describes a record that a segment repeats, without counting it again.
+    /// Describes a record that a segment repeats from an earlier segment, without counting the
+    /// record again.
     pub(crate) fn repeat(&mut self, record: &Record<'_>, detail: Detail) -> Option<String> {
         self.votes.note(record);
         Slots::default().read(record, detail)
     }
 
-    /// How many entries their engine would be unable to decode.
+    /// The number of entries that the engine which wrote the journal could not decode.
     pub(crate) fn unreadable(&self) -> u64 {
         self.votes.unreadable()
     }
@@ -126,7 +127,8 @@ fn slot_line(slot: &Slot, detail: Detail) -> String {
     format!("{index}, term {period}, {what}")
 }
 
-/// Describes the item that the service proposed at position `at` of the order.
+/// Describes the payload (`item`) that the service proposed, which the engine ordered at position
+/// `at`.
 pub(crate) fn item_line(at: Zxid, item: &[u8], detail: Detail) -> String {
     match TxnRecord::decode(item) {
         Ok(txn) if txn.header.zxid == at.0 => txn_text::line(&txn, detail),

@@ -1,9 +1,10 @@
 //! Decodes a Paxos journal for display: promises, the votes for each slot, and where the log
 //! begins.
 //!
-//! A Paxos journal is recognized by its first record, or by the records that the oldest remaining
-//! segment repeats: a base that names a slot, or the round of a promise. From then on, an entry
-//! without votes counts as damage, since a member would reject it.
+//! A Paxos journal is recognized by a base that names a slot, or by the round of a promise. Such a
+//! record is either the journal's first record, or one that the oldest remaining segment repeats.
+//! Once the journal is recognized, an entry without votes counts as damage, since a member would
+//! reject it.
 //! Source: `docs/internals/journal.md`.
 
 use crate::inspect::slots::item_line;
@@ -36,8 +37,8 @@ struct Sums {
     ballots: Option<(Ballot, Ballot)>,
     /// The ballots that were promised.
     promises: Vec<Ballot>,
-    /// Whether the last promise's round was just written, so that the next record may supply its
-    /// proposer.
+    /// Whether the previous record wrote the round of a promise. If so, the next record may supply
+    /// the proposer of that promise.
     is_begun: bool,
     unreadable: u64,
 }

@@ -148,7 +148,7 @@ async fn hold(client: &Client, guard: Guard, work: &Work, signals: &mut Signals)
             return Ok(FAILED);
         }
     };
-    // After this limit, session expiry releases the lock anyway.
+    // Waiting beyond this limit is unnecessary, because session expiry releases the lock anyway.
     let limit = if signals.came { ANSWER_TIME } else { guard.certain_for() };
     tokio::select! {
         released = timeout(limit, guard.release()) => released.unwrap_or(Ok(()))?,

@@ -188,8 +188,8 @@ impl Shell {
             tell(&format!("ignored: {}", parsed.ignored.join(" ")));
         }
         (command.run)(self, &parsed).await?;
-        // A command that needs no session also runs while disconnected, but is then followed by a
-        // notice that the shell is not connected.
+        // A command that needs no session has run even though the shell is disconnected. The
+        // interactive shell still reports that it is not connected.
         if self.is_interactive && !command.needs_session && !self.is_over && self.living().is_none()
         {
             return Err(Failure::NotConnected);

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 /// How many events are remembered, to detect those that another watch has already printed.
 const REMEMBERED: usize = 64;
 
-/// The type of a watch, which determines the name of the event for its removal.
+/// The type of a watch. It determines the name of the event that reports the watch's removal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum On {
     /// A node's data and existence.
@@ -114,8 +114,8 @@ impl Watching {
 
 impl Printer {
     /// Prints an event, unless another watch has already printed it. Servers before 3.9 send no
-    /// zxid. In that case an event counts as a duplicate if an equal one was printed after this
-    /// watch was set, and after this watch's last event (`heard`).
+    /// zxid. In that case the event counts as a duplicate if an equal event was printed after
+    /// `heard`, which marks when this watch was set or last received an event.
     fn once(&mut self, kind: &'static str, path: &str, zxid: i64, heard: &mut u64) {
         let same = self.printed.iter().find(|printed| {
             (printed.zxid, printed.kind, printed.path.as_str()) == (zxid, kind, path)

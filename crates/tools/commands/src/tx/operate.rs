@@ -54,7 +54,8 @@ impl Tool {
             let swept = self.coordinator.sweep().await?;
             committed += swept.committed;
             rolled_back += swept.rolled_back;
-            // A branch counts as unknown only when two sweeps have seen it.
+            // Sweep once more, because a branch is reported as unknown only after two sweeps have
+            // seen it.
             if swept.committed + swept.rolled_back + swept.forgotten == 0 {
                 break self.coordinator.sweep().await?;
             }

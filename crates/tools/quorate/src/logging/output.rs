@@ -264,7 +264,8 @@ mod tests {
         assert!(reported.try_recv().is_err(), "it is said once");
     }
 
-    /// A pipe that blocks until the sender of the first channel is dropped.
+    /// A pipe whose writes block until the test drops the sender for the `Receiver`. The length of
+    /// each write is then reported through the `Sender`.
     struct Stuck(Receiver<()>, Sender<usize>);
 
     impl Write for Stuck {

@@ -24,9 +24,9 @@ pub(super) struct Running {
 }
 
 impl PidFile {
-    /// Returns the server whose pid is in the file, if it is running with `config`. The error is a
-    /// message for the operator: the file or the process cannot be inspected, or the process is not
-    /// that server.
+    /// Returns the server whose pid is in the file, if it is running with `config`. Fails with a
+    /// message for the operator if the file or the process cannot be inspected, or if the process
+    /// is not that server.
     pub(super) fn running(&self, config: &Path) -> Result<Option<Running>, String> {
         let path = self.0.display();
         let text = match std::fs::read_to_string(&self.0) {

@@ -220,8 +220,8 @@ fn lives(child: &mut Child, signs: &UnixDatagram) -> io::Result<bool> {
     Ok(child.try_wait()?.is_none())
 }
 
-/// How long `start` waits for a notification from the server. Startup with a lot of data takes
-/// longer.
+/// How long `start` waits for a notification from the server. A server with a lot of data takes
+/// longer to start, and `start` then returns before the server is listening.
 const START_MAX: Duration = Duration::from_secs(1);
 /// How often `start` checks whether the server has exited.
 const LOOK_EVERY: Duration = Duration::from_millis(20);

@@ -1,5 +1,5 @@
-//! Tests output that no process reads, and a slow startup. The service must keep running, and the
-//! process must exit on a signal.
+//! Tests a server whose output is never read, and a server whose startup is slow. The service must
+//! keep running, and the process must exit on a signal.
 
 use super::{Client, Served, command};
 use rustix::process::Signal;
@@ -22,7 +22,8 @@ fn use_it(port: u16, nodes: std::ops::Range<u32>) {
 #[test]
 fn full_log_disk_does_not_stop_the_server() {
     let dir = tempfile::tempdir().unwrap();
-    // The log is unreadable, so the test cannot learn a system-assigned port from it.
+    // Choose the port in advance: the test does not read the log, so it cannot learn a
+    // system-assigned port from it.
     let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
     let text = port.to_string();
     let mut command = command(&["serve", "--port", &text, "--log-level", "debug", "--data-dir"]);

@@ -66,7 +66,7 @@ async fn a_transaction_whose_client_is_silent_is_rolled_back_in_time() {
     let left = server.post("/v1/transactions", &json!({})).await.1["expires_in"].as_f64().unwrap();
     assert!(left > 20.0 && left <= 30.0, "{left}");
     let order = server.begin_with(&json!({ "timeout": 3 })).await;
-    // The try ends with the transaction, long before its own timeout.
+    // The try request is cut off when the transaction ends, long before the try's own timeout.
     let mut step = fixture.step("stock", "hang");
     step["timeout"] = json!(3_600);
     assert_eq!(server.step(&order, &step).await, 502);
@@ -107,7 +107,8 @@ async fn requests_that_need_a_dead_ensemble_get_503() {
         server.get("/metrics"),
     );
     assert_eq!([begun.0, shown.0, tried, metrics.0], [503, 503, 503, 200]);
-    // The ensemble may have stored the step, so a commit could confirm a step that was never tried.
+    // The commit must abort. The ensemble may have stored the step, so committing could confirm a
+    // step that was never tried.
     fixture.ensemble.start_again().unwrap();
     assert_eq!(server.end(&order, "commit").await, "aborted");
 }

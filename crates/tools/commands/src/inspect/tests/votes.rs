@@ -21,7 +21,7 @@ fn members(voters: &[u64], learners: &[u64]) -> Configuration {
 
 /// Produces the records of a member that is the only voter. It leads, writes the items, crashes
 /// before it has recorded that they are chosen, and restarts. A single voter never changes its
-/// quorum size, so the test constructs that vote itself.
+/// quorum size, so the test itself constructs the vote for such a change.
 fn records(items: &[(Zxid, Item)]) -> Vec<Record> {
     let config = Config::new(NodeId(3), 1, members(&[3], &[4]));
     let mut records = Vec::new();

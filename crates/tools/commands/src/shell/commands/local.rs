@@ -27,7 +27,8 @@ pub(crate) async fn history(shell: &mut Shell, _: &Parsed) -> Result<(), Failure
     Ok(())
 }
 
-/// Never runs for a valid redo, because the shell replaces that with the history line it refers to.
+/// Reports an error. This handler never runs for a valid `redo`, because the shell first replaces
+/// the command with the history line that it refers to.
 pub(crate) async fn redo(_: &mut Shell, _: &Parsed) -> Result<(), Failure> {
     Err(Failure::Said("No redoing redos".to_owned()))
 }
