@@ -100,7 +100,8 @@ pub fn run(tellers: Tellers<'_>, time: Duration, seed: u64) -> Result<Report> {
     let recovered =
         bank.front.as_ref().map_or_else(|| bank.recover(), |front| front.recover(RECOVERY_MAX));
     let recovery = calm.elapsed();
-    // Check the databases first: an inconsistency says more than a leftover transaction.
+    // Check the databases before reporting a failed recovery: an inconsistency is a more
+    // informative error than a leftover transaction.
     let report = bank.check_outcomes(&answers)?;
     recovered?;
     Ok(Report { faults, recovery, ..report })

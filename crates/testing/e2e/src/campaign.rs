@@ -148,7 +148,7 @@ impl Campaign {
         Ok(report)
     }
 
-    /// The requests that both servers of the campaign understand in the same way.
+    /// The dialect of the campaign: the set of requests that both servers treat in the same way.
     #[must_use]
     pub fn dialect(&self) -> Dialect {
         Dialect::between(&self.kinds.0, &self.kinds.1)
@@ -222,8 +222,8 @@ impl Campaign {
         Ok(Pair::start(&self.kinds, &profile.config())?.run(program).0)
     }
 
-    /// Looks for the smallest program that shows a difference. Returns it with that difference, or
-    /// `None` if a fresh pair does not show it.
+    /// Looks for the smallest program that shows a difference. Returns that program and its
+    /// difference, or `None` if the difference does not reproduce on a fresh pair of servers.
     ///
     /// # Errors
     /// If a pair cannot be started.
@@ -235,8 +235,9 @@ impl Campaign {
     ) -> Result<Option<(Program, Divergence)>> {
         let mut program = program.clone();
         program.steps.truncate(divergence.step + 1);
-        // Reusing a pair that has shown a difference saves a restart, but the servers' counters may
-        // have diverged. If that misleads the search, the second search does not reuse such pairs.
+        // The first search keeps using a pair of servers after they have differed. That saves a
+        // restart, but their counters may have diverged and mislead the search. In that case a
+        // second search starts a fresh pair after each difference.
         for reuse in [Reuse::AsLongAsTheyRun, Reuse::AsLongAsTheyAgree] {
             let small = self.shrink_on_pairs(profile, &program, reuse)?;
             if let Some(divergence) = self.run_alone(profile, &small)? {

@@ -22,7 +22,8 @@ pub struct Pair {
 /// The first difference between two servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Divergence {
-    /// The index of the step in which they differ, or the number of steps if the final trees do.
+    /// The index of the step in which the servers differ. It equals the number of steps if only the
+    /// final trees differ.
     pub step: usize,
     /// What the reference's clients saw in that step.
     pub reference: Vec<String>,

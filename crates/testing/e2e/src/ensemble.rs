@@ -147,9 +147,9 @@ impl Ensemble {
         self.wait_for_all()
     }
 
-    /// Like [`Ensemble::start_all`], but makes the last voter the leader. It first starts only a
-    /// quorum in which that member has the highest id. The id decides the election, since all
-    /// histories are equal.
+    /// Like [`Ensemble::start_all`], but makes the last voter the leader. At first it starts only a
+    /// quorum that includes this voter. All histories are equal, so this voter wins the election by
+    /// having the highest id.
     ///
     /// # Errors
     /// If a member does not serve.
@@ -172,8 +172,8 @@ impl Ensemble {
         self.start_all()
     }
 
-    /// Stops Raft leaders until member `n` leads. A leader that shuts down transfers leadership to
-    /// the member with the highest id among those that have all entries.
+    /// Repeatedly stops the current Raft leader until member `n` leads. A leader that shuts down
+    /// transfers leadership to the member with the highest id among those that have all entries.
     fn hand_over_to(&mut self, n: usize) -> Result<()> {
         for _ in 0..HANDOVERS_MAX {
             let leader = self.wait_for_leader()?;

@@ -54,8 +54,8 @@ const WRITES: usize = 500;
 /// The maximum number of replies read before the fault. The servers have executed many more writes
 /// by then.
 const REPLIES_MAX: u64 = 100;
-/// How long a leader runs alone: long enough to log writes, but too short to notice that the others
-/// are down.
+/// How long a leader runs after the other members were killed: long enough to log writes, but too
+/// short for it to notice that they are down.
 const ALONE_TIME: Duration = Duration::from_millis(100);
 
 /// The configuration of ensembles under test. Members time out on a silent leader or follower after

@@ -14,8 +14,8 @@ use std::path::Path;
 /// The size of a log header: the magic number, the version and the database id.
 const HEADER_SIZE: u64 = 16;
 
-/// Removes such files from the data directory of a server that is about to start, if this kind of
-/// server needs that. Prints a line for each.
+/// Removes headerless log files from the data directory of a ZooKeeper server that is about to
+/// start, and prints a line for each file. Does nothing for a Quorate server.
 ///
 /// # Errors
 /// If the directory cannot be read or written.

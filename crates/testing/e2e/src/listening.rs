@@ -20,7 +20,7 @@ pub(crate) fn serves(address: SocketAddr) -> bool {
 /// The state of a listening socket in the kernel's tables.
 const LISTENING: &str = "0A";
 
-/// The ports on which a process listens in the network namespace of process `pid`.
+/// The listening ports in the network namespace of process `pid`, whichever process owns them.
 pub(crate) fn listening_ports(pid: u32) -> Vec<u16> {
     let tables = ["tcp", "tcp6"].map(|name| format!("/proc/{pid}/net/{name}"));
     let text: String = tables.iter().filter_map(|table| fs::read_to_string(table).ok()).collect();

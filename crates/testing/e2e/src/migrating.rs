@@ -11,7 +11,7 @@ impl Ensemble {
     /// # Errors
     /// The output of the command, if it fails.
     pub fn migrate(&self, n: usize, flags: &[&str]) -> Result<String> {
-        // An earlier start left the file next to the member's data directory.
+        // An earlier start of the member left its `zoo.cfg` next to its data directory.
         let file = self.data_directory(n).with_extension("cfg");
         let output = ours("migrate")?.arg(file).args(flags).output()?;
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();

@@ -54,7 +54,7 @@ fn in_session<T>(address: SocketAddr, work: impl FnOnce(&mut Client) -> Result<T
     client.connect(address, &Hello::new_session(), &[])?;
     ensure!(client.is_connected(), "{address} grants no session");
     let result = work(&mut client)?;
-    // The session expires by itself if this fails.
+    // If closing the session fails, the session expires by itself.
     let _ = client.exchange_to_end(&[Request::new(OpCode::CloseSession, Vec::new())]);
     Ok(result)
 }

@@ -54,7 +54,8 @@ pub fn outage(kind: &Kind, config: Config, damage: Damage) -> Result<Duration> {
     Ok(waits.filter(|wait| *wait >= Damage::STOP_MIN).sum())
 }
 
-/// Breaks connections for as long as the damage lasts. Returns when it began.
+/// Cuts the links that `damage` specifies, for the duration of the scenario. Returns the time at
+/// which the scenario began.
 fn apply_damage(
     network: &mut Network,
     damage: Damage,

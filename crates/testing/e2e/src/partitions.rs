@@ -26,8 +26,8 @@ pub enum Fault {
     Deaf(usize),
     /// Nothing that this member sends arrives, but it receives everything.
     Mute(usize),
-    /// Members with a lower index and members with a higher index cannot reach each other, but all
-    /// can reach this member.
+    /// The members with a lower index than this member cannot exchange packets with those with a
+    /// higher index. All members can still reach this one.
     Bridge(usize),
     /// Packets to and from this member are delayed or dropped.
     Narrow(usize),

@@ -56,7 +56,8 @@ impl Connection {
 
     /// Sends bytes unchanged. If the server has closed the connection, the next read reports it.
     pub fn send(&mut self, bytes: &[u8]) {
-        // The reader sees the result: frames up to the end of the stream.
+        // Ignore a write error: later reads return the remaining frames, and then report the end of
+        // the stream.
         let _ = self.stream.write_all(bytes);
     }
 

@@ -1,10 +1,10 @@
 //! Measures how long clients wait for their writes when an ensemble member fails.
 //!
 //! Each client writes in a loop on a connection to one member, and reconnects immediately after an
-//! error. If a leader fails without warning, a client's time runs from the failure until the first
-//! write sent after it is acknowledged. Only clients of the other members are measured. If a leader
-//! is stopped with SIGTERM, or a follower fails and returns, the result is the longest gap between
-//! two acknowledged writes of a client.
+//! error. If a leader fails without warning, the result for a client is the time from the failure
+//! until its first later write is acknowledged. Only clients of the other members are measured. If
+//! a leader is stopped with SIGTERM, or a follower fails and returns, the result is the longest gap
+//! between two acknowledged writes of a client.
 
 use crate::ensemble::Ensemble;
 use crate::load::create;
@@ -37,7 +37,7 @@ pub enum Loss {
 }
 
 impl Loss {
-    /// All losses, with their names on the command line.
+    /// All kinds of failure, with their names on the command line.
     pub const ALL: [(&str, Loss); 5] = [
         ("kill", Loss::Killed),
         ("pause", Loss::Paused),
@@ -46,10 +46,10 @@ impl Loss {
         ("follower", Loss::Follower),
     ];
 
-    /// The loss with this name on the command line.
+    /// The kind of failure with this name on the command line.
     ///
     /// # Errors
-    /// If no loss has this name.
+    /// If no kind has this name.
     pub fn parse(name: &str) -> Result<Loss> {
         let found = Loss::ALL.iter().find(|(known, _)| *known == name);
         found.map(|(_, loss)| *loss).with_context(|| format!("{name} is none of {:?}", Loss::ALL))

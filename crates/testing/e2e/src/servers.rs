@@ -297,8 +297,8 @@ impl Server {
         self.config.properties.iter().map(|p| format!("-D{p} ")).collect()
     }
 
-    /// Waits until the server responds to a four-letter word. That needs no session, so the test
-    /// performs the first transaction.
+    /// Waits until the server responds to a four-letter word. A four-letter word opens no session,
+    /// so waiting causes no transaction before the test's first one.
     fn wait_until_serving(&mut self) -> Result<()> {
         let deadline = Instant::now() + START_TIME_MAX;
         loop {

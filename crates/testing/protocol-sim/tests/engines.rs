@@ -21,7 +21,8 @@ fn campaign(flaw: Flaw, seeds: u64) -> (Counts, Vec<Report>) {
     campaign.run(|seed| run_drawn(seed, |setup, _| Fixed::of(setup, flaw)))
 }
 
-/// Runs the first seeds, none of which may fail. One in `twice` also runs a second time.
+/// Runs the first `seeds` seeds, none of which may fail. One seed in every `twice` runs a second
+/// time, to check determinism.
 fn passing<S: Subject>(seeds: u64, twice: u64) -> Counts {
     let campaign = Campaign { from: 0, seeds, threads: 2, twice, failures_max: 1 };
     let (counts, failed) = campaign.run(run_seed::<S>);
@@ -42,8 +43,9 @@ fn fixed_seeds_of_zab_pass() {
     assert!(counts.changes > 30 && counts.wiped_voters > 50 && counts.strangers > 5, "{counts}");
 }
 
-/// A leader starts a reconfiguration just after it was partitioned. All members restart, either at
-/// once or after the leader has returned, and it may be elected again.
+/// A leader starts a reconfiguration just after it was partitioned from the others. Then all
+/// members restart, either immediately or after the partition has healed. The old leader may be
+/// elected again.
 #[test]
 fn a_reconfiguration_that_was_never_decided_stays_void() {
     use Fault::{IsolateLeader, MassRestart, Reconfigure};
@@ -68,9 +70,9 @@ fn a_reconfiguration_that_was_never_decided_stays_void() {
     assert!(failed.is_empty(), "seed {}: {:?}", failed[0].seed, failed[0].violation);
 }
 
-/// A member must truncate its log to before its only snapshot, which ends with an entry that was
-/// never decided. It cannot roll back that far, so it must fetch a whole state and keep the old one
-/// until then.
+/// A member's only snapshot ends with an entry that was never decided, and the member must truncate
+/// its log to a point before that entry. It cannot roll its state back that far, so it must fetch a
+/// new snapshot, and keep the old one until the new one arrives.
 #[test]
 fn state_that_cannot_be_rolled_back_is_replaced() {
     let report = run_seed::<ZabSubject>(40_320);

@@ -216,8 +216,8 @@ fn scenario_11_two_minority_votes_and_a_proposer_that_learns_of_one() {
     cluster.assert_all("a");
 }
 
-/// Two proposers, and a network in which every message takes 25 ms. Returns the highest round that
-/// they needed for a decision, if they reached one within 25 s.
+/// Lets two proposers compete on a network in which every message takes 25 ms. Returns the highest
+/// round that they needed for a decision, or `None` if they reached none within 25 s.
 fn duel(back_off_max: Duration, seed: u64) -> Option<u64> {
     let mut cluster = Cluster::with(3, 2, |mut config| {
         config.back_off_max = back_off_max;

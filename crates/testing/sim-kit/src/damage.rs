@@ -8,10 +8,10 @@ use std::time::Duration;
 /// Which links fail. Data sent on them is dropped silently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Damage {
-    /// Five members. All can reach only one member, which is not the leader.
+    /// Five members. Each can reach only one common member (the hub), which is not the leader.
     QuorumLoss,
-    /// Five members. The leader is isolated, and the others can reach only one member, whose log
-    /// lags.
+    /// Five members. The leader is isolated, and the others can reach only one common member (the
+    /// hub), whose log lags.
     Constrained,
     /// Three members. The leader and one follower cannot reach each other.
     Chained,
@@ -33,7 +33,8 @@ impl Damage {
         Damage::Mute,
         Damage::Flapping,
     ];
-    /// How long a scenario lasts. If writes stop for this long, they stop until the network heals.
+    /// How long a scenario lasts. An outage of this length counts as lasting until the network
+    /// heals.
     pub const LASTS: Duration = Duration::from_secs(30);
     /// How long flapping links stay up or down.
     pub const FLAP: Duration = Duration::from_secs(3);
@@ -82,7 +83,7 @@ impl Damage {
         pairs(self.members()).filter(blocks).collect()
     }
 
-    /// Whether the links are down at this time after the start.
+    /// Whether the links are down once the time `after` has passed since the start of the scenario.
     #[must_use]
     pub fn is_on(self, after: Duration) -> bool {
         self != Damage::Flapping || (after.as_millis() / Damage::FLAP.as_millis()).is_multiple_of(2)

@@ -102,15 +102,15 @@ pub enum Fault {
     SlowMember,
     /// The operator adds or removes voters by editing all files, and restarts the members.
     EditMembers,
-    /// A follower's tree changes in memory, as if by a bug. No seed draws this fault, because the
-    /// member can do any harm before the next digest reaches it.
+    /// A follower's tree changes in memory, as if by a bug. Seeded runs never draw this fault,
+    /// because the member can do arbitrary harm before the next digest reveals the change.
     Diverge,
     /// Members are cut off one by one, and reconnected in another order.
     Swizzle,
     /// A member crashes between two outputs of its engine.
     Boundary,
-    /// A member crashes when a sync starts, or after it completes and before the engine is
-    /// notified.
+    /// A member crashes either when an fsync starts, or after the fsync completes but before the
+    /// engine is notified.
     SyncBoundary,
     /// A member crashes several times in a row.
     CrashLoop,

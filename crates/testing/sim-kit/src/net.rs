@@ -224,7 +224,8 @@ impl Net {
         });
     }
 
-    /// Dials, for a member, the first of these addresses at which another member listens.
+    /// Opens a connection from `member` to the first of these addresses at which another member
+    /// listens.
     pub fn dial(
         &mut self,
         now: Time,
@@ -429,7 +430,8 @@ impl Net {
         Some(LinkNotice { member: to.member, link: to.link, what })
     }
 
-    /// Removes a connection from the side that has detected its end.
+    /// Removes one side of a connection, after that side has detected that the connection has
+    /// ended.
     fn lose(&mut self, id: u64, side: usize) {
         let conn = self.conns.get_mut(&id).expect("the caller has found the connection");
         conn.ends[side].alive = false;

@@ -76,7 +76,8 @@ impl PacketNet {
         self.delay + Duration::from_nanos(rng.between(0, self.jitter.as_nanos() as u64))
     }
 
-    /// Draws the delay of each copy of a datagram that arrives: none, one or two.
+    /// Draws how many copies of a datagram arrive (none, one or two), and returns the delay of each
+    /// copy.
     pub fn datagram(
         &self,
         from: usize,

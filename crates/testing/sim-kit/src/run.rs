@@ -6,7 +6,8 @@ use crate::{Fault, SeedReport, Trace, Violation};
 use base::Time;
 use std::fmt;
 
-/// The input of a seeded run. It numbers the faults of the seed from 0, and can leave some out.
+/// The input of a seeded run. It numbers the seed's faults from 0, so that a rerun can skip some of
+/// them.
 #[derive(Debug)]
 pub struct Run {
     /// The seed.
@@ -33,7 +34,8 @@ impl Run {
         Run { seed, trace, parameters: String::new(), only, offered: 0, injected: Vec::new() }
     }
 
-    /// Numbers the next fault of the seed. Returns whether the simulator must inject it.
+    /// Assigns a number to the seed's next fault. Returns `true` if the simulator must inject the
+    /// fault, and `false` if this run skips it.
     pub fn admits(&mut self, at: Time, fault: Fault) -> bool {
         let number = self.offered;
         self.offered += 1;

@@ -15,8 +15,9 @@ pub fn for_each(seeds: Range<u64>, mut test: impl FnMut(u64)) {
     }
 }
 
-/// The seeds `0..count`, unless the environment selects others: `{prefix}_SEED` sets the first seed,
-/// and `{prefix}_SEEDS` the number of seeds. The first variable alone selects one seed.
+/// The seeds `0..count`, unless the environment selects others: `{prefix}_SEED` sets the first
+/// seed, and `{prefix}_SEEDS` the number of seeds. If only `{prefix}_SEED` is set, only that seed
+/// runs.
 #[must_use]
 pub fn from_env(prefix: &str, count: u64) -> Range<u64> {
     let number = |name| std::env::var(format!("{prefix}_{name}")).ok()?.parse::<u64>().ok();

@@ -95,7 +95,7 @@ pub trait Simulation {
         }
     }
 
-    /// Handles all events of the next `time`.
+    /// Advances the simulation by `time`, and handles all events that are due in that interval.
     fn run_for(&mut self, time: Duration) -> Result<(), Violation> {
         let until = self.now() + time;
         while self.step(until)? {}
@@ -126,7 +126,7 @@ pub enum Process {
 }
 
 impl Process {
-    /// The state of a process from these two facts.
+    /// Derives the state of a process from whether it exists and whether it is paused.
     #[must_use]
     pub fn of(exists: bool, is_paused: bool) -> Process {
         match (exists, is_paused) {

@@ -217,8 +217,9 @@ impl World {
                 let session = client.session;
                 client.forget_session();
                 self.reached.refusals += 1;
-                // With Paxos, a leader logs nothing after an undecided reconfiguration, not even
-                // the end of a session.
+                // Skip this check for Paxos with membership changes. A leader logs nothing while a
+                // reconfiguration is undecided, so the end of a session may be missing from the
+                // log.
                 let may_change = self.options.reconfig() || !self.edited().is_empty();
                 let is_known = !(self.options.votes() && may_change);
                 if is_known
@@ -254,7 +255,7 @@ impl World {
         host.is_some_and(|host| opened.is_some_and(|opened| opened <= host.last()))
     }
 
-    /// Records whether a member knows a session at the moment at which it refuses it.
+    /// Records whether a member already knew a session when it refused to resume that session.
     pub(crate) fn note_refusal(&mut self, member: usize, session: i64) {
         if self.knows(member, session) {
             self.refused_unknown.remove(&(member, session));

@@ -55,8 +55,8 @@ impl World {
         true
     }
 
-    /// Replaces the member's disk as an operator would, keeping the files that are stored outside
-    /// the lost data.
+    /// Replaces the member's disk as an operator would. Keeps the configuration files and, if
+    /// `is_marked` is set, the database marker, since these are stored apart from the lost data.
     pub(crate) fn replace_disk(&mut self, member: usize, is_marked: bool) {
         self.note("replace", member as u64, u64::from(is_marked), &[]);
         self.reached.replaced_disks += 1;
@@ -108,8 +108,9 @@ impl World {
         true
     }
 
-    /// Handles a digest mismatch that a member detected. Its tree must have been made to diverge,
-    /// and it must have stopped serving. The operator then restarts it, which moves its data aside.
+    /// Handles a digest mismatch that a member detected. This is valid only if the simulator made
+    /// the member's tree diverge, and the member has stopped serving. The operator then restarts
+    /// the member, which moves its data aside.
     pub(crate) fn saw_wrong_digest(&mut self, member: usize, zxid: Zxid) -> Step {
         let site = &mut self.sites[member];
         if !std::mem::take(&mut site.is_diverged) {
@@ -124,8 +125,8 @@ impl World {
         Ok(())
     }
 
-    /// Restores the flipped bit. The member started despite it, so it did not need that file and
-    /// will not read it again.
+    /// Restores the flipped bit. The member started despite the corruption, so it did not need the
+    /// damaged file and will not read that file again.
     pub(crate) fn undo_the_flip(&mut self, member: usize) {
         if let Some((path, bit)) = self.sites[member].flipped.take() {
             self.sites[member].disk.inner().flip_bit(&path, bit);
@@ -150,8 +151,9 @@ impl World {
         }
     }
 
-    /// Picks a file and a byte range that recovery can recognize as having been durable: everything
-    /// before the durable mark in the last log, and all of an earlier log or a snapshot.
+    /// Picks a file and a byte range that recovery knows to have been durable. In the last log this
+    /// is everything before the durable mark; in an earlier log or a snapshot it is the whole
+    /// content.
     fn durable_range(&mut self, member: usize) -> Option<(PathBuf, (u64, u64))> {
         let site = &self.sites[member];
         let disk = site.disk.inner().clone();

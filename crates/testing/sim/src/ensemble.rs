@@ -218,9 +218,9 @@ impl Ensemble {
         let after = Duration::from_nanos(log_uniform(rng, unit / 10, unit * 2));
         self.read_only_after = reads_alone.then_some(after);
         self.linearizable = *rng.pick(&[0, 40, 100]);
-        // An observer that becomes a voter would have to restart with a disk. The value is derived
-        // from other draws so that it consumes no random number, which would change the runs of all
-        // seeds.
+        // Diskless observers are not combined with reconfiguration, because an observer that
+        // becomes a voter would have to restart with a disk. The value is derived from earlier
+        // draws: drawing a new random number would change the run of every seed.
         self.observers_forget = self.engine == Engine::Zab && !self.reconfig && self.piece == 200;
     }
 
@@ -232,8 +232,8 @@ impl Ensemble {
         self.setup.all_nodes().into_iter().chain(joiners).collect()
     }
 
-    /// The server lines in a member's configuration file when the files list `setup`. A node that
-    /// may join also has a line for itself.
+    /// The server lines in the configuration file of `node`, if the operator has listed the members
+    /// of `setup`. A node that may join also has a line for itself.
     pub(crate) fn file(&self, setup: &Setup, node: NodeId) -> Membership {
         let mut setup = setup.clone();
         let joiner = self.joiners.iter().find(|(joiner, _)| *joiner == node);

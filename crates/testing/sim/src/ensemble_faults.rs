@@ -58,7 +58,8 @@ impl World {
             Fault::ClockSkew => self.skew_clock(member),
             Fault::OneWayDial => return self.dial_one_way(member, hold),
             Fault::SlowMember => self.slow_down(member),
-            // If `lasts` is set, `sim-kit` has already passed the fault on to this simulator.
+            // If `lasts` is set, the call came from `sim-kit`, which does not implement this fault.
+            // Do not pass the fault back to it.
             _ => return lasts.is_none() && self.inject_common(fault, member, hold),
         }
         true

@@ -9,7 +9,8 @@ pub struct Epochs {
     /// The durable epochs: the accepted epoch, which the member has promised to follow, and the
     /// current epoch, whose initial history it has.
     pub held: (i64, i64),
-    /// The epoch that the member wrote last, and the last entry that had to be durable before it.
+    /// The epoch that the member wrote last, and the last log entry that had to be durable before
+    /// that epoch was written.
     pub written: (i64, i64),
     /// The epoch that was in the file when the member's process ended. Recovery may correct it from
     /// the log.
@@ -18,12 +19,12 @@ pub struct Epochs {
 
 impl Epochs {
     /// Checks the result of recovery: the accepted epoch, the current epoch and the last log entry.
-    /// No durable epoch may be lost, and an epoch may be present only with the history that had to
-    /// be durable before it.
+    /// No durable epoch may be lost. If the last written epoch is recovered, the log must contain
+    /// all entries that had to be durable before that epoch was written.
     ///
-    /// If the epoch had not been written yet, recovery derives it from the log. The log may then
-    /// end anywhere, because a member logs entries of an epoch only after the whole initial
-    /// history.
+    /// If the epoch had not been written yet, recovery derives it from the log. The end of the log
+    /// is not checked in that case, because a member logs entries of an epoch only after it has
+    /// logged that epoch's whole initial history.
     ///
     /// # Errors
     /// Returns a description of the violation.

@@ -159,12 +159,12 @@ pub(crate) struct World {
     pub(crate) shown: SeenZxids,
     /// Sessions that some member has ended, so that any member may refuse them.
     pub(crate) ended: BTreeSet<i64>,
-    /// Local sessions that a client tried to resume on another member before their upgrade was
-    /// ordered. Refusing them is correct, even if the upgrade is ordered before the client receives
-    /// the refusal.
+    /// Local sessions that a client tried to resume on another member before their upgrade to
+    /// global sessions was ordered. Refusing them is correct, even if the upgrade is ordered before
+    /// the client receives the refusal.
     pub(crate) asked_while_local: BTreeSet<i64>,
-    /// Sessions that a member did not know yet when it last refused them. It may have caught up by
-    /// the time that the refusal reaches the client.
+    /// Pairs of a member and a session that the member did not know yet when it last refused that
+    /// session. The member may have caught up by the time that the refusal reaches the client.
     pub(crate) refused_unknown: BTreeSet<(usize, i64)>,
     /// When any member last received a request from the client of each session.
     pub(crate) heard: BTreeMap<i64, Time>,
@@ -391,7 +391,8 @@ impl World {
     /// Applies the decided entries to the model, and compares the result with what the clients saw.
     fn judge(&mut self) -> Step {
         if let Some(program) = &self.program {
-            // The model does not know what these clients have sent.
+            // The model does not know what recipe clients have sent, so their program does its own
+            // checks.
             return program.judge(&self.ledger.changes_of_recipes());
         }
         for client in &mut self.clients {
@@ -401,8 +402,8 @@ impl World {
         let mut trees = std::mem::take(&mut self.trees);
         trees.retain(|tree| self.ledger.is_known(tree.zxid));
         trees.sort_by_key(|tree| tree.zxid);
-        // A read-only server exposes the end of its log, which may never be decided. Such
-        // connections cannot be checked.
+        // A read-only server exposes the last entries of its log, which may never be decided.
+        // Connections that saw such entries cannot be checked.
         let ledger = &self.ledger;
         let is_void = |c: &Connection| {
             c.read_only && !c.frames.iter().all(|frame| ledger.is_known(zxid_of(frame)))

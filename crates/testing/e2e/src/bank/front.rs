@@ -28,7 +28,8 @@ impl Front {
             .iter()
             .try_for_each(|one| one.run("SELECT pg_reload_conf()").map(drop))?;
         let bouncer = Some(Bouncer::start(postgres, bouncer_port)?);
-        // One server connects through the pooler. The other lists the standby as its first host.
+        // One API server connects through PgBouncer. The other connects directly, and lists the
+        // standby as its first host.
         let both = format!("127.0.0.1:{},127.0.0.1:{}", standby.port(), postgres.port());
         let start = |hosts: &str| {
             let branch = mariadb.parameters("bank");
@@ -50,8 +51,8 @@ impl Front {
         Ok(teller)
     }
 
-    /// Kills a server, makes a server lose its session, or fails PostgreSQL over. The first three
-    /// calls inject one of each.
+    /// Kills an API server, makes an API server lose its session, or fails PostgreSQL over to the
+    /// standby. The first three calls inject one fault of each kind.
     pub(super) fn inject_fault(
         &mut self,
         count: usize,
@@ -71,7 +72,8 @@ impl Front {
     }
 
     fn fail_over(&mut self, postgres: &mut Server) -> Result<()> {
-        // A standby that has not caught up with a restarted primary would lose commits.
+        // Wait until the standby has caught up with the primary, which may have restarted.
+        // Promoting it earlier would lose commits.
         let (end, began) = (postgres.run("SELECT pg_current_wal_flush_lsn()")?, Instant::now());
         let in_sync =
             format!("SELECT sync_state = 'sync' AND flush_lsn >= '{end}' FROM pg_stat_replication");

@@ -29,8 +29,8 @@ impl Ensemble {
         self.members[n].variables.push((name.to_owned(), value.to_owned()));
     }
 
-    /// From its next start, member `n` dials member `other` at unused ports. `other` can still dial
-    /// `n`.
+    /// From its next start, member `n` cannot dial member `other`, because its `zoo.cfg` lists
+    /// unused ports for `other`. `other` can still dial `n`.
     ///
     /// # Errors
     /// If no port is free.

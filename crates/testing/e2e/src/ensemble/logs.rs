@@ -38,8 +38,8 @@ impl Ensemble {
         {
             eprintln!("the members' logs are in {}", kept.display());
         }
-        // A test that returns an error has not panicked yet, so tests always print the last lines.
-        // The test runner shows them only if the test fails.
+        // A test that fails by returning an error is not panicking at this point, so the last lines
+        // are printed for every test. The test runner shows them only if the test fails.
         if thread::current().name().is_some_and(|name| name != "main") {
             self.indices().for_each(|n| self.print_end_of_log(n));
         }

@@ -45,9 +45,9 @@ impl Dialect {
 pub struct Generator {
     rng: Rng,
     dialect: Dialect,
-    /// Whether the program sets quotas. The reference checks a write against the usage applied at
-    /// that moment, so it may or may not accept a pipelined write. A burst therefore ends with its
-    /// first write.
+    /// Whether the program sets quotas. ZooKeeper checks a write against the quota usage that it
+    /// has applied so far, so whether it accepts a pipelined write depends on timing. In a program
+    /// with quotas, a burst therefore ends with its first write.
     quotas: bool,
     /// For each client, whether it has a connection, and whether it ever had a session.
     clients: Vec<Presence>,
@@ -188,8 +188,8 @@ impl Generator {
         Step::Burst { slot, requests: self.requests(count) }
     }
 
-    /// Generates at most `count` requests, stopping early so that the replies depend only on the
-    /// request order.
+    /// Generates at most `count` requests. It stops early if the reply to a further request could
+    /// depend on timing, and not only on the order of the requests.
     fn requests(&mut self, count: u64) -> Vec<Request> {
         let mut requests = Vec::new();
         for _ in 0..count {
@@ -218,9 +218,9 @@ impl Generator {
         Step::Connect { slot, hello, requests }
     }
 
-    /// Connects a client that has no connection, or makes an attempt that the server refuses. Such
-    /// attempts are never made while the session has a connection, because the reference would
-    /// close that connection first.
+    /// Generates a connect step for a client that has no connection. Some of these attempts are
+    /// meant to be refused. They are never made while the session has a connection, because the
+    /// reference would close that connection first.
     fn reconnect(&mut self, slot: Slot) -> Step {
         let mut hello = Hello::new_session();
         hello.again = self.clients[slot].session && self.rng.percent(80);
@@ -317,9 +317,10 @@ impl Generator {
     }
 }
 
-/// Whether requests pipelined directly after this one may see a different state than later
-/// requests. The reference has two such cases: an ACL is visible only once it is applied, and while
-/// the reference rejects some multis, requests see the effects of their first operations.
+/// Whether a request that is pipelined directly after this one may see a different state than a
+/// later request would. ZooKeeper has two such cases. A new ACL is visible only once it is applied.
+/// And while ZooKeeper is rejecting certain multis, other requests can see the effects of the
+/// multi's first operations.
 fn is_seen_late(request: &Request) -> bool {
     request.opcode() == Some(OpCode::SetAcl)
         || request.values.iter().any(|value| match value {

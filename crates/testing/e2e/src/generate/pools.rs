@@ -215,9 +215,9 @@ impl Generator {
         }
     }
 
-    /// Draws one to three ACL entries, the first from `pool`; entries may repeat. For 3.8 every ACL
-    /// lets all clients read, since that version lets any client check whether a znode exists and
-    /// receive its events.
+    /// Draws one to three ACL entries, the first from `pool`; entries may repeat. In comparisons
+    /// with 3.8, every ACL lets all clients read. That version ignores the ACL when a client checks
+    /// whether a znode exists or receives the znode's events.
     fn entries(&mut self, pool: &[(i32, &str, &str)]) -> Vec<Value> {
         let count = self.rng.between(1, 3);
         let readable = self.dialect == Dialect::Since38;

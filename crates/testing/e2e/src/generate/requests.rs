@@ -38,9 +38,9 @@ const BURST: &[(u64, Make)] = &[
     (2, Generator::set_watches),
     (2, Generator::cut),
 ];
-/// Watcher types for checkWatches and removeWatches. Some are invalid. 3.8 does not support the
-/// last two, and matches the other valid types if any client has such a watch, so only the first
-/// three are used with 3.8.
+/// Watcher types for checkWatches and removeWatches. Some are invalid. Comparisons with 3.8 use
+/// only the first three: that version does not support the last two, and for the other valid types
+/// it finds a watch even if it belongs to another client.
 const WATCHER_TYPES: &[i32] = &[0, 6, -1, 1, 2, 3, 3, 4, 5];
 /// The operations of multis, with their weights.
 const IN_MULTI: &[(u64, Make)] = &[
@@ -60,8 +60,8 @@ const NOT_IN_MULTI: &[(u64, Make)] = &[
     (1, |g| Request { op: 999, ..g.delete() }),
     (1, |g| Request { op: -11, ..g.delete() }),
 ];
-/// Requests that are sent truncated. They leave no trace in the log: reads, and a multi, for which
-/// the reference does allocate a zxid.
+/// Requests that are sent truncated. None of them writes a log entry. All are reads, except for one
+/// multi, for which the reference still allocates a zxid.
 const CUT: &[(u64, Make)] = &[
     (2, |g| g.watching(OpCode::GetData)),
     (2, |g| g.watching(OpCode::Exists)),
@@ -185,8 +185,8 @@ impl Generator {
         Request::new(op, values)
     }
 
-    /// Draws an addWatch. With 3.8 only invalid modes are used, since it keeps one kind of watch
-    /// for each path and client, and 3.9 keeps all kinds.
+    /// Draws an addWatch. Comparisons with 3.8 use only invalid modes, because 3.8 keeps only one
+    /// kind of watch per path and client, whereas 3.9 keeps all kinds.
     fn add_watch(&mut self) -> Request {
         const MODES: &[i32] = &[2, -1, 0, 0, 0, 1, 1, 1];
         let known = if self.dialect == Dialect::Since38 { 2 } else { MODES.len() };
@@ -227,10 +227,10 @@ impl Generator {
         Request::new(OpCode::Multi, vec![Value::Operations(operations)])
     }
 
-    /// Whether the servers treat a multi operation in the same way. Two defects are not copied: a
-    /// createTTL with the flags of another mode creates a plain znode, and 3.9 fails on a null ACL
-    /// before it assigns a zxid. 3.8 also responds to other creates as to plain creates, and
-    /// detects bad flags later.
+    /// Whether both servers treat this operation of a multi in the same way. Quorate does not copy
+    /// two defects of ZooKeeper: a createTTL with the flags of another mode creates a plain znode,
+    /// and 3.9 fails on a null ACL before it assigns a zxid. In addition, 3.8 responds to every
+    /// create variant as to a plain create, and detects bad flags later than 3.9 does.
     fn is_common_in_multi(&self, operation: &Request) -> bool {
         let null_list = operation.values.get(2) == Some(&Value::Null);
         if null_list {

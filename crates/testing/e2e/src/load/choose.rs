@@ -46,8 +46,8 @@ fn multi(rng: &mut Rng, model: &Model, dialect: Dialect) -> Op {
         {
             *op = OpCode::Create;
         }
-        // The session does not matter here: the trial only makes it likely that later operations
-        // succeed.
+        // Any session id will do: the operation is applied to the trial model only so that the
+        // later operations of the multi are likely to succeed.
         trial.apply(&op, i64::MAX, None);
         ops.push(op);
     }

@@ -151,7 +151,8 @@ impl Load {
     /// If a reply is wrong.
     pub fn run_to_end_of(&mut self, server: &mut Server, writes: usize, end: End) -> Result<()> {
         self.send_bursts(writes, Closes::Some);
-        // The server is far ahead of the replies being read, so it should usually be stopped early.
+        // The server executes writes long before their replies are read here. The random limit
+        // therefore favours stopping the server early in the burst.
         let most = self.rng.below((self.workers.len() * writes) as u64);
         self.read_some(most)?;
         match end {

@@ -49,7 +49,8 @@ pub(super) enum Op {
     },
     /// A multi: either all of these writes are applied, or none.
     Multi(Vec<Op>),
-    /// Draws a number: creates a sequential node below the node that all workers share.
+    /// Obtains a sequence number by creating a sequential znode below the znode that all workers
+    /// share.
     Draw,
     /// Deletes a node created by `Draw`, identified by its name.
     Return(String),
@@ -73,7 +74,7 @@ pub(super) enum Outcome {
     Drawn,
 }
 
-/// The node under which all workers draw numbers.
+/// The parent znode under which all workers create sequential znodes.
 pub(super) const SHARED: &str = "/shared";
 /// The lifetime of TTL nodes, in ms. It is longer than any test.
 const TTL_MS: i64 = 86_400_000;

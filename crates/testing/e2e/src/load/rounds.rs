@@ -28,9 +28,9 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 const CLOSES_PERCENT: u64 = 15;
 
 impl Load {
-    /// Makes every worker send a burst. `happening` runs after at most `replies_max` replies, and
-    /// then all remaining replies are read. After that each worker moves to a random running
-    /// server, and the tree shows which writes were applied.
+    /// Makes every worker send a burst. Reads at most `replies_max` replies, calls `happening` to
+    /// inject the fault, and then reads the remaining replies. After that each worker moves to a
+    /// random running server, and the tree shows which writes were applied.
     ///
     /// # Errors
     /// If a reply is wrong, or a session or an acknowledged write is lost.
@@ -80,8 +80,8 @@ impl Load {
     pub fn check_members(&mut self, ensemble: &Ensemble) -> Result<()> {
         self.check_trees(&sound(ensemble)?)?;
         for n in ensemble.running() {
-            // The reference also writes its wrong digests to snapshots, where our servers find
-            // them.
+            // ZooKeeper also writes its wrong digests to snapshots. A Quorate server that later
+            // starts from those files reports them as mismatches too.
             let most = if ensemble.was_foreign(n) { RACED_DIGESTS_MAX } else { 0 };
             let count = wrong_digests(ensemble.address(n))?;
             ensure!(count <= most, "member {}: {count} digests do not match", n + 1);

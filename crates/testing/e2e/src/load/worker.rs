@@ -34,9 +34,10 @@ pub struct Worker {
     pub base: String,
     /// Its connection and session.
     pub client: Client,
-    /// The sequence numbers received since the last collection, with their zxids.
+    /// The sequence numbers received since `Load` last collected this worker's results, with their
+    /// zxids.
     pub(super) drawn: Vec<(i32, i64)>,
-    /// The number of writes acknowledged since the last collection.
+    /// The number of writes acknowledged since `Load` last collected this worker's results.
     pub(super) acknowledged: usize,
     model: Model,
     dialect: Dialect,
@@ -46,10 +47,11 @@ pub struct Worker {
     rng: Rng,
     /// The names of the nodes that this worker created under the shared node and may still delete.
     names: Vec<String>,
-    /// The names of such nodes that must exist: their creation was acknowledged, and no delete was
-    /// sent.
+    /// The names of this worker's znodes under the shared znode that must exist: their creation was
+    /// acknowledged, and no delete was sent.
     present: BTreeSet<String>,
-    /// The names of such nodes that must not exist, since their deletion was acknowledged.
+    /// The names of this worker's znodes under the shared znode that must not exist, since their
+    /// deletion was acknowledged.
     absent: BTreeSet<String>,
     last_zxid: i64,
 }

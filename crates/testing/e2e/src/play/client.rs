@@ -223,8 +223,8 @@ impl Client {
         self.drain()
     }
 
-    /// Moves the connection to a client without a session, so that this one can connect again while
-    /// the old connection is still open.
+    /// Moves the connection into a new `Client` without a session, and returns that client. `self`
+    /// can then connect again while the old connection is still open.
     pub fn detach(&mut self) -> Client {
         Client {
             connection: self.connection.take(),

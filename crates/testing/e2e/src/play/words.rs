@@ -15,8 +15,8 @@ pub const WORDS: &[&str] = &[
 pub(super) fn stable(word: &str, reply: &str, names: &Names) -> String {
     match word {
         "wchc" | "wchp" => blocks(reply, names),
-        // The reference also counts connections whose last watch was filtered out when its event
-        // was sent.
+        // The number of connections is not compared. ZooKeeper still counts a connection whose last
+        // watch was filtered out when the watch's event was sent.
         "wchs" => format!("{:?}", reply.split_once(" connections ").map(|(_, rest)| rest)),
         "dump" => {
             let start = reply.find("ephemeral nodes dump:").unwrap_or(0);

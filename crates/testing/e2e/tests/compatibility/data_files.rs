@@ -1,15 +1,15 @@
 //! Quorate and ZooKeeper take turns on one data directory: each must be able to start from the
 //! other's files.
 //!
-//! A server is stopped in the middle of a load, while it writes snapshots. The other kind then
-//! starts on its files, and the same kind starts on a copy of them. Both must have the same tree,
-//! sessions and digests, and all acknowledged writes. Then the load continues. `E2E_ROUNDS` sets
-//! the number of rounds, and `E2E_SEED` changes the seed.
+//! A server is stopped in the middle of a load, while it writes snapshots. The other implementation
+//! then starts on its files, and the same implementation starts on a copy of them. Both servers
+//! must have the same tree, sessions and digests, and all acknowledged writes. Then the load
+//! continues. `E2E_ROUNDS` sets the number of rounds, and `E2E_SEED` changes the seed.
 //!
 //! On a busy machine, two defects of the reference appear. First, it rejects its own files if it
-//! was killed before writing the header of a new log. The test removes that log for it; our server
-//! starts despite it. Second, a snapshot may carry the digest from before a multi although it
-//! contains part of that multi. That one digest is then wrong for both servers.
+//! was killed before writing the header of a new log. The test removes such a log before ZooKeeper
+//! starts; Quorate tolerates it. Second, a snapshot may carry the digest from before a multi
+//! although it contains part of that multi. That one digest is then wrong for both servers.
 
 use anyhow::{Context, Result, ensure};
 use base::Rng;
@@ -87,8 +87,9 @@ fn mismatches(server: &Server) -> Result<u32> {
     Ok(line.context("no count of mismatches")?.parse()?)
 }
 
-/// The maximum number of mismatches that a server may count for such a wrong digest. ZooKeeper
-/// compares it a second time, with the transaction's digest.
+/// The maximum number of mismatches that a server may count for one wrong digest in a ZooKeeper
+/// snapshot. ZooKeeper counts two, because it also compares that digest with the transaction's
+/// digest.
 fn mismatches_max(kind: &Kind) -> u32 {
     if kind.is_ours() { 1 } else { 2 }
 }

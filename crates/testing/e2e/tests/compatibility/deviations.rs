@@ -91,7 +91,8 @@ fn ask(client: &mut Client, request: Request) -> Result<(ReplyHeader, Vec<u8>)> 
     Ok(tree::answers(client, &[request])?.remove(0))
 }
 
-/// Sends one request, after which the server must close the connection. Returns the error.
+/// Sends one request, after which the server must close the connection. Returns the error code of
+/// the reply.
 fn ask_to_end(client: &mut Client, request: Request) -> Result<i32> {
     let items = client.exchange_to_end(&[request])?;
     match items.as_slice() {
@@ -261,7 +262,7 @@ fn pipelined_writes_to_the_root_and_its_children_are_consistent() {
         ];
         let replies = tree::answers(client, &batch)?;
         ensure!(replies.iter().all(|(header, _)| header.err == 0), "{replies:?}");
-        // /zookeeper, /before, two sequential nodes, /m and /n.
+        // The root's children are /zookeeper, /before, two sequential znodes, /m and /n.
         let exists = Request::new(OpCode::Exists, vec![text("/"), Value::Bool(false)]);
         let stat = Stat::decode(&mut Reader::new(&ask(client, exists)?.1))?;
         ensure!(stat.version == 3 && stat.num_children == 6, "{stat:?}");

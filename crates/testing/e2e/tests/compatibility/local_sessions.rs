@@ -80,8 +80,8 @@ impl Recorder<'_> {
     fn catch_up(&mut self) -> Result<()> {
         let mut client = Client::default();
         client.connect(self.address(), &Hello::new_session(), &[])?;
-        // Without a write, the member may still report a zxid of the previous epoch, from which
-        // later transactions cannot be counted.
+        // Write once first. Otherwise the member may still report a zxid of the previous epoch, and
+        // later transactions could not be counted from that zxid.
         let path = format!("/{}-caught-up-{:x}", self.of, self.zxid);
         let outcome = self.ask(&mut client, create(OpCode::Create, &path, 0))?;
         ensure!(outcome == "0", "no write: {outcome}");
@@ -258,7 +258,7 @@ fn ensemble(kinds: [Kind; 3], upgrading: bool) -> Result<Ensemble> {
     Ok(ensemble)
 }
 
-/// What clients see at each member that upgrades sessions.
+/// What clients must see at each member if local sessions can be upgraded to global ones.
 fn upgraded() -> Vec<String> {
     let ephemeral = |outcome| {
         [
@@ -280,8 +280,8 @@ fn upgraded() -> Vec<String> {
     all.map(str::to_owned).collect()
 }
 
-/// What clients see at a member that does not upgrade sessions, and refuses a part of a multi with
-/// this error.
+/// What clients must see at a member if local sessions cannot be upgraded. `err` is the error with
+/// which the member refuses an operation of a multi.
 fn not_upgraded(err: i32) -> Vec<String> {
     let mut lines: Vec<String> = PLAIN.map(str::to_owned).into();
     let outcomes = ["-120".to_owned(), "-120".to_owned(), format!("0 of 0 {err}")];

@@ -1,8 +1,9 @@
 //! Sequence numbers at their limit, in mixed ensembles of ZooKeeper and Quorate.
 //!
-//! Transactions only ever increase the counter that provides the numbers, so it stops at its
-//! maximum. A ZooKeeper leader then reuses that number each time the node that has it is deleted. A
-//! Quorate leader refuses the create instead. Members of both kinds can follow either leader.
+//! Sequence numbers are taken from a counter that transactions can only increase, so the counter
+//! stops at its maximum. A ZooKeeper leader then assigns the maximum again whenever the znode with
+//! that number has been deleted. A Quorate leader refuses the create instead. Members of both kinds
+//! can follow either leader.
 
 use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;

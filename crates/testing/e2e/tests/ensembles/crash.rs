@@ -24,7 +24,7 @@ const WORKERS: usize = 4;
 const WRITES: usize = 600;
 /// The number of watches that a client keeps set.
 const WATCHES: usize = 60;
-/// In one of this many rounds a session expires, and the test waits for that.
+/// Once every this many rounds, the test lets a session expire and waits for the expiry.
 const EXPIRY_EVERY: u64 = 5;
 /// The timeout of that session in ms.
 const SHORT_TIMEOUT_MS: i32 = 300;
@@ -204,7 +204,8 @@ fn mortal(server: &Server, path: &str) -> Result<Client> {
     Ok(client)
 }
 
-/// Waits until the restarted server has expired that session and deleted its node.
+/// Waits until the restarted server has expired the session that `mortal` opened, and has deleted
+/// its ephemeral znode.
 fn wait_for_end(server: &Server, path: &str) -> Result<()> {
     let mut client = supervisor(server.address())?;
     let values = vec![Value::Text(path.to_owned()), Value::Bool(true)];

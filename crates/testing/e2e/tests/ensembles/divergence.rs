@@ -71,7 +71,8 @@ fn the_member_that_differs_stops_and_recovers(kind: &Kind) -> Result<()> {
     ensemble.start_all()?;
     ensemble.kill(1)?;
     let data = data_of(&ensemble, 1)?;
-    // A later snapshot would hide the first one.
+    // The test tampers with the first snapshot, so there must be no later snapshot for the member
+    // to start from.
     for snapshot in storage::list_snapshots(&StdDisk, &data.join("version-2"))? {
         ensure!(snapshot.zxid == Zxid::ZERO, "there is {}", snapshot.path.display());
     }

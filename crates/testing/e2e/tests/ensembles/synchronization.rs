@@ -153,8 +153,8 @@ fn compare(ensemble: &Ensemble, n: usize, with: usize) -> Result<()> {
     }
 }
 
-/// Restarts the first of three members with a history that is slightly behind, ahead of, and far
-/// behind that of a leader of the other kind.
+/// Restarts the first of three members with a history that is, in turn, slightly behind the
+/// leader's, ahead of it, and far behind it. One of the two runs ZooKeeper, and the other Quorate.
 fn all_ways(learner: Kind, leader: Kind) -> Result<()> {
     let mut ensemble = Ensemble::new(&[learner, leader.clone(), leader], config())?;
     ensemble.start_led_by_last_voter()?;

@@ -186,7 +186,8 @@ fn admin_commands_match_zookeeper() -> Result<()> {
         ensure!(theirs.status == ours.status, "{command}: {} {}", theirs.status, ours.status);
         let (theirs, ours) = (theirs.json()?, ours.json()?);
         if command == "monitor" {
-            // The values are compared in the tests of the code that counts them.
+            // Compare only the keys. The values of the metrics are checked by the tests of the code
+            // that produces them.
             assert!(keys(&theirs).is_subset(&keys(&ours)), "{theirs} {ours}");
             continue;
         }
@@ -222,7 +223,8 @@ fn admin_commands_of_members_match_zookeeper() -> Result<()> {
             ensure!(role(&answers[2]) == role(&answers[3]), "{answers:?}");
             continue;
         }
-        // The two observers have the same role; a leader and a follower do not.
+        // The two observers have the same role, so their responses are compared in full. For the
+        // leader and the follower only the keys are compared.
         compare(&reference, command, &answers[3], &answers[2]);
         assert!(keys(&answers[1]).is_subset(&keys(&answers[0])), "{command}: {answers:?}");
     }

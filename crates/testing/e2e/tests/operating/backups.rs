@@ -90,7 +90,8 @@ fn starts_from(file: &Path, kind: Kind, expected: &Tree) -> Result<()> {
     Ok(())
 }
 
-/// Backs up a running server as a client and from its files, and starts the other kind on both.
+/// Backs up a running server twice: over a client connection, and from its files. Then starts a
+/// server of the kind `to` from each backup.
 fn backup_and_restore(from: Kind, to: Kind) -> Result<()> {
     let server = Server::start(from, config(&[]))?;
     let (address, dir) = (server.address(), tempfile::tempdir()?);
@@ -144,8 +145,8 @@ fn quorate_starts_from_zookeeper_backups() -> Result<()> {
     backup_and_restore(reference(), Kind::QUORATE)
 }
 
-/// Backs up the files of a running member: at the latest state, and at a zxid and a time before its
-/// latest snapshots.
+/// Backs up the files of a running member at three points: its latest state, an earlier zxid, and
+/// an earlier time. The earlier points precede its latest snapshots.
 fn backup_from_journal(kind: &Kind) -> Result<()> {
     let mut config = faults::config_of(kind);
     config.lines.push("snapCount=10".to_owned());
@@ -370,7 +371,8 @@ fn a_partial_backup_cannot_replace_the_whole_tree() -> Result<()> {
         ensure!(see(server.address())? == before && !Path::new(&new).exists(), "{name}");
         run("restore", &[&*file, "--server", servers, "--path", top, "--yes"], "")?;
         run("restore", &[&*file, "--data-dir", &new, "--path", top], "")?;
-        // The new ensemble's tree counts as complete, and so does its backup.
+        // Although it was restored from a subtree backup, the new data directory counts as a
+        // complete tree. Its own backup can therefore be restored without `--path`.
         let again = format!("{file}.again");
         run("backup", &["--from-data", &new, &again], "")?;
         run("restore", &[&*again, "--data-dir", &format!("{again}.data")], "")?;

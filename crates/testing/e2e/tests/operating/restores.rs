@@ -186,7 +186,7 @@ fn a_restore_beside_zookeeper_survives_the_loss_of_members() -> Result<()> {
     let (mut ensemble, admin) = ensemble(&[Kind::QUORATE, Kind::QUORATE, reference()])?;
     ensemble.start_led_by_last_voter()?;
     make(&mut client(ensemble.address(1))?, "/old", 0)?;
-    // ZooKeeper leads, and rejects an ACL with a scheme that it does not know.
+    // The leader is a ZooKeeper server, which rejects an ACL whose scheme it does not know.
     let refused = restore(admin[0], &snapshot(1, &[(1, foreign_list())])?);
     ensure!(refused.is_err_and(|error| error.to_string().contains("/list-1: the leader does not")));
     let taken = snapshot(MANY, &[(1, Acl::read_only())])?;

@@ -114,7 +114,8 @@ fn a_rolling_restart_changes_a_setting_while_writes_continue() -> Result<()> {
 #[test]
 fn a_member_that_cannot_dial_catches_up_and_keeps_its_sessions() -> Result<()> {
     let mut ensemble = three(&["commitLogCount=500"])?;
-    // The wrong ports simulate a firewall. An empty member could not join with them.
+    // Wrong ports in member 3's configuration simulate a firewall. They are set only after its
+    // first start, because an empty member could not join with them.
     ensemble.start_all()?;
     ensemble.kill(2)?;
     (0..2).try_for_each(|n| ensemble.prevent_dialling(2, n))?;

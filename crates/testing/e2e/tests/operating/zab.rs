@@ -136,11 +136,12 @@ fn an_ensemble_founded_by_empty_members_does_not_overwrite_standalone_data() -> 
     ensemble.all_have(&["/kept"])
 }
 
-/// The order of a StatefulSet: the new members start, then the old ones restart from the highest id.
+/// Follows the order in which a Kubernetes StatefulSet scales up: the new members start first, and
+/// then the old members restart, beginning with the highest id.
 #[test]
 fn growing_from_three_voters_to_five_by_edited_files_keeps_one_leader() -> Result<()> {
-    // The old files list the new members as observers, which gives the same voters as omitting
-    // them.
+    // The old configuration files list the new members as observers. The set of voters is the same
+    // as if the files omitted them.
     let roles = [Participant, Participant, Participant, Observer, Observer];
     let config = faults::patient_config_of(&Kind::QUORATE);
     let mut ensemble = Ensemble::with_roles(&roles.map(|role| (Kind::QUORATE, role)), config)?;
@@ -163,9 +164,9 @@ fn growing_from_three_voters_to_five_by_edited_files_keeps_one_leader() -> Resul
     ensemble.all_have(&["/0", "/1", "/2"])
 }
 
-/// Recreates the files of a member that crashed just after it stored a snapshot: the snapshot
-/// dropped its uncommitted reconfiguration, but the file with the pending configuration still
-/// exists.
+/// Recreates the files of a member that crashed just after it stored a snapshot. The snapshot
+/// replaced a history with an uncommitted reconfiguration, but the file with that pending
+/// configuration still exists.
 #[test]
 fn a_reconfiguration_that_is_not_in_the_history_is_not_activated() -> Result<()> {
     let mut ensemble = prepared(3)?;

@@ -125,7 +125,8 @@ const STUBBORN: &str = "trap '' TERM; (setsid sleep 300 & echo $!); sleep 300";
 #[test]
 fn a_command_is_killed_before_its_session_can_expire() -> Result<()> {
     let server = Server::start(Kind::QUORATE, Config::default())?;
-    // Only the holder is disconnected, so the server passes the lock on as early as it may.
+    // Only the holder loses its connection. The server keeps running, so it grants the lock to the
+    // next contender at the earliest possible time.
     let (proxy, connections) = proxy(server.address())?;
     let mut command = ours("lock")?;
     command.args(["--server", &proxy.to_string(), "--timeout", "6s", "--grace", "1m", "/locks/a"]);
@@ -226,7 +227,7 @@ fn the_next_candidate_leads_when_the_leader_dies() -> Result<()> {
     let mut second = Partner::start(held("elect", &server, &[], "echo $QUORATE_TOKEN")?)?;
     first.process.kill()?;
     ensure!(second.wait()?.parse::<i64>()? > token);
-    // Its command exits immediately, so it is elected again.
+    // The second candidate's command exits immediately, so that candidate is elected once more.
     ensure!(second.wait()?.parse::<i64>()? > token);
     Ok(())
 }

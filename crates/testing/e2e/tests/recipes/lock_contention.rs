@@ -1,6 +1,6 @@
-//! Fleets of Curator or kazoo programs and `quorate lock` contend for one lock, while processes are
-//! killed or paused beyond their session timeout, and leaders are isolated from members and
-//! clients.
+//! Groups ("fleets") of Curator or kazoo programs contend with `quorate lock` for one lock.
+//! Meanwhile processes are killed, or paused beyond their session timeout, and leaders are isolated
+//! from members and clients.
 
 use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
@@ -30,8 +30,8 @@ enum Fate {
     Sleep,
 }
 
-/// The fates of successive holders. Third-party programs and ours often alternate, so this order
-/// gives each kind every fate.
+/// What the test does to each successive lock holder. Third-party programs and ours often hold the
+/// lock alternately, so this order applies every action to both kinds of program.
 const FATES: [Fate; 9] = [
     Fate::Release,
     Fate::Sleep,
@@ -108,8 +108,8 @@ impl Fleet<'_> {
         format!("/fleet/{:?}", self.library).to_lowercase()
     }
 
-    /// Whether all programs but one are queued for the lock. Ours start faster and would otherwise
-    /// monopolize it.
+    /// Whether all programs but one are queued for the lock. The test waits for this, because our
+    /// programs start faster and would otherwise monopolize the lock.
     fn is_complete(&self) -> Result<bool> {
         let mut list = ours("shell")?;
         list.args(["-server", self.servers, "ls", &self.folder()]);
@@ -190,7 +190,8 @@ impl Fleet<'_> {
         }
     }
 
-    /// Another program holds the lock now. Resumes this program if it is paused; it must then exit.
+    /// Handles a program that has lost the lock to another one. Resumes the program if it is
+    /// paused; it must then exit.
     fn is_lost(&mut self, number: usize) -> Result<()> {
         let Some(program) = self.programs.get_mut(&number) else { return Ok(()) };
         program.is_late_from = Some(Instant::now());

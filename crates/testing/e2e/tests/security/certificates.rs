@@ -26,7 +26,7 @@ fn make(dir: &Path, name: &str, issuer: Option<&str>, kind: &Certificate) -> Res
     let Certificate { key, extensions, options } = kind;
     let signer =
         issuer.map_or(format!("-key {name}.key"), |it| format!("-CA {it}.crt -CAkey {it}.key"));
-    // Without extensions, OpenSSL before 3.2 writes version 1.
+    // Without extensions, OpenSSL before 3.2 writes an X.509 version 1 certificate.
     let file = if extensions.is_empty() { String::new() } else { format!("-extfile {name}.ext") };
     fs::write(dir.join(format!("{name}.ext")), extensions.replace("; ", "\n"))?;
     run(

@@ -188,7 +188,8 @@ fn rolling_restarts_enable_quorum_sasl() -> Result<()> {
     Ok(())
 }
 
-/// Partway through such a change, some members authenticate and others do not yet.
+/// Partway through a rolling restart that enables SASL, some members authenticate and others do not
+/// yet.
 #[test]
 #[ignore = "needs ZooKeeper"]
 fn members_with_and_without_sasl_work_together() -> Result<()> {

@@ -1,5 +1,5 @@
-//! Seeded runs of a [`AppCluster`]: many transactions while anything may fail, then a phase without
-//! faults.
+//! Seeded runs of an [`AppCluster`]: many transactions while anything may fail, then a phase
+//! without faults.
 
 use crate::commit::applications::AppCluster;
 use crate::commit::seeds::{Reached, Report};
@@ -55,7 +55,8 @@ fn act(fleet: &mut AppCluster, rng: &mut Rng, reached: &mut Reached, run: &mut R
             }
         }
         1 => {
-            // Long enough for the other processes to finish its transactions.
+            // The pause may be long enough for the other processes to finish the paused process's
+            // transactions.
             let lasts = Duration::from_millis(rng.below(6_000));
             if run.admits(fleet.now, Fault::Pause) {
                 fleet.pause(at, lasts);
@@ -77,6 +78,7 @@ fn act(fleet: &mut AppCluster, rng: &mut Rng, reached: &mut Reached, run: &mut R
 
 /// Longer than any pause, session or timeout.
 const CALM: Duration = Duration::from_secs(10);
-/// The number of final sweeps. The first may race with requests still in flight; the next deletes
-/// what the previous one finished.
+/// The number of sweeps at the end of a run. The first may race with requests that are still in
+/// flight, and each later sweep deletes the records of the transactions that the previous one
+/// finished.
 const SWEEPS: usize = 3;

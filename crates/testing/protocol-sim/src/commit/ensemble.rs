@@ -60,7 +60,8 @@ impl EnsembleMember {
         self.synod.deadline()
     }
 
-    /// Proposes `outcome` on behalf of `from`, which is notified of the outcome that is chosen.
+    /// Proposes `outcome` on behalf of the process `from`. That process is later notified of the
+    /// chosen outcome.
     pub(crate) fn propose(
         &mut self,
         now: Time,

@@ -78,7 +78,8 @@ pub fn run_seed(protocol: Protocol, is_unfair: bool, mut run: Run) -> Report {
     run.report(world.now, world.hash, breach, reached)
 }
 
-/// Injects a fault, or ends one. The draws do not depend on which faults `run` leaves out.
+/// Injects a fault, or ends one. It draws the same random numbers whether or not `run` skips the
+/// fault.
 fn strike(world: &mut World, rng: &mut Rng, is_fair: bool, reached: &mut Reached, run: &mut Run) {
     let participants = world.participants().to_vec();
     let mut crash = |world: &mut World, id| {

@@ -21,7 +21,7 @@ pub fn simulate<S: Subject>(run: Run) -> Report {
     World::new(subject, options, rng, run).run()
 }
 
-/// Runs a seed with the subject that `make` draws instead of [`Subject::draw`].
+/// Runs a seed, but builds the subject with `make` instead of [`Subject::draw`].
 #[must_use]
 pub fn run_drawn<S: Subject>(seed: u64, make: impl Fn(&Setup, &mut Rng) -> S) -> Report {
     let (subject, options, rng) = draw(seed, make);
@@ -60,7 +60,8 @@ pub(crate) fn draw<S: Subject>(
     if subject.stores_identity() {
         options.add_operators(&mut rng, subject.patience(), &IDENTITY_FAULTS);
     } else if S::LOST_VOTERS {
-        // ZAB members can detect a foreign ensemble, but not an old copy of their disk.
+        // ZAB members can detect a member of another ensemble, but not that their own disk is an
+        // old copy. So only the first of these faults is injected.
         options.add_operators(
             &mut rng.clone().fork(),
             subject.patience(),

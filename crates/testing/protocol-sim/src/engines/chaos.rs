@@ -90,8 +90,9 @@ impl<S: Subject> World<S> {
         self.inject(Fault::Isolate, old_primary, failover, rng).map(drop)
     }
 
-    /// Wipes a member, which thereby forgets the failover, and partitions it and the old primary
-    /// from all others. If the wiped member's vote counted, these two might form a quorum.
+    /// Wipes a member's disk, so that it forgets the failover. Then partitions that member and the
+    /// old primary together from all others. If the wiped member's vote counted, these two might
+    /// form a quorum.
     fn wipe_beside(&mut self, member: usize, old_primary: usize, rng: &mut Rng) -> Step {
         let is_inside = |other: usize| other == member || other == old_primary;
         let crosses = |(from, to): &(usize, usize)| is_inside(*from) != is_inside(*to);

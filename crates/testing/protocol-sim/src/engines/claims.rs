@@ -87,7 +87,8 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         scene: &StepContext<'_, S>,
     ) -> Step {
         if let Some(link) = self.links.get_mut(&id) {
-            // The member sends the same message again when the broadcast phase begins.
+            // Check only the first claim on each link: the member repeats the message when the
+            // broadcast phase begins.
             if std::mem::replace(&mut link.installed, true) {
                 return Ok(());
             }
@@ -129,8 +130,9 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
             return violated("periods never decrease, and are promised first", evidence);
         }
         let (logged, beginning) = (self.disk.live.tip().0, self.disk.live.purged.0);
-        // The log cannot be truncated to before its first entry. A member that needs this waits for
-        // a state transfer, and its log may differ until then.
+        // A log cannot be truncated to a point before its first entry. A member that would need
+        // such a truncation waits for a state transfer. Until then its log may differ from what its
+        // engine reports.
         if (beginning..logged).contains(&seen.logged) {
             let evidence = format!("node {}: {seen:?}, its log ends at {logged}", node.0);
             return violated("an engine's log position matches its disk", evidence);

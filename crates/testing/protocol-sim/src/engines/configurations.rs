@@ -138,8 +138,8 @@ impl Checker {
             .all(|change| can(&change.quorums) && can(&self.changes[&change.before].quorums))
     }
 
-    /// Records the history that ends with a slot of an engine's own log. It must be the same on all
-    /// members.
+    /// For an engine with its own log, records the history that ends with this slot. All members
+    /// must have the same history for the slot.
     pub(crate) fn slot(&mut self, by: NodeId, slot: (u64, u64), chain: Chain) -> Step {
         let known = *self.slots.entry(slot).or_insert(chain);
         if known == chain {

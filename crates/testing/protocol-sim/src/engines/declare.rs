@@ -26,7 +26,8 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
             false => scene.subject.rank(&self.disk.durable.registers, last),
         };
         let periods = scene.subject.periods(&self.disk.durable.registers);
-        // A member that lost its disk may vote again as soon as it has the history of a period.
+        // A member that lost its disk may vote again as soon as it has received the initial history
+        // of some period.
         if self.disk.lost && S::LOST_VOTERS && periods.is_some_and(|(_, stands_in)| stands_in > 0) {
             self.disk.lost = false;
             scene.judge.restored(self.index);

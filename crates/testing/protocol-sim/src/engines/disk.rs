@@ -30,9 +30,11 @@ pub(crate) struct Image {
     pub(crate) purged: (Zxid, Chain),
     pub(crate) registers: BTreeMap<&'static str, i64>,
     pub(crate) texts: BTreeMap<&'static str, String>,
-    /// For an engine with its own log, the slots after the first base.
+    /// For an engine with its own log, the slots after the first `Base` (a starting point of that
+    /// log).
     pub(crate) slots: VecDeque<Slot>,
-    /// The base in effect, and the bases whose state has not arrived yet.
+    /// The starting points of the engine's own log: the one in effect, and later ones whose
+    /// snapshots have not arrived yet.
     pub(crate) bases: Vec<Base>,
     /// The votes, for an engine that votes on each slot separately. `entries` is then the history
     /// that results from the votes.
@@ -61,7 +63,7 @@ impl Image {
         slot.or_else(|| self.in_force().map(|base| (base.period, base.index)))
     }
 
-    /// Applies a record. Returns how many entries are unchanged.
+    /// Applies a record. Returns how many entries at the start of the log are unchanged.
     pub(crate) fn apply(&mut self, record: &Record) -> usize {
         if let (Record::Slot(slot), Some(_)) = (record, &self.votes) {
             self.slots.push_back(slot.clone());
@@ -117,12 +119,13 @@ impl Image {
         }
     }
 
-    /// Replaces the log and the snapshots with a state from another member.
+    /// Replaces the log and the snapshots with a snapshot received from another member.
     pub(crate) fn install(&mut self, at: Zxid, state: State, chain: Chain) {
         let begins = self.bases.iter().filter(|base| base.at == at).max_by_key(|base| base.index);
         let is_held = begins.is_some_and(|base| {
             let is_it = |slot: &Slot| (slot.index, slot.period) == (base.index, base.period);
-            // If the old state has also reached that base, the base's slot is already purged.
+            // If that base was already in effect with the old snapshot, its slot has been purged,
+            // but still counts as held.
             self.in_force() == Some(base) || self.slots.iter().any(is_it)
         });
         // The slots after the new base are kept only if the log holds the base's slot.
@@ -141,7 +144,8 @@ impl Image {
         self.bases.iter().filter(|base| base.at <= reached).max_by_key(|base| base.index)
     }
 
-    /// Makes the last base that the state reaches the effective one, and drops the slots up to it.
+    /// Puts into effect the last base that the newest snapshot covers, and drops the slots up to
+    /// that base.
     fn rebase(&mut self) {
         let Some(index) = self.in_force().map(|base| base.index) else { return };
         self.bases.retain(|base| base.index >= index);
@@ -195,7 +199,8 @@ pub struct Durable {
     pub texts: BTreeMap<&'static str, String>,
     /// The slots, for an engine with its own log.
     pub slots: Vec<Slot>,
-    /// The possible starting points of that log. The last one that the state reaches is in effect.
+    /// The possible starting points of the engine's own log. The last one that the recovered state
+    /// covers is in effect.
     pub bases: Vec<Base>,
     /// The newest snapshot.
     pub snapshot: Option<(Zxid, State)>,
@@ -236,7 +241,7 @@ pub(crate) struct Disk {
     pub(crate) failed: bool,
     pub(crate) fails_next: bool,
     pub(crate) truncations: u64,
-    /// Whether the disk was wiped and has not held a state since.
+    /// True from the time when the disk is wiped until it holds a state again.
     pub(crate) lost: bool,
 }
 
@@ -288,8 +293,9 @@ impl Disk {
         (self.failed, self.fails_next) = (false, false);
     }
 
-    /// Erases everything except the texts, which a server stores next to the operator's files.
-    /// `votes` says whether the member may have made promises, which are lost as well.
+    /// Erases everything except the persisted texts, which a real server stores next to the
+    /// operator's files. `votes` says whether the member may have made promises, which are lost as
+    /// well.
     pub(crate) fn wipe(&mut self, votes: bool) {
         let texts = std::mem::take(&mut self.durable.texts);
         let by_slot = self.durable.votes.as_ref().map(|_| Votes::default());
@@ -313,8 +319,8 @@ impl Disk {
             image.snapshots.retain(|(at, _)| *at < state.last);
             image.snapshots.push((state.last, state));
             let surplus = image.snapshots.len().saturating_sub(kept);
-            // The log must never be truncated to before the oldest snapshot, so that snapshot may
-            // hold only decided entries.
+            // The log can never be truncated to a point before the oldest snapshot. So purge only
+            // if that snapshot holds nothing but decided entries.
             let Some((oldest, held)) = image.snapshots.get(surplus).copied() else { continue };
             if surplus == 0 || held.last != oldest || !decided(held.chain) {
                 continue;

@@ -125,8 +125,8 @@ impl<S: Subject> World<S> {
         let deferred = std::mem::take(&mut member.deferred);
         self.net.abandon_all(self.now, index, &mut self.rng);
         self.plan_net();
-        // The process loses the bytes that its kernel had already received. The pipes' flow events
-        // are rescheduled.
+        // Bytes that had arrived for the paused process are lost with it. Their deferred `Flow`
+        // events are still rescheduled.
         for event in deferred {
             if let Event::Net(net::Event::Flow { .. }) = event {
                 self.schedule(Duration::ZERO, event);
@@ -140,8 +140,9 @@ impl<S: Subject> World<S> {
         Ok(())
     }
 
-    /// Resumes a paused member. It is asked for a read before it gets the events that it missed: it
-    /// does not know yet that time has passed, and may believe that it is still the leader.
+    /// Resumes a paused member. The simulator sends it a read before the events that it missed. At
+    /// that point the member does not know that time has passed, and may believe that it is still
+    /// the leader.
     pub(crate) fn resume(&mut self, index: usize) -> Step {
         let member = &mut self.members[index];
         if member.frozen || !std::mem::take(&mut member.paused) {

@@ -79,7 +79,7 @@ pub(crate) struct World<S: Subject> {
     effects: Vec<Effect>,
     notices: Vec<Notice>,
     pub(crate) phase: Phase,
-    /// Whether the quiet phase has been restarted once.
+    /// Whether the run has already returned once from the quiet phase to the healing phase.
     pub(crate) has_healed_again: bool,
     pub(crate) decided_ids: BTreeSet<u64>,
     pub(crate) next_id: u64,

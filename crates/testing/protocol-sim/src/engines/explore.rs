@@ -7,12 +7,12 @@
 //!
 //! Some schedules are left out. Frames arrive whole and one at a time. A connection is established
 //! at both ends in one step. Time advances only when nothing else can happen, or for a timeout that
-//! the bounds allow. Only then is a connection to a closed port refused.
+//! the bounds allow. A connection to a closed port is refused only at those points too.
 //!
 //! The state space is large because the members' states combine freely. With Paxos, two proposals
 //! and a crash, each member has at most a few thousand states, and most combinations occur after
-//! the last fault. Skipping one order of two independent steps (sleep sets) saves a sixth of the
-//! steps there, and no states.
+//! the last fault. Sleep sets, which try only one order of two independent steps, save a sixth of
+//! the steps in that case but do not reduce the number of states.
 //!
 //! Source: depth-first search with stored states (Holzmann, "The model checker SPIN", 1997).
 
@@ -43,7 +43,8 @@ pub struct Bounds {
     /// The number of crashes, each at any moment. A crashed member restarts when nothing else can
     /// happen.
     pub crashes: u32,
-    /// The number of starts or restarts that may happen earlier than that, at any moment.
+    /// The number of starts or restarts that may happen at any moment, without waiting until
+    /// nothing else can happen.
     pub restarts: u32,
     /// The number of connection failures.
     pub breaks: u32,

@@ -1,4 +1,5 @@
-//! Tracks when majorities decide although the write quorum has a different size.
+//! Tracks the fallback, during which a majority decides entries although a different write quorum
+//! size is configured.
 //!
 //! Paxos falls back to majorities for a reconfiguration whose new voters may not be able to vote
 //! yet (`docs/protocols/paxos.md`). At any other time the checker requires the write quorum.

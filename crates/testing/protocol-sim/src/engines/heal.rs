@@ -149,7 +149,8 @@ impl<S: Subject> World<S> {
     ) -> Step {
         self.phase = Phase::Healing { progress, core: core.clone(), probes: Vec::new() };
         let leads = |view: Option<View>| matches!(view, Some(View::Primary { .. }));
-        // An earlier entry may still change the membership, so probe only current members.
+        // An entry proposed earlier may still change the membership during healing, so probe only
+        // the nodes that are members now.
         let serving: Vec<usize> =
             core.iter().copied().filter(|member| self.judge.is_member(*member)).collect();
         let established = serving.iter().any(|member| leads(self.members[*member].host.view));
@@ -199,7 +200,7 @@ impl<S: Subject> World<S> {
     }
 
     /// Whether one of these members is an electable voter with a higher priority than their
-    /// primary. It must take over, so that leader change is part of converging.
+    /// primary. Such a voter must take over, and the core has not converged until it has.
     pub(crate) fn awaits_hand_over(&self, members: &[usize]) -> bool {
         let hosts = || members.iter().map(|member| &self.members[*member].host);
         let primary = hosts().find(|host| matches!(host.view, Some(View::Primary { .. })));
@@ -264,9 +265,9 @@ impl<S: Subject> World<S> {
 
     fn check_quiet(&mut self, until: Time, roles: u64, frames: u64, core: Vec<usize>) -> Step {
         assert!(self.now >= until, "the quiet phase is checked after it ends");
-        // A member remembers its stalls for some seconds, so it may still withdraw because of
-        // stalls from before the faults ended. The ensemble must then converge again, and be quiet
-        // the second time.
+        // A member remembers its stalls for some seconds, so it may withdraw from the ensemble now
+        // because of stalls during the fault phase. This is allowed once: the ensemble must
+        // converge again, and must then stay quiet.
         let was_slow =
             [Fault::SlowDisk, Fault::Pause].iter().any(|it| self.counts.faults.contains_key(it));
         if self.take_withdrawals()

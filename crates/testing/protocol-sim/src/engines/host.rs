@@ -74,8 +74,8 @@ pub(crate) struct Link {
     pub(crate) fetch: Option<Fetch>,
     /// Whether the member has announced on this link that it has installed a period.
     pub(crate) installed: bool,
-    /// Why the link is down. The engine is notified only after the state received on the link is
-    /// stored.
+    /// Why the link is down. The engine is notified only after the snapshot that arrived on the
+    /// link has been stored.
     pub(crate) down: Option<String>,
 }
 
@@ -278,7 +278,8 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
                 return self.hold(link, Held::Frame { bytes: frame, after }, scene);
             }
             Output::SendSnapshot { link } => {
-                // The state must have every delivered entry whose gate is open.
+                // Before the state is sent, apply every delivered entry whose gate is open, so that
+                // the state contains it.
                 self.serve(scene)?;
                 return self.hold(link, Held::State, scene);
             }
@@ -363,8 +364,8 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         }
     }
 
-    /// Reports to the checker the entries that result from the votes, except the first `known`,
-    /// which it already has.
+    /// Reports to the checker the log entries that result from the Paxos votes. Skips the first
+    /// `known` entries, which the checker already has.
     fn check_votes<S: Subject<Engine = E>>(
         &self,
         known: usize,
@@ -396,7 +397,8 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         if link.held.len() == 1 { self.release(id, scene) } else { Ok(()) }
     }
 
-    /// Sends the items queued on a link, up to the first frame whose gate is closed.
+    /// Sends the items queued on a link, and stops at the first frame that still waits for a record
+    /// to become durable.
     pub(crate) fn release<S: Subject<Engine = E>>(
         &mut self,
         id: LinkId,

@@ -73,12 +73,13 @@ pub(crate) struct Checker {
     pub(super) order: Vec<Chain>,
     pub(crate) holdings: Vec<Holding>,
     established: BTreeMap<i64, NodeId>,
-    /// When requests are ordered: the position at which each was delivered, or `None` if it was
-    /// dropped.
+    /// For an engine that orders requests: the position at which each request was delivered, or
+    /// `None` if it was dropped.
     requests: BTreeMap<u64, Option<Zxid>>,
-    /// Voters whose disk was wiped and that have not received a state since. They cannot vote.
+    /// For each member, whether it is a voter whose disk was wiped and that has not received a
+    /// snapshot since. Such a member cannot vote.
     pub(crate) lost: Vec<bool>,
-    /// What each lost member held before the loss.
+    /// The history that each member held before its disk was wiped.
     forgotten: Vec<Chain>,
     /// Members that cannot vote yet, because they started too late to take part in founding the
     /// ensemble.
@@ -201,7 +202,7 @@ impl Checker {
         self.entries.get(&chain).is_some_and(|entry| entry.at == at && entry.item == item)
     }
 
-    /// Whether a history ends in the period of `at`, but before it, so that it lacks that entry.
+    /// Whether a history lacks the entry `at` because it ends earlier in the same period.
     pub(crate) fn lacks(&self, chain: Chain, at: Zxid) -> bool {
         let last = self.zxid_of(chain);
         last < at && last.epoch() == at.epoch()
@@ -213,7 +214,8 @@ impl Checker {
             if self.order.get(entry.depth - 1) == Some(&chain) {
                 return entry.depth;
             }
-            // Nothing beyond the length of the order is decided.
+            // No entry deeper than the number of decided entries can be decided, so skip over those
+            // quickly.
             chain = if entry.depth > self.order.len() + SKIP { entry.skip } else { entry.before };
         }
         0
@@ -288,7 +290,7 @@ impl Checker {
         self.holdings[index] = Holding::default();
     }
 
-    /// Records that a member with a wiped disk has a state again, and its vote.
+    /// Records that a member with a wiped disk has a state again, and has regained its vote.
     pub(crate) fn restored(&mut self, index: usize) {
         self.readmitted += u64::from(std::mem::take(&mut self.lost[index]));
     }
@@ -304,7 +306,8 @@ impl Checker {
         let decided = self.describe(self.frontier());
         let holds = |member: usize| self.lost[member] || has_all(member);
         let quorums = &self.configuration(self.frontier()).quorums;
-        // A lost member counts only for what it held before, unless no quorum can do without it.
+        // A member with a wiped disk counts as holding the entries that it had before the wipe. If
+        // every quorum needs this member, it counts as holding all entries.
         let counts = |member: usize| match self.lost[member] {
             true if !quorums.is_quorum(|other| other != member) => true,
             true => self.position(self.forgotten[member]) >= self.order.len(),
@@ -316,9 +319,9 @@ impl Checker {
         }
         for (index, holding) in self.holdings.iter().enumerate() {
             let Some(rank) = holding.rank.filter(|_| !holds(index)) else { continue };
-            // The member campaigns in the last configuration that it knows. After a joint
-            // configuration it asks only the new voters; the checker also requires the old voters,
-            // and so misses some cases.
+            // A candidate campaigns in the last configuration that it knows. Once a joint
+            // configuration has ended, it asks only the new voters. This check also requires a
+            // quorum of the old voters, so it overlooks some candidates that could win.
             let own = self.configuration(holding.tip);
             let halves = [&own.quorums, &self.changes[&own.before].quorums];
             let votes =
@@ -336,7 +339,8 @@ impl Checker {
     }
 
     /// Checks that a new primary has everything decided in earlier periods. It may lack entries
-    /// decided in a later period: it is then stale and can no longer decide anything.
+    /// decided in a later period, because such a primary is stale and can no longer decide
+    /// anything.
     pub(crate) fn primary(&self, by: NodeId, log: Chain, last: Zxid) -> Step {
         let earlier = |chain: &Chain| self.zxid_of(*chain).epoch() < last.epoch();
         let owed = self.order.partition_point(earlier);

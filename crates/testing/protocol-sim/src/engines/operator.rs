@@ -1,8 +1,8 @@
 //! Operator actions on disks and addresses: emptying a data directory, restoring an old copy, and
 //! giving a member's address to a member of another ensemble.
 //!
-//! No protocol survives all of these at once, so each happens only while the members that keep
-//! their data can elect a leader.
+//! No protocol survives all of these at once. Each action is therefore performed only if the
+//! members that keep their data can still elect a leader.
 
 use crate::engines::change::Members;
 use crate::engines::chaos::FaultStep;
@@ -21,8 +21,8 @@ pub(crate) struct Tampering {
     copy: Option<Image>,
     /// The member's own disk, while a member of another ensemble runs at its address.
     pub(crate) own_disk: Option<Box<Disk>>,
-    /// Set if the member has lost data. It may vote again only after a start with a higher count
-    /// than this.
+    /// Set if the member has lost data. It may vote again only once its start counter exceeds this
+    /// value.
     pub(crate) forgot: Option<i64>,
     /// The members in its configuration file, if they differ from the initial ones.
     pub(crate) listed: Option<Members>,
@@ -63,7 +63,8 @@ impl<S: Subject> World<S> {
     }
 
     /// Copies a member's disk, or restores an earlier copy. A copy is restored only if all other
-    /// members have seen a later start, because nothing else can reveal it.
+    /// members have seen this member start after the copy was made, because that is the only way to
+    /// detect an old copy.
     pub(crate) fn restore_copy(&mut self, member: usize) -> Step {
         if self.is_tampered_with() {
             return Ok(());
@@ -84,7 +85,8 @@ impl<S: Subject> World<S> {
             let theirs = &other.disk.durable.registers;
             disk(theirs, &seen) == disk(&copy.registers, "start") && starts(theirs, &seen) > copied
         });
-        // A copy from a time when the member was the only voter serves without contacting any peer.
+        // Do not restore a copy from a time when the member was the only voter: the member would
+        // serve from it without contacting any peer.
         let asks_nobody = self.judge.decides_alone(member, copy.tip().1);
         if !is_known || asks_nobody || !self.can_do_without(member) {
             return Ok(());
@@ -101,7 +103,8 @@ impl<S: Subject> World<S> {
 
     /// Runs a member of another ensemble, with the same id, in place of this member for a while.
     pub(crate) fn reuse_address(&mut self, member: usize, hold: Duration) -> Step {
-        // An empty member cannot know which of two ensembles at its peers' addresses is its own.
+        // If members of two ensembles respond at its peers' addresses, an empty member cannot tell
+        // which ensemble is its own.
         let mut hosts = self.members.iter().map(|member| &member.host);
         let are_known = hosts.all(|host| self.subject.knows_ensemble(&host.disk.durable.registers));
         if self.is_tampered_with() || !are_known || self.judge.may_have_led_alone(member) {
@@ -153,8 +156,9 @@ impl<S: Subject> World<S> {
         self.judge.can_elect(|other| other != member && !self.is_blank_newcomer(other))
     }
 
-    /// Whether a ZAB member is not a voter yet and has never had a history. It cannot distinguish
-    /// that from a wiped disk, so it cannot replace a wiped voter in a quorum.
+    /// Whether a ZAB member is not a voter yet and has never had a history. Such a member cannot
+    /// tell whether it is new or its disk was wiped, so it cannot replace a wiped voter in a
+    /// quorum.
     fn is_blank_newcomer(&self, member: usize) -> bool {
         let host = &self.members[member].host;
         let periods = self.subject.periods(&host.disk.durable.registers);

@@ -32,7 +32,8 @@ impl<S: Subject> World<S> {
         let leader = self.primary().expect("an ensemble without faults has a leader");
         let hub = (leader + 1) % self.members.len();
         if damage == Damage::Constrained {
-            // The hub falls behind without noticing that it is partitioned from the leader.
+            // First cut the hub off from the leader briefly, so that its log falls behind before it
+            // notices the partition.
             let both = [(leader, hub), (hub, leader)];
             self.net.block(&both);
             self.run_for(Damage::LAG)?;

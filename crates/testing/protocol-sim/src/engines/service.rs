@@ -1,8 +1,9 @@
 //! A minimal service on top of an engine: it proposes, applies, reads, and sends messages to other
 //! members.
 //!
-//! It handles all outputs in order, each once its gate is open, and checks the engine's guarantees:
-//! one outcome per proposal, primary order, and reads that see every decided entry.
+//! It handles the engine's outputs in order, each as soon as the records that it depends on are
+//! durable (its gate is open). It also checks the engine's guarantees: one outcome per proposal,
+//! primary order, and reads that see every decided entry.
 
 mod messages;
 mod requests;
@@ -33,15 +34,15 @@ pub(crate) enum Busy {
     Store { link: LinkId },
 }
 
-/// The end of the order as the primary's service sees it, after which it proposes.
+/// The position in the order after which the primary's service makes its next proposal.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Proposer {
     /// The last zxid assigned to a proposal.
     last: Zxid,
     /// The last of the service's own entries that was applied or proposed.
     work: Zxid,
-    /// Whether the engine has permanently refused a proposal, so that nothing more is proposed
-    /// until the next view.
+    /// Whether the engine has permanently refused a proposal. If so, the service proposes nothing
+    /// more until the next view.
     refused: bool,
 }
 
@@ -87,7 +88,8 @@ pub(crate) struct Service {
     reads: BTreeMap<u64, Read>,
     /// On a primary: the reads that replicas have requested, and the links to respond on.
     asked: BTreeMap<u64, LinkId>,
-    /// The last entry in a state from another member, up to which entries may be delivered again.
+    /// The last entry in a snapshot received from another member. Entries up to this one may be
+    /// delivered again.
     pub(crate) fuzzy: Zxid,
 }
 
@@ -109,9 +111,10 @@ impl Service {
     }
 
     pub(crate) fn queue(&mut self, output: Output, mark: Lsn, order: Order) {
-        // A host must stop proposing now, even if the service has not yet handled earlier outputs.
-        // When requests are ordered, each view drops the outstanding proposals, and later proposals
-        // must not be mistaken for those.
+        // Stop proposing as soon as this view is queued, even if the service has not yet handled
+        // earlier outputs. For an engine that orders requests this applies to every view: a view
+        // drops the outstanding proposals, and later proposals must not be mistaken for the dropped
+        // ones.
         if let Output::View(view) = output
             && (matches!(view, View::WithoutQuorum | View::Silent) || order == Order::Requests)
             && let Some(proposer) = &mut self.proposer
@@ -169,8 +172,8 @@ impl Service {
         self.lapsed.append(&mut self.outstanding);
     }
 
-    /// Rolls back a refused proposal of an engine that still accepts others. The next proposal
-    /// reuses its zxid.
+    /// Rolls back a proposal that the engine has refused while it continues to accept others. The
+    /// next proposal reuses the zxid of the refused one.
     fn turn_back(&mut self, asked: PendingProposal) {
         let behind = self.outstanding.extract_if(.., |_, other| other.at > asked.at);
         self.void.extend(behind);
@@ -436,7 +439,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         let last = self.state.last;
         self.service.reads.retain(|id, read| {
             // A zxid with counter 0 marks the start of a period and is not an entry. A member that
-            // has the view has applied everything before it.
+            // has received the period's view has already applied all earlier entries.
             let is_here = |at_least: Zxid| at_least <= last || at_least.counter() == 0;
             let done = read.ready.is_some_and(is_here);
             if done {

@@ -146,8 +146,8 @@ pub trait Subject: Clone + Send + Sync + 'static {
     /// `lost` to 0.
     const READMITS: bool = false;
 
-    /// Whether replicas may ask the engine directly when a read may run. Otherwise a replica's
-    /// service forwards the read to the primary's service.
+    /// Whether a replica may ask its own engine for the position at which a read may run. Otherwise
+    /// the replica's service forwards the read to the primary's service.
     const READS_AT_REPLICAS: bool = false;
 
     /// The seeds in which log entries can change the membership.
@@ -158,7 +158,7 @@ pub trait Subject: Clone + Send + Sync + 'static {
     const REFUSES_CHANGES: bool = false;
 
     /// Whether elections compare the ends of the engine's own logs: the later period wins, then the
-    /// longer log. Otherwise [`Subject::rank`] returns what they compare.
+    /// longer log. Otherwise elections compare the value of [`Subject::rank`].
     const RANKED_BY_LOG: bool = false;
 
     /// Whether the engine votes on each slot of its log separately, as Paxos does. Its records then
@@ -229,7 +229,8 @@ pub trait Subject: Clone + Send + Sync + 'static {
         true
     }
 
-    /// Whether a member has withdrawn from its ensemble since the last call, because it was slow.
+    /// Whether a member has withdrawn from its ensemble for being slow since this method was last
+    /// called.
     fn has_withdrawn(_engine: &mut Self::Engine) -> bool {
         false
     }
@@ -244,13 +245,13 @@ pub trait Subject: Clone + Send + Sync + 'static {
     /// is connected.
     fn settles_within(&self) -> Duration;
 
-    /// Whether the others must be able to work without this member.
+    /// Whether the other members must be able to make progress without this member.
     fn is_replaceable(&self, _node: NodeId) -> bool {
         true
     }
 
-    /// Whether a voter with these registers votes only if all voters are present, because it cannot
-    /// determine whether its disk was replaced.
+    /// Whether a voter with these registers abstains unless all voters are present. A voter does so
+    /// when it cannot determine whether its disk was replaced.
     fn abstains(&self, _registers: &Registers) -> bool {
         false
     }
@@ -265,7 +266,7 @@ pub trait Subject: Clone + Send + Sync + 'static {
         QUIET_FRAMES
     }
 
-    /// The last entry that a restart applies from the log before the engine runs.
+    /// The last entry that a restarting member applies from its log before its engine runs.
     fn replayed(&self, durable: &Durable) -> Zxid {
         durable.last()
     }

@@ -10,7 +10,7 @@ use base::{Machine, Time, Zxid};
 use broadcast::{Input, Item, LinkId, Output};
 use bytes::Bytes;
 
-/// A state that is being received from another member.
+/// A snapshot that is being received from another member.
 #[derive(Clone, Debug)]
 pub(crate) struct Fetch {
     at: Zxid,
@@ -20,7 +20,8 @@ pub(crate) struct Fetch {
 }
 
 impl<E: Machine<Input = Input, Output = Output>> Host<E> {
-    /// Expects a state as the next bytes on this link, of which `rest` has already arrived.
+    /// Starts to receive a snapshot as the next bytes on this link. `rest` holds the bytes that
+    /// have already arrived.
     pub(crate) fn fetch<S: Subject<Engine = E>>(
         &mut self,
         id: LinkId,
@@ -36,8 +37,8 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         self.more(id, &rest, scene)
     }
 
-    /// Handles bytes from a link. They belong to a state if one is expected there, and otherwise to
-    /// the engine.
+    /// Handles bytes from a link. They are part of a snapshot if one is expected on this link;
+    /// otherwise they are passed to the engine.
     pub(crate) fn received<S: Subject<Engine = E>>(
         &mut self,
         now: Time,
@@ -76,8 +77,8 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         }
         if let Some((state, _)) = fetch.complete {
             let (at, has) = (fetch.at, state.last);
-            // A zxid that no entry has, such as the beginning of a period, may follow the last
-            // entry.
+            // The announced zxid may be later than the snapshot's last entry if no entry has that
+            // zxid, as at the beginning of a period.
             if scene.judge.lacks(state.chain, at) {
                 let evidence = format!("node {}: named {at}, holds {has}", self.node.0);
                 return violated("a snapshot holds everything up to its zxid", evidence);
@@ -103,8 +104,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         }
     }
 
-    /// Finishes storing a state from another member, which replaces the log and the member's own
-    /// state.
+    /// Finishes storing a snapshot from another member, which replaces this member's log and state.
     pub(crate) fn stored<S>(
         &mut self,
         now: Time,
@@ -139,7 +139,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         }
     }
 
-    /// Handles a failure to store a state. The old state remains.
+    /// Handles a failure to store a received snapshot. The member keeps its old state.
     pub(crate) fn not_stored<S>(
         &mut self,
         now: Time,
@@ -162,8 +162,8 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         }
     }
 
-    /// Notifies the engine that a connection has closed. If a state from that connection is being
-    /// stored, the notification is deferred until the store completes.
+    /// Notifies the engine that a connection has closed. If a snapshot from that connection is
+    /// being stored, the notification is deferred until the store completes.
     pub(crate) fn link_down<S: Subject<Engine = E>>(
         &mut self,
         now: Time,

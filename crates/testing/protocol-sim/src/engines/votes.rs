@@ -1,9 +1,9 @@
 //! The log of a Paxos member, which votes slot by slot and rewrites a slot when it votes in a later
 //! ballot.
 //!
-//! The checkers decode these votes with their own code. They view a member's log as the items that
-//! result from the votes, without the void ones. An item is void if the previous slot holds another
-//! proposer's value.
+//! The checkers decode these votes with their own code. They treat a member's log as the sequence
+//! of valid items (log entries) that it has voted for. An item is void, not valid, if the previous
+//! slot holds another proposer's value.
 
 use crate::engines::disk::{Image, Logged};
 use base::Zxid;
@@ -19,7 +19,8 @@ struct Vote {
     kind: u8,
     at: Zxid,
     item: Item,
-    /// The proposer of the value, unless the value is void, and the last item up to this slot.
+    /// The result of evaluating the log up to this slot: the proposer of this value (`None` if the
+    /// value is void), and the zxid of the last valid item.
     after: (Option<u64>, Zxid),
 }
 
@@ -50,7 +51,8 @@ impl Votes {
         self.counted.len()
     }
 
-    /// Adds a record. Returns how many of the valid items are unchanged, and the items after them.
+    /// Adds a record. Returns how many valid items at the start of the log are unchanged, and the
+    /// valid items that now follow them.
     pub fn take(&mut self, slot: &Slot) -> (usize, Vec<Counted>) {
         if slot.kind != SlotKind::Control {
             return (self.counted.len(), Vec::new());

@@ -38,7 +38,8 @@ impl<S: Subject> World<S> {
     /// Has an operator change the membership, usually the roles of one or two nodes.
     pub(crate) fn reconfigure(&mut self, rng: &mut Rng) -> Step {
         let Some(primary) = self.primary() else { return Ok(()) };
-        // Some operators ask although no membership change is possible now. The engine must refuse.
+        // Sometimes request a membership change although none is possible now. The engine must
+        // refuse it.
         let is_asked = rng.one_in(4) && S::REFUSES_CHANGES;
         let mut target = self.judge.members().clone();
         let all: Vec<NodeId> = self.members.iter().map(|member| member.host.node).collect();
@@ -55,9 +56,9 @@ impl<S: Subject> World<S> {
         }
         let may_be = |engine| is_asked || self.subject.may_reconfigure(engine, &target);
         let engine = self.members[primary].host.engine.as_ref();
-        // For a new quorum, a server counts only connected members that can vote. A member that has
-        // not joined yet will get no vote, and a member on an old copy of its disk loses its vote
-        // when it connects.
+        // When a server checks that the new voters have a quorum, it counts only connected members
+        // that can vote. That excludes a member that has not joined yet, which will get no vote. It
+        // also excludes a member on an old copy of its disk, which loses its vote when it connects.
         let lacks_vote = |member: usize| {
             let host = &self.members[member].host;
             let is_new = S::READMITS

@@ -86,7 +86,7 @@ impl Host {
         self.power == Power::Running
     }
 
-    /// Starts the member. It knows no peers, regardless of what was stored.
+    /// Starts the member without any known peers, even if `stored` lists some.
     pub fn start(&mut self, now: Time, at: usize, config: Config, rng: Rng) {
         let record = Record {
             name: self.name.as_str().into(),

@@ -27,7 +27,8 @@ pub(crate) struct Checker {
     heard: BTreeMap<(usize, u32, Vec<u8>), u32>,
     /// Until when each host, or its network, was affected by a fault.
     disturbed: BTreeMap<usize, Time>,
-    /// Whether members forget departed members in this run. They may then learn of them again.
+    /// Whether members forget departed members in this run. If so, a member may later learn of a
+    /// forgotten member again.
     pub(crate) forgets: bool,
     pub(crate) breach: Option<Violation>,
 }
@@ -135,8 +136,8 @@ impl Checker {
     }
 }
 
-/// Whether a view is older than the previous one. A conclusion that a member reached while it was
-/// isolated does not bind it.
+/// Whether a member's new view of a peer is older than its previous view. A member may retract a
+/// conclusion that it reached while it was isolated; that does not count as going back.
 fn goes_back(before: &Belief, after: &Belief) -> bool {
     let is_free = before.is_private && before.version == after.version;
     !is_free && (after.version, after.state) < (before.version, before.state)

@@ -14,9 +14,9 @@ use swim::{Config, Event, Input, Record, State, Swim};
 
 /// The length of the phase in which faults are injected.
 const CHAOS: Duration = Duration::from_secs(60);
-/// How long the members may take to converge. If the two sides of a partition have already
-/// forgotten each other, it heals when a member contacts a seed, which happens every 10 s, and
-/// anti-entropy then reconciles the differences.
+/// How long the members may take to converge. In the slowest case, the two sides of a partition
+/// have already forgotten each other. They then reconnect when a member contacts a seed host, which
+/// happens every 10 s, and anti-entropy reconciles the differences.
 const AGREEMENT: Duration = Duration::from_secs(60);
 /// How long the cluster must be quiet.
 const QUIET: Duration = Duration::from_secs(20);

@@ -164,8 +164,8 @@ impl Cluster {
         }
     }
 
-    /// Makes a member's oldest `count` pending records durable. The last replaces the others on the
-    /// disk, but the checker counts the promises and votes of all of them.
+    /// Makes a member's oldest `count` pending records durable. The disk keeps only the last of
+    /// these records, but the checker counts the promises and votes in all of them.
     pub fn sync(&mut self, id: u64, count: usize) {
         let disk = &mut self.hosts[index(id)].disk;
         let mut last = None;

@@ -94,7 +94,8 @@ impl Chaos {
         self.cluster.checker.result()
     }
 
-    /// Numbers a fault at a member. Returns whether it must happen.
+    /// Assigns the next fault number to a fault at this member. Returns `false` if the run skips
+    /// that fault.
     fn admits(&mut self, fault: Fault, id: u64) -> bool {
         let is_admitted = self.run.admits(self.cluster.now, fault);
         if is_admitted {
@@ -119,7 +120,7 @@ impl Chaos {
             && self.admits(Fault::Wipe, id)
         {
             self.reached.lost += 1;
-            // The run may have left out the power loss.
+            // Crash the member here too, because the run may have skipped the preceding power loss.
             self.cluster.crash(id);
             self.cluster.host(id).disk.record = Record::Lost;
         }

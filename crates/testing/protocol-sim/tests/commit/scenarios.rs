@@ -11,7 +11,8 @@ const STEPS_MAX: usize = 200;
 const A_WHILE: Duration = Duration::from_secs(2);
 const LONG: Duration = Duration::from_secs(60);
 
-/// A transaction after this many steps; `None` if it has fewer.
+/// Runs a transaction for this many steps and returns its world, or `None` if it ends in fewer
+/// steps.
 fn after(protocol: Protocol, steps: usize) -> Option<World> {
     let mut world = World::new(protocol, 3, 1);
     world.give(COORDINATOR, Input::Begin);
@@ -91,8 +92,8 @@ fn three_phase_commit_finishes_without_its_coordinator() {
     }
 }
 
-/// Three-phase commit after this many steps, when the coordinator has crashed in the middle of a
-/// broadcast that reaches only the database `hears`.
+/// Runs three-phase commit for this many steps. Then the coordinator crashes in the middle of a
+/// broadcast, which reaches only the database `hears`.
 fn broken_off(steps: usize, hears: NodeId) -> Option<World> {
     let mut world = after(Protocol::ThreePhase, steps)?;
     world.crash(COORDINATOR);
@@ -220,7 +221,8 @@ fn after_total_failure_all_wait_for_the_last_process_to_fail() {
     assert!(waited > 0, "no participant was ever in doubt");
 }
 
-/// The replicated decision gives the guarantee of E3PC.
+/// Replicating the decision gives the guarantee of enhanced three-phase commit (E3PC): a connected
+/// majority can always decide.
 #[test]
 fn connected_majority_decides_during_successive_partitions() {
     for steps in 0..STEPS_MAX {

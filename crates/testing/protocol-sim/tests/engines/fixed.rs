@@ -109,9 +109,9 @@ impl Subject for Fixed {
 #[derive(Clone, Debug, Hash)]
 struct Peer {
     acked: Zxid,
-    /// Whether a state is being sent to this member. The state may hold more entries than its zxid
-    /// says, so the member may serve no read until it has delivered everything that was decided
-    /// when the state arrived.
+    /// Whether a snapshot is being sent to this member. The snapshot may hold entries beyond its
+    /// zxid. The member must therefore serve no read until it has delivered everything that was
+    /// decided when the snapshot arrived.
     fetches: bool,
     votes: bool,
     node: NodeId,
@@ -302,8 +302,8 @@ impl FixedEngine {
     }
 
     fn hello(&mut self, link: LinkId, node: u64, has: Zxid, votes: bool, out: &mut Vec<Output>) {
-        // If a member has two connections, the later one wins, even if its first frame arrives
-        // first.
+        // If a member has two connections, keep the newer one, even if the older connection's first
+        // frame arrives last.
         if self.peers.iter().any(|(other, peer)| peer.node.0 == node && *other > link) {
             return out.push(Output::Close { link });
         }

@@ -8,8 +8,8 @@ use protocol_sim::gossip::NotificationKind;
 use std::time::Duration;
 use swim::{Config, Input};
 
-/// How long a broadcast takes to reach 99.9 % of the members: the median of several, each from a
-/// different member.
+/// How long a broadcast takes to reach 99.9 % of the members. The result is the median of several
+/// broadcasts, each sent by a different member.
 fn spreads_in(members: usize) -> Duration {
     let mut swarm = settled(members);
     let wanted = (members as f64 * 0.999) as usize - 1;

@@ -2,8 +2,9 @@
 //! decisions are "prepared". It needs no coordinator to recover: a member that lacks a vote
 //! proposes "aborted" for it, and learns whichever value is chosen.
 //!
-//! Source: Gray, Lamport, "Consensus on transaction commit", 2006. Deviation: a participant first asks
-//! for promises, where the paper gives it the first ballot.
+//! Source: Gray, Lamport, "Consensus on transaction commit", 2006. Deviation: a participant runs
+//! the prepare phase first, whereas the paper lets it skip that phase by giving it the first
+//! ballot.
 
 use super::script::Script;
 use paxos::synod::{Input, Message};
@@ -13,7 +14,8 @@ use protocol_sim::synod::Cluster;
 struct Votes([Cluster; 3]);
 
 impl Votes {
-    /// The first two have voted, and all members know their votes.
+    /// Creates a state in which the first two participants have voted, and all members know these
+    /// two votes.
     fn but_the_last() -> Votes {
         let vote = |participant| {
             let mut cluster = Cluster::new(3);

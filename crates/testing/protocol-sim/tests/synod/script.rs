@@ -15,8 +15,9 @@ pub trait Script {
     /// Connects these members and fires timers until one of them knows the chosen value.
     fn decide(&mut self, ids: &[u64]);
 
-    /// A member proposes, receives the promises of `promise`, and gets its own vote and those of
-    /// `vote`. It restarts before it receives these votes.
+    /// Makes member `id` propose `value`. The members in `promise` send it their promises. Then the
+    /// proposer and the members in `vote` accept the value, but the proposer restarts before it
+    /// receives their responses.
     fn attempt(&mut self, id: u64, value: &str, promise: &[u64], vote: &[u64]);
 
     /// Delivers a message as if `from` had sent it, and returns the responses.

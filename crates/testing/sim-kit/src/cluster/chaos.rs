@@ -11,7 +11,7 @@ use std::fmt;
 /// The activity of random runs. A run without a failure proves little if these counts are low.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Reached {
-    /// Items in the order.
+    /// The number of entries that were applied.
     pub applied: usize,
     /// Leadership periods that had a leader.
     pub led: usize,
@@ -37,7 +37,7 @@ impl fmt::Display for Reached {
 
 /// Runs the first `seeds` seeds, and returns their total activity.
 ///
-/// The environment variable `NAME_SEED` selects a single seed, and the result is `None`.
+/// The environment variable `NAME_SEED` selects a single seed; the function then returns `None`.
 /// `NAME_SEEDS` overrides the number of seeds.
 ///
 /// # Panics

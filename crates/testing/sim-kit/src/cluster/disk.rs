@@ -1,8 +1,9 @@
 //! The disk of an engine that stores slots. Writes become durable in order when they are synced.
 //!
-//! A log can begin after a snapshot from another member. That base is announced before the snapshot
-//! arrives, and takes effect when the snapshot is installed. After a crash in between, the next
-//! start decides whether the base is valid.
+//! A log can begin after a snapshot from another member. The engine announces this new starting
+//! point (the base) before the snapshot arrives, and the base takes effect when the snapshot is
+//! installed. If the member crashes in between, it decides at its next start whether the base is
+//! valid.
 
 use crate::disk::WriteBuffer;
 use base::{Lsn, Zxid};
@@ -66,7 +67,8 @@ impl Disk {
         self.at
     }
 
-    /// Whether the member had another disk before, lost it ([`Cluster::lose_disk`]), and is not readmitted.
+    /// True if the member has lost an earlier disk ([`Cluster::lose_disk`]) and has not been
+    /// readmitted since.
     ///
     /// [`Cluster::lose_disk`]: super::Cluster::lose_disk
     #[must_use]
@@ -139,7 +141,8 @@ impl Disk {
         self.written.pending().iter().any(is_state)
     }
 
-    /// Makes the next writes durable. The registers of these names must only grow.
+    /// Makes the oldest `count` pending writes durable. The values of the registers named in
+    /// `growing` must only increase.
     pub fn sync(&mut self, count: usize, growing: &[&str]) -> Synced {
         let mut synced = Synced::default();
         for (lsn, written) in self.written.sync_oldest(count) {

@@ -31,7 +31,7 @@ pub trait Harness: Sized {
     /// Returns a context that was not used before.
     fn new_context(&mut self) -> Context;
 
-    /// All items that any member has applied, in order.
+    /// All log entries that any member has applied, in order.
     fn order(&self) -> &[(Zxid, Item)];
 
     /// Passes one input to a member and performs its outputs. Does nothing if the member is down.

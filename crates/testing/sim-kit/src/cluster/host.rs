@@ -148,7 +148,7 @@ impl<P: Protocol> Cluster<P> {
         }
     }
 
-    /// Performs the outputs whose gates are open.
+    /// Performs the outputs whose gates are open, that is, whose records have become durable.
     fn pump(&mut self, id: u64) {
         let Some(member) = self.members.get_mut(&id) else { return };
         let mut open = member.release();

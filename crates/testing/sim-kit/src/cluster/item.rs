@@ -1,4 +1,5 @@
-//! Text items, reconfiguration items, and the addresses of members.
+//! Log entries (items) for tests, which hold text or a reconfiguration, and the addresses of
+//! members.
 
 use base::NodeId;
 use broadcast::Item;

@@ -126,7 +126,8 @@ impl<P: Protocol> Cluster<P> {
         self.checker = checker;
     }
 
-    /// Checks the member's latest item against the order, and extends the order.
+    /// Checks that the member's latest applied entry agrees with the cluster-wide order, and
+    /// appends it to that order if it is new.
     pub(super) fn applied(&mut self, id: u64) {
         let (state, order) = (&self.members[&id].state, &mut self.order);
         let both = state.len().min(order.len());

@@ -31,7 +31,7 @@ pub struct Net {
     numbers: u64,
     /// The directions in which delivery is suspended.
     blocked: BTreeSet<(u64, u64)>,
-    /// Pairs of which the first cannot open a connection to the second.
+    /// Pairs of members in which the first cannot open a connection to the second.
     undialable: BTreeSet<(u64, u64)>,
 }
 
@@ -93,7 +93,8 @@ impl Net {
 
     /// The host of a member loses power: its peers do not learn that the connections have ended.
     pub fn leave_half_open(&mut self, node: u64) {
-        // No member has the id 0, so a later process does not take these sides for its own.
+        // Reassign these sides to the unused id 0, so that the member's next process does not
+        // mistake them for its own.
         let sides = self.conns.values_mut().flatten().filter(|side| side.node == node);
         sides.for_each(|side| (side.node, side.gone) = (0, true));
     }

@@ -16,7 +16,8 @@ pub struct Node<E, H> {
     pub state: Vec<(Zxid, Item)>,
     /// The last position that the service assigned to a proposal.
     pub next: Zxid,
-    /// The last durable record. Outputs that are gated on a later record wait.
+    /// The LSN of the last durable record. An output that depends on a later record is held back:
+    /// its gate is closed.
     pub durable: Lsn,
     /// Whether the process is paused: its timers do not expire, and it receives nothing.
     pub paused: bool,
@@ -68,7 +69,8 @@ impl<E, H: Default> Node<E, H> {
         }
     }
 
-    /// Queues an output for its gate, or records it for the service.
+    /// Queues an output until the records that it depends on are durable, or records it as received
+    /// by the service.
     ///
     /// # Panics
     /// If a read is stale or answered twice, or the harness must perform the output itself.
@@ -98,7 +100,8 @@ impl<E, H: Default> Node<E, H> {
         }
     }
 
-    /// Removes and returns the outputs whose gates are open: those of links, then the service's.
+    /// Removes and returns the outputs that no longer wait for the disk: first those for links,
+    /// then those for the service.
     pub fn release(&mut self) -> Vec<Output> {
         let is_open = |output: &Output| match output {
             Output::Send { after, .. } | Output::Deliver { after, .. } => *after <= self.durable,
@@ -117,7 +120,7 @@ impl<E, H: Default> Node<E, H> {
     /// Applies a delivered item. Returns `false` if an installed snapshot contained it already.
     ///
     /// # Panics
-    /// If the state is past that position without the item.
+    /// If the member has applied entries beyond `at`, but not this one.
     pub fn apply(&mut self, at: Zxid, context: Option<Context>, item: &Item) -> bool {
         if let Some(context) = context {
             self.decided(context, None);

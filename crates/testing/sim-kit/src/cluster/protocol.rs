@@ -20,7 +20,7 @@ pub trait Protocol: Sized {
     /// The state that the invariant checks keep during a run.
     type Checker: Default;
 
-    /// The registers of which each new value must be larger than the last, such as Raft's term.
+    /// The names of the registers whose value must increase with every write, such as Raft's term.
     const GROWING: &'static [&'static str];
 
     /// Whether a new view discards earlier proposals, so that the service must retry them.
@@ -55,8 +55,8 @@ pub trait Protocol: Sized {
     /// The engine's state in one line, for the message of a failed wait.
     fn describe(engine: &Self::Engine) -> String;
 
-    /// The member's leadership period, which decides between several members that claim to be
-    /// primary.
+    /// The member's leadership period. If several members claim to be primary, the one with the
+    /// latest period counts.
     fn period(engine: &Self::Engine) -> u64;
 
     /// Whether the member may serve clients, as primary or replica.
@@ -88,7 +88,7 @@ pub trait Protocol: Sized {
     fn check(cluster: &Cluster<Self>, checker: &mut Self::Checker, id: u64);
 
     /// Checks the claims of an outgoing message against its sender's disk. `way` holds the sender
-    /// and the receiver, which is unknown if the connection is closed.
+    /// and the receiver. The receiver is `None` if the connection is closed.
     ///
     /// # Panics
     /// If a claim is false.

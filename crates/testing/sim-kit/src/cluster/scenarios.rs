@@ -7,8 +7,9 @@ use broadcast::{Base, Input, LinkId, ReadLevel};
 use bytes::Bytes;
 use replication::{Greeting, Message};
 
-/// Two members keep writing while the third stores a snapshot, and it needs no second snapshot.
-/// The cluster has three voters that are not running yet, and that keep few entries in memory.
+/// Checks that the third member catches up with a single snapshot, although the other two keep
+/// writing while it stores that snapshot. `cluster` must have three voters that are not running
+/// yet, and that keep few entries in memory.
 pub fn one_state_is_enough_beside_writes<P: Protocol>(mut cluster: Cluster<P>) {
     (1..=2).for_each(|id| cluster.start(id));
     let write = |cluster: &mut Cluster<P>| {
@@ -157,8 +158,9 @@ pub struct Import<P: Protocol> {
 }
 
 impl<P: Protocol> Import<P> {
-    /// Three running voters. Members 1 and 2 begin with the imported state, and member 3 with a
-    /// state of the given zxid and history, or empty.
+    /// Starts three voters. Members 1 and 2 begin with the imported state. Member 3 begins with a
+    /// state that has the zxid and history id in `third`, or with an empty disk if `third` is
+    /// `None`.
     #[must_use]
     pub fn cluster(&self, third: Option<(Zxid, u64)>) -> Cluster<P> {
         let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
@@ -190,7 +192,8 @@ impl<P: Protocol> Import<P> {
         cluster.assert_all(&["moved", "a", "b", "c", "d"]);
     }
 
-    /// A member with another history completes no quorum, however new its log is.
+    /// A member with a different history id does not count toward a quorum, however recent its log
+    /// is.
     pub fn other_histories_do_not_count(&self) {
         for (at, offset) in [(Zxid(IMPORTED.0 + 2), 1), (IMPORTED, 1), (Zxid(9), 2)] {
             let mut cluster = self.cluster(Some((at, self.history + offset)));

@@ -31,7 +31,8 @@ impl Transcript {
         std::mem::take(&mut self.lines)
     }
 
-    /// Records frames that have passed their gate, except for greetings and heartbeats.
+    /// Records frames as they are sent, after any wait for the disk. Greetings and heartbeats are
+    /// omitted.
     pub(super) fn sent<P: Protocol>(&mut self, now: Time, (from, to): (u64, u64), frames: &Bytes) {
         for message in P::Message::decode_all(frames) {
             if let Some(words) = P::message_text(&message) {
@@ -70,7 +71,8 @@ impl Transcript {
         self.line(now, format!("{id} {words}"));
     }
 
-    /// Records an output if it is one that all engines show alike: a view, an event or a read.
+    /// Records an output that has the same text form for all engines: a view, an event or a read.
+    /// Other outputs are ignored.
     pub fn output(&mut self, now: Time, id: u64, output: &Output) {
         let words = match output {
             Output::View(View::Primary { last }) => format!("is primary after {last}"),

@@ -1,5 +1,5 @@
-//! The simulated driver of a process. It does with events what the async driver of the production
-//! client does with sockets and timers.
+//! The simulated driver of a client process. It does the work of the production client's async
+//! driver, but with simulator events in place of sockets and timers.
 
 use super::process::{Lost, Process, Socket};
 use crate::events::{Event, Owner, Step, World};
@@ -21,7 +21,7 @@ pub(crate) enum AppEvent {
     Wake,
     /// A connection attempt succeeds or fails.
     Dialed { link: u32 },
-    /// The session executes the program's next order.
+    /// The session executes the next command (`Order`) that the program has issued.
     Obey,
     /// An alarm that the program set fires.
     Alarm { name: u64 },
@@ -70,8 +70,9 @@ impl World {
         // Members that have lost the leader keep serving for a few ticks, often longer than this
         // timeout.
         let drawn = self.options.tick * *self.rng.pick(&[2, 3, 4, 6, 16]);
-        // Only responses prove that a session is alive, and a ping queues behind a write, which
-        // takes up to three token rotations. With a shorter timeout no client could keep a lock.
+        // Only responses prove to a client that its session is alive. With Totem, a ping may queue
+        // behind a write, which takes up to three token rotations. The timeout must allow for that,
+        // or no client could keep a lock.
         let hops = if self.options.is_totem() { self.sites.len() as u32 * 3 } else { 0 };
         config.session_timeout = drawn.max(self.options.net_config().latency * hops * 3);
         config.seed = self.rng.next_u64();
@@ -84,7 +85,8 @@ impl World {
         Ok(())
     }
 
-    /// Calls the program for one client and schedules the orders that it issues.
+    /// Calls the program for one client, and schedules the commands (`Order`) that the program
+    /// issues.
     pub(crate) fn call_program(
         &mut self,
         app: usize,

@@ -88,8 +88,9 @@ impl World {
         }
     }
 
-    /// Draws the rate of a client's clock. With `even_clocks`, it may differ from the members'
-    /// rates by half of the drift that [`client_core::Session::certain_until`] allows for.
+    /// Draws the rate of a client's clock. With `even_clocks`, the rate deviates by at most half of
+    /// the drift that [`client_core::Session::certain_until`] allows for between a client and the
+    /// members.
     pub(crate) fn app_rate(&mut self) -> u64 {
         let is_even = self.options.apps.is_none_or(|apps| apps.even_clocks);
         let off = if is_even { DRIFT_MAX } else { UNIT / 2 };

@@ -20,11 +20,11 @@ pub(crate) struct Process {
     pub(crate) life: u64,
     pub(crate) paused_until: Time,
     pub(crate) socket: Option<Socket>,
-    /// Orders from the program that the session has not executed yet.
+    /// Commands from the program that the session has not executed yet.
     pub(crate) orders: VecDeque<Order>,
     /// When the next timer event of the session is scheduled.
     pub(crate) wake_at: Option<Time>,
-    /// The loss to inject into the next write.
+    /// If set, the connection breaks during the next write, and this message is lost.
     pub(crate) loses: Option<Lost>,
     /// How long the process pauses right after sending its next read, so that the response is stale
     /// when it resumes.

@@ -42,7 +42,8 @@ impl Options {
                 let mut config =
                     TotemConfig::new(own, 1, first).expect("every ensemble has voters");
                 config.engine.limits = *limits;
-                // A token visits all members, and the latency may be a tenth of this time.
+                // Use a longer timeout: the token must visit all members, and one hop may take a
+                // tenth of the election timeout.
                 config.engine.timing = totem::Timing::of(limits.election_timeout * 5);
                 if let Some(udp) = ensemble.udp.filter(|udp| udp.except != Some(node)) {
                     config.engine.use_udp(udp.has_group.then(|| GROUP.to_owned()));

@@ -50,7 +50,7 @@ fn remove_journal(directory: &std::path::Path) -> Result<()> {
     Ok(())
 }
 
-/// Only members 1 and 3 have `/b` when `forget` changes the files of member 3.
+/// `forget` changes the files of member 3 at a time when only members 1 and 3 have `/b`.
 fn they_wait_for_the_third(
     mut ensemble: Ensemble,
     forget: impl FnOnce(&Ensemble) -> Result<()>,
@@ -84,8 +84,9 @@ fn a_restored_member_and_a_lagging_one_wait_for_the_third(kind: &Kind) -> Result
     })
 }
 
-/// Members 2 and 3 are restored from copies taken since their latest starts, which no peer detects.
-/// Member 1 keeps running with a write that they have lost.
+/// Members 2 and 3 are restored from copies of their disks. The copies were taken after their
+/// latest starts, so no peer can detect the restore. Member 1 keeps running, and has a write that
+/// the other two have lost.
 fn a_member_with_another_history_stops_and_keeps_its_files(kind: &Kind) -> Result<()> {
     let (mut ensemble, copies) = (three(kind)?, tempfile::tempdir()?);
     let copy = |n: usize| copies.path().join(n.to_string());

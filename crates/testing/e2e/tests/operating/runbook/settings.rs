@@ -1,4 +1,5 @@
-//! Settings that differ between members, and the signal for rolling restarts.
+//! Settings that differ between members, and the `synced_followers` metric that a rolling restart
+//! waits for.
 
 use super::{on_each_engine, prepared, three, write};
 use anyhow::{Result, ensure};

@@ -12,8 +12,8 @@ pub(super) struct Certificate {
     pub(super) options: &'static str,
 }
 
-/// The expected outcome for a chain. A refusal holds part of our error message.
-/// `docs/operating/tls.md` lists the differences from ZooKeeper.
+/// The expected outcome for a chain. The variants for a refusal contain part of the expected
+/// Quorate error message. `docs/operating/tls.md` lists the differences from ZooKeeper.
 pub(super) enum Verdict {
     Accepted,
     Refused(&'static str),
@@ -40,8 +40,9 @@ pub(super) const PEER: Certificate = having("basicConstraints=CA:FALSE");
 const CA: Certificate = having("basicConstraints=critical,CA:TRUE");
 const RSA_CA: Certificate = CA.with_key(RSA);
 const VERSION_1: Certificate = having("");
-/// The JDK uses a trusted version 1 certificate as an issuer only if it outlives the certificate
-/// that it issued, which is created a moment later.
+/// The JDK accepts a trusted X.509 version 1 certificate as an issuer only if it expires after the
+/// certificate that it issued. That certificate is created a moment later, so the issuer needs a
+/// longer validity.
 const VERSION_1_CA: Certificate = VERSION_1.signed("-days 60");
 const FOR_ONE_DOMAIN: Certificate =
     having("basicConstraints=CA:TRUE; nameConstraints=critical,permitted;DNS:a.example");

@@ -15,8 +15,8 @@ use sim_kit::net::Packet;
 use std::fmt::{Debug, Write};
 use std::hash::{Hash, Hasher};
 
-/// The time at which an exploration starts. No other number in an engine lies between this value
-/// and twice this value.
+/// The time at which an exploration starts. Times are the only numbers in an engine that lie
+/// between this value and twice this value.
 pub(super) const BEGIN: Time = Time(1 << 62);
 
 /// A 128-bit hash. It is not cryptographic.

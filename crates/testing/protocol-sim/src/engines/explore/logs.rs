@@ -56,8 +56,8 @@ impl<S: Subject> ExploreState<S> {
     }
 }
 
-/// The first pair of slots that differ although both logs have the same period at that index or a
-/// later one. Log matching forbids this.
+/// Finds the first pair of slots that violates log matching: the slots differ, although both logs
+/// have the same period at that index or at a later index.
 fn mismatch<'l>(
     ours: &'l VecDeque<Slot>,
     theirs: &'l VecDeque<Slot>,

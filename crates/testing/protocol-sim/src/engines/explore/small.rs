@@ -58,7 +58,7 @@ pub(super) struct ExploreState<S: Subject> {
     pub(super) conns: BTreeMap<u64, Arc<Conn>>,
     pub(super) judge: Arc<Checker>,
     pub(super) now: Time,
-    /// The time of the last fault or proposal, from which the members must converge in time.
+    /// The time of the last fault or proposal. The time limit for convergence counts from here.
     pub(super) since: Time,
     pub(super) left: Budget,
     lines: Option<Vec<String>>,

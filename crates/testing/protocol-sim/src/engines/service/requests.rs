@@ -11,8 +11,8 @@ use broadcast::{Context, Output};
 
 impl<E> Host<E> {
     /// Checks the delivery of request `id`. A member's own requests must be delivered with their
-    /// contexts, in the order proposed. Only requests from before it lost its quorum may lack the
-    /// context.
+    /// contexts, in the order proposed. The context may be missing only if the member has lost its
+    /// quorum since it proposed the request.
     pub(super) fn match_request<S>(
         &mut self,
         at: Zxid,

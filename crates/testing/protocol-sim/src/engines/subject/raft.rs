@@ -160,7 +160,7 @@ impl Subject for RaftSubject {
 
 impl RaftSubject {
     /// Draws parameters with which leaders change often and send one entry at a time. Entries of
-    /// earlier terms then often reach a quorum before the leader's own do.
+    /// earlier terms then often reach a quorum before any entry of the leader's own term does.
     #[must_use]
     pub fn draw_trickling(setup: &Setup, rng: &mut Rng) -> RaftSubject {
         let drawn = RaftSubject::draw(setup, rng);

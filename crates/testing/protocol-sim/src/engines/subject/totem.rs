@@ -1,7 +1,7 @@
 //! Adapts Totem's replica to the simulator.
 //!
-//! The membership is fixed here. Totem applies a membership change only some entries after the one
-//! that contains it, whereas the checker counts the new quorums from that entry on.
+//! The membership is fixed here. The checker assumes that new quorums apply from the entry that
+//! contains a membership change, but Totem applies the change only several entries later.
 
 use super::raft::{configuration, named, usual_limits};
 use crate::engines::disk::Durable;
@@ -113,8 +113,8 @@ impl Subject for TotemSubject {
 
     fn frames_per_unit(&self, members: u64) -> u64 {
         // With each heartbeat, a member reports its live sessions to the ring. Like any message,
-        // the report goes to all members, and each of them notifies all others when it has stored
-        // it.
+        // the report goes to all members, and each member notifies all others once it has stored
+        // the report.
         let reports = self.patience().div_duration_f64(self.limits.heartbeat).ceil();
         super::QUIET_FRAMES + reports as u64 * members * members
     }

@@ -25,11 +25,12 @@ pub struct ZabSubject {
     membership: Membership,
     observer_port: Option<u16>,
     limits: Limits,
-    /// Whether the history begins shortly before the counter of its epoch reaches its limit.
+    /// Whether the history begins at a zxid whose counter is about to reach its limit.
     begins_late: bool,
     /// Whether log entries can change the membership.
     changes: bool,
-    /// Whether members keep an identity, and abstain while they are empty.
+    /// Whether members store their ensemble's identity, and abstain from voting while their disks
+    /// are empty.
     is_guarded: bool,
 }
 
@@ -94,7 +95,7 @@ impl Subject for ZabSubject {
         let identity = durable.registers.get(zab::ENSEMBLE_ID).copied().unwrap_or(0);
         let mut safeguards = Safeguards::default().with_shown_configuration(shown);
         if self.is_guarded {
-            // No two starts of the members get the same number.
+            // Derive a number that is unique across all members and all their starts.
             let random = (now.0 << 8 | node.0) << 1;
             safeguards = safeguards.with_identity(identity, random).with_empty_vote_guard();
         }
@@ -134,8 +135,8 @@ impl Subject for ZabSubject {
         Some(self.limits.notify_max)
     }
 
-    /// An observer master does not report the leader to its observers, so they name the leader that
-    /// their election found.
+    /// An observer master does not report the leader to its observers. The observers therefore
+    /// report the leader that their own election found.
     fn names_primary(&self) -> bool {
         self.observer_port.is_none()
     }
@@ -312,9 +313,9 @@ fn read_reconfiguration(item: &Item) -> Option<(Members, (u64, Zxid))> {
     Some((members, (header.client_id.cast_unsigned(), Zxid(header.time))))
 }
 
-/// Adds a line for the member itself, which a server needs in order to join. The result is an
-/// operator's configuration, so it has no version; otherwise other members would mistake it for the
-/// decided configuration of that version.
+/// Adds a server line for the member itself, which a server needs in order to join. Like a
+/// configuration written by an operator, the result has no version. With a version, other members
+/// would mistake it for the decided configuration of that version.
 fn with_itself(membership: Membership, node: NodeId) -> Membership {
     if membership.server(node.0.cast_signed()).is_some() {
         return membership;

@@ -20,8 +20,9 @@ fn options() -> Options {
     }
 }
 
-/// With a write quorum of one, the followers do not slow the leader down. They accept one entry per
-/// sync, so they lag by far more than they can write within the usual time limit.
+/// With a write quorum of one, the followers do not slow the leader down. Each follower accepts
+/// only one entry per fsync, so it builds up a backlog far larger than it can write within the
+/// usual time limit.
 #[test]
 fn followers_get_time_to_drain_a_backlog() {
     let options = options();
