@@ -163,7 +163,7 @@ mod tests {
         assert_eq!(connections_max(Some(100), Some(1024), 2), Some(100));
         assert_eq!(connections_max(None, Some(1024), 2), Some(1024 - 8 - 64));
         assert_eq!(connections_max(None, Some(256), 24), Some(256 - 96 - 64));
-        // With few descriptors, connections and the reserve get half each.
+        // With few descriptors, half of them go to connections and half to the reserve.
         assert_eq!(connections_max(None, Some(128), 24), Some(16));
         assert_eq!(connections_max(None, Some(64), 24), Some(0));
     }

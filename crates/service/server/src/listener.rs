@@ -124,8 +124,9 @@ fn open(address: SocketAddr, backlog: i32, keepalive: bool) -> io::Result<net::T
     Ok(socket.into())
 }
 
-/// The client's address in canonical form. A dual-stack socket reports IPv4 addresses as IPv6, but
-/// clients are identified and limited by their IPv4 address if they have one.
+/// The client's address in canonical form. A dual-stack socket reports an IPv4 client with an
+/// IPv4-mapped IPv6 address, but the server identifies such a client, and applies limits to it, by
+/// its IPv4 address.
 pub(crate) fn canonical(remote: SocketAddr) -> SocketAddr {
     SocketAddr::new(remote.ip().to_canonical(), remote.port())
 }
@@ -226,7 +227,8 @@ impl Acceptor {
             return threads::take_in(service, seat, stream, remote, speaks);
         }
         let is_sent = stream.into_std().is_ok_and(|stream| {
-            // The send fails only if the worker has exited, so the server is stopping.
+            // The send fails only if the worker has exited, which means that the server is
+            // stopping.
             to[number].send(Handoff { stream, remote, seat, speaks }).is_ok()
         });
         if !is_sent {
@@ -295,9 +297,9 @@ impl LogLimiter {
     }
 }
 
-/// The tolerated imbalance between workers. A worker keeps a connection that it accepts while it
-/// has at most an eighth more connections than the least busy worker, because a handoff to another
-/// thread costs more than such a difference.
+/// The tolerated imbalance between workers, as a divisor. The accepting worker keeps a new
+/// connection if it has at most an eighth more connections than the least busy worker. Handing the
+/// connection to another thread would cost more than such a small imbalance.
 const UNEVEN: usize = 8;
 /// The number of workers that accept connections: see the module documentation.
 const ACCEPTORS: usize = 2;

@@ -24,7 +24,8 @@ pub enum MigrationError {
          standaloneEnabled=false"
     )]
     Alone,
-    /// ZAB takes its membership from the file, which lists other voters besides this server.
+    /// ZAB takes its membership from the configuration file, and that file lists other voters
+    /// besides this server.
     #[error(
         "with ZAB the server lines define the voters: keep only this server's line, as a \
          participant, set standaloneEnabled=false, and run this again"
@@ -106,7 +107,8 @@ impl Stopped {
             rng.map_err(|error| MigrationError::Configuration(Box::new(error)))?.next_u64();
         let set_aside =
             self.migration.start_anew(&StdDisk, survivor, random, Clock::start().wall())?;
-        // Only empty directories and marker files remain there, so a failure is harmless.
+        // The recovery copy now holds only empty directories and marker files, so a failure to
+        // remove it is harmless.
         let _ = std::fs::remove_dir_all(self.migration.dirs.recovery_copy().member.data);
         Ok(set_aside)
     }

@@ -1,8 +1,8 @@
 //! Polls the oracle of an ensemble with two voters (`oraclePath`), on a dedicated thread.
 //!
-//! The oracle is a file that an external program writes. It begins with `1` as long as this server
-//! may continue without the other. Only that program can know whether the other server is dead or
-//! merely partitioned.
+//! The oracle is a file that an external program writes. The file begins with `1` as long as this
+//! server may continue without the other voter. Only that program can know whether the other server
+//! is dead or merely partitioned.
 
 use crate::service::Service;
 use std::fs::File;
@@ -76,6 +76,7 @@ fn ask(path: &Path) -> io::Result<bool> {
     Ok(read == 1 && first == *b"1")
 }
 
-/// The polling interval. After revoking the permission from this server, an oracle must wait longer
-/// than this before granting it to the other server.
+/// The polling interval. When the oracle program revokes this server's permission to continue
+/// alone, it must wait longer than this interval before it grants that permission to the other
+/// server.
 const INTERVAL: Duration = Duration::from_millis(100);

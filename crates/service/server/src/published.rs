@@ -59,7 +59,7 @@ impl Published {
     }
 }
 
-/// A faster commit lowers the estimate by the difference divided by this.
+/// After a faster commit, the estimate drops by `(estimate - commit time) / SMOOTHING`.
 const SMOOTHING: u64 = 16;
 
 #[cfg(test)]

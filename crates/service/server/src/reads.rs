@@ -18,8 +18,8 @@ pub(crate) enum Read {
 }
 
 impl Read {
-    /// The member's input if the read could not be started. Without log entries, the peer gets a
-    /// snapshot.
+    /// The input to give the member if the read could not be started. If a log read fails, the
+    /// member sends the peer a snapshot instead.
     fn failed(self, reason: String) -> Input {
         match self {
             Read::State { .. } => Input::ReloadFailed { reason },

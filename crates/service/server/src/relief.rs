@@ -2,10 +2,11 @@
 //!
 //! A worker leaves its runtime to drive the member, because most commits take less time than waking
 //! another thread would. But any disk is slow at times, and the worker cannot know that in advance.
-//! So while the member is being driven, this thread checks every 5 ms whether a worker is still in
-//! the same round as at the previous check. If so, it runs that worker's connections until the
-//! worker returns. Reads and four-letter words are therefore answered however slow the disk is,
-//! even with a single worker. If commits stay slow, [`crate::journalist`] takes them over.
+//! So while the member is being driven, this thread checks every 5 ms whether a worker has been
+//! away in the same driver round since the previous check. If so, this thread runs that worker's
+//! connections until the worker returns. Reads and four-letter words are therefore answered however
+//! slow the disk is, even with a single worker. If commits stay slow, [`crate::journalist`] takes
+//! them over.
 
 use crate::service::{Service, Worker};
 use std::future::{Future, poll_fn};
@@ -138,8 +139,8 @@ async fn stand_in(worker: &Worker, absence: u64) {
     .await;
 }
 
-/// The interval between two checks. A worker that is in the same round at both has blocked its
-/// connections for at least this long.
+/// The interval between two checks. A worker that is in the same round at two consecutive checks
+/// has blocked its connections for at least this long.
 const CHECK_INTERVAL: Duration = Duration::from_millis(5);
 /// After this many checks without a change the thread sleeps, so that an idle server stays idle.
 const IDLE_CHECKS_MAX: u32 = 4;

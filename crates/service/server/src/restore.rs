@@ -4,8 +4,8 @@
 //! all checks, so an invalid snapshot changes nothing.
 //!
 //! A standalone server replaces its whole tree, and makes the new tree durable before any client
-//! can see it. The zxid continues after the last one that clients have seen, because they would
-//! reject a server whose zxid went backward. A member of an ensemble cannot replace its tree,
+//! can see it. Its zxid continues from the highest zxid that clients have seen, because clients
+//! would reject a server whose zxid went backward. A member of an ensemble cannot replace its tree,
 //! because the other members would keep theirs. Instead it writes the differences as the super
 //! user, and the ensemble orders them like any other writes.
 
@@ -53,7 +53,7 @@ pub enum RestoreError {
         /// The machine's available memory, in MiB.
         available: u64,
     },
-    /// The last one has not ended.
+    /// The previous restore has not finished.
     #[error("this server is already restoring another snapshot")]
     Busy,
     /// The uploaded data is not a complete snapshot, or the snapshot is empty.
@@ -71,7 +71,7 @@ pub enum RestoreError {
 }
 
 /// Restores the snapshot read from `source` on behalf of `remote`, which must be authorized.
-/// Returns the zxid from which the server continues.
+/// Returns the server's zxid after the restore.
 pub(crate) fn restore(
     service: &Arc<Service>,
     source: &mut dyn Read,
@@ -87,7 +87,7 @@ pub(crate) fn restore(
     let zxid = if settings.config.ensemble.is_some() {
         memory::check(&file, compression)?;
         let tree = read(settings, &folder, &file)?;
-        fs::remove_file(&file)?; // it may be large, and the restore may be slow
+        fs::remove_file(&file)?; // the file may be large, and the restore slow
         bring(service, &tree, remote)?
     } else {
         let tree = read(settings, &folder, &file)?;

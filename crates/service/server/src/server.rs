@@ -147,9 +147,9 @@ impl Server {
         Handle::new(&self.service)
     }
 
-    /// Advances the clock, for tests: everything that becomes due happens now. Connected clients
-    /// count as active, and so keep their sessions. The other members of an ensemble consider this
-    /// member dead.
+    /// Advances the clock, for tests: all timers that expire in the skipped time fire now.
+    /// Connected clients count as active, and so keep their sessions. The other members of an
+    /// ensemble consider this member dead.
     pub fn skip_time(&self, time: Duration) {
         self.service.skip(time);
     }
@@ -181,8 +181,8 @@ impl Server {
         }
         service.relief.end();
         let _ = relief.join();
-        // Resolving a member's host name blocks a thread, possibly for longer than a shutdown may
-        // take.
+        // Do not wait for the runtimes: a thread that is resolving a member's host name may block
+        // for longer than a shutdown may take.
         runtimes.into_iter().filter_map(Arc::into_inner).for_each(Runtime::shutdown_background);
         service.journalist.end();
         let _ = journalist.join();

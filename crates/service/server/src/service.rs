@@ -1,8 +1,8 @@
 //! The running service: the state that its threads share, and the lock that one of them holds while
 //! it drives the member.
 //!
-//! A thread that submits work only tries that lock. If another thread holds it, that thread also
-//! picks up the new work, so no worker ever waits for another worker's round.
+//! A thread that submits work tries to take that lock without blocking. If another thread holds the
+//! lock, the holder also picks up the new work, so no worker ever waits for another worker's round.
 
 use crate::clock::Clock;
 use crate::connection::Handshakes;
@@ -66,8 +66,8 @@ pub(crate) struct Service {
     pub(crate) trace_mask: AtomicI64,
 }
 
-/// The state of a worker that other threads can access. Its alignment prevents false sharing
-/// between one worker's counters and other workers.
+/// The part of a worker's state that other threads can access. Its alignment prevents false sharing
+/// between the counters of different workers.
 #[derive(Debug, Default)]
 #[repr(align(128))]
 pub(crate) struct Worker {
@@ -142,9 +142,9 @@ impl Service {
         has_more || self.inbox.is_pending()
     }
 
-    /// Whether the `journalist` thread should drive the next round. A worker that waits for a slow
-    /// disk serves no connections meanwhile, and with many connections at least one always needs
-    /// it.
+    /// Whether the `journalist` thread should drive the next round instead of a worker. A worker
+    /// serves no connections while it waits for the disk. The threshold is lower with many
+    /// connections, because then at least one of them always needs the worker.
     pub(crate) fn disk_is_slow(&self) -> bool {
         let commit = self.published.commit();
         commit > SLOW_COMMIT || (commit > MEDIUM_COMMIT && self.limits.open() > CONNECTIONS_FEW)
@@ -176,7 +176,8 @@ impl Service {
 
     /// Advances the clock, and handles everything that becomes due.
     pub(crate) fn skip(self: &Arc<Self>, time: Duration) {
-        // No round may see the jump, or it would treat the jump as a stall.
+        // Move the clock while holding the driver's lock. A round that was running during the jump
+        // would mistake it for a stall.
         self.look(|_| {
             self.clock.skip(time);
             self.hub.hear_all(self.clock.now());
@@ -185,8 +186,9 @@ impl Service {
         self.settle();
     }
 
-    /// Has a worker drive the member if the inbox has pending work or the journal `has_more`. A
-    /// thread that tried to drive while the caller held the lock has left both to the caller.
+    /// Wakes a worker to drive the member if the inbox has pending work, or if the journal has more
+    /// to do (`has_more`). This is needed because a thread that failed to get the driver's lock
+    /// relies on the caller, which held the lock, to get that work done.
     fn leave_to_worker(&self, has_more: bool) {
         if has_more || self.inbox.is_pending() {
             self.workers.iter().take(1).for_each(|worker| worker.kick.notify_one());
@@ -285,8 +287,8 @@ impl Service {
 /// While commits take longer than this, the `journalist` thread drives the member instead of the
 /// workers.
 const SLOW_COMMIT: Duration = Duration::from_millis(5);
-/// The same threshold for a server with more than a few connections. Waking another thread costs
-/// far less than this.
+/// Replaces `SLOW_COMMIT` on a server with more than `CONNECTIONS_FEW` connections. Waking another
+/// thread takes far less time than this.
 const MEDIUM_COMMIT: Duration = Duration::from_micros(300);
 /// With at most this many connections, all of them are usually waiting for the same commit, so a
 /// worker that also waits for it delays none of them.

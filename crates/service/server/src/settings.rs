@@ -140,8 +140,8 @@ impl Settings {
         })
     }
 
-    /// How much of the log a learner may get instead of a snapshot, as a multiple of the snapshot's
-    /// size. Negative means never.
+    /// The maximum amount of log that a learner is sent instead of a snapshot, as a multiple of the
+    /// snapshot's size. If it is negative, the log on disk is never sent.
     pub(crate) fn log_per_snapshot(&self) -> f64 {
         let ensemble = self.config.ensemble.as_ref();
         ensemble.and_then(|ensemble| ensemble.log_per_snapshot).unwrap_or(-1.0)

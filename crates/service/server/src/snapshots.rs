@@ -21,8 +21,8 @@ type Take = dyn Fn(&Hub) -> Result<Zxid, (Zxid, String)> + Send + Sync;
 
 /// Takes snapshots on some disk, one at a time.
 pub(crate) struct Snapshots {
-    /// `None` on an observer that keeps no state. The member then continues as if a snapshot had
-    /// been taken.
+    /// The function that writes a snapshot; `None` on an observer that keeps no state on disk. The
+    /// member then continues as if a snapshot had been taken.
     take: Option<Arc<Take>>,
     /// The number of snapshots that have finished.
     ended: Mutex<u64>,
@@ -157,8 +157,8 @@ pub(crate) fn take<D: Disk>(
     Ok(zxid)
 }
 
-/// A shorter step has only encoded znodes without writing, and a pause would take longer than the
-/// step did.
+/// No pause follows a step that is shorter than this. Such a step has only encoded znodes without
+/// writing to the disk, and a pause would take longer than the step did.
 const WRITE_TIME_MIN: Duration = Duration::from_micros(400);
 /// The maximum pause: on a slow disk a snapshot takes long enough already.
 const REST_MAX: Duration = Duration::from_millis(2);

@@ -1,5 +1,5 @@
-//! The member's role and progress in its ensemble, for four-letter words and metrics, and the
-//! metrics that record their changes.
+//! The member's role and progress in its ensemble, as four-letter words and metrics report them.
+//! This module also updates the metrics that record role changes.
 //!
 //! The driver publishes this status after every ensemble event, and also several times per second
 //! to cover changes without an event, such as a follower that has become unresponsive.
@@ -153,7 +153,7 @@ impl RoleTracker {
                     }
                 }
                 summaries.unavailable_time.record(self.serves(now));
-                self.counted = status.committed; // already received by synchronization
+                self.counted = status.committed; // these arrived during synchronization
             }
             Event::VoterChangedMind { .. } => counts.quit_leading_due_to_disloyal_voter += 1,
             Event::SteppedDown { .. } | Event::LeaderLost { .. } => self.apart(now),

@@ -27,7 +27,8 @@ pub(crate) struct State {
     pub(crate) connection: Connection,
     /// Wakes the task if it is waiting.
     pub(crate) waker: Option<Waker>,
-    /// Whether the member has modified the connection, and listed it to be woken.
+    /// Whether the member has modified the connection and put it on the list of connections to
+    /// wake.
     pub(crate) touched: bool,
     /// Whether the task still holds output because the client is not reading.
     pub(crate) is_sending: bool,
@@ -49,8 +50,9 @@ impl Entry {
         }
     }
 
-    /// Finishes an update by the member. If the task is waiting, its waker is passed to its worker.
-    /// Returns the connection's tally, and the worker if it needs to be signalled.
+    /// Finishes the member's update of this connection. If the connection's task is waiting, its
+    /// waker is queued with the task's worker. Returns the connection's `Tally`, and also the
+    /// worker if the caller has to signal it.
     pub(crate) fn settle(&self) -> (Tally, Option<&Arc<Worker>>) {
         let (waker, tally) = {
             let mut state = self.lock();

@@ -77,11 +77,11 @@ enum Turn {
     End,
 }
 
-/// Serves connections until work is pending for the member. The worker then still polls every ready
-/// connection, so that all their requests form one batch.
+/// Serves connections until the member has pending work. Before it returns, it polls every ready
+/// connection once more, so that all their requests form one batch.
 ///
-/// `has_more` means that the last round left work to do. Even then the connections get one turn
-/// first, to send the replies that the round produced.
+/// `has_more` means that the last round left work to do. Even then the connections are polled once
+/// first, so that they send the replies that the round produced.
 async fn serve(worker: &Worker, has_more: bool) -> Turn {
     let (mut wakes, mut end) = (pin!(worker.wakes.run()), pin!(worker.end.notified()));
     let mut kick = pin!(worker.kick.notified());

@@ -51,7 +51,7 @@ fn accept(
 /// `others`.
 ///
 /// # Errors
-/// If the server has no key to obtain them.
+/// If the server has no key with which to obtain the credentials.
 pub(crate) fn own(
     krb5: &Krb5,
     others: &str,

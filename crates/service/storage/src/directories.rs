@@ -18,7 +18,8 @@ pub fn make_dir<D: Disk>(disk: &D, dir: &Path) -> Result<(), Error> {
     for ancestor in dir.ancestors().filter(|ancestor| !ancestor.as_os_str().is_empty()) {
         if disk.exists(ancestor).at(ancestor)? {
             if !missing.is_empty() {
-                // The process that created it may have died before it synced the parent.
+                // The process that created this directory may have died before it synced the
+                // parent.
                 sync_name(disk, ancestor)?;
             }
             break;
@@ -32,8 +33,8 @@ pub fn make_dir<D: Disk>(disk: &D, dir: &Path) -> Result<(), Error> {
     Ok(())
 }
 
-/// Makes a directory's entry in its parent durable. Does nothing if the process may not read the
-/// parent, because it then cannot sync it.
+/// Makes a directory's entry in its parent durable. Does nothing if the process has no read
+/// permission for the parent, which syncing the parent requires.
 ///
 /// # Errors
 /// [`Error::Io`].

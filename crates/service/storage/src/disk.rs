@@ -99,8 +99,9 @@ pub trait DiskFile: Send {
 
     /// Extends the file with zeros to `len` bytes and reserves the space (`fallocate`), so that
     /// later writes in that range need neither a new length nor new blocks. Does nothing if the
-    /// file is already that long. Only the file's writer may call this: it may set the length,
-    /// which would cut off data that another handle has appended meanwhile.
+    /// file is already that long. Only the file's writer may call this method, because the method
+    /// may set the file's length. That would cut off data that another handle has appended
+    /// meanwhile.
     ///
     /// # Errors
     /// If there is no space; the file is then unchanged.

@@ -35,7 +35,8 @@ pub fn set_diverged_aside<D: Disk>(disk: &D, dirs: &Dirs) -> Result<Vec<PathBuf>
     if !disk.exists(&mark).at(&mark)? {
         return Ok(Vec::new());
     }
-    // Otherwise the member would look like a new member, which is allowed to vote.
+    // Mark that a database existed. Otherwise the member would look like a new member, which is
+    // allowed to vote.
     mark_database(disk, dirs)?;
     let mut moved = Vec::new();
     for (parent, dir) in [(&dirs.data, dirs.snapshots()), (&dirs.log, dirs.logs())] {

@@ -17,10 +17,11 @@ pub struct Epochs {
 /// Reads the epoch files in `dir` (`version-2` of the data directory) for a member whose last
 /// transaction is `last`. Missing files are created with the epoch of that transaction.
 ///
-/// A crash after syncing a leader's transactions but before writing `currentEpoch` leaves a
-/// transaction whose epoch is later than the file's. Because the log has no gaps, it also holds
-/// everything before that epoch, so the member did synchronize with its leader, and the file is
-/// updated now. ZooKeeper refuses to start in this case unless it finds the file half written.
+/// A member may crash after it has made a leader's transactions durable but before it has written
+/// `currentEpoch`. The log then has a transaction from a later epoch than the one in the file. The
+/// log has no gaps, so it also holds everything before that epoch, which shows that the member did
+/// synchronize with its leader. This function therefore updates `currentEpoch`. ZooKeeper refuses
+/// to start in this case, unless it finds a half-written copy of that file.
 ///
 /// # Errors
 /// [`Error::BadFile`] if the files contradict the log or each other; [`Error::Io`].
@@ -223,7 +224,8 @@ mod tests {
         let epochs = load_epochs(&disk, Path::new(DIR), last).unwrap();
         assert_eq!(epochs, Epochs { accepted: 3, current: 2 });
         assert_eq!(read_number(&disk, &in_dir("currentEpoch")).unwrap(), Some(2));
-        // ZooKeeper's leftover temporary file is honoured up to the accepted epoch.
+        // The epoch in ZooKeeper's leftover temporary file is used, but capped at the accepted
+        // epoch.
         for (pending, current) in [(&b"3"[..], 3), (b"9", 3), (b"1", 2), (b"x", 2)] {
             write_number(&disk, &in_dir("currentEpoch"), 1).unwrap();
             disk.install(&in_dir("currentEpoch.tmp"), pending);

@@ -2,11 +2,12 @@
 //!
 //! A member that has lost acknowledged writes must not vote: it could form a quorum with members
 //! that never received those writes. ZooKeeper trusts an empty directory unless
-//! `zookeeper.db.autocreate` is false. Here, two more signs show that a member without a snapshot
-//! is not new: an epoch file, and a marker file outside `version-2`, which remains when that
-//! directory is lost or moved aside. Such a member stays marked as lost until it has fully joined
-//! an epoch again, because the snapshot that it fetches is older than the transactions that the
-//! leader sends after it. The `initialize` marker overrides all of this.
+//! `zookeeper.db.autocreate` is false. Quorate also checks for two signs that a member without a
+//! snapshot is not new: an epoch file, and a marker file. The marker file is outside `version-2`,
+//! so it remains when that directory is lost or moved aside. Such a member stays marked as lost
+//! until it has fully joined an epoch again. Fetching a snapshot is not enough, because the member
+//! also needs the transactions that the leader sends after the snapshot. The `initialize` marker
+//! overrides all of this.
 
 use crate::epoch::{highest_epoch, write_text};
 use crate::error::At;
@@ -14,9 +15,9 @@ use crate::names::{Dirs, list_snapshots};
 use crate::{Disk, Error};
 use std::path::PathBuf;
 
-/// Whether the database is lost: a database existed but there is no snapshot, or that was the case
-/// earlier and the member has not synchronized since. Call this before recovery creates the
-/// directories.
+/// Whether the database is lost. That is true if a database existed but there is no snapshot now.
+/// It stays true on later starts, until the member has synchronized with a leader. Call this before
+/// recovery creates the directories.
 ///
 /// # Errors
 /// [`Error::LostLogs`] if there are snapshots but the log directory is missing; [`Error::Io`].

@@ -18,7 +18,7 @@ pub struct Dirs {
 }
 
 impl Dirs {
-    /// One directory for both.
+    /// Uses one directory as both `dataDir` and `dataLogDir`.
     pub fn single(dir: impl Into<PathBuf>) -> Dirs {
         let dir = dir.into();
         Dirs { data: dir.clone(), log: dir }

@@ -8,10 +8,11 @@
 //! them.
 //!
 //! Each step is durable before the next begins. A crash between steps leaves either a prefix of the
-//! old history or the new state, never a mixture or a new gap. To ensure this, the data that stays
-//! is read first, then snapshots are removed, and then records, from the end backwards. An install
-//! keeps a marker file until it is complete, and recovery completes an interrupted install. No new
-//! snapshot may be started meanwhile, and the file of a half-written snapshot is removed.
+//! old history or the new state, never a mixture or a new gap. The order of the steps ensures this:
+//! first read the data that stays, then remove snapshots, and finally remove records, newest first.
+//! An install keeps a marker file until it is complete, and recovery completes an interrupted
+//! install. The caller must not start a new snapshot during a truncation or an install. The file of
+//! any half-written snapshot is removed.
 
 #[cfg(test)]
 mod tests;
@@ -155,8 +156,9 @@ fn truncate<D: Disk>(
     Ok(Truncated::Done)
 }
 
-/// Removes the records after `to`. If the log is complete from the snapshot `base` on, first
-/// removes the later snapshots, which are corrupt or include effects of the removed records.
+/// Removes the records after `to`. If the log is complete from the snapshot `base` on, it first
+/// removes the snapshots after `base`. Each of those is either corrupt or includes effects of the
+/// removed records.
 fn cut<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -186,9 +188,9 @@ fn is_whole<D: Disk>(disk: &D, dir: &Path, base: Zxid, read: ReadOptions) -> Res
     }
 }
 
-/// Removes all logs, and all snapshots except the one at `at`. Snapshots go first: an older one
-/// would lead into the old history while its records exist, and a later one would be preferred over
-/// the one that stays.
+/// Removes all logs, and all snapshots except the one at `at`. Snapshots are removed first.
+/// Otherwise, after a crash, recovery could replay the old history from an older snapshot, or
+/// prefer a later snapshot to the one at `at`.
 fn forget_all_but<D: Disk>(disk: &D, dirs: &Dirs, at: Zxid) -> Result<(), Error> {
     remove_unfinished_snapshots(disk, &dirs.snapshots())?;
     remove_snapshots(disk, dirs, |zxid| zxid != at)?;

@@ -38,8 +38,8 @@ impl Tree {
     }
 
     /// Like [`Tree::apply`], for a caller that has prepared the transaction against this tree.
-    /// `foreseen` yields the nodes that the transaction changes, in order; for a create or a
-    /// delete, the parent and then the node.
+    /// `foreseen` yields the nodes that the transaction changes, in order. For a create or a delete
+    /// it yields the parent first, and then the node.
     pub fn apply_foreseen(
         &mut self,
         record: &TxnRecord<'_>,
@@ -94,19 +94,22 @@ impl Tree {
     }
 
     /// Marks the tree as fuzzy: it may contain changes from an unknown number of transactions after
-    /// its last one. Digests are compared only from the first one that matches.
+    /// its last one. Digest mismatches are ignored until a transaction's digest matches for the
+    /// first time.
     pub fn expect_fuzzy(&mut self) {
         self.digests.expected = Some(Expected::RECEIVED);
     }
 
     /// Declares that the tree has caught up with everything its snapshot may have contained, so the
-    /// next digest must match. A tree that has really diverged would otherwise be treated as fuzzy.
+    /// next digest must match. Without this call, a tree that has really diverged would still be
+    /// treated as fuzzy.
     pub fn expect_exact(&mut self) {
         self.digests.expected.take_if(|expected| matches!(expected, Expected::Within(_)));
     }
 
-    /// Whether the tree is not fuzzy and differs from the digest in its last transaction. A wrong
-    /// digest in a snapshot does not count, because ZooKeeper writes wrong ones during a multi.
+    /// True if the tree is not fuzzy and its digest differs from the one that its last transaction
+    /// carried. A wrong digest in a snapshot does not count, because ZooKeeper records a wrong
+    /// digest if it takes the snapshot during a multi.
     #[must_use]
     #[inline]
     pub fn is_disputed(&self) -> bool {
@@ -150,7 +153,8 @@ impl Tree {
             self.insert_config_node();
         }
         let header = TxnHeader { client_id: 0, cxid: 0, zxid: zxid.0, time: now.0, op: 0 };
-        // Without /zookeeper the node does not exist, and no client reads it.
+        // This fails if `/zookeeper` is missing. The config node then does not exist, so no client
+        // can read it.
         let (data, version) = (Some(data), CONFIG_LOCAL_VERSION);
         self.set_data(&header, CONFIG_PATH, (data, version), None, &mut |_| {}).ok();
     }
@@ -212,8 +216,8 @@ impl Tree {
                 let foreseen = (foreseen.next(), foreseen.next());
                 let created = self.create(header, create, foreseen, on_change);
                 let wants_stat = op != OpCode::Create;
-                // Creating a quota's usage node rewrites its data; the reply keeps the original
-                // length.
+                // When a quota's usage node is created, the tree immediately rewrites its data. The
+                // reply still reports the length of the data that the client sent.
                 let data_length = data_size(create.data) as i32;
                 let stat = |node| wants_stat.then(|| self.stat_of_length(node, data_length));
                 result(op, created.map(stat))
@@ -240,7 +244,8 @@ impl Tree {
                 result(op, Ok(None))
             }
             Txn::Error(err) => OpResult { op: op.number(), err: *err, stat: None },
-            // A multi's parts are applied one by one, and the primary has evaluated the checks.
+            // Nothing to do here: a multi's parts are applied one by one, and the primary has
+            // already evaluated the checks.
             Txn::Check { .. } | Txn::Multi(_) => result(op, Ok(None)),
         }
     }
@@ -314,7 +319,8 @@ impl Tree {
         }
         let (parent_path, name) = wire::parent_and_name(path).ok_or(ErrorCode::NoNode)?;
         let parent = self.parent_foreseen(parent_path, foreseen).ok_or(ErrorCode::NoNode)?;
-        // Update the parent first: the node may have been deleted while the snapshot was taken.
+        // Update the parent before looking for the node. The node may be missing from a fuzzy
+        // snapshot, because it was deleted while the snapshot was being taken.
         if zxid > self.nodes.stat(parent).pzxid {
             self.keep_past(parent);
             self.ensure_family(parent, parent_path);
@@ -461,8 +467,8 @@ fn result(op: OpCode, outcome: Result<Option<wire::Stat>, ErrorCode>) -> OpResul
     }
 }
 
-/// The results of a failed multi: 0 before the operation that failed, its error code, and -2 after
-/// it.
+/// The results of a failed multi: 0 for each operation before the failed one, the error code for
+/// the failed one, and -2 for each operation after it.
 fn failed_multi(multi: &MultiTxn<'_>) -> Vec<OpResult> {
     let mut others = ErrorCode::Ok.number();
     let parts = multi.iter().map(|(_, txn)| {

@@ -13,7 +13,8 @@ const CHUNK_SIZE: usize = 64 * 1024;
 /// Longer blobs have an allocation of their own.
 const SMALL_MAX: usize = 4096;
 const SLOT_BITS: u32 = 12;
-/// The flag in the handle of a long blob. It leaves room for 2^19 chunks (32 GiB) of short blobs.
+/// The bit that is set in the handle of a long blob. The remaining bits can address 2^19 chunks (32
+/// GiB) of short blobs.
 const LARGE: u32 = 1 << 31;
 const NO_SLOT: u16 = u16::MAX;
 const CLASSES: usize = 95;
@@ -168,7 +169,8 @@ impl Blobs {
             self.link(number);
         }
         let chunk = &self.chunks[number as usize];
-        // Keep the last chunk with free slots, or each create after a delete would allocate.
+        // Free an empty chunk, unless it is its class's only chunk with free slots. Otherwise
+        // alternating creates and deletes would allocate a chunk every time.
         if chunk.used == 0 && (chunk.prev != NONE || chunk.next != NONE) {
             self.unlink(number);
             self.chunks[number as usize].bytes = Box::default();

@@ -17,8 +17,9 @@ use wire::{StatPersisted, TxnDigest};
 const LOG_INTERVAL: i64 = 128;
 /// The maximum number of digests that are kept.
 const LOG_LENGTH_MAX: usize = 1024;
-/// A tree received by state transfer must match the digests within this many transactions, because
-/// no server applies more while it sends its tree. If it does not match by then, it is wrong.
+/// A tree received by state transfer must match a transaction's digest within this many
+/// transactions, because no server applies that many while it is sending its tree. A tree that does
+/// not match by then has diverged.
 const FUZZY_TXNS_MAX: u32 = 1_000_000;
 /// The size in bytes of a stat as digest input.
 const STAT_SIZE: usize = 60;
@@ -38,7 +39,8 @@ pub fn digest_of(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> u32 {
     if size > GATHERED_MAX {
         return DigestPrefix::of_counted(path, data).with_stat(stat);
     }
-    // Hash in one piece: the setup and finalization of each piece cost as much as hashing it.
+    // Hash everything in one call: the setup and finalization of each separate call would cost as
+    // much as the hashing itself.
     let mut bytes = [0; GATHERED_MAX];
     bytes[..path.len()].copy_from_slice(path);
     bytes[path.len()..stat_at].copy_from_slice(data);
@@ -121,12 +123,13 @@ pub(crate) fn counts(path: &str) -> bool {
     !path.starts_with(EXCLUDED)
 }
 
-/// When a fuzzy tree will match the transaction digests.
+/// The point at which a fuzzy tree is expected to match the transaction digests.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Expected {
-    /// At that zxid, with that digest.
+    /// The tree must have this digest once the transaction with this zxid is applied.
     At(Zxid, u64),
-    /// Unknown: at the first digest that matches, or after at most this many transactions.
+    /// The zxid is unknown. The tree stops being fuzzy at the first digest that matches, or after
+    /// at most this many more transactions.
     Within(u32),
 }
 
@@ -143,9 +146,9 @@ pub(crate) struct Digests {
     total: u64,
     nodes: Column,
     log: VecDeque<(Zxid, u64)>,
-    /// The last transaction outside of a fuzzy range, and the digest after it.
+    /// The last transaction that was applied while the tree was not fuzzy, and the digest after it.
     pub(crate) last: (Zxid, u64),
-    /// How long the tree is fuzzy, if it is.
+    /// When the tree is expected to stop being fuzzy; `None` if it is not fuzzy.
     pub(crate) expected: Option<Expected>,
     pub(crate) mismatches: u64,
     /// Whether the digest in the last transaction differed from the tree's digest after it.

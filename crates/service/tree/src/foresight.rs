@@ -1,8 +1,9 @@
 //! Hints from the prepare step, so that applying a change does not repeat its work.
 //!
 //! To prepare a transaction, the primary has already looked up its nodes in this tree and computed
-//! their digests. Both are only optimizations: the result is the same without them. Builds with
-//! debug assertions, including the simulator's, still compute everything and compare.
+//! their digests. Reusing these locations and digests is only an optimization: the result is the
+//! same without them. Builds with debug assertions, including the simulator's, still compute
+//! everything and compare.
 
 use crate::tree::{NodeIndex, Tree};
 
@@ -10,8 +11,8 @@ use crate::tree::{NodeIndex, Tree};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NodeHint {
     node: NodeIndex,
-    /// The tree's removal count when the hint was made. It may wrap, since hints live for only one
-    /// or two batches.
+    /// The tree's removal count when the hint was made. Wraparound is harmless, since hints live
+    /// for only one or two batches.
     removals: u32,
 }
 
@@ -24,8 +25,9 @@ pub struct Foreseen {
     pub digest: u32,
 }
 
-/// A cache of the last parent that was looked up, so that its other children need no walk from the
-/// root. It must be discarded sooner than hints are.
+/// A cache of the last parent that was looked up, so that finding its other children needs no walk
+/// from the root. The cache holds a `NodeHint`, so it must not be kept for longer than a hint may
+/// be.
 #[derive(Debug, Default)]
 pub struct Neighbourhood {
     path: String,
@@ -97,8 +99,8 @@ impl Tree {
         Some(hint.node.0)
     }
 
-    /// Runs a lookup with the tree's own cached parent, the only shortcut for a member that applies
-    /// without preparing.
+    /// Runs a lookup with the tree's own cached parent. A member that applies transactions without
+    /// preparing them has no hints, so this is its only shortcut.
     fn with_near(
         &mut self,
         find: impl FnOnce(&Tree, &mut Neighbourhood) -> Option<NodeIndex>,

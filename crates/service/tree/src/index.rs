@@ -2,8 +2,8 @@
 //!
 //! The hash selects one of many small tables, so that growing one never stalls the writer: at ten
 //! million nodes, a table of about 2,400 entries is rehashed in well under a millisecond. Half of
-//! the hash is stored in the entry, so growth touches no node record, and a lookup rarely touches a
-//! wrong one. Each such access would cost one or two cache misses.
+//! the hash is stored in the entry, so growing a table reads no node record, and a lookup rarely
+//! reads the record of a wrong node. Each such read would cost one or two cache misses.
 
 use hashbrown::HashTable;
 use rustc_hash::FxHasher;
@@ -59,7 +59,8 @@ impl Index {
     }
 }
 
-/// Copies the half into both halves, because the table uses the high and the low bits of a hash.
+/// Repeats the stored 32-bit hash in both halves of a `u64`, because the hash table uses both the
+/// high and the low bits.
 const fn spread(half: u32) -> u64 {
     (half as u64) << 32 | half as u64
 }

@@ -1,21 +1,24 @@
 //! A cache of encoded child lists, in reply format, valid until the children change.
 //!
 //! Listing thousands of children would otherwise touch at least one cache line for each, and
-//! clients that watch a parent list it repeatedly. Only large families are cached, and only once
-//! they are listed, so the cache takes at most as much memory as their names. Readers share only
-//! read access; the first reader after a change stores its encoding.
+//! clients that watch a parent list it repeatedly. A list is cached only if the parent has many
+//! children, and only after a client has requested it. So the cache takes at most as much memory as
+//! the children's names. The first reader after a change stores the encoded list, and needs only
+//! shared access to do so.
 
 use rustc_hash::FxHashMap;
 use std::sync::OnceLock;
 
-/// The cached listings, by family slot. Used for lookups only, never iterated.
+/// The cached listings, keyed by the slot of the parent's `Family` record. Used for lookups only,
+/// never iterated.
 #[derive(Default)]
 pub(crate) struct Listings {
     kept: FxHashMap<u32, OnceLock<Box<[u8]>>>,
 }
 
 impl Listings {
-    /// Invalidates the cached listing of a family that now has this many children.
+    /// Invalidates the cached listing of a parent whose children have changed. `children` is their
+    /// new number.
     #[inline]
     pub(crate) fn changed(&mut self, family: u32, children: u32) {
         if children >= CHILDREN_MIN {
@@ -25,12 +28,12 @@ impl Listings {
         }
     }
 
-    /// The cached listing of a family.
+    /// The cached listing of the parent with this `Family` slot.
     pub(crate) fn of(&self, family: u32) -> Option<&[u8]> {
         self.kept.get(&family)?.get().map(|bytes| &bytes[..])
     }
 
-    /// Caches an encoded listing, if the family is large.
+    /// Caches an encoded listing, if the parent has enough children.
     pub(crate) fn keep(&self, family: u32, bytes: &[u8]) {
         if let Some(place) = self.kept.get(&family) {
             // Another reader may have been first, with the same bytes.
@@ -39,5 +42,5 @@ impl Listings {
     }
 }
 
-/// Families with fewer children are encoded each time.
+/// The listing of a parent with fewer children than this is not cached, but encoded each time.
 const CHILDREN_MIN: u32 = 128;

@@ -1,8 +1,12 @@
 //! The structure of the tree: records, names and data, and the links between them.
 //!
-//! Invariants: the root is node 0 and is never removed; a node is in the index under its parent and
-//! name, and in its parent's list of children; a node has a family only if it has had children, or
-//! a snapshot or a replayed delete says so; a node that is removed has no children.
+//! Invariants:
+//! - The root is node 0 and is never removed.
+//! - Every other node is in the index under its parent and name, and in its parent's list of
+//!   children.
+//! - A node has a `Family` record only if it has had children, or if a snapshot or a replayed
+//!   delete shows that it has.
+//! - A node has no children when it is removed.
 
 use crate::blobs::{Blob, Blobs};
 use crate::index::{self, Index};
@@ -138,7 +142,7 @@ impl Nodes {
         }
     }
 
-    /// Gives a node a family, so that it can have children.
+    /// Gives a node a `Family` record, so that it can have children.
     pub(crate) fn add_family(&mut self, node: u32, digest_prefix: u32) {
         let pzxid = self.records[node].czxid;
         let family = Family { pzxid, digest_prefix, ..Family::EMPTY };
@@ -196,7 +200,7 @@ impl Nodes {
         if path == "/" { None } else { self.find(path) }
     }
 
-    /// Adds a node that does not exist yet. Its parent must have a family.
+    /// Adds a node that does not exist yet. Its parent must have a `Family` record.
     pub(crate) fn insert(
         &mut self,
         parent: u32,

@@ -1,9 +1,9 @@
 //! The marker of a backup that contains only part of a tree.
 //!
 //! A restore that mistook such a backup for a whole tree would delete all other nodes. Snapshots
-//! use ZooKeeper's format, so the marker is an ACL with a reserved id, to which no node refers.
-//! Servers can start from such a file as from any other, and their own snapshots do not have the
-//! marker.
+//! use ZooKeeper's format, so the marker is an ACL with a reserved id, to which no node refers. A
+//! server can start from such a backup as from any other snapshot. The snapshots that it then
+//! writes do not have the marker.
 
 use std::fmt;
 use wire::{Acl, Id};

@@ -16,8 +16,8 @@ use wire::{NodeRecord, StatPersisted};
 pub(crate) struct Past {
     /// The last transaction that the walk shows. Nodes that were created later are omitted.
     start: Zxid,
-    /// One bit per node slot: whether the walk has listed the node in it. A node that reuses the
-    /// slot is newer than the walk, so its bit is never read.
+    /// One bit per node slot, set once the walk has listed the node in that slot. If the slot is
+    /// reused, the new node was created after the walk began, so the stale bit is never read.
     listed: Vec<u64>,
     /// Nodes that were changed or deleted and are not listed yet, by path.
     kept: BTreeMap<String, Kept>,

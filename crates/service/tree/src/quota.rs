@@ -84,7 +84,8 @@ impl QuotaPaths {
     }
 }
 
-/// The path to which a node in the quota tree applies, if `parent` can hold limits or usage.
+/// For a node `parent` below `/zookeeper/quota`, the path whose limits and usage its children
+/// store; `None` if `parent` cannot hold limits or usage.
 pub(crate) fn subject(parent: &str) -> Option<&str> {
     parent.strip_prefix(QUOTA_ROOT).filter(|path| path.starts_with('/') && path.len() > 1)
 }

@@ -2,8 +2,8 @@
 //! requests.
 //!
 //! The tree stores them as opaque lines of text. Snapshots use ZooKeeper's format, so in a snapshot
-//! the lines are an ACL with a reserved id, to which no node refers. Clients cannot see it, and
-//! readers that do not know the id drop it like any unused ACL.
+//! the lines are an ACL with a reserved id, to which no node refers. Clients cannot see this ACL,
+//! and a snapshot reader that does not know the id drops it like any unused ACL.
 
 use crate::nodes::ROOT;
 use crate::owned::Owned;

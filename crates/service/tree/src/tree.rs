@@ -49,9 +49,10 @@ pub struct Tree {
     /// The sum of the sizes of all paths and data; the root counts twice, under both of its names.
     pub(crate) size: u64,
     pub(crate) cursors: Cursors,
-    /// Whether walks list the tree as it was when they began. A restored tree must then also behave
-    /// exactly like this one. Quota usage is therefore always kept at the value that a restore
-    /// would compute, because clients can overwrite it and a quota may reject a request.
+    /// Whether walks list the tree as it was when they began. If so, a restored tree must also
+    /// behave exactly like this one, and reject the same requests for exceeding a quota. Quota
+    /// usage is therefore always kept at the value that a restore would compute, even if a client
+    /// overwrites the usage node.
     pub(crate) is_exact: bool,
     /// A wrapping count of removed nodes. Hints are valid only while it does not change.
     pub(crate) removals: u32,
@@ -271,8 +272,9 @@ impl Tree {
         self.last_zxid
     }
 
-    /// The last transaction that was applied; a restored state counts as one. Snapshots are named
-    /// after it, because other members cannot compare the zxid that begins an epoch.
+    /// The zxid of the last transaction that was applied or, if there was none since a restore, the
+    /// zxid of the restored state. Snapshots are named after this zxid and not after `last_zxid`,
+    /// which may be the start of an epoch and which other members then cannot compare.
     #[must_use]
     pub fn last_txn(&self) -> Zxid {
         self.last_txn
@@ -389,8 +391,8 @@ impl Tree {
         Quota { path: path.to_owned(), limits, usage }
     }
 
-    /// Recomputes a node's digest from its path, its data, which the caller passes in, and its
-    /// stat.
+    /// Recomputes a node's digest from its path, data and stat. The caller passes in the path and
+    /// the data.
     pub(crate) fn redigest(
         &mut self,
         node: u32,

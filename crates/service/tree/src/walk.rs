@@ -3,14 +3,16 @@
 //!
 //! The tree tracks the cursors of all walks in progress, so that a delete can advance them. Only
 //! the sessions and the ACL table are copied, when a walk begins. Dropping a walk ends it, and the
-//! tree discards its cursor. New children are inserted first among their siblings, so the cursor
-//! has already passed a child that is created after its parent was listed. A listed stat therefore
-//! agrees with the listed children except for deletes, which a replay repeats.
+//! tree discards its cursor. A new child is inserted before its siblings. So if it is created after
+//! its parent was listed, it lands at a position that the cursor has already passed, and is not
+//! listed. A parent's listed stat therefore agrees with its listed children, except for deleted
+//! children, and a replay repeats those deletes.
 //!
 //! Such a snapshot is *fuzzy*: the transactions after the zxid in its name must be applied again.
-//! Replaying requests instead of transactions would give different results, so in that case walks
-//! are exact: [`Past`] saves the nodes that change before they are listed. A fuzzy walk saves only
-//! the nodes that a replay could not repair: see [`Tree::keep_unnamed`].
+//! If the log holds requests instead of transactions, replaying them onto a fuzzy snapshot would
+//! give different results. In that case walks are exact: [`Past`] saves the nodes that change
+//! before they are listed. A fuzzy walk saves only the nodes that a replay could not repair: see
+//! [`Tree::keep_unnamed`].
 
 use crate::nodes::{Nodes, ROOT};
 use crate::past::Past;
@@ -22,7 +24,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use wire::{Acl, NodeRecord};
 
-/// A batch ends after this many bytes of data, however few nodes that is, because it blocks writes.
+/// A batch ends after this many bytes of data, even if it has only a few nodes, because writes are
+/// blocked during a batch.
 const BATCH_SIZE_MAX: usize = 1 << 20;
 
 /// A walk in progress over one tree. Any number of walks may run at once.
@@ -146,9 +149,10 @@ impl Tree {
         }
     }
 
-    /// Must be called before a transaction deletes a node without naming it, as the end of a session
-    /// does with `closeSessionTxn.enabled=false`. A snapshot with the old parent and without the node
-    /// would keep the parent's old pzxid after the replay.
+    /// Must be called before a transaction deletes a node without naming it, as the end of a
+    /// session does with `closeSessionTxn.enabled=false`. Saves the node for each walk that has
+    /// already listed its parent. Otherwise the snapshot would have the old parent but not the
+    /// node, so a replay would not delete the node and would leave the parent's pzxid outdated.
     pub(crate) fn keep_unnamed(&mut self, node: u32) {
         let parent = self.nodes.record(node).parent;
         for mut past in self.cursors.active().iter().map(|cursor| cursor.past()) {

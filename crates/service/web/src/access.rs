@@ -48,7 +48,8 @@ struct Sender<'a> {
     is_cross_site: bool,
     is_navigation: bool,
     is_proxied: bool,
-    /// A page can change `Accept-Language`, but cannot remove it.
+    /// Whether the request has an `Accept-Language` header. Browsers always send one: a page can
+    /// change its value, but cannot remove it.
     may_be_browser: bool,
     has_token: bool,
 }
@@ -68,7 +69,8 @@ impl Guard {
         if self.access.tokens.is_some() && !self.access.public_paths.contains(&path) {
             return if sender.has_token { Ok(()) } else { Err(Refusal::NoToken) };
         }
-        // With TLS the browser compares the name with the certificate.
+        // DNS rebinding does not work over TLS, because the browser checks the name against the
+        // certificate.
         let may_be_rebound =
             self.is_loopback && !self.is_encrypted && (sender.may_be_browser || !sender.is_proxied);
         let is_known = |host| is_private(name_in(host)) || self.is_listed(name_in(host));
@@ -119,8 +121,9 @@ impl Guard {
 
     fn is_foreign_page(&self, sender: &Sender<'_>) -> bool {
         let Some(origin) = sender.origin else {
-            // Links from a dashboard to a server are common. But some commands take effect on a
-            // GET, so no page may link to a loopback port.
+            // Allow cross-site navigation, because dashboards often link to servers. Loopback ports
+            // are the exception: some commands take effect on a GET, so no page may link to such a
+            // port.
             return sender.is_cross_site && (self.is_loopback || !sender.is_navigation);
         };
         origin.split_once("://").is_none_or(|(_, site)| {
@@ -149,7 +152,7 @@ fn name_in(site: &str) -> &str {
     name.trim_end_matches('.')
 }
 
-/// Whether outsiders cannot control what this name resolves to.
+/// True if no outsider can control what this name resolves to.
 fn is_private(name: &str) -> bool {
     static OWN: LazyLock<Vec<String>> = LazyLock::new(|| {
         let read = |path| std::fs::read_to_string(path).unwrap_or_default();
@@ -163,7 +166,8 @@ fn is_private(name: &str) -> bool {
         || OWN.iter().any(|own| own.eq_ignore_ascii_case(name))
 }
 
-/// For Consul clients, and for requests whose `Authorization` header carries ZooKeeper credentials.
+/// Other headers that may carry the token. They are for Consul clients, and for requests whose
+/// `Authorization` header carries ZooKeeper credentials.
 const TOKEN_HEADERS: [&str; 2] = ["x-consul-token", "x-quorate-token"];
 const PROXY_HEADERS: [&str; 4] = ["forwarded", "via", "x-forwarded-for", "x-forwarded-proto"];
 /// Top-level domains in which the public cannot register names.

@@ -2,8 +2,8 @@
 //! write.
 //!
 //! A busy port provides an [`Express`], which handles requests that have no body and never wait.
-//! hyper serves all other requests. When the first of those arrives, hyper takes over the
-//! connection permanently.
+//! All other requests are served by hyper. When the first such request arrives, hyper takes over
+//! the connection permanently.
 
 use crate::access::Guard;
 use crate::connection::{Stream, first};
@@ -146,8 +146,8 @@ enum Next<'b> {
     Other,
 }
 
-/// Parses the next request. A request that the guard rejects is not simple, so that all rejections
-/// are written in one place.
+/// Parses the next request. A request that fails the access check is left to hyper, so that all
+/// rejection responses are written in one place.
 fn simple<'b>(bytes: &'b [u8], guard: &Guard) -> Next<'b> {
     let mut headers = [EMPTY_HEADER; HEADERS_MAX];
     let mut request = httparse::Request::new(&mut headers);

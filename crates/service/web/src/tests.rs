@@ -97,7 +97,8 @@ fn requests_are_answered_until_the_stop() {
 fn idle_connections_are_evicted_for_new_clients() {
     let (_web, address) = started(3);
     let silent: Vec<TcpStream> = (0..20).map(|_| TcpStream::connect(address).unwrap()).collect();
-    // A port this small is briefly full of new connections, which cannot be evicted yet.
+    // This port has so few slots that new connections briefly fill it. Wait until they are old
+    // enough to be evicted.
     thread::sleep(IDLE * 2 / 3);
     assert!(ask(address, GET).starts_with("HTTP/1.1 200"));
     silent.into_iter().for_each(|socket| assert_eq!(rest(socket), ""));

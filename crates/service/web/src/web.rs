@@ -18,7 +18,8 @@ pub struct Web {
     /// One runtime per thread. The first accepts connections, which are assigned to all of them
     /// round-robin.
     runtimes: Arc<[Handle]>,
-    /// Set to true when the ports close. It has no receivers left once the threads have exited.
+    /// Set to true when the ports close. The channel has no receivers left once the threads have
+    /// exited.
     stopping: Arc<watch::Sender<bool>>,
     threads: Vec<JoinHandle<()>>,
 }

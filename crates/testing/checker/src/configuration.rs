@@ -106,8 +106,9 @@ impl Configuration {
         } else {
             next.servers = by.members.iter().cloned().collect();
         }
-        // An ensemble needs two voters. ZooKeeper rejects a complete list with observers but too
-        // few voters while parsing it, and therefore returns a different error.
+        // An ensemble needs at least two voters. If a complete server list has observers but too
+        // few voters, ZooKeeper rejects it already while parsing, and therefore returns a different
+        // error code.
         let voters = next.voters().count();
         match voters {
             0 | 1 if !by.members.is_empty() && voters < next.servers.len() => Err(MARSHALLING),
@@ -118,9 +119,9 @@ impl Configuration {
 }
 
 impl Model {
-    /// Applies a reconfig request. Two errors depend on which servers are connected to the leader,
-    /// which the model does not know. `refused` is the error that the server returned, and the
-    /// model accepts it if it is one of those two.
+    /// Applies a reconfig request. `refused` is the error that the server returned. Two possible
+    /// errors depend on which servers are connected to the leader. The model does not know that, so
+    /// it accepts either of them if the server returned it.
     pub(crate) fn reconfigure(
         &mut self,
         by: &Reconfiguration,

@@ -1,8 +1,9 @@
 //! Replays the commit order once, and compares the frames of every connection with it.
 //!
-//! Each connection is a lane, with one cursor into its requests and one into its frames. At every
-//! zxid a lane must contain, in this order: the events that its watches trigger, the reply if the
-//! transaction is its own write, and the replies to reads that ran at this zxid.
+//! Each connection is tracked by a `Lane`, which has one cursor into the requests sent and one into
+//! the frames received. At every zxid a lane must contain, in this order: the events that its
+//! watches trigger, the reply if the transaction is its own write, and the replies to reads that
+//! ran at this zxid.
 
 use crate::counts::Counts;
 use crate::errors::{
@@ -197,10 +198,10 @@ impl<'a> HistoryChecker<'a> {
         if err == SESSION_MOVED && self.has_moved(commit, lane) {
             return Ok((lane, index, Err(err)));
         }
-        // The position of a write does not matter if the session has ended, because the write then
-        // has no effect. The same holds for requests on an older connection that the server
-        // executes without checking session ownership: a close, an unimplemented request, an empty
-        // multi.
+        // A write is exempt from the FIFO order check if its session has ended, because the write
+        // then has no effect. Also exempt are requests on an older connection that the server
+        // executes without checking session ownership: a close, an unimplemented request, and an
+        // empty multi.
         let is_blind = *op == Op::Close
             || err == UNIMPLEMENTED
             || matches!(op, Op::Multi(parts) if parts.is_empty());
@@ -417,8 +418,8 @@ impl Lane<'_> {
         }
     }
 
-    /// Handles a next frame that is not a reply: it must be an event with a later zxid, or the
-    /// frames must end.
+    /// Checks the case that the next frame is not a reply. Either it is an event with a later zxid,
+    /// or there must be no more frames.
     fn stopped_at(&mut self, next: Option<&Frame>, at: i64) -> Result<(), Violation> {
         match next {
             Some(Frame::Event { zxid, .. }) if *zxid > at => Ok(()),

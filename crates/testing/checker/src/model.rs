@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct ModelConfig {
     /// Whether clients may create TTL znodes.
     pub ttl_nodes: bool,
-    /// Whether an operator may enable TTL znodes during the run. They count as enabled from the
-    /// first write that needs them and that the server does not reject as unsupported.
+    /// Whether an operator may enable TTL znodes during the run. The model treats them as enabled
+    /// as soon as a write needs them and the server does not reject that write as unsupported.
     pub may_enable_ttl_nodes: bool,
     /// Whether there may be local sessions. Only the server that a client is connected to knows
     /// such a session, so no transaction opens or closes it.
@@ -79,6 +79,7 @@ pub struct Model {
     /// The timeout in ms of each open session, by its id.
     pub(crate) sessions: BTreeMap<i64, i32>,
     pub(crate) configuration: Option<Configuration>,
+    /// The configurations that the operator has written into the servers' files: see
     /// [`History::edits`](crate::History::edits).
     pub(crate) edits: Vec<Configuration>,
     /// All sessions that a transaction ever opened. Any other session is a local one.

@@ -234,7 +234,7 @@ pub struct Request {
     pub op: Op,
     /// The lowest zxid that the reply may have. For a write or a linearizable read, this is the
     /// highest zxid that any client had received in a reply when the request was sent. For other
-    /// reads, it is the highest that this client had received.
+    /// reads, it is the highest zxid that this client had received.
     pub told: i64,
 }
 
@@ -274,8 +274,8 @@ pub struct Connection {
     pub frames: Vec<Frame>,
     /// How the connection ended, which decides whether `frames` must be complete.
     pub fate: Fate,
-    /// Whether the server's disk failed while the connection was open. Then the server may refuse
-    /// writes that have no zxid.
+    /// Whether the server's disk failed while the connection was open. If so, the server may refuse
+    /// writes without assigning them a zxid.
     pub disk_failed: bool,
     /// Whether the server had no quorum, and accepted the session for reads only.
     pub read_only: bool,
@@ -367,8 +367,9 @@ pub struct History {
     pub trees: Vec<SeenTree>,
     /// The configuration of the ensemble at the start; `None` for a standalone server.
     pub configuration: Option<Configuration>,
-    /// The configurations that the operator has since written into the servers' files. Servers
-    /// adopt their files without a transaction, so the znode may show the voters of any of these.
+    /// The configurations that the operator has written into the servers' files during the run.
+    /// Servers adopt their files without a transaction, so `/zookeeper/config` may show the voters
+    /// of any of these configurations.
     pub edits: Vec<Configuration>,
 }
 

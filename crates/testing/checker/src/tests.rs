@@ -152,8 +152,9 @@ fn session_moved_error_requires_a_newer_connection() {
     assert_eq!(rule(moved(3)), "order.error");
 }
 
-/// The history of a local session, which only one server knows: it creates a znode, fails to create
-/// an ephemeral znode, and closes. Returns the rule that `change` breaks, or "right".
+/// Builds the history of a local session, which only one server knows: the session creates a znode,
+/// fails to create an ephemeral znode, and closes. Applies `change` to that history, and returns
+/// the name of the violated rule, or "right" if there is none.
 fn local(change: impl FnOnce(&mut History)) -> &'static str {
     let ephemeral = Mode { ephemeral: true, ..Mode::default() };
     let mut history = History::default();

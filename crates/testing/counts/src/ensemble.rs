@@ -1,7 +1,8 @@
 //! Runs the engines of three members, which commit proposals. The leader makes the proposals, or
 //! with Totem each member in turn. Links and disks have no latency.
 //!
-//! Only the engines are counted, all three together. There is no tree, journal or socket.
+//! Only the engines' instructions are counted, summed over all three. There is no tree, journal or
+//! socket.
 
 use crate::batch::{Batch, Benchmark};
 use crate::harness::NOW;
@@ -130,7 +131,8 @@ impl<E: Engine> Ensemble<E> {
         }
     }
 
-    /// Performs the outputs of a member. Each record is durable at once, so no gate is ever closed.
+    /// Performs the outputs of a member. Each record is durable at once, so no output has to wait
+    /// for the disk.
     fn perform(&mut self, id: u64) {
         let member = self.members.get_mut(&id).expect("no member is removed");
         let written = member.written;

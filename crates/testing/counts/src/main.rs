@@ -2,8 +2,8 @@
 //!
 //! `counts list` prints the batches with their numbers of operations. `counts run NAME` prepares a
 //! batch, runs it inside [`measured`], and checks the result. `cargo xtask counts` runs all batches
-//! under valgrind, which counts only in that function, and compares the results with
-//! `baseline.txt`.
+//! under valgrind, which counts only the instructions executed inside that function. It then
+//! compares the results with `baseline.txt`.
 //!
 //! # Invariants
 //! - No batch uses a clock, entropy, a thread or I/O, so the same program always gives the same
@@ -58,9 +58,9 @@ fn main() -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// The function in which instructions are counted. The counter finds it by its name, so it must not
-/// be inlined into its caller. It must not end with a jump into the batch either, since that would
-/// end the count.
+/// The function in which instructions are counted. Valgrind finds it by name, so it must not be
+/// inlined into its caller. It must not end with a tail call to the batch either, since that would
+/// stop the counting.
 #[inline(never)]
 fn measured(batch: &mut dyn Batch) {
     let done = batch.run();

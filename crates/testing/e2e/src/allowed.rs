@@ -1,8 +1,8 @@
 //! The differences between servers that a comparison accepts, each with its reason.
 //!
-//! A rule rewrites lines of a transcript so that both forms become equal. It applies only to the
-//! pairs of servers that it names, and only where two transcripts differ. Everything else is
-//! compared as it is.
+//! A rule rewrites transcript lines so that the two servers' versions of a line become equal. It
+//! applies only to the pairs of servers that it names, and only where two transcripts differ.
+//! Everything else is compared as it is.
 
 use crate::servers::Kind;
 

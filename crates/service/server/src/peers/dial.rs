@@ -21,7 +21,7 @@ use tokio::net::TcpStream;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::timeout;
 
-/// Dials, and starts the link's task or reports why there is no link.
+/// Connects to the peer. On success it starts the link's task; otherwise it reports the error.
 pub(super) async fn run(
     home: Arc<LinkContext>,
     place: WorkerRuntime,
@@ -51,7 +51,8 @@ pub(super) async fn run(
     }
 }
 
-/// Connects. Also returns the peer's host names if the link still has to authenticate to it.
+/// Connects to the peer. If the link's task still has to authenticate, also returns the peer's host
+/// names, which it needs for that.
 async fn open(
     home: &LinkContext,
     channel: Channel,
@@ -110,7 +111,7 @@ pub(super) async fn resolve(address: &str) -> Result<Vec<SocketAddr>, String> {
     Ok(found)
 }
 
-/// The first connection to be established, and its address.
+/// Tries all addresses, and returns the first connection that is established, with its address.
 async fn first_of(to: &Addresses) -> Result<(TcpStream, &str), String> {
     let mut attempts = JoinSet::new();
     for index in 0..to.len() {

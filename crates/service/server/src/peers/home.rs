@@ -112,8 +112,8 @@ impl LinkContext {
         &self.places[turn % self.places.len()]
     }
 
-    /// Logs that authentication to another member failed, because it was rejected or this member
-    /// has no credentials.
+    /// Logs that this member failed to authenticate to a peer, because the peer rejected it or
+    /// because it has no credentials.
     pub(super) fn login_failed(&self, remote: SocketAddr, error: &io::Error) {
         if let Some(more) = lock(&self.failures).speak() {
             tracing::warn!(more, %remote, %error, "cannot authenticate to another member");
@@ -125,8 +125,8 @@ impl LinkContext {
         LinkId::accepted(self.accepted.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// Puts an event into the inbox, and has the worker drive the member once its ready tasks have
-    /// run.
+    /// Puts an event into the inbox, and notifies the worker. The worker drives the member after it
+    /// has run the tasks that are ready.
     pub(super) fn tell(&self, worker: &Worker, fact: LinkEvent) {
         self.inbox.tell(fact);
         worker.kick.notify_one();

@@ -5,8 +5,8 @@
 //!
 //! Invariant: while anything is queued, only the task writes. Otherwise bytes could be reordered.
 //!
-//! A thread that locks a link holds no other lock, and takes none except the lock of the link's
-//! cipher, so this lock cannot be part of a deadlock.
+//! A link's lock cannot be part of a deadlock: a thread holds no other lock when it takes this one,
+//! and the only lock that it takes afterwards is that of the link's cipher.
 
 use super::outgoing::{Next, Outgoing, write_some};
 use super::queue::{Queue, Queued};
@@ -74,7 +74,7 @@ impl Link {
         let mut state = lock(&self.state);
         let State { outgoing, failure, is_held, queue, .. } = &mut *state;
         if failure.is_some() {
-            return frames.clear(); // the task reports it
+            return frames.clear(); // the task reports the failure
         }
         let count = frames.len();
         if outgoing.is_empty() && !*is_held {
@@ -147,7 +147,8 @@ impl Link {
         queue.take(outgoing.take_waits())
     }
 
-    /// Resets the queue statistics, because the peer is not a learner, or not yet.
+    /// Resets the queue statistics. They are reported only for learners, and the peer is currently
+    /// not a learner.
     pub(super) fn forget_queued(&self) {
         let mut state = lock(&self.state);
         state.outgoing.take_waits();
@@ -182,7 +183,7 @@ impl Link {
         wake(&mut state);
     }
 
-    /// The link's state. The task is woken when that changes.
+    /// Returns the link's status, and registers `waker` to be woken when the status changes.
     pub(super) fn look(&self, waker: &Waker) -> LinkStatus {
         let mut state = lock(&self.state);
         if !state.waker.as_ref().is_some_and(|known| known.will_wake(waker)) {
@@ -201,8 +202,8 @@ impl Link {
         lock(&self.state).outgoing.taken(size);
     }
 
-    /// Returns a source after the task has had it produce a chunk. No chunk means that the source
-    /// is exhausted.
+    /// Puts a source back into the queue, with the chunk that it has just produced. `None` means
+    /// that the source is exhausted.
     pub(super) fn produced(&self, source: Box<dyn Source>, chunk: Option<Bytes>) {
         lock(&self.state).outgoing.produced(source, chunk);
     }
@@ -249,6 +250,6 @@ fn wake(state: &mut State) {
     }
 }
 
-/// The number of bytes per link that may wait for a busy member. Beyond that the link is not read,
-/// and further bytes stay with the peer.
+/// The number of bytes per link that may wait for a busy member to handle them. Above this limit
+/// the task stops reading, so that the peer has to hold back further bytes.
 const UNHANDLED_MAX: usize = 8 << 20;

@@ -1,7 +1,7 @@
 //! Accepts connections from other members.
 //!
-//! One task owns all sockets of a channel. They are closed when it ends, so the next task that
-//! listens on the same port can wait for that.
+//! One task owns all sockets of a channel. The sockets are closed when the task ends, so a new task
+//! for the same port only has to wait for the old task to end.
 
 use super::dial::{prepare, resolve};
 use super::home::{LinkContext, LinkEvent, WorkerRuntime};
@@ -110,8 +110,8 @@ struct Accepted {
 }
 
 impl Accepted {
-    /// Starts the link once the peer has authenticated, if that is required. The member is not
-    /// notified of a connection that fails earlier.
+    /// Starts the link, after authenticating the peer if that is required. The member is not
+    /// notified of a connection that fails before its link starts.
     async fn open(self, place: WorkerRuntime, stream: TcpStream, remote: SocketAddr) {
         let Accepted { home, id, channel, seat } = self;
         let settings = &home.settings;

@@ -5,8 +5,8 @@
 //! connection until authentication is complete, so an unauthenticated peer cannot replace a
 //! member's connection.
 //!
-//! While authentication is being rolled out in an ensemble, a member accepts connections with and
-//! without it, and distinguishes them by their first bytes.
+//! While authentication is being rolled out in an ensemble, a member accepts both authenticated and
+//! unauthenticated connections, and distinguishes them by their first bytes.
 
 use super::opening::{Fresh, Transport};
 use broadcast::Channel;
@@ -67,8 +67,9 @@ impl Line for Transport {
 }
 
 impl PeerLogins {
-    /// Authenticates on an outgoing connection to the member with the names `hosts`. Returns `true`
-    /// if the link has to authenticate later instead, because the member must send its id first.
+    /// Authenticates on an outgoing connection. `hosts` are the peer's host names. Returns `true`
+    /// if authentication is left to the link's task instead, because this member must send its id
+    /// first.
     ///
     /// # Errors
     /// If the peer rejects the authentication, or the connection fails.
@@ -199,10 +200,11 @@ async fn opening(line: &mut impl Line, unread: &mut Vec<u8>) -> io::Result<Vec<u
 const NOT_ANSWERED: &str = "the peer closed the connection during authentication: does it have \
      quorum.auth.enableSasl=true?";
 const NO_PROOF: &str = "no Kerberos ticket yet: is the KDC reachable?";
-/// How long authentication waits for a Kerberos ticket. It is shorter than `cnxTimeout`, so that
-/// the log names the actual cause. A later attempt uses the ticket if it has arrived by then.
+/// How long authentication waits for a Kerberos ticket. This is shorter than `cnxTimeout`, so that
+/// the log reports the missing ticket and not a connection timeout. If the ticket arrives later,
+/// the next attempt uses it.
 const TICKET_WAIT_MAX: Duration = Duration::from_secs(3);
-/// If authentication is optional, how long a peer may be silent before it is admitted without it.
-/// In an election some peers have nothing more to send, whereas peers that authenticate start
-/// immediately.
+/// If authentication is optional: how long to wait for a silent peer before admitting it
+/// unauthenticated. On the election port some peers send nothing after their id, whereas a peer
+/// that authenticates starts to do so immediately.
 const SILENCE_MAX: Duration = Duration::from_secs(1);

@@ -7,10 +7,10 @@
 //! the member's output itself, with one call for all frames of a link. So no thread has to be woken
 //! between the arrival of a message and the response.
 //!
-//! Guarantee: the peer receives a prefix of what was sent, in order. The first event that the
-//! member receives for a link is that it is up, and the last that it is down. The member receives
-//! no further events for a link that it has closed, and no new links from a port that it has
-//! closed. Datagram links ([`udp`]) have weaker guarantees.
+//! Guarantee: the peer receives a prefix of what was sent, in order. For each link, the member
+//! first receives a link-up event and last a link-down event. The member receives no further events
+//! for a link that it has closed, and no new links from a port that it has closed. Datagram links
+//! ([`udp`]) have weaker guarantees.
 
 mod dial;
 mod home;
@@ -57,8 +57,8 @@ pub(crate) struct Peers {
     udp: Option<Box<Udp>>,
     /// Datagrams that were read but not yet passed to the member.
     datagrams: VecDeque<Bytes>,
-    /// The number of times that ports were opened, used as a listener generation: events of an
-    /// earlier generation are ignored.
+    /// How often a port has been opened. The count serves as the listener's generation number;
+    /// events from an earlier generation are ignored.
     listenings: u64,
     /// Links whose frames [`Peers::flush`] has to write.
     unsent: Vec<LinkId>,
@@ -106,7 +106,7 @@ impl Peers {
         }
     }
 
-    /// From now on, accepts Kerberos tickets only from the members in this configuration.
+    /// From now on, accepts Kerberos tickets only from the hosts of the members in `membership`.
     pub(crate) fn members_are(&self, membership: &Membership) {
         if let Some(logins) = &self.home.settings.logins {
             logins.hosts.replace(hosts(membership));
@@ -264,8 +264,8 @@ impl Peers {
         self.udp.as_ref().map(|udp| udp.figures()).unwrap_or_default()
     }
 
-    /// Converts a link event into an input for the member; `None` if the event is obsolete.
-    /// Afterwards [`Peers::next_datagram`] may have more inputs.
+    /// Converts a link event into an input for the member; `None` if the event is obsolete. The
+    /// caller must then call [`Peers::next_datagram`] to get any datagrams that were read.
     pub(crate) fn admit(&mut self, fact: LinkEvent, wall: WallTime) -> Option<Input> {
         match fact {
             LinkEvent::Up { link, listening } => self.up(link, listening),

@@ -2,8 +2,8 @@
 //!
 //! The settings determine whether this server uses TLS on outgoing connections, and what it
 //! accepts. An ensemble that is migrating from plaintext to TLS accepts both, and distinguishes
-//! them by their first bytes. As in ZooKeeper, a peer that stays silent for too long is treated as
-//! plaintext, and is left to the member's timeouts.
+//! them by their first bytes. As in ZooKeeper, a connection that stays silent for too long is
+//! treated as plaintext. From then on, only the member's own timeouts apply to it.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -24,7 +24,7 @@ pub(crate) struct PeerTls {
     pub(crate) server: tls::Server,
     /// Whether plaintext connections are also accepted.
     pub(crate) accepts_plain: bool,
-    /// How long to wait for the first bytes, if both are accepted.
+    /// How long to wait for the first bytes, if both TLS and plaintext are accepted.
     pub(crate) detection_timeout: Duration,
 }
 

@@ -28,7 +28,7 @@ enum Piece {
     Bytes(Bytes),
     /// `None` while the task is using the source to produce a chunk.
     Source(Option<Box<dyn Source>>),
-    /// Measures the time from this instant until everything before the mark is written. A mark is
+    /// A timestamp that measures how long it takes to write everything queued before it. A mark is
     /// never first in the queue.
     Mark(Instant),
 }
@@ -46,9 +46,11 @@ impl fmt::Debug for Piece {
 /// What the task has to write next.
 pub(super) enum Next {
     Nothing,
-    /// These bytes. They stay in the queue until they are [`Outgoing::taken`].
+    /// Write these bytes. They stay in the queue until the task reports them as written with
+    /// [`Outgoing::taken`].
     Bytes(Vec<Bytes>),
-    /// The output of this source. The task returns the source with [`Outgoing::produced`].
+    /// Write the next chunk of this source. The task puts the source back with
+    /// [`Outgoing::produced`].
     Source(Box<dyn Source>),
 }
 
@@ -203,8 +205,8 @@ pub(super) fn write_some(
 /// The maximum number of frames per write.
 const SLICES_MAX: usize = 64;
 /// The maximum number of bytes queued for another member: what a fast network carries in half a
-/// second. A member that lags further is better served by a new synchronization, so its link is
-/// closed.
+/// second. If a member lags further, its link is closed, because resynchronizing that member is
+/// better than queuing more.
 const SIZE_MAX: usize = 64 << 20;
 /// A batch of at least this many bytes is treated as a synchronization, which takes longer to
 /// drain.

@@ -72,7 +72,7 @@ impl Socket {
         }
     }
 
-    /// Whether encrypted bytes wait for the socket.
+    /// Whether there are encrypted bytes that have not been written to the socket yet.
     pub(super) fn wants_flush(&self) -> bool {
         self.session.as_ref().is_some_and(|session| lock(session).wants_flush())
     }

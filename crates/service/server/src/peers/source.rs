@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 
-/// Produces a stream in chunks. The link's task requests a chunk once everything before it is
-/// written, so only one is in memory. An implementation holds no lock between chunks.
+/// Produces a stream in chunks. The link's task requests the next chunk only after it has written
+/// all earlier bytes, so only one chunk is in memory at a time. An implementation holds no lock
+/// between chunks.
 pub(crate) trait Source: Send {
     /// The next chunk, of at most roughly `size_max` bytes; `None` at the end.
     ///
@@ -11,7 +12,8 @@ pub(crate) trait Source: Send {
     /// If the stream cannot continue. The link is then closed with this reason.
     fn next_chunk(&mut self, size_max: usize) -> Result<Option<Bytes>, String>;
 
-    /// Whether to pause after each chunk for as long as it took to produce. A stream that is not
-    /// urgent pauses, because clients of both members wait while a chunk is produced or consumed.
+    /// Whether the task should pause after each chunk, for as long as the chunk took to produce. A
+    /// stream that is not urgent asks for pauses, because clients have to wait while the sender
+    /// produces a chunk and while the receiver loads it.
     fn rests(&self) -> bool;
 }

@@ -1,8 +1,8 @@
 //! The task of one link: it reads incoming bytes, writes the bytes that the socket did not accept
 //! immediately, and closes the link.
 //!
-//! It reads into a thread-local buffer, and passes on a copy of only the received bytes. If the
-//! member keeps a slice of them, no larger buffer stays in memory.
+//! The task reads into a thread-local buffer, and gives the member a copy of just the received
+//! bytes. A slice that the member keeps therefore does not keep a large buffer in memory.
 //!
 //! Guarantee: whatever the cause, the member is notified of the link's end exactly once, after
 //! everything that arrived before it.
@@ -80,7 +80,7 @@ struct Task {
     rest: Option<Pin<Box<Sleep>>>,
     /// Whether the peer has closed its TLS session. The socket may stay open.
     is_at_end: bool,
-    /// Whether the member no longer needs to be notified of the link's end.
+    /// True once the member knows that the link has ended, so that no notification is needed.
     has_ended: bool,
 }
 
@@ -135,8 +135,9 @@ impl Task {
         }
     }
 
-    /// Authenticates after the first frame, which carries the member's id. Everything else waits,
-    /// including closing the link, because the peer may respond only to authenticated members.
+    /// Sends the first frame, which carries this member's id, and then authenticates. All other
+    /// frames wait until then, and so does a request to close the link, because the peer may
+    /// respond only to authenticated members.
     async fn log_in(&mut self, hosts: &[String]) -> io::Result<()> {
         let home = Arc::clone(&self.home);
         let Some(logins) = &home.settings.logins else { return Ok(()) };
@@ -148,7 +149,8 @@ impl Task {
         };
         let result = timeout(home.settings.connect_timeout, login).await;
         if let Err(error) = result.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
-            // Log it here: if the member has already closed the link, it is not notified.
+            // Log the failure here, because the member is not notified if it has already closed the
+            // link.
             let remote = self.link.socket().stream().peer_addr().map(canonical)?;
             home.login_failed(remote, &error);
             return Err(error);
@@ -358,8 +360,8 @@ impl Drop for Task {
 
 /// Bytes per read: a burst of proposals, or as much of a snapshot as a socket buffer holds.
 const SCRATCH_SIZE: usize = 128 << 10;
-/// Bytes per read on a paced link. A token may have to wait while the member loads that much of a
-/// tree.
+/// Bytes per read on a paced link. This is small because a Totem token may have to wait while the
+/// member loads that many bytes of a snapshot.
 const PACED_SIZE: usize = 16 << 10;
 /// The maximum size of a source's chunk in bytes. The tree is read-locked while a chunk is
 /// produced.
@@ -368,6 +370,7 @@ pub(super) const CHUNK_SIZE_MAX: usize = 96 << 10;
 const TURNS_MAX: usize = 4;
 /// The time that a closed link gets to send its queued output.
 const CLOSE_MAX: Duration = Duration::from_secs(2);
-/// The maximum number of open accepted connections. Each member needs one or two. The rest allows
-/// for members that reconnect before this server has detected the loss of their old connections.
+/// The maximum number of open accepted connections. Each member needs only one or two. The
+/// remaining slots are for members that reconnect before this server has detected the loss of their
+/// old connections.
 const SEATS: usize = 1024;

@@ -1,9 +1,9 @@
 //! The datagram port between members, and its links.
 //!
-//! The driver owns the sockets, and both sends and reads. A task only notifies it when they are
-//! readable. So no lock is needed, and datagrams that a busy member has not read wait in the
-//! kernel's bounded buffer. The `datagrams` crate encrypts outgoing datagrams, and drops those from
-//! unknown senders.
+//! The driver owns the sockets, and does all sending and reading. A task only notifies the driver
+//! when the sockets are readable. So no lock is needed, and datagrams that a busy member has not
+//! read wait in the kernel's bounded buffer. The `datagrams` crate encrypts outgoing datagrams, and
+//! drops those from unknown senders.
 
 use super::dial::resolve;
 use super::home::LinkEvent;
@@ -35,7 +35,8 @@ pub(crate) struct Udp {
     /// The group address on which all members receive, if there is one.
     group: Option<SocketAddr>,
     outlets: BTreeMap<LinkId, Outlet>,
-    /// Signals to the task that the driver has read, so that the task may notify it again.
+    /// Signals to the task that the driver has read from the port, so that the task may notify the
+    /// driver again.
     was_read: Arc<Notify>,
     /// Empty between reads. Kept to reuse its allocation.
     events: Vec<Event>,
@@ -84,8 +85,9 @@ impl Udp {
         }
     }
 
-    /// Sends link by link, so that one system call sends many datagrams. The group goes first,
-    /// because otherwise a token would overtake the packets before it.
+    /// Sends the buffered datagrams link by link, so that one system call sends many of them.
+    /// Datagrams for the group address are sent first, because otherwise a token would overtake the
+    /// packets that precede it.
     pub(super) fn flush(&mut self) {
         let Udp { port, group, outlets, .. } = self;
         for outlet in outlets.values_mut().filter(|outlet| Some(outlet.to) == *group) {
@@ -103,8 +105,9 @@ impl Udp {
     pub(super) fn read(&mut self, mut take: impl FnMut(Bytes)) {
         let now = Instant::now();
         if now >= self.next_reminder {
-            // The port would otherwise stay quiet until it receives from that member, whose id it
-            // cannot match to a link id.
+            // Let the port report its errors again. Otherwise it would suppress a member's errors
+            // until it receives a datagram from that member, but it cannot match the sender's id to
+            // a link id.
             self.port.forget_troubles();
             self.next_reminder = now + REMIND_EVERY;
         }
@@ -139,8 +142,8 @@ impl Udp {
     }
 }
 
-/// Resolves the address of a link. The first address is used, because datagrams cannot show which
-/// of several works.
+/// Resolves the address of a link. The first address is used, because UDP has no handshake that
+/// would show which of several addresses works.
 pub(super) async fn address(addresses: &Addresses) -> Result<SocketAddr, String> {
     Ok(resolve(addresses.first().ok_or("no address is known")?).await?[0])
 }

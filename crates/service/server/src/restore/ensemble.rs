@@ -1,8 +1,9 @@
 //! Restores a snapshot into a running ensemble by submitting the differences as ordinary writes.
 //!
 //! All members therefore apply the same changes in the same order, whichever engine or server they
-//! run, and a crash at any moment leaves them consistent. The next comparison finds the remaining
-//! work: either this server compares again once there is a new leader, or the operator retries.
+//! run, and a crash at any moment leaves them consistent. After an interruption, comparing the
+//! snapshot with the live tree again finds the remaining differences. This server does that once
+//! there is a new leader; otherwise the operator retries the restore.
 
 use super::request::{encode, refusal};
 use super::session::{Lost, Operator, Session};
@@ -123,8 +124,8 @@ impl<'a> Writer<'a> {
     fn carry_out(&mut self, mut steps: &[Step]) -> Result<(), Lost> {
         while !steps.is_empty() {
             let began = Instant::now();
-            // Send either one multi, or as many ACL changes as a multi has steps, each as its own
-            // request.
+            // Send either one multi, or a run of ACL changes. Each ACL change needs its own
+            // request, and a run is limited to the maximum number of steps in a multi.
             while !steps.is_empty() && self.under_way.len() < BATCH_STEPS_MAX {
                 steps = self.send_some(steps)?;
                 if !matches!(self.under_way.back(), Some((OpCode::SetAcl, _))) {
@@ -132,7 +133,8 @@ impl<'a> Writer<'a> {
                 }
             }
             self.settle()?;
-            // Leave the ensemble to other clients for half of the time.
+            // Pause for as long as the writes took, so that other clients get half of the
+            // ensemble's time.
             thread::sleep(began.elapsed().min(REST_MAX));
         }
         Ok(())
@@ -156,8 +158,9 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Waits for all responses, and retries the rejected steps. They are compared again and sent in
-    /// progressively smaller requests, so that one znode does not block the others.
+    /// Waits for all responses, and retries the rejected steps. Their znodes are compared again,
+    /// and the resulting steps are sent in progressively smaller requests, so that one failing
+    /// znode does not block the others.
     fn settle(&mut self) -> Result<(), Lost> {
         while !self.under_way.is_empty() {
             self.take_answer()?;
@@ -222,8 +225,8 @@ fn encoded_root() -> Vec<u8> {
     body
 }
 
-/// The maximum number of changes per request. Other clients wait while a server applies the
-/// request, for less than a millisecond.
+/// The maximum number of changes per request. Other clients have to wait while a server applies the
+/// request, which at this size takes less than a millisecond.
 const BATCH_STEPS_MAX: usize = 256;
 /// The maximum size of a request in bytes, unless a single znode is larger.
 const BATCH_SIZE_MAX: usize = 128 << 10;

@@ -4,8 +4,8 @@ use jute::{Decode, Encode, Reader, Writer};
 use tree::reconcile::Step;
 use wire::{ErrorCode, MULTI_END, MultiHeader, OpCode, OwnerKind};
 
-/// Encodes all steps as one request. A single step is sent without a multi, so that a znode that
-/// barely fit into the request that created it still fits.
+/// Encodes all steps as one request. A single step is sent without a multi, because the multi's
+/// overhead could push a znode of nearly maximum size over the request size limit.
 pub(super) fn encode(steps: &[Step]) -> (OpCode, Vec<u8>) {
     let mut body = Vec::new();
     if let [step] = steps {

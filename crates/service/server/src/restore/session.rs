@@ -141,7 +141,7 @@ impl Session {
     /// Closes the session, so that other restores do not have to wait for it to expire.
     pub(super) fn close(mut self) {
         if self.send(OpCode::CloseSession, &[]).is_ok() {
-            let _ = self.answer(); // it expires anyway
+            let _ = self.answer(); // the session expires anyway
         }
     }
 
@@ -237,11 +237,12 @@ impl Wake for Unpark {
     }
 }
 
-/// The timeout for a leader or a response. An election takes a few seconds.
+/// How long to wait for a leader to be elected, or for a response. An election takes a few seconds.
 const RESTORE_WAIT_MAX: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The requested session timeout. If this server dies, another server can restore after this time.
 const TIMEOUT_MS: i32 = 6_000;
-/// Less than a third of the shortest session timeout that servers with typical settings may grant.
+/// The ping interval. It is less than a third of the shortest session timeout that servers with
+/// typical settings may grant.
 const PING_EVERY: Duration = Duration::from_secs(1);
 const REQUEST_HEADER_SIZE: usize = 8;

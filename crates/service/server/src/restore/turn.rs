@@ -2,8 +2,8 @@
 //!
 //! Scripts post a snapshot to all members, possibly concurrently, and restoring two different
 //! snapshots at once would leave a mixture of both. So a restore holds an ephemeral znode as a
-//! lock. Other restores wait until the znode is deleted, when that restore ends or when the session
-//! of a dead member expires.
+//! lock. Other restores wait until the znode is deleted. That happens when the restore ends or, if
+//! its member has died, when its session expires.
 
 use super::request::{encode, refusal};
 use super::session::{Lost, Session};
@@ -14,8 +14,8 @@ use std::time::Duration;
 use tree::reconcile::Step;
 use wire::{Acl, ErrorCode, OwnerKind};
 
-/// Waits until this restore holds the lock. `name` identifies the restore, because an earlier
-/// session of the same restore may still own the znode.
+/// Waits until this restore holds the lock. `name` identifies the restore, so that it can recognize
+/// a lock znode that one of its own earlier sessions still owns.
 pub(super) fn wait(service: &Service, session: &mut Session, name: &Bytes) -> Result<(), Lost> {
     let path = || NODE.to_owned();
     let (data, acl, kind) =

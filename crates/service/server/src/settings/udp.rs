@@ -10,7 +10,8 @@ use std::path::Path;
 use std::time::Duration;
 use storage::Disk;
 
-/// The options, except for the address, which the engine supplies, and the [`incarnation`].
+/// The options of the datagram port. Two are filled in later: the address, which the engine
+/// supplies, and the [`incarnation`].
 ///
 /// # Errors
 /// If the keys cannot be read.
@@ -31,9 +32,9 @@ pub(super) fn options(ensemble: &Ensemble) -> Result<Option<Options>, StartError
     Ok(Some(options))
 }
 
-/// Allocates a number that is larger than at any earlier start, because other members drop
-/// datagrams with a smaller number as replays. The file keeps the number increasing if the clock is
-/// set back, and the clock does so if the disk is lost.
+/// Allocates this start's incarnation number. It must exceed that of every earlier start, because
+/// other members drop datagrams with a smaller number as replays. The number is derived from both
+/// the clock and a file, so it still increases if the clock is set back or if the file is lost.
 ///
 /// # Errors
 /// If the file in `dir` cannot be read or written.
@@ -48,8 +49,8 @@ pub(crate) fn incarnation<D: Disk>(
     Ok(number.cast_unsigned())
 }
 
-/// TCP connections already detect crashes. The port's probes only open sockets that had no route
-/// before.
+/// The interval of the port's probes. They are not needed to detect crashes, because the TCP
+/// connections do that. They only serve to open sockets to members that had no route before.
 const PROBE_EVERY: Duration = Duration::from_secs(1);
 
 #[cfg(test)]

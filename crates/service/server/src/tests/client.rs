@@ -61,8 +61,8 @@ impl<S: Read + Write> Client<S> {
             read_only: Some(false),
         }
         .encode(&mut frame);
-        // Over TLS a write waits for the server's part of the handshake, so it can fail on a
-        // disconnect.
+        // Over TLS this write first waits for the server's part of the handshake, so it fails if
+        // the server disconnects.
         unless_hung_up(self.try_send_frame(&frame))?;
         let frame = self.frame()?;
         Some(ConnectResponse::decode(&mut Reader::new(&frame)).unwrap())

@@ -348,8 +348,8 @@ fn non_members_are_rejected_without_disruption() {
         assert_eq!(client.set("/zookeeper/quota", b""), 0);
     }
     let (alive, own) = (others[1] as i64 + 1, leader as i64 + 1);
-    // The first follower uses an old protocol version, the second is already connected, and the
-    // third has the leader's own id.
+    // Three fake followers connect. The first uses an old protocol version, the second has the id
+    // of a follower that is already connected, and the third has the leader's own id.
     for (id, version) in [(alive, 1), (alive, 0x10000), (own, 0x10000)] {
         let info = LearnerInfo { protocol_version: version, ..LearnerInfo::new(id, 0) };
         let mut frame = Vec::new();
@@ -357,7 +357,8 @@ fn non_members_are_rejected_without_disruption() {
         put_packet_with_data(&mut frame, kind, 0, |data| jute::Encode::encode(&info, data));
         ensemble.knock(leader, QUORUM, &frame);
     }
-    // A second server with the member's own id or another id either disconnects or is rejected.
+    // A fake server connects to the election port with the member's own id, another member's id, or
+    // an unknown id. Each connection is closed by one side or the other.
     for server_id in [own, alive, 77] {
         let opening = Opening { form: OpeningForm::Bare, server_id, addresses: Vec::new() };
         let mut bytes = Vec::new();
@@ -390,7 +391,7 @@ fn rejects_non_members(engine: &'static [(&'static str, &'static str)]) {
         (0..3).for_each(|index| ensemble.knock(index, QUORUM, &bytes));
         assert_eq!(client.set("/zookeeper/quota", b""), 0);
     }
-    // A member of another cluster that has the id of a member of this one.
+    // Start a member of another cluster, with the same id as a member of this cluster.
     let dir = tempfile::tempdir().unwrap();
     let mut config = ensemble.config(others[0], dir.path());
     let members = config.ensemble.as_mut().unwrap();
@@ -407,8 +408,8 @@ fn rejects_non_members(engine: &'static [(&'static str, &'static str)]) {
     assert!(ensemble.ask(leader, b"mntr").contains("zk_synced_followers\t2\n"));
 }
 
-/// The member has forgotten what it acknowledged. If it could vote at once, two members that both
-/// lack a decided write could elect a leader.
+/// A member whose disk was wiped has forgotten what it acknowledged. If it could vote at once, it
+/// could elect a leader together with another member that also lacks a decided write.
 #[test]
 fn over_raft_a_wiped_member_votes_only_after_it_has_caught_up() {
     votes_after_catching_up(RAFT);

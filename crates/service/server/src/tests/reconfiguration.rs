@@ -47,7 +47,8 @@ impl Ensemble {
         let data = self.dir.path().join(id.to_string());
         fs::create_dir(&data).unwrap();
         fs::write(data.join("myid"), id.to_string()).unwrap();
-        // With the other engines, members consider a peer failed after a tick of silence or less.
+        // Engines other than ZAB consider a peer failed after at most one tick of silence, so they
+        // need a longer tick.
         let tick = if keys.contains("engine=") { 1000 } else { 200 };
         let text = format!(
             "# a comment\ndataDir={}\ntickTime={tick}\ninitLimit=50\nsyncLimit=25\n\
@@ -202,7 +203,7 @@ fn members_join_leave_and_change_and_a_restart_finds_the_last_configuration() {
     let next = ensemble.leader(&[1, 2, 3, 4]);
     assert_ne!(next, leader);
 
-    // It rejoins as an observer, and then as a voter.
+    // The former leader rejoins as an observer, and then as a voter.
     let observer = ensemble.lines[leader - 1].replace(":participant;", ":observer;");
     let observed = change(&mut ensemble.client(next), Some(&observer), None).unwrap();
     ensemble.have(&[1, 2, 3, 4], &observed);
@@ -223,7 +224,7 @@ fn over_totem_members_join_leave_and_change_as_well() {
     changes_through_joint_configurations("totem");
 }
 
-/// With these engines, a removed member stops serving.
+/// With engines that use joint configurations, a removed member stops serving.
 fn changes_through_joint_configurations(engine: &str) {
     let keys = format!("reconfigEnabled=true\nengine={engine}");
     let mut ensemble = Ensemble::start(&keys);
@@ -247,7 +248,7 @@ fn changes_through_joint_configurations(engine: &str) {
     ensemble.have(&rest, &left);
     let next = ensemble.leader(&rest);
 
-    // It rejoins as an observer, and then as a voter.
+    // The former leader rejoins as an observer, and then as a voter.
     let observer = ensemble.lines[leader - 1].replace(":participant;", ":observer;");
     let observed = change(&mut ensemble.client(next), Some(&observer), None).unwrap();
     ensemble.have(&[1, 2, 3, 4], &observed);
@@ -332,7 +333,7 @@ fn diskless_observer_fetches_its_state_and_stops_when_promoted() {
     ensemble.have(&[4], &observed);
     assert!(!state.exists());
 
-    // As a voter it must persist what it acknowledges.
+    // Once the observer becomes a voter, it must persist what it acknowledges.
     let voting = change(&mut ensemble.client(1), Some(&voter), None).unwrap();
     let failure = ensemble.servers[3].as_ref().unwrap().failure();
     let until = Instant::now() + PATIENCE;

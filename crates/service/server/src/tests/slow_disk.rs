@@ -11,7 +11,7 @@ use storage::simulated::{SimulatedDisk, SimulatedFile};
 use storage::{Disk, DiskFile, Entry};
 use wire::OpCode;
 
-/// How syncs behave.
+/// How fsync calls behave.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Syncs {
     /// Syncs return immediately.
@@ -24,7 +24,7 @@ enum Syncs {
 
 #[derive(Debug)]
 struct Gate {
-    /// How syncs behave, and how many are hanging.
+    /// How fsync calls behave, and how many of them are hanging.
     state: Mutex<(Syncs, usize)>,
     changed: Condvar,
 }

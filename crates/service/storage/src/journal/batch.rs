@@ -58,8 +58,8 @@ impl<D: Disk> Journal<D> {
 
     /// Ends the current segment and starts the next. After a crash at any step, either the current
     /// segment is the last and is durable to its end, or the next segment exists with all retained
-    /// state. While the open file limit prevents a new file, the current segment is extended beyond
-    /// its normal size.
+    /// state. If the open file limit prevents creating a new file, the current segment is extended
+    /// beyond its normal size instead.
     pub(super) fn roll(&mut self) -> Result<(), Error> {
         let blank = match self.ahead.begin_file() {
             Some(spare) => spare,
@@ -80,8 +80,8 @@ impl<D: Disk> Journal<D> {
         let Journal { disk, dir, identity, options, state, .. } = self;
         let next = begin_segment(disk, dir, (*identity, *options), state, start, blank)?;
         let mut ended = std::mem::replace(&mut self.current, next);
-        // The successor record is optional and not synced. If it survives, it reveals a lost next
-        // segment.
+        // The successor record is optional and not synced. If it reaches the disk, it lets recovery
+        // detect that the next segment has been lost.
         let mut bytes = Vec::new();
         let successor = Record::Successor { number: start.number };
         let seal = (ended.salt, ended.chain);
@@ -171,8 +171,8 @@ fn opening(identity: Identity, state: &State, start: Start) -> (Vec<u8>, u32, u3
     let header =
         SegmentHeader { identity, number, next, previous_end, previous_chain, repeated_end };
     let (header, salt) = header.encode();
-    // Encode the records again with the real salt. The salt depends on the header, which includes
-    // their length.
+    // Encode the records again, now with the real salt. The salt is the header's checksum, and the
+    // header includes the records' length, so the first encoding was needed to find that length.
     let (mut bytes, mut chain) = (header.to_vec(), salt);
     repeat(&state.kept, |record| {
         chain = put_record(&mut bytes, (salt, chain), record.kind(), |out| record.encode(out));

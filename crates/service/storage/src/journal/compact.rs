@@ -39,12 +39,12 @@ impl<D: Disk> Removal<D> {
 
     fn remove(&self, path: &Path) -> Result<(), Error> {
         let file = match self.disk.open_rw(path).at_opening(path) {
-            Err(error) if error.may_pass() => None, // then free it all at once
+            Err(error) if error.may_pass() => None, // then the space is freed all at once
             other => Some(other?),
         };
         self.disk.remove(path).at(path)?;
-        // Sync first: after a crash this segment must not reappear truncated, or reappear while a
-        // later segment stays removed.
+        // Make the removal durable before freeing the file's space. Otherwise a crash could bring
+        // this segment back truncated, or bring it back while a later segment stays removed.
         self.disk.sync_dir(&self.dir).at(&self.dir)?;
         let Some(mut file) = file else { return Ok(()) };
         let mut len = file.len().at(path)?;
@@ -82,7 +82,7 @@ impl<D: Disk> Journal<D> {
         Ok(Some(Removal { disk: self.disk.clone(), dir: self.dir.clone(), from, to }))
     }
 
-    /// Completes a removal with its result.
+    /// Records the result of [`Removal::perform`], which ends the removal.
     ///
     /// # Errors
     /// The removal's error, which also poisons the journal. No data is lost, and the next start

@@ -85,7 +85,7 @@ pub(super) fn be64(bytes: &[u8]) -> u64 {
     u64::from_be_bytes(bytes.try_into().expect("eight bytes were asked for"))
 }
 
-/// length, kind, three zeros, chain, checksum.
+/// The size of a record's prefix: length, kind, three zero bytes, chain and checksum.
 pub(super) const PREFIX_SIZE: usize = 16;
 /// Records begin at multiples of this many bytes.
 pub(super) const ALIGNMENT: u64 = 8;

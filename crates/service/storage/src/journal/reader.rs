@@ -2,12 +2,15 @@
 //! inspection.
 //!
 //! The point where valid records stop is either the end of the journal, a torn tail, or corruption.
-//! It is corruption if the point lies within data known to have been durable: the repeated records
-//! at the start of a segment, anything covered by a mark before or after the point, and each
-//! earlier segment up to the end offset recorded in the next one. Otherwise the remaining bytes
-//! were never acknowledged. There is one exception, which cannot be detected on disk: corruption of
-//! the last synced batch, if nothing was written after it. That looks like a torn tail, and is
-//! truncated and reported.
+//! It is corruption if the point lies within data that is known to have been durable:
+//!
+//! - the copy of the retained state at the start of a segment;
+//! - data that a mark declares durable, whether the mark is before or after that point;
+//! - any segment but the last, up to the end offset that the next segment's header records.
+//!
+//! Otherwise the remaining bytes were never acknowledged. There is one exception, which cannot be
+//! detected on disk: corruption of the last synced batch, if nothing was written after it. That
+//! looks like a torn tail, and is truncated and reported.
 
 use super::header::{HEADER_SIZE, Identity, SegmentHeader};
 use super::recover::{Segment, list_segments};
@@ -55,7 +58,7 @@ pub(super) struct End {
     /// The checksum of its last record, or of its header.
     pub(super) chain: u32,
     pub(super) salt: u32,
-    /// The position up to which it is known to have been durable.
+    /// The position up to which the segment is known to have been durable.
     pub(super) durable: u64,
     pub(super) repeated_end: u64,
 }

@@ -2,9 +2,9 @@
 //! and resumes appending after them.
 //!
 //! Recovered records may be sent to peers from now on, so they must be durable. A crashed process
-//! may have left them only in the page cache, and after a failed sync the kernel treats pages as
-//! clean that never reached the disk. So all records not covered by a mark are rewritten, synced
-//! and marked.
+//! may have left them only in the page cache, and after a failed sync the kernel marks pages as
+//! clean even though they never reached the disk. So all records not covered by a mark are
+//! rewritten, synced and marked.
 
 use super::batch::{Start, begin_segment, blank, size_max};
 use super::reader::{Survey, read_journal};

@@ -105,7 +105,8 @@ impl<D: Disk> Journal<D> {
     /// # Panics
     /// If `lsn` is not greater than the previous one, if the record exceeds a limit, or if it is
     /// invalid in the current state: an entry that does not follow the last entry, a truncation or
-    /// checkpoint before the current checkpoint, or one name too many.
+    /// checkpoint before the current checkpoint, or a new register or text beyond the maximum
+    /// number.
     pub fn append(&mut self, lsn: Lsn, record: &Record<'_>) -> Result<(), Error> {
         if self.failed {
             return Err(Error::Poisoned);
@@ -154,7 +155,7 @@ impl<D: Disk> Journal<D> {
         })
     }
 
-    /// Completes a sync job with its result. All records up to the returned one are durable.
+    /// Records the result of a sync job. All records up to the returned LSN are durable.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::Poisoned`]: records that were not yet durable must be considered
@@ -242,7 +243,7 @@ impl<D: Disk> Journal<D> {
         self.state.next
     }
 
-    /// Everything up to here is durable.
+    /// The LSN up to which all records are durable.
     #[must_use]
     pub fn durable(&self) -> Lsn {
         self.durable
@@ -294,7 +295,8 @@ impl<D: Disk> Journal<D> {
         self.ahead.plan_blank(&self.dir.join(SPARE_NAME), self.options.segment_size)
     }
 
-    /// Completes a plan with its result. A failed plan only costs time.
+    /// Records the result of a plan. If the plan failed, the journal later creates the segment
+    /// itself, which is only slower.
     pub fn done_ahead(&mut self, result: Result<Ahead<D::File>, Error>) {
         self.ahead.done_blank(result);
     }
@@ -334,5 +336,6 @@ impl<D: Disk> Journal<D> {
 
 /// The space for a final mark and the successor record, in bytes.
 const END_SIZE: u64 = 2 * (PREFIX_SIZE as u64 + 8);
-/// A buffer of this many bytes is written before it grows further.
+/// When the buffer reaches this many bytes, it is written to the file so that it does not grow
+/// further.
 const BUFFER_SIZE_MAX: usize = 4 * 1024 * 1024;

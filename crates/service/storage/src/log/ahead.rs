@@ -1,17 +1,17 @@
 //! Background preallocation: reserves disk space on one of the host's threads before a record needs
 //! it.
 //!
-//! Reserving and syncing 64 MiB takes long enough for clients to notice, so it is kept off the
-//! write path. [`TxnLog::plan_ahead`] returns the work that is due, [`AheadPlan::perform`] runs it
-//! in the background, and [`TxnLog::done_ahead`] takes the result. This is optional: if the host
-//! does not do it, the log preallocates inline, which only costs time.
+//! Reserving and syncing 64 MiB takes long enough for clients to notice, so that work is kept off
+//! the write path. [`TxnLog::plan_ahead`] returns the work that is due, [`AheadPlan::perform`] runs
+//! it in the background, and [`TxnLog::done_ahead`] takes the result. These calls are optional:
+//! without them the log preallocates inline, which is only slower.
 //!
 //! There are two kinds of work. A *spare* is the next log file, with its header and space already
 //! durable, under a temporary name that no reader treats as a log. Once its first record is known,
 //! the spare is renamed and the directory synced before that record is written. *Growth* reserves
 //! more space for the current file; the log syncs the records in it as usual. If the disk cannot
-//! grow a file concurrently with its writer, the writer does it, so that two threads never set the
-//! length.
+//! grow a file while it is being written, the writer grows the file itself, so that only one thread
+//! ever sets the length.
 
 use super::current::Lifetime;
 use super::writer::{TxnLog, header};
@@ -89,7 +89,8 @@ impl<F> Preallocation<F> {
         self.is_under_way
     }
 
-    /// Plans the next file of a journal, which gets its header only when it is started.
+    /// Plans the spare file for a journal's next segment. The file stays blank: it gets its header
+    /// only when the segment is started.
     pub(crate) fn plan_blank(&mut self, path: &Path, size: u64) -> Option<AheadPlan> {
         if self.spare.is_some() || self.is_under_way || self.gave_up {
             return None;
@@ -99,7 +100,7 @@ impl<F> Preallocation<F> {
         Some(AheadPlan(Kind::Spare { path, size, header, force_sync: true }))
     }
 
-    /// Completes a journal's plan with its result.
+    /// Records the result of a journal's plan.
     pub(crate) fn done_blank(&mut self, result: Result<Ahead<F>, Error>) {
         self.is_under_way = false;
         match result {
@@ -218,8 +219,8 @@ impl<D: Disk> TxnLog<D> {
         Some(Kind::Spare { path, size, header, force_sync })
     }
 
-    /// Completes a plan with its result. A failure only costs time: the log then does the work
-    /// inline when it is needed.
+    /// Records the result of a plan. If the plan failed, the log does the work inline when it is
+    /// needed, which is only slower.
     pub fn done_ahead(&mut self, result: Result<Ahead<D::File>, Error>) {
         self.ahead.is_under_way = false;
         match result {
@@ -235,9 +236,9 @@ impl<D: Disk> TxnLog<D> {
         }
     }
 
-    /// Whether the next write starts a new file while a plan, possibly for a spare, is in progress.
-    /// Waiting for the plan is then no slower than creating another file, and avoids reserving the
-    /// space twice.
+    /// True if the next write has to start a new file while a plan is in progress. That plan may be
+    /// preparing a spare, so waiting for it is no slower than creating another file, and avoids
+    /// reserving the space twice.
     #[must_use]
     pub fn awaits_spare(&self) -> bool {
         self.current.is_none() && self.ahead.is_under_way()

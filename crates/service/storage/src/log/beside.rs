@@ -92,7 +92,7 @@ impl<D: Disk> TxnLog<D> {
         Ok(Some(SyncJob { file, written }))
     }
 
-    /// Completes a sync job with its result. If there is a size limit, the log may also roll over.
+    /// Records the result of a sync job. If there is a size limit, the log may also roll over.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::Poisoned`]: records that were not yet durable must be considered

@@ -57,7 +57,8 @@ impl Lifetime {
 }
 
 impl<F: DiskFile> Current<F> {
-    /// Wraps a new file that, like ZooKeeper's, starts with a header and is `reserved` bytes long.
+    /// Wraps a new file that starts with a header, as ZooKeeper's files do, and is `reserved` bytes
+    /// long.
     pub(super) fn begin(
         (serial, file, path): (u64, F, PathBuf),
         reserved: u64,
@@ -106,13 +107,14 @@ impl<F: DiskFile> Current<F> {
             self.file.sync_data().at(&self.path)?;
         }
         self.lifetime.end();
-        // Not synced, which would take a few milliseconds. After a crash, recovery trims the
-        // padding.
+        // The truncation is not synced, because that would take a few milliseconds. If a crash
+        // undoes it, recovery trims the padding.
         give_back(&mut self.file, &self.path, self.position)
     }
 
-    /// Advances the durable mark, unless only a few records were written since the last update: the
-    /// mark adds a second page to the sync. A stale mark is still correct, just less precise.
+    /// Advances the durable mark, unless only a few records were written since the last update.
+    /// Updating the mark makes the next sync write a second page, and a stale mark is still
+    /// correct, just less precise.
     pub(super) fn keep_mark(&mut self, records: u64) -> Result<(), Error> {
         self.unmarked += records;
         if self.unmarked > MARK_LAG_MAX && self.mark < self.synced {

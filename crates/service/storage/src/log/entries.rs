@@ -13,9 +13,10 @@ use std::path::Path;
 pub type LogEntry = (Zxid, Vec<u8>);
 
 /// Returns each record in `dir` at or after `from` exactly once, including those in the file that
-/// is being written. Returns `None` if they exceed `size_max` bytes or may be incomplete. To be
-/// complete, the log must have a record at or before `from`, or begin with the successor of `from`
-/// in the same epoch, and must have no gap after that.
+/// is being written. Returns `None` if they exceed `size_max` bytes or may be incomplete. The
+/// records are complete if two conditions hold. First, the log has a record at or before `from`, or
+/// begins with the successor of `from` in the same epoch. Second, the log has no gap after that
+/// record.
 ///
 /// # Errors
 /// [`Error::Io`], and the errors for invalid records.

@@ -1,9 +1,9 @@
 //! Reads the records of a directory's logs in order, starting at a zxid.
 //!
-//! Files are selected as in ZooKeeper: the last file whose name is below the start, and all later
-//! files. Invalid data is handled more strictly. ZooKeeper silently skips to the next file after
-//! most kinds of corruption, and fails on any bad checksum. Here a tail that a crash could have
-//! torn is truncated and reported, and everything else is an error.
+//! Files are selected as in ZooKeeper: the last file whose name has a zxid below the start zxid,
+//! and all later files. Invalid data is handled more strictly. ZooKeeper silently skips to the next
+//! file after most kinds of corruption, and fails on any bad checksum. Here a tail that a crash
+//! could have torn is truncated and reported, and everything else is an error.
 
 use super::scan::{Opened, Scan, Step};
 use super::settle::Visited;
@@ -115,9 +115,9 @@ pub struct LogReader<D: Disk> {
     start: Zxid,
     files: VecDeque<LogFile>,
     current: Option<Scan<D::File>>,
-    /// The last record read, including records before the start.
+    /// The last record read, even if it is before the start zxid.
     last: Option<Zxid>,
-    /// The last record before the start.
+    /// The last record before the start zxid.
     skipped: Option<Zxid>,
     /// An earlier file with a torn tail. The next record must continue from its last valid record.
     torn: Option<Torn>,
@@ -180,7 +180,7 @@ impl<D: Disk> LogReader<D> {
         &self.findings
     }
 
-    /// The last record read before the start.
+    /// The last record read before the start zxid.
     pub(crate) fn skipped(&self) -> Option<Zxid> {
         self.skipped
     }
@@ -275,9 +275,9 @@ impl<D: Disk> LogReader<D> {
         Ok(())
     }
 
-    /// Reports a torn file that is followed only by empty files as a torn tail. If Quorate wrote
-    /// the file, it was never rolled, because rolling advances the mark to its end. Its tail is
-    /// truncated like any other.
+    /// If a torn file is followed only by empty files, reports it as having a torn tail, which is
+    /// then truncated as usual. If Quorate wrote the file, the log never rolled over from it,
+    /// because a rollover advances the durable mark to the end of the file.
     fn report_torn_without_successor(&mut self) {
         if let Some(Torn { path, offset, damage }) = self.torn.take() {
             let after = self.last_or_zero();
@@ -324,8 +324,8 @@ impl<D: Disk> LogReader<D> {
         self.last.unwrap_or_default()
     }
 
-    /// Records a finding. Findings that can occur for every record are capped; those that need a
-    /// repair are always kept.
+    /// Records a finding. The number of gaps and out-of-order records is capped, because they can
+    /// occur for every record. Findings that need a repair are always kept.
     fn note(&mut self, finding: Finding) {
         let may_repeat = matches!(finding, Finding::OutOfOrder { .. } | Finding::Gap { .. });
         if !may_repeat || self.findings.len() < FINDINGS_MAX {
@@ -335,8 +335,8 @@ impl<D: Disk> LogReader<D> {
 }
 
 /// Whether transactions are missing between two zxids. Counters within an epoch are consecutive,
-/// and every epoch starts at its first. Transactions missing at the end of an earlier epoch cannot
-/// be detected.
+/// and every epoch must begin with its first transaction. Transactions missing at the end of an
+/// earlier epoch cannot be detected.
 pub(super) fn is_gap(after: Zxid, next: Zxid) -> bool {
     if next.epoch() == after.epoch() {
         next.0 > after.0.saturating_add(1)

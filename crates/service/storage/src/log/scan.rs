@@ -16,8 +16,8 @@ use wire::{SnapshotHeader, TxnHeader};
 pub(super) struct Scan<F> {
     pub(super) file: F,
     pub(super) path: PathBuf,
-    /// The file's length when it was opened. Data appended later is not read, and padding trimmed
-    /// later is still included.
+    /// The file's length when it was opened. It is not updated if the writer later appends data or
+    /// trims the padding.
     pub(super) len: u64,
     /// The durable mark; zero for none.
     pub(super) mark: u64,
@@ -77,7 +77,8 @@ impl<F: DiskFile> Scan<F> {
         let mut reader = Reader::new(&scan.window);
         match SnapshotHeader::decode(&mut reader) {
             Ok(header) if header.magic == SnapshotHeader::LOG_MAGIC => {
-                // Zero, and other values that other implementations may write, guarantee nothing.
+                // A mark of zero guarantees nothing, and neither do other values that another
+                // implementation may write in this field.
                 scan.mark = u64::try_from(header.dbid).unwrap_or(0);
                 scan.done = HEADER_SIZE as usize;
                 Ok(Opened::Log(scan))
@@ -156,8 +157,8 @@ impl<F: DiskFile> Scan<F> {
         Ok(Step::Record { header, payload, offset })
     }
 
-    /// Handles a length above the limit. If the record is otherwise valid, that is an error in the
-    /// limit, not corruption of the file.
+    /// Handles a record whose length exceeds the limit. If the record is otherwise valid, the
+    /// configured limit is too low, and the file is not corrupt.
     fn too_long(&self, offset: u64, checksum: u64, len: usize) -> Result<Step, Error> {
         let start = offset + PREFIX_SIZE as u64;
         let end = start + len as u64;

@@ -1,9 +1,9 @@
 //! Makes recovered records durable at startup, because they may be sent to peers from then on.
 //!
 //! A process crash without a power failure leaves the last writes in the page cache, where they can
-//! be read back and still be lost later. Worse, after a failed sync the kernel treats pages as
-//! clean that never reached the disk, and another sync would not write them. So all records that
-//! may not be durable are rewritten.
+//! be read back and still be lost later. Worse, after a failed sync the kernel marks pages as clean
+//! even though they never reached the disk, so another sync would not write them. So all records
+//! that may not be durable are rewritten.
 
 use super::{HEADER_SIZE, MARK_OFFSET};
 use crate::error::At;

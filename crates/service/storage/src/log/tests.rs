@@ -216,7 +216,7 @@ fn without_a_mark_later_records_indicate_corruption() {
     assert!(
         matches!(zxids(&mut reader(&disk, 1)), Err(Error::Corrupt { offset, .. }) if offset == third)
     );
-    // In the last record it is a torn write: nothing follows.
+    // In the last record, a hole counts as a torn write, because no record follows it.
     for (from, to) in [(0, 12), (0, 20), (5, 30), (30, 109), (108, 109), (8, 12)] {
         let disk = image(fifth + from, fifth + to);
         let mut reader = reader(&disk, 1);
@@ -282,8 +282,8 @@ fn invalid_file_headers_are_classified() {
         zxids(&mut reader).map(|zxids| (zxids, reader.findings().to_vec()))
     };
     for bytes in [&b""[..], b"ZKLG", &[0; 600]] {
-        // As the last file it never had records. Before other files it means that records were
-        // lost.
+        // If the headerless file is the last one, it never had records. If other files follow it,
+        // records were lost.
         let (read, findings) = check("log.7", bytes).unwrap();
         assert_eq!((read, findings), (vec![5, 6], vec![Finding::Unbegun(in_dir("log.7"))]));
         assert!(matches!(check("log.4", bytes), Err(Error::Corrupt { offset: 0, .. })));

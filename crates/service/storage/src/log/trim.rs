@@ -1,8 +1,8 @@
-//! Frees the preallocated space after the records of existing logs at startup, because they are
-//! never written again.
+//! At startup, frees the preallocated space at the end of existing log files, because those files
+//! are never written again.
 //!
-//! A killed process leaves its last file padded, and releases that did not trim left all files
-//! padded. ZooKeeper's files are left alone, because their padding is sparse.
+//! A killed process leaves its last file padded, and older releases left all files padded.
+//! ZooKeeper's files are left alone, because their padding is sparse.
 
 use super::HEADER_SIZE;
 use super::scan::{Opened, Scan, Step};

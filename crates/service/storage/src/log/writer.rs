@@ -162,7 +162,7 @@ impl<D: Disk> TxnLog<D> {
         }
     }
 
-    /// Records that a sync of file `serial` made everything up to `last` durable.
+    /// Notes that a sync of file `serial` has made all records up to `last` durable.
     pub(super) fn note_synced(&mut self, serial: u64, last: Option<Zxid>) {
         if serial > self.cut_files {
             self.last_synced = self.last_synced.max(last);
@@ -286,8 +286,8 @@ impl<D: Disk> TxnLog<D> {
         }
     }
 
-    /// Creates the file that starts at `first`. An existing file of that name is replaced: it
-    /// cannot hold a record, or this zxid would not be next. The file gets its name only once it
+    /// Creates the file whose first record is `first`. An existing file of that name is replaced:
+    /// if it held a record, `first` would not be the next zxid. The file gets its name only once it
     /// has a header, because ZooKeeper refuses a directory with a headerless log.
     fn create_file(&mut self, first: Zxid) -> Result<Current<D::File>, Error> {
         let path = self.dir.join(log_name(first));
@@ -363,7 +363,8 @@ impl<D: Disk> TxnLog<D> {
     }
 }
 
-/// Encodes a file header, whose mark covers just the header, or is zero without `durable_mark`.
+/// Encodes a file header. With `durable_mark` the mark is set to the end of the header; otherwise
+/// it is zero.
 pub(super) fn header(durable_mark: bool) -> Vec<u8> {
     let dbid = if durable_mark { HEADER_SIZE as i64 } else { 0 };
     let mut header = Vec::new();
@@ -387,7 +388,8 @@ pub fn padded_size(position: u64, size: u64, step: u64) -> u64 {
 
 /// A file is extended when less padding than this remains, in bytes, as in ZooKeeper.
 const PADDING_MARGIN: u64 = 4096;
-/// A buffer of this many bytes is written before it grows further.
+/// When the buffer reaches this many bytes, it is written to the file so that it does not grow
+/// further.
 const BUFFER_SIZE_MAX: usize = 4 * 1024 * 1024;
 /// Capacity that the buffer keeps between writes, in bytes.
 const BUFFER_SIZE_KEPT: usize = 1024 * 1024;

@@ -1,9 +1,9 @@
 //! The real disk: [`Disk`] on the file system.
 //!
-//! Guarantee: an operation is reported as successful only if the operating system performed it.
-//! Only two things are retried: an interrupted call and, briefly, an open that hits the open file
-//! limit. The exception is a directory that cannot be synced at all, as on many network and VM
-//! shares: its entries are only as durable as that file system makes them.
+//! Guarantee: an operation is reported as successful only if the operating system performed it. The
+//! exception is a directory that cannot be synced at all, as on many network and VM shares: its
+//! entries are only as durable as that file system makes them. Only two things are retried: an
+//! interrupted call and, briefly, an open that hits the open file limit.
 
 use crate::{Disk, DiskFile, Entry};
 use rustix::fs::FallocateFlags;
@@ -151,8 +151,9 @@ impl DiskFile for StdFile {
     }
 
     fn grow(&mut self, from: u64, to: u64) -> io::Result<()> {
-        // The kernel compares lengths while holding the file's lock. Reading the length here and
-        // then setting a new one would cut off data written in between.
+        // Use `fallocate`, because the kernel then checks and extends the length while holding the
+        // file's lock. Reading the length here and then setting a new one would cut off data
+        // written in between.
         loop {
             match rustix::fs::fallocate(&self.0, FallocateFlags::empty(), from, to - from) {
                 Ok(()) => return Ok(()),

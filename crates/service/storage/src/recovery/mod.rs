@@ -4,7 +4,7 @@
 //! the newest valid snapshot to a [`Restore`], followed by every later log record, and repairs the
 //! effects of a crash. It rewrites records that may not be durable, truncates a torn tail, removes
 //! a headerless log or a half-written snapshot, and completes an interrupted snapshot install. The
-//! server and the simulator use the same driver.
+//! server and the simulator both recover with this code.
 //!
 //! Recovery deviates from ZooKeeper only by being stricter: missing transactions between the
 //! snapshot and the log, or within an epoch, are an immediate error.
@@ -149,8 +149,9 @@ impl<D: Disk> Recovery<D> {
         Ok(Some(Restored::without_data(outcome)))
     }
 
-    /// Whether the logs contain anything but headers and zeros, even a torn record. A server writes
-    /// its first snapshot before its first record, so in that case the snapshot was lost.
+    /// Whether the logs contain anything other than headers and zeros; even a torn record counts.
+    /// If they do, a snapshot has been lost, because a server writes its first snapshot before its
+    /// first record.
     fn has_records(&self, logs: &Path) -> Result<bool, Error> {
         let options = ReadOptions { tail: Tail::Closed, refuse_gaps: false, ..self.options.read };
         let mut reader = LogReader::open(self.disk.clone(), logs, Zxid::ZERO, options)?;

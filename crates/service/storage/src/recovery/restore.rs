@@ -50,9 +50,9 @@ pub trait Restore {
     /// An error rejects this snapshot. Return one for a node whose parent is missing.
     fn node(&mut self, node: &NodeRecord<'_>) -> Result<(), Self::Error>;
 
-    /// Called once the snapshot has been read completely. The trailer's digest is omitted if it
-    /// predates the snapshot's start, because it then cannot be compared. Otherwise the tree must
-    /// have that digest once the transaction with the digest's zxid is applied.
+    /// Called once the snapshot has been read completely. The trailer's digest belongs to a certain
+    /// zxid: the tree must have that digest once the transaction with that zxid is applied. If that
+    /// zxid is before the start of the snapshot, the digest cannot be checked and is omitted.
     ///
     /// # Errors
     /// An error rejects this snapshot.
@@ -102,7 +102,8 @@ pub enum Outcome {
 /// The result of a recovery.
 #[derive(Debug)]
 pub struct Restored {
-    /// Whether there was a state; if not, whether a new one may begin.
+    /// Whether an existing state was found and, if not, whether the server may start a new
+    /// database.
     pub outcome: Outcome,
     /// The snapshot's zxid, according to its file name.
     pub snapshot: Option<Zxid>,
@@ -191,8 +192,8 @@ impl<D: Disk> Recovery<D> {
         Err(Error::NoValidSnapshot { dir, tried, newest }.into())
     }
 
-    /// Syncs the snapshot. ZooKeeper does not sync its snapshots, and older ones may be purged
-    /// because this one exists.
+    /// Makes the snapshot file durable. ZooKeeper does not fsync its snapshots, and a purge may
+    /// rely on this snapshot when it removes older ones.
     fn secure(&self, snapshot: &SnapshotFile) -> Result<(), Error> {
         let (path, dir) = (&snapshot.path, self.dirs.snapshots());
         self.disk.open_rw(path).at(path)?.sync_data().at(path)?;

@@ -87,7 +87,8 @@ struct State {
     lacks_files: bool,
     /// Mount points of other disks.
     mounts: Vec<PathBuf>,
-    /// The injected faults, each with the number of operations of its kind that succeed first.
+    /// The injected faults: for each, the operation that will fail, and how many calls of that
+    /// operation succeed before the failure.
     faults: Vec<(Operation, u64)>,
     counters: Counters,
 }

@@ -7,12 +7,12 @@ use std::path::{Path, PathBuf};
 /// How unsynced directory changes survive a crash.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MetadataMode {
-    /// As with ext4 and XFS: changes reach the disk in order, so that a crash keeps a prefix of
-    /// them, and a sync of any directory covers all.
+    /// As with ext4 and XFS: changes reach the disk in order, so a crash keeps a prefix of them.
+    /// Syncing any directory makes the changes in all directories durable.
     #[default]
     Ordered,
-    /// What POSIX promises: each change survives or not on its own, and a sync of a directory
-    /// covers that directory.
+    /// Only what POSIX guarantees: each change survives or is lost independently, and syncing a
+    /// directory makes only that directory's changes durable.
     Strict,
 }
 

@@ -78,7 +78,7 @@ fn holds<F: DiskFile>(file: &F, offset: u64, expected: &[u8]) -> io::Result<bool
     Ok(found == expected)
 }
 
-/// "/" as a string.
+/// The last bytes of an uncompressed snapshot: "/", encoded as a string.
 const PLAIN_END: [u8; 5] = [0, 0, 0, 1, b'/'];
 const PLAIN_SIZE_MIN: u64 = 10;
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];

@@ -31,7 +31,8 @@ pub struct SnapshotDigest {
     pub tree: u64,
 }
 
-/// What follows the nodes. Files of old servers lack one part or both.
+/// The fields that follow the nodes in a snapshot. Files written by old servers lack one or both of
+/// them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SnapshotTrailer {
     /// The digest at the end of the tree traversal.

@@ -2,8 +2,8 @@
 //!
 //! A consumer must not trust the items until it has received [`SnapshotItem::End`], because the
 //! first checksum follows all of them. Old files lack the digest, the last zxid or both. The reader
-//! infers which are present from the remaining length, even for the two combinations that ZooKeeper
-//! cannot distinguish.
+//! uses the remaining length to infer which of them are present. That works even for the two
+//! combinations that ZooKeeper cannot distinguish.
 
 use super::source::Source;
 use super::{END_MARK, SnapshotDigest, SnapshotTrailer};
@@ -301,11 +301,11 @@ fn failed(path: &Path, offset: u64, error: io::Error) -> Error {
 }
 
 const SESSION_SIZE: usize = 12;
-/// An id and a count.
+/// The minimum size of an ACL in bytes: its id and its entry count.
 const ACL_SIZE_MIN: usize = 12;
-/// A node's ACL id and stat.
+/// The size in bytes of a node's ACL id and stat.
 const NODE_FIXED_SIZE: usize = 68;
-/// A checksum and "/" as a string.
+/// The size in bytes of a checksum and the string "/" after it.
 const SEAL_SIZE: usize = 13;
 const LAST_ZXID_SIZE: usize = 8;
 /// An upper bound on the trailer sizes that the reader must distinguish.

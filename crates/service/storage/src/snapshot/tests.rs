@@ -118,7 +118,7 @@ fn an_empty_database_matches_zookeepers_478_bytes() {
         text("/zookeeper/config"),
         text("/zookeeper/quota")
     ));
-    // Permissions come before the identity.
+    // In an encoded ACL entry, the permissions precede the identity.
     assert_eq!(expected.len(), 478);
     let disk = disk();
     let path = write(&disk, 0, Compression::None, &empty_database()).unwrap();
@@ -233,7 +233,8 @@ fn bit_flips_and_truncations_are_detected() {
             let flipped = disk.fork();
             assert!(flipped.flip_bit(&path, bit));
             if let Ok(contents) = read(&flipped, &path, method) {
-                // Some container bytes are insignificant: gzip's header and snappy's versions.
+                // A flipped bit can go undetected only in container bytes that do not affect the
+                // contents: gzip's header and snappy's version fields.
                 assert!(method != Compression::None, "bit {bit}");
                 assert_eq!(contents, empty_database());
             }

@@ -155,7 +155,7 @@ impl<D: Disk> SnapshotWriter<D> {
         let (disk, temporary) = (self.disk.clone(), self.temporary.clone());
         let written = self.end(digest, last_zxid);
         if written.is_err() {
-            let _ = disk.remove(&temporary); // if already renamed, it stays valid
+            let _ = disk.remove(&temporary); // a file that was already renamed stays valid
         }
         written
     }

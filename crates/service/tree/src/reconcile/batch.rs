@@ -22,7 +22,8 @@ pub fn batch_len(steps: &[Step], steps_max: usize, size_max: usize) -> usize {
         size <= size_max && !matches!(step, Step::SetAcl { .. })
     });
     let len = fits.count().max(1);
-    // Keep a create and its delete together: such a temporary node must never be visible.
+    // Keep a create and the delete of the same path in one request. Such a pair only raises a
+    // sequence counter, and its temporary node must never be visible.
     let is_pair = |at: usize| {
         matches!(
             steps.get(at - 1..=at),

@@ -191,13 +191,15 @@ fn fate(wanted: &Tree, live: &Tree, path: &str) -> Fate {
         return Fate::Stays;
     }
     let Some(node) = wanted.find(path) else { return Fate::Goes };
-    // Changing a node's kind needs a delete, which an ephemeral descendant prevents.
+    // To change whether a node is persistent, a container or a TTL node, it must be deleted and
+    // created again. That is impossible if it has an ephemeral descendant.
     let is_other = wanted.owner(node) != live.owner(now) && !holds_ephemerals(live, now);
     if is_other || has_other_limits(wanted, live, path) { Fate::Goes } else { Fate::Stays }
 }
 
-/// Whether the node holds the limits or the usage of a quota that changes. Usage is correct only if
-/// counting starts with its quota, so both nodes are recreated.
+/// True if the node holds the limits or the usage of a quota whose limits differ between the two
+/// trees. Both nodes are then recreated, because the usage is correct only if it is counted afresh
+/// when the quota is created.
 fn has_other_limits(wanted: &Tree, live: &Tree, path: &str) -> bool {
     let Some((top, LIMITS_NAME | STATS_NAME)) = parent_and_name(path).filter(|_| is_quota(path))
     else {

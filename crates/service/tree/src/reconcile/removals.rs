@@ -31,7 +31,8 @@ struct PendingDelete {
 
 impl Removals {
     /// Visits the next node. Nodes must be in pre-order: each after its parent, and its whole
-    /// subtree before its next sibling. `version` is the version that may be deleted, or -1.
+    /// subtree before its next sibling. `version` is the version that the node must have for its
+    /// delete to succeed, or -1 for any version.
     pub fn visit(&mut self, path: &str, fate: Fate, version: i32, steps: &mut Vec<Step>) {
         while self.going.last().is_some_and(|last| !is_above(&last.path, path)) {
             self.close(steps);

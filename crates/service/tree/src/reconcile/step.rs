@@ -23,14 +23,14 @@ pub enum Step {
         path: String,
         /// The new data; `None` is null.
         data: Option<Bytes>,
-        /// The expected version: that of the data that was compared.
+        /// The expected version: the data version that the node had when it was compared.
         version: i32,
     },
     /// Delete a node that should not exist.
     Delete {
         /// The node's path.
         path: String,
-        /// The expected version: that of the node that was compared.
+        /// The expected version: the data version that the node had when it was compared.
         version: i32,
     },
     /// Replace the ACL of a node.
@@ -39,7 +39,7 @@ pub enum Step {
         path: String,
         /// The new ACL.
         acl: Vec<Acl>,
-        /// The expected ACL version: that of the ACL that was compared.
+        /// The expected version: the ACL version that the node had when it was compared.
         version: i32,
     },
 }
@@ -84,7 +84,8 @@ pub struct Present<'a> {
     pub aversion: i32,
 }
 
-/// The steps that bring a node to its wanted state. Both are `None` if it needs no change.
+/// The steps that bring a node to its wanted state. Both fields are `None` if the node needs no
+/// change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Steps {
     /// The step that creates the node or replaces its data.

@@ -10,7 +10,8 @@ use wire::{
 };
 
 const SEEDS: u64 = 300;
-/// Few names, so that the trees overlap a lot. One name sorts between a node and its children.
+/// There are few names, so that the trees overlap a lot. `a-b` is included because `/a-b` sorts
+/// between `/a` and the children of `/a`.
 const NAMES: [&str; 5] = ["a", "a-b", "b", "c", "quota"];
 
 fn tree() -> Tree {

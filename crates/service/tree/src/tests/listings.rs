@@ -24,8 +24,8 @@ fn sorted(names: impl Iterator<Item = String>) -> Vec<String> {
     names
 }
 
-/// Two families change alternately, crossing the size threshold for caching. Each is listed twice,
-/// because the second listing may be the cached one.
+/// The children of two parents change alternately, and their numbers cross the threshold for
+/// caching. Each parent is listed twice, because the second listing may come from the cache.
 #[test]
 fn a_listing_follows_each_change_of_a_large_family() {
     let mut tree = tree();

@@ -84,7 +84,8 @@ fn op(path: impl Strategy<Value = String> + Clone + 'static) -> BoxedStrategy<Op
             }),
         4 => p.clone().prop_map(|path| Op::Delete { path }),
         4 => (p.clone(), data(), version())
-            // Usage that a client corrupts is tested separately; the model parses only numbers.
+            // Skip writes to usage nodes, because the model parses only numbers. A separate test
+            // covers a client that corrupts a usage node.
             .prop_filter("not usage", |(path, ..)| !path.ends_with("zookeeper_stats"))
             .prop_map(|(path, data, version)| Op::SetData { path, data, version }),
         2 => (p.clone(), list(), version())
@@ -219,7 +220,7 @@ fn prepare(tree: &Tree, op: Op) -> Option<Op> {
             let version = tree.stat(exists(&path)?).aversion + 1;
             Some(Op::SetAcl { path, acl, version })
         }
-        // Filled in when the session is known.
+        // The paths are filled in later, when the session is known.
         Op::CloseSession { .. } => Some(Op::CloseSession { paths: Some(Vec::new()) }),
         Op::Check { .. } | Op::CreateSession { .. } | Op::Error(_) | Op::Multi(_) => Some(op),
     }
@@ -276,7 +277,8 @@ impl Live {
     fn run(&mut self, session: i64, op: Op) {
         match prepare(&self.tree, op) {
             Some(Op::CloseSession { .. }) => {
-                // Half of them use the format of `closeSessionTxn.enabled=false`.
+                // Half of the session closes omit the paths, as with
+                // `closeSessionTxn.enabled=false`.
                 let paths = self.tree.ephemerals(SessionId(session)).collect();
                 let paths = self.log.len().is_multiple_of(2).then_some(paths);
                 self.apply(session, &Op::CloseSession { paths });

@@ -67,7 +67,8 @@ fn quotas_are_rebuilt_from_the_nodes() {
     assert_eq!(tree.quotas().map(|quota| quota.path).collect::<Vec<_>>(), ["/a"]);
 }
 
-/// Members that execute requests must reject the same ones, regardless of when they started.
+/// If every member executes requests, all members must reject the same requests for exceeding a
+/// quota, regardless of when each member last restored its tree.
 #[test]
 fn where_walks_are_exact_the_usage_of_a_quota_is_what_a_restore_counts() {
     for is_exact in [false, true] {

@@ -3,9 +3,11 @@
 //!
 //! The search runs over configurations. A configuration is a set of calls that have taken effect,
 //! and the resulting state. The next call may be any call that started before the first return
-//! among the remaining calls. No configuration is visited twice. Two rules keep their number small:
-//! - A call with an unknown outcome may take effect at any time after its start, or never. Among
-//!   such calls with equal actions the oldest is taken first, since they are indistinguishable.
+//! among the remaining calls. No configuration is visited twice. Two rules keep the number of
+//! configurations small:
+//! - A call with an unknown outcome may take effect at any time after its start, or never. Such
+//!   calls are indistinguishable if their actions are equal, so the search takes the oldest one
+//!   first.
 //! - A call that changes nothing is taken as early as possible.
 //!
 //! Check objects separately if no call touches two of them: a history is linearizable if and only
@@ -161,7 +163,8 @@ impl<'a, A: Ord + Debug> Calls<'a, A> {
         for n in window {
             let Some(state) = object.step(&at.state, &self.required[n].action) else { continue };
             if object.is_observation(&self.required[n].action) {
-                // The call changes nothing, so if any order exists, one exists with the call here.
+                // The call changes nothing. So if any valid order exists, there is also one with
+                // the call at this position.
                 return vec![self.with(at, n, state)];
             }
             steps.push((n, state));

@@ -81,7 +81,8 @@ pub struct Operation {
 pub enum Heard {
     /// The reply to the operation with this index.
     Reply(usize),
-    /// A watch event: the register with this group and this index in the group has changed.
+    /// A watch event for a register that has changed. The fields are the index of its group and its
+    /// index in that group.
     Event(usize, usize),
 }
 
@@ -135,8 +136,8 @@ pub enum Reads {
 /// The search for an order of a group stops after this many configurations, which bounds its time
 /// and memory.
 const CONFIGURATIONS_MAX: usize = 1_000_000;
-/// Replaces all values that no client read. Writes that differ only in such a value are then equal
-/// for the search, which makes it much shorter.
+/// A placeholder for every value that no client read. The search then treats writes that differ
+/// only in such a value as equal, and finishes much sooner.
 const UNSEEN: u64 = u64::MAX;
 
 /// Checks everything that the clients saw.
@@ -235,8 +236,8 @@ fn call(
     Some(Call { action, invoked: operation.invoked, returned })
 }
 
-/// Infers from reads the versions of a write without a reply, and the time by which it had taken
-/// effect.
+/// For a write without a reply, uses later reads to infer the versions that it produced and the
+/// time by which it had taken effect.
 fn unknown(writes: &[Write], seen: &FirstReads) -> (Action, Option<u64>) {
     let read = |write: &Write| write.value.and_then(|value| seen.get(&value));
     let versions = writes.iter().map(|write| read(write).map(|(version, _)| *version)).collect();

@@ -103,8 +103,8 @@ impl Writes {
         Ok(())
     }
 
-    /// Checks that a write has a lower zxid than every write that was sent after its reply, and
-    /// that no two writes have the same zxid.
+    /// Checks that if one write was acknowledged before another was sent, the first has the lower
+    /// zxid. Also checks that no two writes have the same zxid.
     pub(super) fn check_clock(&self) -> Result<(), Violation> {
         let mut by_start = self.answered.clone();
         by_start.sort_unstable();

@@ -33,8 +33,8 @@ struct Seen {
     /// Pending watches, with the zxid of the read that set them. The first change after that zxid
     /// must trigger the event.
     armed: BTreeMap<Register, i64>,
-    /// Registers whose watch has fired and that have not been read since. The next read must show a
-    /// write after this zxid.
+    /// Registers whose watch has fired and that have not been read since, each with a zxid. The
+    /// next read of the register must show a write after that zxid.
     notified: BTreeMap<Register, i64>,
     events: usize,
 }

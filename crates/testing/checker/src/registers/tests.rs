@@ -202,8 +202,9 @@ fn read(value: u64, version: i32, mzxid: i64, times: (u64, u64), zxid: i64) -> O
     operation(asked, Answer::Read(Shown { version, value }, mzxid), times, zxid)
 }
 
-/// The rule that these sessions break, or "none". Each session gets its replies in order, and an
-/// event before each reply whose index is in its second list.
+/// Returns the name of the rule that these sessions violate, or "none". Each session is a list of
+/// operations and a list of indexes. It receives its replies in order, and a watch event before
+/// each reply whose index is listed.
 fn rule(sessions: &[(&[Operation], &[usize])]) -> &'static str {
     let session = |(operations, events): &(&[Operation], &[usize])| {
         let mut heard = Vec::new();

@@ -16,7 +16,7 @@ fn host(authority: &TestCa, connects: bool, accepts_plain: bool) -> Host {
 }
 
 pub(super) fn settings(authority: &TestCa, connects: bool, accepts_plain: bool) -> PeerSettings {
-    // The default between servers.
+    // By default, connections between servers do not check the server name.
     let options = Options { check_server_name: false, ..authority.options("member") };
     let client = connects.then(|| tls::Client::open(options.clone()).unwrap());
     let server = tls::Server::open(options).unwrap();

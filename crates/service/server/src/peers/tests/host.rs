@@ -98,8 +98,8 @@ impl Host {
         is_any
     }
 
-    /// Asserts that no input is pending, by making a dial fail and checking that this failure is
-    /// the next input.
+    /// Asserts that no input is pending. To check this, it starts a connection attempt that must
+    /// fail, and expects that failure as the next input.
     pub(super) fn assert_silent(&mut self) {
         let nobody = LinkId(999_999);
         self.dial(nobody, &[]);

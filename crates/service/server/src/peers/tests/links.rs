@@ -111,7 +111,7 @@ fn source_is_read_on_demand_and_later_frames_follow_it() {
     let [(mut sender, to), (mut receiver, from)] = linked();
     sender.send(to, pattern(0, 1000));
     sender.peers.send_source(to, Box::new(Pattern::new(1000, size)));
-    // More than the queue limit for a peer that is merely slow.
+    // Queue more bytes than the limit would allow if no source were being sent.
     let behind = Bytes::from(vec![7; 1 << 20]);
     (0..70).for_each(|_| sender.send_now(to, behind.clone()));
     let mut at = 0;

@@ -162,7 +162,7 @@ fn unauthenticated_peer_never_reaches_the_member() {
         if said.len() < magic.len() {
             stranger.shutdown(std::net::Shutdown::Write).unwrap();
         }
-        // At most a rejection message, then the end of the stream, which may be a reset.
+        // The peer receives at most a rejection message, and then the stream ends or is reset.
         let mut farewell = Vec::new();
         let _ = stranger.read_to_end(&mut farewell);
         assert!(farewell.len() <= 16, "{farewell:?}");

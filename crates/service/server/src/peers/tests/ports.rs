@@ -32,7 +32,8 @@ fn dial_uses_the_first_address_that_connects() {
     let somewhere = somebody.local_addr().unwrap().to_string();
     host.dial(LINK, &["nobody.invalid:1", &nobody, &somewhere]);
     assert_eq!(host.up(), LINK);
-    // A name can resolve to several addresses too: nothing listens on its IPv6 address.
+    // A host name can also resolve to several addresses. Here nothing listens on the IPv6 address
+    // of `localhost`.
     let local = TcpListener::bind(("127.0.0.1", 0)).unwrap();
     let name = format!("localhost:{}", local.local_addr().unwrap().port());
     host.dial(LinkId(2), &[&name]);
@@ -83,7 +84,8 @@ fn cancelled_dial_produces_no_events() {
     host.dial(LINK, &[&listener.local_addr().unwrap().to_string()]);
     host.peers.close(LINK);
     host.assert_silent();
-    // The same holds for a link that was already up, and the peer sees it close.
+    // Closing a link that was already up produces no event either, and the peer sees the connection
+    // close.
     let somebody = TcpListener::bind(free_address()).unwrap();
     host.dial(LINK, &[&somebody.local_addr().unwrap().to_string()]);
     let (mut socket, _) = somebody.accept().unwrap();

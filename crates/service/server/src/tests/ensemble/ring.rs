@@ -16,8 +16,8 @@ fn over_totem_every_member_reports_ring_metrics() {
     let (leader, [one, _]) = ensemble.await_all();
     let mut client = Client::open(ensemble.members[one].address);
     assert_eq!(client.create("/a", b"one"), 0);
-    // In addition to the session and the znode, up to three members have proposed the settings
-    // record.
+    // The count includes the session, the znode, and the settings record, which up to three members
+    // may each have proposed.
     let await_commits = |index, name| {
         let until = Instant::now() + PATIENCE;
         loop {

@@ -47,7 +47,8 @@ impl Model {
         self.kept.checkpoint.as_ref().map_or(0, |checkpoint| checkpoint.at.0)
     }
 
-    /// Whether the journal matches this model, allowing for compacted entries up to `given_up`.
+    /// Whether the journal matches this model. Entries up to `given_up` may be missing, because
+    /// they may have been compacted.
     pub(super) fn is(&self, journal: &mut Journal<SimulatedDisk>, given_up: i64) -> bool {
         if *journal.kept() != self.kept || journal.next().0 != self.last + 1 {
             return false;

@@ -20,7 +20,7 @@ pub(super) struct Run {
     given_up: i64,
 }
 
-/// What a step does: a kind and a number.
+/// One step of a script: a number that selects the operation, and the operation's argument.
 pub(super) type Step = (u8, u16);
 pub(super) const KINDS: u8 = 15;
 
@@ -63,7 +63,7 @@ impl Run {
                 Ok(())
             }
             13 => {
-                // Written and not synced.
+                // Reading entries writes the buffered records to the file without syncing them.
                 let first = self.journal.first();
                 self.journal.entries(first).map(|_| ())
             }
