@@ -44,8 +44,8 @@ pub(crate) fn register_service(api: &mut Api<'_>, call: &Call<'_>) -> Result<Rep
     done()
 }
 
-/// Rejects script checks unless the request is from the operator's files, so that access to the
-/// agent's port never gives a shell on the host.
+/// Rejects script checks unless the request was read from the operator's configuration files. This
+/// way, access to the agent's port never gives a shell on the host.
 pub(crate) fn allow_checks(call: &Call<'_>, checks: &[Definition]) -> Result<(), Refusal> {
     let is_program = |check: &Definition| matches!(check.kind, Kind::Script { .. });
     if call.request.is_operators || !checks.iter().any(is_program) {
@@ -163,7 +163,8 @@ fn weights(fields: &mut Fields) -> Result<Weights, Refusal> {
         Weights { passing: fields.number("Passing")?, warning: fields.number("Warning")? };
     fields.end()?;
     if weights == (Weights { passing: 0, warning: 0 }) {
-        // The Go client sends zero weights for a host without an agent if none were set.
+        // When the Go client registers a host without an agent, it sends unset weights as zeros.
+        // Use the defaults instead.
         return Ok(Weights::default());
     }
     if weights.passing == 0 {
@@ -196,7 +197,7 @@ pub(crate) fn allow(api: &Api<'_>) -> Result<(), Refusal> {
     ))
 }
 
-/// The error for an unknown id, in Consul's wording, since some clients match on it.
+/// The error for an unknown id. It uses Consul's wording, because some clients match on the text.
 pub(crate) fn unknown(what: &str, id: &str) -> Refusal {
     let text = format!(
         "Unknown {what} ID {id:?}. Ensure that the {what} ID is passed, not the {what} name."

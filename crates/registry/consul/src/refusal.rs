@@ -37,7 +37,8 @@ impl From<Refused> for Refusal {
             | Refused::Large { .. }
             | Refused::Mismatch => 400,
             Refused::Unknown(_) => 404,
-            // Consul has no such limits. Its clients treat 503 as an overloaded server.
+            // Consul has no such limits, so use 503, which its clients treat as an overloaded
+            // server.
             Refused::Instances { .. } | Refused::Records | Refused::Behind(_) => 503,
         };
         Refusal::new(status, refused.to_string())

@@ -47,7 +47,8 @@ pub(crate) fn fail(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal>
     noted(api, call, Status::Critical)
 }
 
-/// Reports the status of a TTL check with a request body, which allows a longer output.
+/// Handles a status report for a TTL check that is sent in the request body. This form allows a
+/// longer check output.
 pub(crate) fn update(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     let mut fields = Fields::parse(call.request.body)?;
     let (status, output) = (fields.text("Status")?, fields.text("Output")?);

@@ -1,9 +1,9 @@
 //! The routing table of the endpoints that are served from the registry: it maps a method and a
 //! path to a handler.
 //!
-//! Other endpoints are routed elsewhere. `stored` has those for keys, sessions and transactions,
-//! and `absent` lists the unsupported ones. The `agent` crate itself serves `/v1/agent/metrics`,
-//! `/v1/operator/keyring` and the paths under `/v1/quorate/`.
+//! Other endpoints are routed elsewhere. The module `stored` routes the KV, session and transaction
+//! endpoints, and `absent` lists the unsupported endpoints. The `agent` crate itself serves
+//! `/v1/agent/metrics`, `/v1/operator/keyring` and the paths under `/v1/quorate/`.
 
 use crate::api::{Api, Call};
 use crate::contract::Reply;
@@ -18,7 +18,7 @@ pub(crate) type Endpoint = fn(&mut Api<'_>, &Call<'_>) -> Result<Reply, Refusal>
 /// One entry of the routing table.
 pub(crate) struct Route {
     pub(crate) method: &'static str,
-    /// The path. If it ends with `/`, a name follows it.
+    /// The path. If it ends with `/`, it is a prefix, and the rest of the request's path is a name.
     pub(crate) path: &'static str,
     pub(crate) endpoint: Endpoint,
 }

@@ -162,9 +162,9 @@ pub(crate) struct EntryShape<'a> {
 }
 
 impl<'a> EntryShape<'a> {
-    /// If an instance is offered although it appears to fail, its critical checks are reported as
-    /// `passing`, with an explanation in the output. Many clients inspect each check and would
-    /// otherwise skip the instance.
+    /// Builds the entry. If the registry still offers an instance that appears to have failed, the
+    /// instance's critical checks are reported as `passing`, with an explanation in their output.
+    /// Many clients inspect each check and would otherwise skip the instance.
     pub(crate) fn new(listed: &'a Listed, datacenter: &'a str) -> EntryShape<'a> {
         let instance = &*listed.instance;
         let mut checks = checks_of(instance);
@@ -266,8 +266,8 @@ impl WeightsShape {
 #[derive(Clone, Copy, Debug)]
 struct Endpoints<'a> {
     tagged: &'a BTreeMap<String, Endpoint>,
-    /// The instance's own address, if it is an IP address, with the tags that Consul's agents add
-    /// for it. An explicit address for one of those tags takes precedence.
+    /// The instance's own address, if it is an IP address, and the LAN and WAN tags under which
+    /// Consul's agents list it. An entry in `tagged` with the same tag takes precedence.
     own: Option<([&'static str; 2], EndpointShape<'a>)>,
 }
 

@@ -4,7 +4,7 @@ use registry::Presence;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// This agent and the members that it knows. The host keeps it up to date.
+/// This agent and the members that it knows. The host program keeps this information up to date.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Site {
     /// The datacenter of this agent.
@@ -31,8 +31,8 @@ pub struct Site {
     pub distances: BTreeMap<String, Duration>,
 }
 
-/// The permissions of clients beyond reading. Clients can never define script checks, so access to
-/// the agent's port never gives a shell on the host.
+/// What clients may do besides reading. Clients can never define script checks, so access to the
+/// agent's port never gives a shell on the host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Allowed {
     /// Register services and checks on this host, report their status, and put them into
@@ -40,7 +40,7 @@ pub struct Allowed {
     pub providers: bool,
     /// Register other hosts and their services in the catalog.
     pub catalog: bool,
-    /// Join agents, make agents leave, and reload the configuration.
+    /// Make agents join or leave the cluster, and reload the configuration.
     pub membership: bool,
 }
 

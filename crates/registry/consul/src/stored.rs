@@ -1,8 +1,8 @@
-//! The endpoints for keys, sessions and locks. Consul stores these in its servers, and Quorate in
-//! an ensemble.
+//! The endpoints for KV keys, sessions and locks. Consul stores this data in its servers; Quorate
+//! stores it in an ensemble.
 //!
-//! [`Stored::read`] parses a request into a task, the host executes the task, and the methods of
-//! [`Stored`] build the response. The host owns the connection to the ensemble.
+//! [`Stored::read`] parses a request into a task, the host program executes the task, and the
+//! methods of [`Stored`] build the response. The host program owns the connection to the ensemble.
 
 mod keys;
 mod sessions;
@@ -63,7 +63,7 @@ pub enum Which {
 /// The parameters of a blocking query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Wait {
-    /// The index that the client already has. The query blocks until there is a later one.
+    /// The index that the client already has. The query blocks until the result has a higher index.
     pub index: u64,
     /// How long the query may block.
     pub time: Duration,
@@ -76,12 +76,13 @@ enum Form {
     Entries,
     /// The raw value.
     Value,
-    /// Key names in JSON, each cut after the first separator that follows `start` bytes.
+    /// Key names in JSON. Each name is truncated after the first separator that occurs beyond its
+    /// first `start` bytes.
     Names {
         start: usize,
         separator: String,
     },
-    /// `true` or `false`, for whether the write succeeded.
+    /// `true` if the write succeeded, and otherwise `false`.
     Success,
     Transaction,
     Sessions,
@@ -157,7 +158,7 @@ pub(crate) const ROUTES: &[Route] = &[
 
 /// Adds the index and leader headers that clients expect.
 fn indexed(mut answer: Answer, index: u64) -> Answer {
-    // A client that received index 0 would never block.
+    // Report at least 1: a client that passed index 0 back in its next query would never block.
     answer.headers.push(("X-Consul-Index", Cow::Owned(index.max(1).to_string())));
     led(answer)
 }

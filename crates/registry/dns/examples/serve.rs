@@ -1,8 +1,9 @@
 //! A DNS server to try with `dig`: `cargo run -p dns --example serve`, then `dig @127.0.0.1 -p 8600
 //! web.service.consul SRV`.
 //!
-//! It has two hosts with one instance of `web` each, and 40 instances of `many`. A real agent does
-//! the same with its own registry, but is not limited to one TCP connection at a time.
+//! Its registry has two hosts with one instance of the service `web` each, and 40 instances of the
+//! service `many`. A real agent serves its own registry in the same way, but is not limited to one
+//! TCP connection at a time.
 
 #![allow(clippy::unwrap_used, reason = "what is missing ends it")]
 #![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "it is a host of the core")]

@@ -1,8 +1,9 @@
 //! Finds hosts and services by case-insensitive name, and hosts by address.
 //!
-//! DNS names are case-insensitive, but registered names are not. A lowercase name is looked up
-//! directly, and names with capitals through this index. The index is rebuilt on demand after the
-//! registry has changed, which takes about a millisecond for 10,000 hosts.
+//! DNS names are case-insensitive, but registered names are not. A name that was registered in
+//! lowercase is looked up directly in the registry; a name that was registered with capitals is
+//! found through this index. The index is rebuilt on demand after the registry has changed, which
+//! takes about a millisecond for 10,000 hosts.
 
 use crate::location::Location;
 use registry::view::{NodeView, ServiceView};
@@ -21,14 +22,14 @@ pub(crate) struct Index {
     /// The positions in `nodes` of the hosts whose names contain capitals, by their lowercase
     /// names.
     hosts: BTreeMap<String, usize>,
-    /// The parent names of hosts whose names contain dots.
+    /// The parent domains of host names that contain dots: `b` for the host `a.b`.
     above: BTreeSet<String>,
     addresses: BTreeMap<IpAddr, Vec<usize>>,
 }
 
 impl Index {
-    /// The service with this lowercase name. If several match, an exact match wins, and otherwise
-    /// the first. The view is empty if none matches.
+    /// Finds a service by its lowercased name. If several services match, the one registered in
+    /// lowercase wins, and otherwise the first. The view is empty if no service matches.
     pub(crate) fn service(&mut self, registry: &mut Registry, name: &str) -> Arc<ServiceView> {
         let service = registry.service(name);
         if !service.instances.is_empty() {

@@ -15,9 +15,9 @@
 //!   or service as nonexistent. It returns SERVFAIL instead.
 //!
 //! Modules, from the wire format up: `query` parses a message and `reply` writes one. `question`
-//! interprets the queried name, and `location` finds the addresses of a host or an instance. `index`
-//! finds hosts and services by case-insensitive name or by address. `service` writes the records of
-//! services, and `server` all other records.
+//! interprets the queried name, and `location` finds the addresses of a host or an instance.
+//! `index` finds hosts and services by case-insensitive name or by address. `service` writes the
+//! records of services, and `server` writes all other records.
 //!
 //! Sources: RFC 1035 (messages), 2308 (negative responses), 2782 (SRV), 6891 (EDNS), 8020 (the
 //! ancestors of an existing name exist).

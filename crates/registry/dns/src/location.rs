@@ -36,7 +36,7 @@ impl<'a> Location<'a> {
         }
     }
 
-    /// The tagged addresses supply the address family that the main address lacks.
+    /// If the main address is IPv4, the tagged addresses supply the IPv6 address, and vice versa.
     fn new(address: &'a str, [v4, v6]: [Option<&str>; 2]) -> Location<'a> {
         let Ok(main) = address.parse() else {
             return Location { name: Some(address), ..Location::default() };

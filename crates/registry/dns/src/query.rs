@@ -143,7 +143,7 @@ fn skip_name(rest: &mut &[u8]) -> Option<()> {
         match length {
             0 => return Some(()),
             1..=0x3f => rest.split_off(..usize::from(length))?,
-            // A pointer ends a name.
+            // A compression pointer is always the last part of a name.
             0xc0.. => return rest.split_off_first().map(|_| ()),
             0x40..=0xbf => return None,
         };
@@ -156,7 +156,7 @@ fn number(rest: &mut &[u8]) -> Option<u16> {
 
 /// The size of a message header, in bytes.
 pub(crate) const HEADER_SIZE: usize = 12;
-/// The QR bit. It and the next two masks apply to the header's third byte.
+/// The QR bit, which marks a response. This mask and the next two apply to the header's third byte.
 pub(crate) const IS_ANSWER: u8 = 0x80;
 const OPCODE: u8 = 0x78;
 const RECURSION_DESIRED: u8 = 0x01;

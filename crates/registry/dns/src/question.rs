@@ -1,9 +1,9 @@
 //! Interprets the name in a query.
 //!
 //! The last keyword (`service`, `node` or `addr`) splits a name: the labels before it identify the
-//! subject, and the labels after it are the datacenter and the domain. Labels can contain any
-//! bytes, and registered names and tags any text. A name or tag with dots may span several labels
-//! where that is unambiguous.
+//! service, host or address, and the labels after it are the datacenter and the domain. Labels can
+//! contain any bytes, and registered names and tags any text. A name or tag with dots may span
+//! several labels where that is unambiguous.
 
 use crate::zone::{KEYWORDS, Zone};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -35,8 +35,8 @@ pub(crate) enum Asked {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Question {
     pub asked: Asked,
-    /// The index of the name's domain, and the number of labels before that domain. `None` for
-    /// reverse lookups, which are outside the configured domains.
+    /// The index of the configured domain that contains the name, and the number of labels before
+    /// that domain. `None` for reverse lookups, which are outside the configured domains.
     pub zone: Option<(usize, usize)>,
 }
 
@@ -96,7 +96,7 @@ fn inside(labels: &[&[u8]], datacenter: &str) -> Asked {
     }
 }
 
-/// A name in the datacenter that the first label names.
+/// The result for a name in another datacenter. The first of `labels` is that datacenter's name.
 fn elsewhere(labels: &[&[u8]]) -> Asked {
     text(&labels[..1]).map_or(Asked::Nothing, Asked::Elsewhere)
 }
@@ -170,8 +170,8 @@ fn address(digits: &[u8]) -> Option<IpAddr> {
     }
 }
 
-/// The numbers of a reverse name, in address order. `Some(None)` if there are too few, and `None`
-/// if the name is invalid.
+/// Parses the labels of a reverse lookup into numbers, in address order. Returns `Some(None)` if
+/// there are fewer than `count` labels, and `None` if the name is invalid.
 fn reverse(labels: &[&[u8]], count: usize, radix: u32, max: u32) -> Option<Option<Vec<u8>>> {
     let number = |label: &&[u8]| {
         let text =

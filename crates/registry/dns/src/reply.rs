@@ -1,8 +1,9 @@
 //! Writes responses. A record that does not fit is omitted entirely.
 //!
-//! Repeated names are compressed into pointers to their first occurrence. Owner names therefore
-//! have the same case as the question, which clients expect if they randomize case to detect forged
-//! responses. The targets of SRV records are not compressed, as RFC 2782 requires.
+//! Repeated names are compressed into pointers to their first occurrence. The owner names of
+//! records therefore have the same letter case as the question. Clients that randomize the case to
+//! detect forged responses rely on this. The targets of SRV records are not compressed, as RFC 2782
+//! requires.
 
 use crate::query::{Edns, HEADER_SIZE, Header, IS_ANSWER, OPT, Rcode};
 use std::net::IpAddr;
@@ -50,8 +51,8 @@ impl Reply {
         Reply { bytes, header, edns, bytes_max, counts, is_truncated, is_authoritative }
     }
 
-    /// Appends a record whose data `write` appends. Returns the offset of the data, or `None` if
-    /// the record did not fit.
+    /// Appends a record, and calls `write` to append the record's data. Returns the offset of the
+    /// data, or `None` if the record did not fit.
     pub(crate) fn record(
         &mut self,
         section: Section,

@@ -143,8 +143,9 @@ impl NameServer {
         };
         let rcode = match found {
             Found::There => Rcode::NoError,
-            // An agent that has just started may not know all records yet. Clients might cache an
-            // NXDOMAIN, whereas another agent can give the right answer.
+            // An agent that has just started may not know all records yet, so it returns SERVFAIL.
+            // Clients might cache an NXDOMAIN instead of getting the right answer from another
+            // agent.
             Found::Missing if may_exist && call.registry.is_partial() => return Rcode::Failed,
             Found::Missing => Rcode::NoSuchName,
             Found::Refused if links == 0 => return Rcode::Refused,
@@ -165,7 +166,7 @@ impl NameServer {
         rcode
     }
 
-    /// The domain's own records.
+    /// Writes the records of the domain itself.
     fn domain(&self, call: &mut Call<'_>, zone: usize, owner: At) -> Found {
         if call.wants(SOA) {
             self.authority(call, zone, owner, Section::Answer);
@@ -213,7 +214,7 @@ impl NameServer {
         Found::There
     }
 
-    /// The names of the hosts with an address.
+    /// Answers a reverse lookup: writes the names of the hosts that have this address.
     fn reverse(&mut self, call: &mut Call<'_>, owner: At, address: IpAddr) -> Found {
         let ttl = seconds(self.settings.node_ttl);
         let mut found = Found::Missing;
@@ -278,7 +279,8 @@ impl Call<'_> {
     }
 }
 
-/// The response code if a well-formed query must be rejected.
+/// The error code with which a well-formed query must be rejected; `None` if the query can be
+/// answered.
 fn refusal(query: &Query<'_>) -> Option<Rcode> {
     if query.edns.is_some_and(|edns| edns.version != 0) {
         return Some(Rcode::BadVersion);
@@ -293,8 +295,8 @@ fn own_node(registry: &mut Registry) -> Option<std::sync::Arc<NodeView>> {
     registry.node(&name).1.map(|host| host.node)
 }
 
-/// Encodes a metadata entry as TXT data: as in RFC 1464, or only the value if the key starts with
-/// `rfc1035-`. The data is split into strings of up to 255 bytes.
+/// Encodes a metadata entry as TXT data. The format is `key=value` as in RFC 1464, or only the
+/// value if the key starts with `rfc1035-`. The data is split into strings of up to 255 bytes.
 fn text(key: &str, value: &str) -> Vec<u8> {
     let text = if key.starts_with("rfc1035-") {
         value.to_owned()

@@ -40,8 +40,9 @@ impl NameServer {
         self.addresses(call, owner, ttl, offered)
     }
 
-    /// Writes each address once. If the instances have only host names, writes a CNAME to one of
-    /// them: a CNAME cannot coexist with an address or with another CNAME.
+    /// Writes the address records of the instances, without duplicates. If the instances have only
+    /// host names, writes a single CNAME to one of those names, because a CNAME cannot coexist with
+    /// an address or with another CNAME.
     fn addresses(
         &mut self,
         call: &mut Call<'_>,
@@ -73,8 +74,8 @@ impl NameServer {
         }
     }
 
-    /// Writes the SRV records of the instances, with their ports and weights, and then as many
-    /// addresses of the targets as fit. The client can query the remaining addresses.
+    /// Writes the SRV records of the instances, with their ports and weights. Then adds as many
+    /// address records for the SRV targets as fit. The client can query the remaining addresses.
     fn targets(
         &mut self,
         call: &mut Call<'_>,
@@ -114,8 +115,8 @@ impl NameServer {
 }
 
 /// The SRV target of an instance, and the addresses of that target. An instance without its own
-/// address uses its host's name, provided that the name resolves back to that host. It may not,
-/// since DNS cannot express every name and ignores case.
+/// address uses its host's name, provided that the name resolves back to that host. Some host names
+/// do not, because DNS ignores case and cannot express every name.
 fn target<'a>(
     zone: &Zone,
     index: &mut Index,
@@ -137,8 +138,9 @@ fn target<'a>(
     Some((zone.address(address), Location::at(address)))
 }
 
-/// Whether longer names end with this name: tags may contain dots, and `_web._tcp` ends with
-/// `_tcp`. Some resolvers query each suffix in turn, and stop at the first that does not exist.
+/// Whether the queried name is a suffix of a longer valid name. This happens because tags may
+/// contain dots, and because `_web._tcp` ends with `_tcp`. Such a name must exist: some resolvers
+/// query each suffix in turn, and stop at the first that does not exist.
 fn is_above(service: &ServiceView, tag: Option<&str>) -> bool {
     let Some(tag) = tag else { return service.name.starts_with('_') };
     let tags = service.instances.iter().flat_map(|listed| &listed.instance.service.tags);
@@ -146,8 +148,8 @@ fn is_above(service: &ServiceView, tag: Option<&str>) -> bool {
         .any(|longer| longer.strip_suffix(tag).is_some_and(|before| before.ends_with('.')))
 }
 
-/// Whether an instance is reachable over the network. An instance without a port may use a
-/// well-known port.
+/// Whether an instance is reachable over the network, not only through a Unix socket. An instance
+/// with neither a port nor a socket path counts as reachable, since it may use a well-known port.
 fn has_port(instance: &Instance) -> bool {
     instance.service.port != 0 || instance.service.socket_path.is_empty()
 }
@@ -157,7 +159,7 @@ fn weight(instance: &Instance) -> u16 {
     let weights = instance.service.weights;
     match instance.status {
         Status::Passing => weights.passing,
-        // A critical instance is offered only while the registry distrusts the failure.
+        // A critical instance is offered only while the registry doubts that it has really failed.
         Status::Warning | Status::Critical => weights.warning,
     }
 }

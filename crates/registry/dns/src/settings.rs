@@ -9,11 +9,11 @@ use thiserror::Error;
 pub struct Settings {
     /// The domain under which all names are served.
     pub domain: String,
-    /// A second domain with the same names, for the time in which clients migrate between domains.
+    /// A second domain that serves the same names, for use while clients migrate between domains.
     /// Responses use the domain of the query.
     pub alternative: Option<String>,
-    /// The datacenter of this agent, which names may include or omit. It must not be `service`,
-    /// `node` or `addr`, which are keywords in names.
+    /// The datacenter of this agent. Queried names may include or omit it. It must not be
+    /// `service`, `node` or `addr`, which are keywords in names.
     pub datacenter: String,
     /// The TTL of a host's records.
     pub node_ttl: Duration,
@@ -68,10 +68,10 @@ impl Settings {
 /// A setting that is not valid in a DNS name.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Unusable {
-    /// A domain.
+    /// The domain is invalid.
     #[error("{0:?} is not a valid domain: labels may only contain letters, digits, - and _")]
     Domain(String),
-    /// The data centre.
+    /// The datacenter name is invalid.
     #[error("{0:?} is not a valid datacenter name: it must be a single label and not a keyword")]
     Datacenter(String),
 }

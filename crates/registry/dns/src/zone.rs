@@ -83,6 +83,6 @@ pub(crate) const KEYWORDS: [&str; 3] = ["service", "node", "addr"];
 const NAME_MAX: usize = 255;
 /// The maximum length of a label, in bytes.
 const LABEL_MAX: usize = 63;
-/// The maximum combined length of domain and datacenter. An address and `addr` must fit before
-/// them.
+/// The maximum combined length of the domain and the datacenter. It leaves room in a name for an
+/// IPv6 address and the `addr` label.
 const ZONE_MAX: usize = NAME_MAX - 38;

@@ -14,10 +14,12 @@ use thiserror::Error;
 pub struct Accepted(Arc<Definition>);
 
 impl Accepted {
-    /// Validates and normalizes a definition. As in Consul, durations that are too short are raised
-    /// to the minimum, and a threshold of zero selects the default: a single run changes the
-    /// status, and a check becomes critical without a warning stage. `scripts` is whether the
-    /// operator has enabled script checks on this agent.
+    /// Validates and normalizes a definition. `scripts` is true if the operator has enabled script
+    /// checks on this agent.
+    ///
+    /// As in Consul, durations that are too short are raised to the minimum, and a threshold of
+    /// zero selects the default. By default, a single run changes the status, and a check becomes
+    /// critical without a warning stage.
     ///
     /// # Errors
     /// If the check is invalid or not permitted.
@@ -108,7 +110,8 @@ pub enum Refused {
 /// The minimum interval, so that checks do not become the host's main load.
 pub const INTERVAL_MIN: Duration = Duration::from_secs(1);
 
-/// The minimum time before a critical instance is deregistered. Some restarts take this long.
+/// The minimum time before a critical instance is deregistered. A service can take this long just
+/// to restart.
 pub const DEREGISTER_MIN: Duration = Duration::from_secs(60);
 
 /// The maximum timeout. The result of a longer run would be stale.

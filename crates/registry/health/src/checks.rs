@@ -18,13 +18,15 @@ use std::time::Duration;
 ///    not briefly lose its status.
 /// 2. Perform all [`Output`]s in order. Every run must end with [`Input::Ended`], even on failure.
 /// 3. Pass [`Input::TimerExpired`] when the [`deadline`](Machine::deadline) is reached.
-/// 4. Report the health of the [`subjects`](Checks::subjects) with [`Input::Seen`], when an alias
-///    check is defined and on every change.
+/// 4. Report the health of the hosts and instances that alias checks mirror (the
+///    [`subjects`](Checks::subjects)) with [`Input::Seen`]. Do so when an alias check is defined,
+///    and whenever that health changes.
 #[derive(Clone, Debug)]
 pub struct Checks {
     config: Config,
     rng: Rng,
-    /// Makes hosts with identical checks run them at different times.
+    /// A random value mixed into the schedule, so that hosts with identical checks run them at
+    /// different times.
     salt: u64,
     checks: BTreeMap<Id, Check>,
     turns: Turns,
@@ -54,9 +56,10 @@ struct Check {
     accepted: Accepted,
     streak: Streak,
     finding: Finding,
-    /// Since when runs or reports have found the check critical. The initial status does not count.
+    /// When a run or report first found the check critical, if it is still critical. An initial
+    /// status of critical does not count.
     critical_since: Option<Time>,
-    /// Whether the run or the TTL has already been extended because this agent stalled.
+    /// Whether the deadline of the run or TTL has already been extended because this agent stalled.
     is_excused: bool,
 }
 
@@ -290,9 +293,9 @@ impl Check {
     }
 }
 
-/// When a check runs next. A hash of its ID sets its offset within the interval, so a host's checks
-/// are spread evenly regardless of when they were defined. Random jitter keeps two checks from
-/// always coinciding.
+/// When a check runs next. The check's offset within its interval is derived from a hash of its ID,
+/// so a host's checks are spread evenly regardless of when they were defined. Random jitter keeps
+/// two checks from always coinciding.
 fn next_slot(rng: &mut Rng, salt: u64, now: Time, check: &Accepted) -> Time {
     let interval = u64::try_from(check.interval.as_nanos()).unwrap_or(u64::MAX);
     let hash = check.id.bytes().fold(salt, |hash, b| (hash ^ u64::from(b)).wrapping_mul(FNV));
@@ -340,12 +343,12 @@ pub const SWEEP: Duration = Duration::from_secs(30);
 /// Grace period after a run's timeout. After it, the host is assumed to have lost the run.
 const GRACE: Duration = Duration::from_secs(5);
 
-/// If the timer fires later than this, the agent itself has stalled. Reports and results may still
-/// be waiting in its sockets, so it fails no check yet: runs and TTLs are extended once, and
-/// deregistration waits for the next sweep.
+/// If the timer fires more than this late, the agent itself has stalled. Reports and results may
+/// still be waiting in the agent's sockets, so no check is failed yet. Instead, the deadlines of
+/// runs and TTLs are extended once, and deregistration waits for the next sweep.
 const LATENESS: Duration = Duration::from_secs(2);
 
-/// Each run is delayed by a random time of at most its interval divided by this.
+/// The divisor for jitter: each run is delayed by a random time of up to `interval / JITTER`.
 const JITTER: u64 = 16;
 
 /// The 64-bit FNV-1a prime.

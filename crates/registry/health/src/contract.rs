@@ -9,8 +9,8 @@ pub enum Input {
     /// The deadline has been reached.
     TimerExpired,
     /// A check is defined or redefined. A redefined check keeps its status until its next run. If
-    /// its kind, instance and interval are unchanged, it also keeps its schedule and any run in
-    /// progress.
+    /// its type, target, instance and interval are unchanged, it also keeps its schedule and any
+    /// run in progress.
     Defined(Accepted),
     /// The check with this ID is removed.
     Removed(String),
@@ -59,8 +59,9 @@ pub enum Output {
         /// The status after thresholds are applied, with the output of the last run.
         finding: Finding,
     },
-    /// Deregister an instance and all its checks, because it has been critical for too long.
-    /// Repeated every [`SWEEP`](crate::SWEEP) until the host does so.
+    /// Deregister an instance and all its checks, because the instance has been critical for too
+    /// long. This output is repeated every [`SWEEP`](crate::SWEEP) until the host has deregistered
+    /// the instance.
     Deregister {
         /// The instance's id.
         service: String,
@@ -82,7 +83,7 @@ pub struct Finding {
     pub output: String,
 }
 
-/// A host, or an instance on it.
+/// The target of an alias check: a host, or an instance on a host.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Subject {
     /// The host; `None` for this one.

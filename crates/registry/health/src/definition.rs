@@ -109,7 +109,8 @@ pub enum Kind {
         #[n(0)]
         args: Vec<String>,
     },
-    /// The provider reports the status itself, at least once per this duration.
+    /// A TTL check: the provider reports the status itself, and must do so at least once within
+    /// this duration.
     #[n(5)]
     Ttl(#[n(0)] Duration),
     /// Mirrors the health of another host or instance.

@@ -1,8 +1,8 @@
 //! Thresholds: how many consecutive runs it takes to change a status.
 //!
-//! The first run sets the status regardless of thresholds, and so do the following runs until one
-//! has the opposite outcome. A warning counts as a success, because the service works. Deviation
-//! from Consul: a failed run never improves the status.
+//! Thresholds do not apply at first: every run sets the status directly until a run's outcome
+//! (success or failure) differs from that of the first run. A warning counts as a success, because
+//! the service works. Deviation from Consul: a failed run never improves the status.
 
 use crate::Definition;
 use registry::model::Status;
@@ -17,7 +17,8 @@ pub(crate) enum Streak {
 }
 
 impl Streak {
-    /// Counts a run, and returns the new status given the current one.
+    /// Adds a run with the result `found` to the streak, and returns the check's new status.
+    /// `status` is its current status.
     pub(crate) fn judge(&mut self, check: &Definition, status: Status, found: Status) -> Status {
         let is_first = *self == Streak::New;
         match found {

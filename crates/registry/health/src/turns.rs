@@ -1,7 +1,8 @@
 //! The run schedule: which checks are sleeping, queued for a run slot, or running.
 //!
-//! Invariants: a check has at most one turn, so its runs never overlap. A free slot goes to the
-//! check that has waited longest, so slow checks can delay other checks but never starve them.
+//! Invariants: a check has at most one scheduling state (`Turn`) at a time, so its runs never
+//! overlap. A free slot goes to the check that has waited longest, so slow checks can delay other
+//! checks but never starve them.
 
 use crate::RunId;
 use base::Time;
@@ -34,7 +35,7 @@ pub(crate) struct Turns {
 }
 
 impl Turns {
-    /// Sets a check's turn, and returns its previous one.
+    /// Sets a check's scheduling state, and returns the previous state.
     pub(crate) fn set(&mut self, id: &Id, turn: Turn) -> Option<Turn> {
         let old = self.clear(id);
         match turn {
@@ -53,7 +54,7 @@ impl Turns {
         old
     }
 
-    /// Removes a check's turn.
+    /// Removes a check from the schedule, and returns its scheduling state.
     pub(crate) fn clear(&mut self, id: &Id) -> Option<Turn> {
         let old = self.turns.remove(id)?;
         match old {
@@ -90,7 +91,8 @@ impl Turns {
         self.alarms.first().map(|(at, _)| *at)
     }
 
-    /// Removes and returns the earliest turn whose deadline has been reached at `now`.
+    /// Removes the check with the earliest deadline, if that deadline has been reached at `now`.
+    /// Returns the check's id and scheduling state.
     pub(crate) fn expired(&mut self, now: Time) -> Option<(Id, Turn)> {
         let (_, id) = self.alarms.first().filter(|(at, _)| *at <= now)?;
         let id = Arc::clone(id);

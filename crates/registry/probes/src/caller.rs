@@ -63,7 +63,8 @@ impl Caller {
         };
         let origin = (target.is_secure, target.host.clone());
         let send = async {
-            // The service may have just closed the idle connection; then retry on a new one.
+            // Try an idle connection first. If that fails, the service may have just closed it, so
+            // retry on a new connection.
             if let Some(mut sender) = self.take(&origin)
                 && sender.ready().await.is_ok()
                 && let Ok(response) = sender.send_request(request()).await

@@ -99,7 +99,8 @@ impl<F: Future<Output: Send> + Send + 'static> Executor<F> for Tasks {
     }
 }
 
-/// Aborts all tasks, which closes the connection, when a run finishes or is dropped.
+/// A guard that is dropped when a run finishes or is cancelled. It then aborts all tasks, which
+/// closes the connection.
 struct End<'a>(&'a Tasks);
 
 impl Drop for End<'_> {

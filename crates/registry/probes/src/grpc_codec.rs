@@ -144,7 +144,7 @@ mod tests {
         for _ in 0..200_000 {
             let length = rng.below(14) as usize;
             let mut frame = vec![0, 0, 0, 0, length as u8];
-            // Small bytes are likely to be valid tags and lengths.
+            // Prefer small byte values, which are more likely to be valid tags and lengths.
             frame.extend((0..length).map(|_| {
                 let below = if rng.one_in(8) { 256 } else { 24 };
                 rng.below(below) as u8

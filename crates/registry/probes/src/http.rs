@@ -173,8 +173,8 @@ pub(crate) async fn read(mut body: Incoming, end: Instant) -> String {
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-/// Drives a connection until the exchange on it completes. Both end together, so a run leaves no
-/// task behind.
+/// Drives a connection until the request and response on it are complete. The connection is then
+/// dropped, so a run leaves no task behind.
 async fn beside<T>(connection: impl Future, conversation: impl Future<Output = T>) -> T {
     let mut conversation = pin!(conversation);
     tokio::select! {
@@ -198,6 +198,6 @@ const REDIRECTIONS_MAX: usize = 10;
 /// Maximum size of the response head, in bytes.
 const HEAD_MAX: usize = 64 * 1024;
 
-/// The `User-Agent`. It includes Consul's, by which operators recognize health checks in their
-/// logs.
+/// The `User-Agent` header. It contains Consul's user agent, which operators use to recognize
+/// health checks in their logs.
 const AGENT: &str = "Quorate (like Consul Health Check)";

@@ -1,8 +1,8 @@
 //! Executes health checks: probes services over the network, and runs scripts.
 //!
 //! [`run`] runs one check once and returns the result. Each kind of check has a module: `http`,
-//! `tcp`, `udp`, `grpc` with `grpc_codec`, and `script`. None keeps more output than the registry
-//! stores. Dropping the future cancels the run and kills its processes.
+//! `tcp`, `udp`, `grpc` with `grpc_codec`, and `script`. No check keeps more output than the
+//! registry stores. Dropping the future that `run` returns cancels the run and kills its processes.
 //!
 //! # Invariants
 //! - A check connects only to the server named in its definition.

@@ -4,8 +4,9 @@
 //! when it times out, and when the run is cancelled. A run therefore leaves no processes behind,
 //! except those that left the group themselves.
 //!
-//! A blocking thread waits for the exit. With tokio's `process` feature, every runtime would check
-//! shared global state each time it parks, even in a server that has no checks.
+//! A blocking thread waits for the command to exit. This avoids tokio's `process` feature, with
+//! which every runtime would check shared global state each time it parks, even in a server that
+//! has no checks.
 
 use crate::critical;
 use health::Finding;
@@ -130,8 +131,8 @@ impl Group {
         id.and_then(Pid::from_raw)
     }
 
-    /// Kills the remaining processes of the group. Must be called before the leader is reaped,
-    /// because after that its PID may be reused.
+    /// Kills the remaining processes of the group. Must be called before the group leader is
+    /// reaped, because the leader's PID may be reused afterwards.
     fn kill(&self) {
         if let Some(leader) = self.leader() {
             // An error means that no process is left.

@@ -60,8 +60,8 @@ fn is_secret(header: &str) -> bool {
 
 const HIDDEN: &str = "[hidden]";
 
-/// Minimum length of a secret. Shorter values are words like `yes`: redacting them in ordinary text
-/// would reveal what they are.
+/// Minimum length of a secret. Shorter values, such as `yes`, also occur in ordinary text, where a
+/// reader could guess the redacted word and so learn the value.
 const LENGTH_MIN: usize = 4;
 
 #[cfg(test)]

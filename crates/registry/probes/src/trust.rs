@@ -19,8 +19,8 @@ pub struct Trust {
 }
 
 impl Trust {
-    /// Trusts the operating system's CAs. If it has none, every check that verifies certificates
-    /// fails with that error.
+    /// Trusts the operating system's CAs. If the system has no CAs, every check that verifies
+    /// certificates fails with an error that says so.
     #[must_use]
     pub fn system() -> Trust {
         let mut roots = RootCertStore::empty();

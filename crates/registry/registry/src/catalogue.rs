@@ -1,5 +1,5 @@
-//! The replicated state of all agents: an [`Owner`] for each, and hashes that show whether two
-//! agents have the same state.
+//! The replicated state of all agents: an [`Owner`] with the records of each agent, and hashes that
+//! show whether two agents have the same state.
 //!
 //! Owners are grouped into buckets by the hash of their name. During anti-entropy, two agents first
 //! compare bucket hashes, and then examine only the buckets that differ. Buckets and owners are
@@ -215,5 +215,6 @@ pub(crate) fn bucket(owner: &str) -> usize {
     hash::of(owner.as_bytes()) as usize % BUCKETS
 }
 
-/// With 10,000 agents, each bucket holds about 40 owners. All bucket hashes together take 2 KiB.
+/// The number of buckets. With 10,000 agents, each bucket holds about 40 owners. All bucket hashes
+/// together take 2 KiB.
 pub(crate) const BUCKETS: usize = 256;

@@ -1,7 +1,7 @@
 //! Multi-value registers that any agent may write, even on both sides of a partition.
 //!
-//! Each write has a dot: the writer's ID and its write counter. A value is removed only by a write
-//! that has seen it. Concurrent values are kept side by side, as siblings.
+//! Each write has a dot: the writer's ID and its write counter. A write removes only the values
+//! that its writer had seen. Concurrent values are kept side by side, as siblings.
 //! Source: Preguiça, Baquero, Almeida, Fonte, Gonçalves, "Dotted version vectors", 2010.
 //! Invariants: no two values share a dot; the context contains every value's dot.
 
@@ -71,8 +71,9 @@ impl<V: Clone> Siblings<V> {
         self.context.join(&Context([(actor, dot.count)].into()));
     }
 
-    /// Merges another replica. A value is kept if both replicas have it, or if the replica that
-    /// lacks it has not seen its write.
+    /// Merges another replica. A value is kept if both replicas have it. A value that only one
+    /// replica has is kept unless the other replica has seen its write, which means that the value
+    /// was superseded.
     pub(crate) fn merge(&mut self, other: &Siblings<V>) {
         let Siblings { values, context } = self;
         values.retain(|dot, _| other.values.contains_key(dot) || !other.context.has(*dot));
@@ -147,8 +148,8 @@ mod tests {
         assert_eq!(others.values().copied().collect::<Vec<_>>(), [1, 2]);
     }
 
-    /// Three replicas after a series of merges and of writes whose contexts were read from any
-    /// replica. Each value is written once.
+    /// Builds three replicas by applying a series of merges and writes. A write may use a context
+    /// that was read from any replica. No value is written twice.
     fn replicas(steps: &[(u8, u8, u8)]) -> [Set; 3] {
         let mut all: [Set; 3] = Default::default();
         let mut read = vec![Context::default()];

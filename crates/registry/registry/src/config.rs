@@ -7,42 +7,43 @@ use std::time::Duration;
 pub struct Config {
     /// This agent's name.
     pub name: String,
-    /// Must increase with each start, because peers treat the highest generation as current.
-    /// Milliseconds since 1970 work. If the clock has gone backwards, the agent detects it and
-    /// picks a higher generation.
+    /// Identifies this run of the agent. It must increase with each start, because peers treat the
+    /// highest generation as current. The time in milliseconds since 1970 is a suitable value. If
+    /// the clock has gone backwards, the agent detects that and picks a higher generation.
     pub generation: u64,
     /// Maximum size of a rumour that the gossip layer accepts, in bytes.
     pub rumour_max_bytes: usize,
     /// Approximate size limit of an anti-entropy request or response, in bytes. Larger messages
     /// delay other traffic on the same connection; smaller ones need more round trips.
     pub answer_max_bytes: usize,
-    /// How long a peer's hash must differ before anti-entropy starts. Rumours normally arrive
-    /// sooner.
+    /// How long a peer's state hash must differ from this agent's before anti-entropy starts.
+    /// Rumours normally resolve the difference sooner.
     pub settle: Duration,
     /// How long after startup the agent treats its state as complete, even if it could not
     /// synchronize with any peer.
     pub start_max: Duration,
-    /// Minimum time that tombstones are kept. A peer that misses a deletion for less than this can
-    /// still catch up incrementally.
+    /// Minimum time that tombstones are kept. A peer that missed a deletion can catch up
+    /// incrementally within this time.
     pub tombstone_min: Duration,
     /// How long a failed agent and its records are kept. Must be longer than any partition that
     /// should heal automatically.
     pub dead_max: Duration,
     /// How long an agent that left gracefully and its records are kept.
     pub left_max: Duration,
-    /// How long a new check output may be delayed while the status is unchanged. Many checks print
-    /// something different on every run, which is not worth gossiping immediately.
+    /// How long the agent may delay gossiping a check's new output if the check's status is
+    /// unchanged. Many checks print something different on every run, which is not worth gossiping
+    /// immediately.
     pub output_max: Duration,
     /// Rules for which instances are offered to callers.
     pub health: Health,
 }
 
-/// Rules for when an instance is withheld from callers.
+/// Rules for when query results stop offering an instance to callers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Health {
     /// Threshold of the mass-failure guard, in percent. If more than this share of a service's
-    /// instances is lost within the window, the registry distrusts its own view and keeps offering
-    /// them. 100 disables the guard.
+    /// instances is lost within `guard_window`, the registry assumes that its own view is wrong and
+    /// keeps offering the lost instances. 100 disables the guard.
     pub guard_percent: u32,
     /// Minimum number of lost instances that can trigger the guard.
     pub guard_min: u32,
@@ -51,17 +52,18 @@ pub struct Health {
     /// Maximum time that the guard keeps offering lost instances. It limits the damage if they
     /// really have failed.
     pub guard_max: Duration,
-    /// Grace period for a vanished instance, which its agent no longer has but did not deregister.
-    /// It gives an agent that restarts without its disk time to register the instance again. After
-    /// this period the instance counts as lost, and after a second one it is removed.
+    /// Grace period for a vanished instance: one whose record disappeared from its agent without
+    /// being deregistered. The period gives an agent that restarts without its disk time to
+    /// register the instance again. After one period the instance counts as lost, and after a
+    /// second period it is removed.
     pub vanished_max: Duration,
     /// How long the last instance of a service is kept after it has vanished.
     pub last_max: Duration,
     /// Half-life of an instance's failure count, for flap damping.
     pub half_life: Duration,
-    /// Flap damping: after this many failures in a short time, an instance is withheld even when it
-    /// is healthy again. It is offered again once the count has decayed to half of this. 0 disables
-    /// damping.
+    /// Flap damping: after this many failures in a short time, an instance is not offered to
+    /// callers even when it is healthy again. It is offered again once its failure count has
+    /// decayed to half of this value. 0 disables damping.
     pub flaps_max: u32,
 }
 

@@ -1,7 +1,7 @@
 //! The inputs and outputs of a registry.
 //!
-//! All messages travel over the gossip layer. Crate `swim` has a matching input or output for each,
-//! with addresses where this crate uses member names.
+//! All messages travel over the gossip layer. Crate `swim` has a matching input or output for each
+//! message, but identifies peers by address where this crate uses member names.
 
 use crate::notes::Subject;
 use bytes::Bytes;
@@ -47,9 +47,9 @@ pub enum Input {
 /// Commands for the host to perform.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output {
-    /// Gossip a rumour to all agents. A later rumour on the same subject may replace this one.
+    /// Gossip a rumour to all agents. A later rumour with the same `subject` may replace this one.
     Spread {
-        /// Identifies the rumour's subject.
+        /// A key that identifies which records the rumour is about.
         subject: u64,
         /// The encoded rumour, at most
         /// [`Config::rumour_max_bytes`](crate::Config::rumour_max_bytes) long.
@@ -100,7 +100,8 @@ pub enum Topic {
 pub enum Presence {
     /// It responds to probes.
     Alive,
-    /// A member got no response from it. It counts as alive until the failure is confirmed.
+    /// Another member's probes of this agent got no response. The agent counts as alive until the
+    /// failure is confirmed.
     Suspect {
         /// The member that suspects it.
         by: String,

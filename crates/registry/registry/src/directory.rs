@@ -38,7 +38,7 @@ pub(crate) struct Directory {
     hosts: BTreeMap<Arc<str>, Host>,
     services: BTreeMap<Arc<str>, Group>,
     rivals: Rivals,
-    /// Records that their owners no longer have but did not delete.
+    /// Vanished records: they disappeared from their owner's state without being deleted.
     vanished: BTreeMap<Key, Vanished>,
     /// The effect of operators' notes on services and instances.
     marks: BTreeMap<Subject, Mark>,
@@ -63,7 +63,7 @@ struct Vanished {
     first: Time,
     /// When its current grace period began.
     since: Time,
-    /// Whether it counts as lost already.
+    /// Whether the first grace period has ended, so that the instance counts as lost.
     is_lost: bool,
 }
 
@@ -83,8 +83,8 @@ struct Touched {
 }
 
 impl Directory {
-    /// Creates a directory whose indexes start above `index`. Passing the current time keeps
-    /// indexes increasing across restarts.
+    /// Creates a directory whose indexes start above `index`. If the caller passes the current time
+    /// as `index`, indexes keep increasing across restarts.
     pub(crate) fn new(mut health: Health, index: u64, now: Time) -> Directory {
         health.vanished_max = health.vanished_max.max(VANISHED_MIN);
         let next_sweep = now + SWEEP;

@@ -15,7 +15,7 @@ pub(crate) fn of(bytes: &[u8]) -> u64 {
 }
 
 /// Hashes the known generation and version of an owner. The hashes of several owners are combined
-/// with XOR, so that one can be removed again.
+/// with XOR, so that one owner's hash can later be removed from the combined hash.
 pub(crate) fn state(owner: &str, generation: u64, version: u64) -> u64 {
     mix(mix(of(owner.as_bytes()) ^ generation) ^ version)
 }

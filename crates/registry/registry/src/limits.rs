@@ -49,7 +49,7 @@ pub enum Refused {
     /// This agent has reached its limit of records.
     #[error("this agent has reached its limit of {RECORDS_MAX} records")]
     Records,
-    /// Key and value are of different kinds.
+    /// The key and the value are for different record types (node, service or check).
     #[error("the type of the value does not match its key")]
     Mismatch,
     /// The writing client has seen a write that this agent has not received yet.

@@ -27,14 +27,14 @@ impl Item<'_> {
     }
 }
 
-/// An owner's summary of its recent versions, from which peers detect gaps: its records above
-/// `floor` have exactly the versions in `live`. Overwritten and garbage-collected versions are not
-/// listed, so peers do not wait for them.
+/// An owner's summary of its recent versions, which peers use to detect missing records. It states
+/// that the owner's records above version `floor` have exactly the versions in `live`. Overwritten
+/// and garbage-collected versions are not listed, so peers do not wait for them.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Statement {
     #[n(0)]
     pub(crate) floor: u64,
-    /// Ascending. The last one is the owner's newest.
+    /// The versions in ascending order. The last one is the owner's newest version.
     #[n(1)]
     pub(crate) live: Vec<u64>,
 }
@@ -56,8 +56,8 @@ impl Statement {
         }
     }
 
-    /// Raises the floor after tombstones up to `collected` were garbage-collected. A peer that
-    /// missed them must not advance as if they had never existed.
+    /// Raises the floor after the tombstones up to `collected` were garbage-collected. Otherwise a
+    /// peer that missed those deletions would advance its version past them without applying them.
     pub(crate) fn raise(&mut self, collected: u64) {
         self.floor = self.floor.max(collected);
         self.live.retain(|version| *version > self.floor);
@@ -97,16 +97,16 @@ pub(crate) struct Have<'b> {
     pub(crate) version: u64,
 }
 
-/// All of an owner's records with versions above `since` and up to `upto`, in version order. Some
-/// later records may follow, without any guarantee of completeness.
+/// All of an owner's records with versions above `since` and up to `upto`, in version order.
+/// Records above `upto` may follow, but there may be gaps among those.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Delta<'b> {
     #[b(0)]
     pub(crate) owner: &'b str,
     #[n(1)]
     pub(crate) generation: u64,
-    /// The sender has dropped the tombstones up to this version. A receiver that is further behind
-    /// discards its copy and starts over with this delta.
+    /// The sender has dropped the tombstones up to this version. A receiver whose copy is older
+    /// than this version discards the copy and starts over with this delta.
     #[n(2)]
     pub(crate) collected: u64,
     #[n(3)]
@@ -115,7 +115,8 @@ pub(crate) struct Delta<'b> {
     pub(crate) upto: u64,
     #[b(5)]
     pub(crate) items: Vec<Item<'b>>,
-    /// The version up to which the sender has every record. It knows of no later deletion.
+    /// The version up to which the sender has every record. The sender knows of no deletion after
+    /// this version.
     #[n(6)]
     pub(crate) known: u64,
 }
@@ -159,8 +160,8 @@ pub(crate) enum Question<'b> {
 /// An anti-entropy response.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum Answer<'b> {
-    /// Lists all owners in the buckets that differ. If the response is full, more buckets may
-    /// differ than are listed.
+    /// Lists all owners in the buckets that differ. If the response has reached its size limit,
+    /// some buckets that differ may be missing from it.
     #[n(0)]
     Differ {
         #[n(0)]
@@ -228,7 +229,8 @@ pub(crate) fn answer(bytes: &[u8]) -> Option<Answer<'_>> {
 /// Whether a delta is ordered and within all limits.
 pub(crate) fn is_good_delta(delta: &Delta<'_>) -> bool {
     let versions = delta.items.iter().map(|item| item.version);
-    // A faulty owner may use a version twice. Its records must still be accepted.
+    // Allow equal versions: a faulty owner may use a version twice, and its records must still be
+    // accepted.
     let in_order = versions.clone().is_sorted();
     let is_after = versions.clone().next().is_none_or(|first| delta.since < first);
     delta.since <= delta.upto
@@ -250,8 +252,8 @@ fn is_name(name: &str) -> bool {
     !name.is_empty() && name.len() <= NAME_MAX
 }
 
-/// No owner writes this often. A higher version is an error, and would leave no room for later
-/// ones.
+/// The highest valid version. No owner makes this many writes, so a higher version is an error;
+/// accepting it would leave no room for later versions.
 pub(crate) const VERSION_MAX: u64 = 1 << 60;
 /// How many of its newest versions an owner lists in a rumour. If this many consecutive rumours are
 /// lost, anti-entropy fetches their records.

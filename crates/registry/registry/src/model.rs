@@ -213,8 +213,8 @@ impl fmt::Display for Status {
     }
 }
 
-/// Whether a check ID denotes maintenance mode. The host or instance was then withdrawn
-/// deliberately, so the registry never second-guesses that status.
+/// Whether a check ID denotes maintenance mode. A host or instance in maintenance was withdrawn
+/// deliberately, so the registry never overrides the status of such a check.
 #[must_use]
 pub fn is_maintenance(check: &str) -> bool {
     check == NODE_MAINTENANCE || check.starts_with(SERVICE_MAINTENANCE)

@@ -1,14 +1,14 @@
-//! Notes: annotations on a service or an instance (weights, a disable switch, a text) that a client
-//! can write through any agent.
+//! Notes: annotations that a client can write through any agent. A note applies to a service or an
+//! instance (its subject), and holds weights, a disable switch and a text.
 //!
-//! An agent writes a note into its own map, together with everything it knows about the subject,
-//! and each agent merges the notes from all maps. Notes therefore replicate like any other record,
-//! and both sides of a partition can write them. They outlive their writers: when an owner dies,
-//! another agent adopts the notes that only the dead owner held.
+//! An agent stores a note among its own records, together with everything it knows about the
+//! subject. Each agent merges the notes from the records of all agents. Notes therefore replicate
+//! like any other record, and both sides of a partition can write them. Notes outlive their
+//! writers: when an agent dies, another agent adopts the notes that only the dead agent held.
 //!
-//! Clients carry a [`Session`] from agent to agent, for causal consistency. An agent that lags
-//! behind the session rejects the request, and no agent shows a note before the notes that its
-//! writer had seen.
+//! Clients carry a [`Session`] from agent to agent, for causal consistency. An agent that has not
+//! yet received a note that the session has seen rejects the request. No agent shows a note until
+//! it can also show the notes that the note's writer had seen.
 //! Source: Terry and others, "Session guarantees for weakly consistent replicated data", 1994;
 //! Lloyd and others, "Don't settle for eventual", 2011.
 
@@ -28,7 +28,7 @@ use std::time::Duration;
 use thiserror::Error;
 
 /// The service or instance that a note applies to. It shares the key space with
-/// [`Key`](crate::model::Key), so its variant numbers continue where those end.
+/// [`Key`](crate::model::Key), so its variant numbers on the wire continue after those of `Key`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub enum Subject {
     /// All instances of a service.
@@ -45,7 +45,7 @@ pub struct Note {
     /// Overrides the provider's weights.
     #[n(0)]
     pub weights: Option<Weights>,
-    /// Withholds the subject from callers, even if it is healthy.
+    /// Stops the service or instance from being offered to callers, even if it is healthy.
     #[n(1)]
     pub is_disabled: bool,
     /// A human-readable comment.
@@ -53,21 +53,22 @@ pub struct Note {
     pub text: String,
 }
 
-/// The current notes on a subject.
+/// The current notes on a service or an instance.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Notes {
-    /// More than one if they were written concurrently. A write with `context` resolves the
-    /// conflict.
+    /// The notes. There are several if they were written concurrently; a write that passes
+    /// `context` resolves the conflict.
     pub notes: Vec<Note>,
     /// The causal context to pass back with the next write.
     pub context: Context,
-    /// Subjects of notes that the writer had seen, and that this agent timed out waiting for. Those
-    /// notes may be lost.
+    /// The services and instances whose notes the writer had seen, but this agent did not receive
+    /// before its timeout. Those notes may be lost.
     pub misses: Vec<Subject>,
 }
 
 impl Notes {
-    /// Whether the subject is withheld from callers. If concurrent notes disagree, it is.
+    /// Whether the service or instance is disabled, and so not offered to callers. If concurrent
+    /// notes disagree, one note that disables it is enough.
     #[must_use]
     pub fn is_disabled(&self) -> bool {
         self.notes.iter().any(|note| note.is_disabled)
@@ -89,8 +90,8 @@ pub(crate) struct Mark {
     pub(crate) weights: Option<Weights>,
 }
 
-/// The notes that a client has read and written, so that a lagging agent can be detected. Its text
-/// form fits in a header or a cookie.
+/// Records which notes a client has read and written, so that an agent can detect that it lags
+/// behind the client. The text form fits in a header or a cookie.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(transparent)]
 pub struct Session(#[n(0)] BTreeMap<Subject, Context>);
@@ -129,7 +130,7 @@ pub(crate) struct NoteStore {
 struct Entry {
     /// The visible state.
     known: Record,
-    /// The context that each owner's map holds for this subject.
+    /// For each owner, the causal context of its record for this subject.
     owners: BTreeMap<Arc<str>, Context>,
     misses: BTreeSet<Subject>,
 }
@@ -156,7 +157,7 @@ impl NoteStore {
         }
     }
 
-    /// Builds the encoded key and record for a new note. The caller still has to write them and
+    /// Builds the encoded key and record for a new note. The caller must then write the record and
     /// update the session.
     pub(crate) fn write(
         &self,
@@ -234,8 +235,9 @@ impl NoteStore {
         self.waiting.iter().map(|(_, _, since)| *since + DEPENDENCY_MAX).min()
     }
 
-    /// Notes that no live agent holds completely and that this agent should adopt. Rendezvous
-    /// hashing picks the adopter: the agent whose name hashes highest with the subject.
+    /// The notes that this agent should adopt because no live agent holds a complete copy.
+    /// Rendezvous hashing picks the adopter: the agent with the highest combined hash of agent name
+    /// and subject.
     pub(crate) fn orphans(&self, me: &str, living: &BTreeSet<Arc<str>>) -> Vec<(Packed, Packed)> {
         let orphans = self.subjects.iter().filter(|(subject, entry)| {
             let context = entry.known.siblings.context();
@@ -334,7 +336,8 @@ fn check(subject: &Subject, note: &Note) -> Result<(), Refused> {
 const DEPENDENCY_MAX: Duration = Duration::from_secs(60);
 /// Maximum number of conflicting notes on one subject. Notes are written and resolved by people.
 const SIBLINGS_MAX: usize = 16;
-/// Maximum number of subjects with notes. Notes are meant for exceptions, not as a way to register.
+/// Maximum number of services and instances with notes. Notes are meant for exceptions, not as a
+/// substitute for registration.
 const SUBJECTS_MAX: usize = 10_000;
 /// Maximum size of a token, in bytes before hex encoding.
 const TOKEN_MAX: usize = 4096;

@@ -2,7 +2,7 @@
 //!
 //! The owner draws all versions from one counter, so a single number describes how much of its
 //! state a replica has.
-//! Invariants: up to `version`, each key has its latest value here, and no deleted key remains;
+//! Invariants: a replica reflects every write and deletion up to its `version`; the pair
 //! (`collected`, `version`) never decreases within a generation.
 //! Source: van Renesse, Dumitriu, Gough, Thomas, "Efficient reconciliation and flow control for
 //! anti-entropy protocols", LADIS 2008.
@@ -19,14 +19,15 @@ pub(crate) type Packed = Arc<[u8]>;
 /// A replica of one agent's records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Owner {
-    /// Identifies the agent's start. A later start begins a new map.
+    /// Identifies one run of the agent. A later run begins a new map.
     generation: u64,
     version: u64,
-    /// Tombstones up to this version were garbage-collected. A replica that is further behind must
-    /// start over.
+    /// Tombstones up to this version were garbage-collected. A peer whose replica is older than
+    /// this version must discard it and start over.
     collected: u64,
     records: BTreeMap<Packed, Record>,
-    /// The owner's newest statement, kept while some of its records are missing.
+    /// The owner's newest version summary, kept while this replica lacks some of the records that
+    /// it lists.
     statement: Option<Box<Statement>>,
 }
 
@@ -83,8 +84,8 @@ impl Owner {
         Have { owner, generation, collected, version }
     }
 
-    /// Performs a local write by the owner. The new version exceeds `above`. Returns the new
-    /// version, and the version that it replaces.
+    /// Performs a local write by the owner. The new version is greater than `above`. Returns the
+    /// new version, and the version of the overwritten record, if any.
     pub(crate) fn write(
         &mut self,
         key: Packed,
@@ -102,10 +103,10 @@ impl Owner {
     }
 
     /// Applies a rumour from the owner. If an earlier rumour was lost, `version` does not advance
-    /// until its records arrive.
+    /// until the records of the lost rumour arrive.
     pub(crate) fn apply_update(&mut self, rumour: &Rumour<'_>, changes: &mut Vec<Changed>) {
         if rumour.statement.upto() <= self.collected {
-            return; // Stale: its records may be deleted by now, with the tombstones collected.
+            return; // Stale rumour: it could restore records whose tombstones were collected.
         }
         self.take(&rumour.items, changes);
         let older = self.statement.take().filter(|old| old.upto() > rumour.statement.upto());
@@ -115,14 +116,14 @@ impl Owner {
     /// Applies a delta from another agent, for the same generation.
     pub(crate) fn merge(&mut self, delta: &Delta<'_>, changes: &mut Vec<Changed>) {
         if delta.known < self.collected {
-            return; // Its records may be deleted by now, with the tombstones collected.
+            return; // Stale delta: it could restore records whose tombstones were collected.
         }
         if self.version < delta.collected && self.collected < delta.collected {
             if delta.since > 0 {
-                return; // The delta was computed for a replica that had more.
+                return; // Starting over needs a delta from version 0.
             }
-            // Tombstones that this replica never saw were collected, so start over from the
-            // sender's map.
+            // The sender collected tombstones that this replica never saw, so discard this replica
+            // and start over from the sender's map.
             let old = std::mem::replace(self, Owner::new(self.generation));
             (self.collected, self.statement) = (delta.collected, old.statement.clone());
             self.take(&delta.items, changes);
@@ -138,9 +139,9 @@ impl Owner {
         }
     }
 
-    /// The delta for a replica that has `have`: its missing records in version order, until `room`
-    /// is used up. `room` must not be zero. At least one record is included, whatever its size.
-    /// Returns `None` if there is nothing to send.
+    /// Builds the delta for a replica whose state is `have`: the records that it lacks, in version
+    /// order, until the byte budget `room` is used up. `room` must not be zero. At least one record
+    /// is included, whatever its size. Returns `None` if there is nothing to send.
     pub(crate) fn since<'a>(
         &'a self,
         owner: &'a str,
@@ -178,9 +179,9 @@ impl Owner {
         Some(Delta { owner, generation, collected, since, upto, items, known })
     }
 
-    /// Garbage-collects tombstones up to this version. Returns `false` and does nothing if the
-    /// replica is not complete up to there, because a missing record might be older than a
-    /// tombstone.
+    /// Garbage-collects tombstones up to version `upto`. Returns `false` and does nothing if the
+    /// replica is not complete up to that version, because a record that is still missing might be
+    /// older than one of the tombstones.
     pub(crate) fn collect(&mut self, upto: u64) -> bool {
         if upto > self.version {
             return false;
@@ -201,7 +202,8 @@ impl Owner {
         self.records.values().any(|record| record.value.is_none() && record.version <= upto)
     }
 
-    /// Reports the live records of `old` that this map lacks, as deleted or vanished.
+    /// Appends a change for each record that is live in `old` but not in this map: `Deleted` if
+    /// this map has its tombstone, and otherwise `Vanished`.
     pub(crate) fn replace(&self, old: &Owner, changes: &mut Vec<Changed>) {
         for (key, _) in old.records.iter().filter(|(_, record)| record.value.is_some()) {
             match self.records.get(key) {
@@ -235,8 +237,8 @@ impl Owner {
         }
     }
 
-    /// Advances to the statement's version if all of its records are present; otherwise keeps the
-    /// statement.
+    /// Advances `version` to the end of the statement if this replica has all records that the
+    /// statement lists. Otherwise keeps the statement until they arrive.
     fn settle(&mut self, statement: Box<Statement>) {
         if statement.upto() <= self.version {
             return;

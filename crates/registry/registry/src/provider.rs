@@ -22,7 +22,7 @@ pub(crate) struct Provider {
     next_output: Option<Time>,
 }
 
-/// A pending write: key, value, and the version that it must exceed.
+/// A pending write: the key, the value, and a version that the write's own version must exceed.
 pub(crate) type Write = (Packed, Option<Packed>, u64);
 
 impl Provider {
@@ -37,7 +37,8 @@ impl Provider {
         provider
     }
 
-    /// Validates records and returns their writes, all or nothing. Unchanged records are skipped.
+    /// Validates records and returns the writes that store them. If one record is invalid, all are
+    /// rejected. Unchanged records are skipped.
     pub(crate) fn register(
         &mut self,
         own: &Owner,
@@ -126,7 +127,7 @@ impl Provider {
         }
     }
 
-    /// Checks the limits after a record has been counted.
+    /// Checks the limits. The new record must already be included in the counts.
     fn check(&self, value: &Value, bytes: Option<&Packed>) -> Result<(), Refused> {
         let bytes = bytes.map_or(0, |bytes| bytes.len());
         if bytes > RECORD_MAX {

@@ -27,8 +27,8 @@ use std::time::Duration;
 /// 2. Start with [`resume`](Registry::resume) if there is a saved state, and save the state
 ///    periodically. Register this agent's own [`Key::Node`], and any local services that are not
 ///    registered yet.
-/// 3. Serve callers with [`service`](Registry::service) and the other queries. They take less than
-///    a microsecond if nothing has changed, so a single lock around the registry is enough.
+/// 3. Serve callers with [`service`](Registry::service) and the other queries. Queries take less
+///    than a microsecond if nothing has changed, so a single lock around the registry is enough.
 /// 4. For a blocking query, park the caller under a [`Topic`] and query again when
 ///    [`Output::Changed`] names that topic. Each result carries an index for this purpose: see
 ///    [`view`](crate::view).
@@ -40,7 +40,7 @@ pub struct Registry {
     board: NoteStore,
     /// When to next look for orphaned notes.
     next_adoption: Time,
-    /// When the state that this registry resumed from was saved.
+    /// If this registry resumed from a saved state, the time at which that state was saved.
     saved: Option<WallTime>,
 }
 
@@ -60,7 +60,8 @@ impl Machine for Registry {
                 topics.extend(self.note_changes(now, shown));
                 let due = self.provider.due(now);
                 if !due.is_empty() {
-                    // The records were already within the limits when they were reported.
+                    // Ignore the result: the records were checked against the limits when they were
+                    // reported.
                     drop(self.register(now, &due, out));
                 }
             }
@@ -97,9 +98,9 @@ impl Registry {
         Registry::with(config, now, rng, Catalogue::default())
     }
 
-    /// Creates a registry from a saved state. It keeps its own registrations, and answers from the
-    /// saved state until it has synchronized with peers. If the state is older than
-    /// [`Config::dead_max`], other agents' records are discarded.
+    /// Creates a registry from a saved state. The registry keeps this agent's own registrations,
+    /// and answers from the saved state until it has synchronized with peers. If the state is older
+    /// than [`Config::dead_max`], other agents' records are discarded.
     #[must_use]
     pub fn resume(config: Config, now: Time, rng: Rng, state: State, at: WallTime) -> Registry {
         let is_old = state.age(at) >= config.dead_max;
@@ -164,8 +165,8 @@ impl Registry {
     }
 
     /// Deregisters a record and gossips the deletion. Deregistering a host also removes its
-    /// instances and checks, and deregistering an instance removes its checks, as far as this agent
-    /// owns them.
+    /// instances and checks, and deregistering an instance removes its checks. Only records that
+    /// this agent owns are removed.
     ///
     /// # Errors
     /// If this agent has no such record.
@@ -287,8 +288,8 @@ impl Registry {
 
 /// Notes on services and instances.
 impl Registry {
-    /// The notes on a subject. Pass their `context` back with the next write, and record it in the
-    /// client's session with [`see`](Session::see).
+    /// The notes on a service or an instance. Pass the returned `context` back with the next write,
+    /// and record that context in the client's session with [`see`](Session::see).
     #[must_use]
     pub fn notes(&self, subject: &Subject) -> Notes {
         self.board.get(subject)
@@ -359,8 +360,8 @@ impl Registry {
         self.directory.why(&self.replica.config().name, node, id)
     }
 
-    /// Whether several agents claim a record. If one deregisters it, another agent's record becomes
-    /// visible, which may be older.
+    /// Whether several agents have a record with this key. If one of them deregisters its record,
+    /// another agent's record, which may be older, becomes visible.
     #[must_use]
     pub fn is_contested(&self, key: &Key) -> bool {
         self.directory.is_contested(key)
@@ -373,7 +374,8 @@ impl Registry {
     }
 
     /// Whether the state may be incomplete, because the agent has just started and has not
-    /// synchronized with any peer. Callers should wait if they can, and otherwise be informed.
+    /// synchronized with any peer. The host should then delay queries if it can, and otherwise mark
+    /// their results as partial.
     #[must_use]
     pub fn is_partial(&self) -> bool {
         self.replica.is_partial()

@@ -24,8 +24,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// One agent's part in the replication protocol. It answers no queries, which is enough for
-/// simulations with very many agents.
+/// One agent's part in the replication protocol, without the query side. Simulations with very many
+/// agents use it instead of a full registry.
 #[derive(Clone, Debug)]
 pub struct Replica {
     config: Config,
@@ -45,11 +45,12 @@ pub struct Replica {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Timer {
-    /// The startup wait for a peer to synchronize with has ended.
+    /// The time limit for synchronizing with a peer after startup has expired.
     Started,
     /// Tombstones are old enough to be collected.
     Collect,
-    /// Owners known only from other agents' records should have appeared in the membership by now.
+    /// An owner whose records this agent has received should have appeared in the membership by
+    /// now.
     Missing,
     /// Some dead agents may be due for purging.
     Bury,
@@ -75,8 +76,8 @@ impl Replica {
         Replica::with(config, now, rng, Catalogue::default())
     }
 
-    /// Creates a replica from saved state. Its own records get a new generation, because peers may
-    /// have received more of the previous one than was saved.
+    /// Creates a replica from saved state. This agent's own records get a new generation, because
+    /// peers may have received writes of the previous generation that were not saved.
     pub(crate) fn with(
         mut config: Config,
         now: Time,
@@ -199,8 +200,8 @@ impl Replica {
         self.catalogue.get(&self.config.name).expect("it is there from the start")
     }
 
-    /// Writes and gossips records of this agent. Each record gets a version above the one passed
-    /// with it, which is the version of another agent's record that it supersedes.
+    /// Writes and gossips records of this agent. Each write carries the version of another agent's
+    /// record that it supersedes, and gets a higher version than that.
     pub(crate) fn write(&mut self, writes: &[Write], out: &mut Vec<Output>) -> Vec<Change> {
         let name = self.config.name.clone();
         let statement = &mut self.statement;
@@ -297,8 +298,9 @@ impl Replica {
     }
 
     /// Whether to accept a peer's updates about an owner. Updates about this agent itself are never
-    /// accepted. If a peer has a later state than this agent has written, it stems from an earlier
-    /// start whose clock was ahead, so the agent moves to a higher generation.
+    /// accepted. If such an update is newer than anything this agent has written, it stems from an
+    /// earlier run of this agent whose clock was ahead. The agent then moves to a higher
+    /// generation.
     fn accepts(&mut self, now: Time, owner: &str, generation: u64, version: u64) -> bool {
         if owner != self.config.name {
             return self.is_wanted(now, owner, generation);
@@ -323,8 +325,8 @@ impl Replica {
     }
 }
 
-/// Wraps a rumour in an output. The subject is a hash of its keys, so a later rumour with the same
-/// keys replaces it.
+/// Wraps a rumour in an `Output::Spread`. Its `subject` is a hash of the rumour's keys, so a later
+/// rumour with the same keys replaces this one.
 fn told(rumour: &Rumour<'_>) -> Output {
     let keys = rumour.items.iter().map(|item| hash::of(item.key));
     let subject = keys.fold(0, |subject, key| hash::mix(subject ^ key));

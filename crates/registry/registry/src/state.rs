@@ -23,7 +23,7 @@ pub struct State {
 /// Why a saved state cannot be used. The agent starts without it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum Damaged {
-    /// Something else.
+    /// The file is not a saved registry state.
     #[error("not a saved registry state")]
     Foreign,
     /// A later version of this program wrote the file.
@@ -67,7 +67,7 @@ impl State {
         self
     }
 
-    /// Replaces one agent's records with those from `other`, if they are newer there.
+    /// Replaces the records of the agent `name` with those in `other`, if `other` has newer ones.
     pub fn renew(&mut self, name: &str, other: &State) {
         let reaches = |state: &State| {
             let owner = state.catalogue.get(name);
@@ -150,7 +150,7 @@ fn catalogue(bytes: &[u8]) -> Result<Catalogue, Damaged> {
 const MAGIC: &[u8] = b"QREG";
 /// The format version. Adding fields to records does not require a new one.
 const VERSION: u8 = 1;
-/// `MAGIC`, version, time and length.
+/// The size of the header in bytes: `MAGIC`, version, time and length.
 const HEADER: usize = 4 + 1 + 8 + 8;
 const CHECKSUM: usize = 4;
 

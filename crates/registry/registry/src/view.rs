@@ -2,8 +2,9 @@
 //!
 //! A view's `index` never decreases while the agent runs, and stays the same as long as the result
 //! does. This supports blocking queries: the caller passes the index it has, and
-//! [`Output::Changed`](crate::Output::Changed) signals when to query again. An index above the
-//! agent's own must be from another agent, so such a query returns immediately.
+//! [`Output::Changed`](crate::Output::Changed) signals when to query again. If the caller's index
+//! is higher than this agent's, the caller must have received it from another agent, so the query
+//! returns immediately.
 
 use crate::contract::Presence;
 use crate::model::{Check, Node, Service, Status};
@@ -46,7 +47,8 @@ pub struct Listed {
 pub enum Standing {
     /// It is healthy, and offered.
     Healthy,
-    /// It appears to have failed, along with too many others at once: see [`Guard`]. It is offered.
+    /// It appears to have failed, but is still offered because too many instances failed at once:
+    /// see [`Guard`].
     Guarded,
     /// No healthy instance is known, and this one's checks do not report a failure. It is offered.
     LastKnown,
@@ -64,8 +66,8 @@ impl Standing {
     }
 }
 
-/// The active mass-failure guard: so many instances were lost at once that the registry distrusts
-/// its own view.
+/// The state of an active mass-failure guard: so many instances were lost at once that the registry
+/// assumes that its own view is wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Guard {
     /// When the guard became active.
@@ -89,11 +91,12 @@ pub struct Instance {
     pub checks: Vec<CheckView>,
     /// The worst status of its checks and its host's checks.
     pub status: Status,
-    /// Whether its agent has not had it for some time, without having deregistered it.
+    /// Whether its record disappeared from its agent without being deregistered, and has been
+    /// missing for longer than the grace period.
     pub is_vanished: bool,
     /// The agent that owns its record.
     pub owner: String,
-    /// Index of its registration.
+    /// The index at which it was registered.
     pub created: u64,
     /// Index of its last change.
     pub modified: u64,
@@ -118,8 +121,9 @@ pub struct NodeView {
     pub name: String,
     /// Its registration.
     pub node: Node,
-    /// Its membership state; `None` if it has no agent of its own. A suspicion does not refresh
-    /// this view, because it changes no result; [`Registry::why`](crate::Registry::why) reports it.
+    /// Its membership state; `None` if the host has no agent of its own. A suspicion changes no
+    /// query result, so it does not update this field; [`Registry::why`](crate::Registry::why)
+    /// reports suspicions.
     pub presence: Option<Presence>,
     /// When that membership state began.
     pub since: Time,
@@ -127,7 +131,7 @@ pub struct NodeView {
     pub checks: Vec<CheckView>,
     /// The worst status of these checks.
     pub status: Status,
-    /// Index of its registration.
+    /// The index at which it was registered.
     pub created: u64,
     /// Index of its last change.
     pub modified: u64,
@@ -149,7 +153,7 @@ pub struct CheckView {
     pub id: String,
     /// Its definition and latest result.
     pub check: Check,
-    /// Index of its registration.
+    /// The index at which it was registered.
     pub created: u64,
     /// Index of its last change.
     pub modified: u64,

@@ -45,7 +45,7 @@ impl<Name: Ord + Copy> Agenda<Name> {
         self.due.first().map(|(at, _)| *at)
     }
 
-    /// Takes one timer that is due at `now`: the earliest, ties by name.
+    /// Removes and returns the earliest timer that is due at `now`. Ties are broken by name.
     pub(crate) fn expired(&mut self, now: Time) -> Option<Name> {
         let (at, name) = *self.due.first()?;
         (at <= now).then(|| {

@@ -2,8 +2,9 @@
 //!
 //! Every ack carries a digest of the sender's table. Updates in flight make digests differ briefly.
 //! If two digests stay different, an update was lost, and the member that sent the ping starts a
-//! comparison over a connection. It sends one hash per part of the ring, so that only the parts
-//! that differ are transferred. A joining member does the same, and finds that all parts differ.
+//! comparison over a connection. That member divides the ring of member IDs into equal parts and
+//! sends a hash of each, so that only the parts that differ are transferred. A joining member does
+//! the same, and finds that all parts differ.
 
 use crate::contract::{Call, CallId, Output, Silence};
 use crate::dissemination::Receiver;
@@ -24,8 +25,8 @@ pub(crate) struct Comparing {
     differences: BTreeMap<Id, Difference>,
     /// Whether a comparison is in flight. One at a time is enough.
     is_asking: bool,
-    /// The digests at the last comparison, and how often they repeated. A name conflict keeps
-    /// tables different permanently, so repeated comparisons back off.
+    /// The two digests at the last comparison, and how many consecutive comparisons found the same
+    /// two. A name conflict keeps tables different permanently, so repeated comparisons back off.
     last: (u32, u32),
     fruitless: u32,
     /// The earliest time for the next comparison.
@@ -41,8 +42,8 @@ struct Difference {
     seen: Time,
 }
 
-/// Under constant change, digests never stay the same. Members compare anyway once they have
-/// differed for this many `settling` periods.
+/// Under constant change, digests never stay the same for a whole `settling` period. Members
+/// compare their tables anyway once the digests have differed for this many periods.
 const RESTLESS: u32 = 3;
 
 /// Timeout of a comparison. With 10,000 members the response is several megabytes.
@@ -131,8 +132,8 @@ impl Swim {
         self.learn(now, answer.claims, out);
         let differ: BTreeSet<u32> = answer.parts.into_iter().collect();
         let differs = |id| differ.contains(&(part_of(id, parts) as u32));
-        // A member still considered dead after merging the peer's table may now be reported as
-        // dead.
+        // A privately suspected member that is still considered dead after merging the peer's table
+        // may now be reported to others as dead.
         for (id, suspicion) in &mut self.suspicions {
             let is_dead = self.members.get(*id).is_some_and(|m| m.state == State::Dead);
             suspicion.is_private &= !(is_dead && differs(*id));
@@ -159,11 +160,12 @@ impl Swim {
 
     /// Merges the newer claims from another member's table.
     ///
-    /// A member that was partitioned considers all others dead. A claim received here therefore
-    /// never kills a live member: that member is suspected and probed, and can refute the claim.
+    /// A member that was partitioned considers all others dead. A claim from its table that a live
+    /// member is dead is therefore treated only as a suspicion: the accused member is probed, and
+    /// can refute the claim.
     pub(crate) fn learn(&mut self, now: Time, claims: Vec<Claim>, out: &mut Vec<Output>) {
-        // A joining member learns more than it knew. The others already have that, so do not gossip
-        // it.
+        // If there are more claims than known members, this member is joining. The other members
+        // already have these claims, so do not gossip them.
         let is_news = claims.len() <= self.members.others();
         for mut claim in claims {
             let id = claim.record.id();
@@ -199,8 +201,8 @@ impl Swim {
         self.counters.damaged += u64::from(question.is_err());
         self.counters.strangers += u64::from(is_strange);
         let Some(question) = question.ok().filter(|q| !is_strange && is_mine(q)) else {
-            // An empty response closes the connection, and tells the requester that its target is
-            // not here.
+            // Send an empty response, which closes the connection. The requester concludes that the
+            // member it wants is not at this address.
             return out.push(Output::Answer(call, Bytes::new()));
         };
         match question.what {
@@ -237,7 +239,7 @@ impl Swim {
     }
 }
 
-/// Extracts the remote host's response to a request of the local host.
+/// Extracts the remote host program's response to a request that the local host program made.
 pub(crate) fn host_answer(answer: Result<Bytes, Silence>) -> Result<Bytes, Silence> {
     let answer = minicbor::decode::<Answer>(&answer?).ok();
     answer.and_then(|answer| answer.host).ok_or(Silence::Refused)
@@ -248,5 +250,5 @@ fn settled((version, state): (Version, State)) -> (Version, State) {
     (version, if state == State::Suspect { State::Alive } else { state })
 }
 
-/// Comparisons that change nothing back off by up to a factor of 64.
+/// How often the backoff doubles after comparisons that change nothing: up to a factor of 64.
 const DOUBLINGS_MAX: u32 = 6;

@@ -11,8 +11,9 @@ pub struct Config {
     /// The protocol period. Each member pings its neighbours once per period, and one additional
     /// member every second period. On average, a crash is detected after a third of a period.
     pub period: Duration,
-    /// How many successors on the ring each member pings; it expects pings from as many
-    /// predecessors. More neighbours detect a crash sooner, at the cost of more pings.
+    /// How many successors on the ring each member pings. Each member also expects pings from the
+    /// same number of predecessors. More neighbours detect a crash sooner, at the cost of more
+    /// pings.
     pub neighbours: usize,
     /// Minimum ack timeout, after which a ping is retransmitted. The timeout is longer for members
     /// with a longer round-trip time. It must exceed the scheduling delay on a busy host.
@@ -35,36 +36,38 @@ pub struct Config {
     pub batch: Duration,
     /// How many members an update is sent to as soon as it is received.
     pub fanout: usize,
-    /// Interval at which queued updates are retransmitted, to half of `fanout` members.
+    /// Interval at which queued updates are retransmitted. Each retransmission goes to `fanout / 2`
+    /// members, rounded up.
     pub gossip_interval: Duration,
-    /// Retransmit multiplier: a member sends each update this many times, plus as many again for
-    /// each decimal digit of the cluster size.
+    /// Retransmit multiplier: a member sends each update `transmissions * (digits + 1)` times,
+    /// where `digits` is the number of decimal digits of the cluster size.
     pub transmissions: u32,
-    /// If its timers fire later than this, a member assumes that it stalled itself, and suspects no
-    /// peer for that time. It must be less than five times `answer_min`, which is how long peers
-    /// have to respond.
+    /// If a member's timers fire more than this late, the member assumes that it has stalled
+    /// itself, and does not blame its peers for the silence. The value must be less than five times
+    /// `answer_min`, which is how long peers have to respond.
     pub lateness: Duration,
     /// How long two members' digests must differ before they start anti-entropy.
     pub settling: Duration,
-    /// Retry interval for seeds that are not live members. It is ten times as long once this member
-    /// knows other live members.
+    /// Interval between attempts to contact seeds that are not live members. Once this member knows
+    /// other live members, the interval is ten times as long.
     pub join_interval: Duration,
-    /// Interval in which each dead member is probed once by some live member. The cluster makes at
-    /// least ten attempts per interval in total, so that a small group finds the rest just as
-    /// quickly.
+    /// Interval in which each dead member is probed once by some live member. The cluster as a
+    /// whole makes at least ten attempts per interval, so that a small partitioned group reconnects
+    /// as quickly as a large one.
     pub revival_interval: Duration,
     /// How long a dead member is remembered before it counts as having left. A member that has left
-    /// is remembered for as long again. A member that was away for longer needs a seed to rejoin.
+    /// is then remembered for the same time again. A member that has been forgotten needs a seed to
+    /// rejoin.
     pub memory: Duration,
     /// Maximum time that a leaving member waits for acknowledgements.
     pub farewell: Duration,
 }
 
-/// The minimum and maximum suspicion timeout for each kind of failure.
+/// The minimum and maximum suspicion timeout for each way in which a connection attempt can fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Patience {
-    /// The connection was refused, so the process has exited. This still leaves time for a quick
-    /// restart.
+    /// The connection was refused, so the process has exited. The timeout still leaves time for a
+    /// quick restart.
     pub refused: (Duration, Duration),
     /// The host does not respond at all. The minimum must be long enough for a healthy member to
     /// learn of the suspicion and refute it.

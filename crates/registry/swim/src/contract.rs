@@ -36,8 +36,8 @@ pub enum Input {
         /// The response, or how the request failed.
         answer: Result<Bytes, Silence>,
     },
-    /// Joins the cluster through these seed addresses. Seeds are retried whenever they are not live
-    /// members.
+    /// Joins the cluster through these seed addresses. A seed is contacted again periodically for
+    /// as long as it is not a live member.
     Join(Vec<SocketAddr>),
     /// Members known before this member restarted. They may no longer exist.
     Remember(Vec<Arc<Record>>),
@@ -48,10 +48,10 @@ pub enum Input {
     /// Sets this member's metadata, which is gossiped to all members. Panics if it is longer than
     /// [`META_MAX`](crate::META_MAX) bytes.
     Describe(Bytes),
-    /// Gossips a rumour from the host to all members that are currently alive. A later rumour on
-    /// the same subject replaces one that is still being spread.
+    /// Gossips a rumour from the host to all members that are currently alive. A later rumour with
+    /// the same `subject` replaces an earlier one that is still being spread.
     Spread {
-        /// Identifies the rumour's subject.
+        /// A key, chosen by the host, that identifies what the rumour is about.
         subject: u64,
         /// The payload. Panics if it is longer than [`RUMOUR_MAX`](crate::RUMOUR_MAX) bytes.
         bytes: Bytes,
@@ -120,7 +120,8 @@ pub struct Call {
     pub within: Duration,
 }
 
-/// Identifies a request. IDs are unique only among those of the side that assigns them.
+/// Identifies a request. Each side assigns its own IDs, so an ID is unique only among the IDs from
+/// the same side.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CallId(pub u64);
 
@@ -161,11 +162,11 @@ pub enum Event {
     Failed(Name),
     /// A member has left gracefully.
     Left(Name),
-    /// Two members have the same name. The first one keeps it.
+    /// Two members have the same name. The member that had the name first keeps it.
     Conflict {
         /// The name.
         name: Name,
-        /// The address of the second one.
+        /// The address of the second member.
         address: SocketAddr,
     },
 }

@@ -23,8 +23,8 @@ impl Swim {
         Some(Receiver { short: id.short(), address: member.record.address })
     }
 
-    /// Sends a datagram, with as many piggybacked updates as fit. A claim against the recipient
-    /// goes first, so that it can refute it (Lifeguard's buddy system).
+    /// Sends a datagram, with as many piggybacked updates as fit. A claim that the recipient is not
+    /// alive goes first, so that the recipient can refute the claim (Lifeguard's buddy system).
     pub(crate) fn send(
         &mut self,
         to: Receiver,
@@ -63,7 +63,7 @@ impl Swim {
         out.push(Output::Datagram { to: to.address, bytes: bytes.into() });
     }
 
-    /// The claim to send to the recipient if it is not considered alive.
+    /// If the recipient is not considered alive, the claim that says so.
     fn claim_against(&self, to: Receiver) -> Option<Claim> {
         let id = self.members.named(to.short, Some(to.address))?;
         let is_alive = self.members.get(id)?.state == crate::State::Alive;
@@ -88,7 +88,8 @@ impl Swim {
             self.counters.strangers += 1;
             return;
         }
-        // The datagram is for a previous user of this address, or is this member's own.
+        // Drop a datagram that is addressed to a previous member at this address, or that this
+        // member sent itself.
         if header.to != self.me.short() || header.from == self.me.short() {
             return;
         }
@@ -156,8 +157,9 @@ impl Swim {
         }
     }
 
-    /// Purely random targets would miss one member in thousands. So one target is always a ring
-    /// successor, skipping `after` members: every member is the successor of another.
+    /// Sends the queued updates to `count` members. Purely random targets would miss one member in
+    /// thousands, so one target is always the ring successor that follows after skipping `after`
+    /// members. Every member is such a successor of some other member, so none is missed.
     fn send_updates(&mut self, count: usize, after: usize, out: &mut Vec<Output>) {
         let next = self.members.successors(after + 1).last();
         let mut receivers = self.members.some(count - 1, next, &mut self.rng);
@@ -192,6 +194,6 @@ impl Swim {
     }
 }
 
-/// How many unknown origins may have their rumours accepted. The limit bounds memory if origins are
-/// forged.
+/// The maximum number of unknown members whose rumours are accepted. The limit bounds memory if the
+/// origins of rumours are forged.
 pub(crate) const NEWCOMERS_MAX: usize = 256;

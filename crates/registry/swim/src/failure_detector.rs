@@ -21,7 +21,7 @@ pub(crate) struct Probe {
     began: Time,
     /// The time between two attempts.
     pause: Duration,
-    /// How often the ping was sent. Incremented once more after the last attempt.
+    /// How many times the ping has been sent. Incremented once more after the last attempt.
     attempts: u8,
     /// How many helpers were sent a ping-req and have not responded with a nack.
     deaf: u8,
@@ -29,7 +29,7 @@ pub(crate) struct Probe {
     silence: Option<Silence>,
 }
 
-/// How often a ping is sent. At 5 % packet loss, all attempts fail once in 100,000 probes, not
+/// How many times a ping is sent. At 5 % packet loss, all attempts fail once in 100,000 probes, not
 /// counting the indirect pings and the connection.
 const ATTEMPTS: u8 = 5;
 
@@ -37,11 +37,11 @@ const ATTEMPTS: u8 = 5;
 /// as a ping, so a single lost datagram does not trigger them.
 const ALL_WAYS: u8 = 3;
 
-/// Grace period for acks that arrived in time but sat in the host's buffers, which it may drain
-/// only after the timer.
+/// Grace period for acks that arrived in time but are still in the host's buffers. The host may
+/// read those buffers only after it has fired the timer.
 const LAST_CALL: Duration = Duration::from_millis(5);
 
-/// A predecessor's ping counts as missing when it is late by the period divided by this.
+/// A predecessor's ping counts as missing when it is late by `period / LATE`.
 const LATE: u32 = 5;
 
 /// An indirect ping, sent on behalf of another member.
@@ -71,8 +71,8 @@ impl Swim {
         subjects.into_iter().for_each(|id| self.probe(now, id, out));
     }
 
-    /// Probes the predecessors whose pings are overdue. Neighbours thus monitor each other at the
-    /// cost of a single ping.
+    /// Probes the predecessors whose pings are overdue. A single ping thus lets two neighbours
+    /// monitor each other: the sender expects the ack, and the receiver expects the ping.
     pub(crate) fn expect(&mut self, now: Time, out: &mut Vec<Output>) {
         let before: Vec<Id> = self.members.before(self.config.neighbours).collect();
         self.expected.retain(|id, _| before.contains(id));
@@ -226,7 +226,8 @@ impl Swim {
         }
         let is_deaf = self.last_heard < probe.began && !is_refused;
         let why = probe.silence.unwrap_or(Silence::Unreachable);
-        // If it is already suspected, the accusers must learn right away that it is only stalled.
+        // Wait before suspecting a stalled member. If the member is already suspected, do not wait:
+        // its accusers must learn right away that it is only stalled.
         let is_alive = self.members.get(probe.subject).is_some_and(|m| m.state == State::Alive);
         if why == Silence::Stalled && is_alive {
             let since = *self.stalled.entry(probe.subject).or_insert(probe.began);
@@ -268,9 +269,10 @@ impl Swim {
         }
     }
 
-    /// Whether this member should probe a member that others suspect. The checkers are the
-    /// suspect's predecessors on the ring (one per required confirmation, plus one for the
-    /// accuser), and a few members chosen by hash, in case the predecessors are dead too.
+    /// Whether this member should probe a member that others suspect. The suspect is probed by its
+    /// predecessors on the ring: one per required confirmation, and one more because the accuser
+    /// may be among them. A few members chosen by hash also probe it, in case the predecessors are
+    /// dead too.
     pub(crate) fn is_checker(&self, subject: Id) -> bool {
         if self.members.successors(self.config.confirmations + 1).any(|id| id == subject) {
             return true;
@@ -281,7 +283,7 @@ impl Swim {
         place < self.config.checkers as u128
     }
 
-    /// Keeps pinging a suspected member, whose ack would carry its refutation.
+    /// Keeps pinging a suspected member. If the member is alive, its ack carries the refutation.
     pub(crate) fn insist(&mut self, now: Time, id: Id, out: &mut Vec<Output>) {
         let is_suspect = self.members.get(id).is_some_and(|member| member.state == State::Suspect);
         if let Some(to) = self.receiver(id).filter(|_| is_suspect) {

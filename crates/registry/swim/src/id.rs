@@ -1,8 +1,8 @@
 //! Member names and their numeric IDs.
 //!
-//! A name's [`Id`] is its position on the ring that determines which members monitor each other,
-//! and the ID's upper half identifies the member in datagrams. The hash must therefore be the same
-//! in every build and on every machine.
+//! A name's [`Id`] is a hash of the name. It is the member's position on the ring, which determines
+//! which members monitor each other. The ID's upper half identifies the member in datagrams. The
+//! hash must therefore be the same in every build and on every machine.
 
 pub(crate) use base::mix;
 use std::fmt;
@@ -19,8 +19,8 @@ pub const NAME_MAX: usize = 253;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Id(pub(crate) u64);
 
-/// The upper half of an ID. In 1 % of clusters with 10,000 members, two members share one; the
-/// sender's address then distinguishes them.
+/// The upper half of an ID. In 1 % of clusters with 10,000 members, two members have the same upper
+/// half; the sender's address then distinguishes them.
 pub(crate) type Short = u32;
 
 impl Id {

@@ -31,7 +31,8 @@ pub(crate) struct Farewell {
     asked: BTreeSet<u16>,
 }
 
-/// Minimum number of probes of dead members per interval, across the cluster, however small it is.
+/// Minimum number of probes of dead members per `revival_interval`, summed over the whole cluster,
+/// however small the cluster is.
 const REVIVALS_MIN: u64 = 10;
 
 /// How many peers must acknowledge a leave before the member may exit. They gossip it to the rest.
@@ -77,8 +78,8 @@ impl Swim {
         }
     }
 
-    /// Adds members known before a restart as alive until probes show otherwise, and synchronizes
-    /// with a few of them.
+    /// Adds the members that were known before a restart, and synchronizes with a few of them. They
+    /// count as alive until probes show otherwise.
     pub(crate) fn remember(&mut self, now: Time, records: Vec<Arc<Record>>, out: &mut Vec<Output>) {
         let claim = |record| Claim { record, state: State::Alive, accusation: None };
         let others = records.into_iter().filter(|record| record.id() != self.me);
@@ -164,9 +165,9 @@ impl Swim {
         }
     }
 
-    /// Pings a random dead member, which may be alive behind a partition that has healed. Together,
-    /// the live members ping each dead member about once per interval, with a minimum number of
-    /// attempts.
+    /// Pings a random dead member, which may in fact be alive and reachable again after a partition
+    /// has healed. Together, the live members ping each dead member about once per
+    /// `revival_interval`, and send at least `REVIVALS_MIN` such pings in that time.
     pub(crate) fn revive(&mut self, now: Time, out: &mut Vec<Output>) {
         let (dead, living) = (self.members.dead() as u64, self.living() as u64);
         if dead == 0 {
@@ -206,8 +207,8 @@ impl Swim {
                 self.suspicions.remove(&id);
             }
         }
-        // A partition can delay a rumour for long, so keep each origin's window while there is
-        // room.
+        // A partition can delay a rumour for a long time, so keep the duplicate detection windows
+        // of removed members until there are too many.
         let members = &self.members;
         if self.rumours.origins() > members.others() + NEWCOMERS_MAX / 2 {
             self.rumours.retain(|id| members.get(id).is_some());

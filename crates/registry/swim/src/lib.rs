@@ -14,10 +14,11 @@
 //!    incarnation. Otherwise the timeout expires, and the target is declared *dead*.
 //!
 //! Updates are sent immediately to a few members, and then piggybacked on all datagrams a limited
-//! number of times. Of two claims about a member, the later one wins: by generation, then
-//! incarnation, then [`State`]. Every ack carries a digest of the sender's member table; if two
-//! digests stay different, the members repair the difference over a connection (anti-entropy). Live
-//! members periodically ping dead ones and retry their seeds, so partitions heal by themselves.
+//! number of times. A claim is a statement about one member's state. Of two claims about the same
+//! member, the newer one wins; they are compared by generation, then incarnation, then [`State`].
+//! Every ack carries a digest of the sender's member table; if two digests stay different, the
+//! members repair the difference over a connection (anti-entropy). Live members periodically ping
+//! dead ones and retry their seeds, so partitions heal by themselves.
 //!
 //! # The host's duties
 //! [`Swim`] is one member, and does no I/O. The host passes it one [`Input`] at a time, and
@@ -34,13 +35,13 @@
 //!   outcome with [`Input::Answered`]. Report the right kind of [`Silence`], because it selects the
 //!   suspicion timeout. Pass incoming requests as [`Input::Asked`], and send each
 //!   [`Output::Answer`] back.
-//! - **Time.** Pass [`Input::TimerExpired`] at the [`deadline`](base::Machine::deadline). If that
-//!   is more than [`Config::lateness`] late, the member assumes that it stalled, and discards its
-//!   open probes.
+//! - **Time.** Pass [`Input::TimerExpired`] at the [`deadline`](base::Machine::deadline). If this
+//!   input is more than [`Config::lateness`] late, the member assumes that it stalled, and discards
+//!   its open probes.
 //! - **Application.** Follow the membership through [`Output::Event`] or [`Swim::members`]. The
 //!   host can also publish metadata ([`Input::Describe`]), gossip its own messages on a best-effort
 //!   basis ([`Input::Spread`]), advertise a hash of its state ([`Input::Knows`]), and send requests
-//!   to other hosts ([`Input::Ask`]). Crate `registry` is built on the last three.
+//!   to other hosts ([`Input::Ask`]). Crate `registry` is built on the last three of these inputs.
 //! - **Shutdown.** Pass [`Input::Leave`], and keep running until [`Output::Gone`].
 //!
 //! # Invariants

@@ -8,7 +8,7 @@ use crate::record::Version;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The subject of an update. A newer update replaces an older one on the same subject.
+/// What an update is about. A newer update replaces an older one with the same `Subject`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Subject {
     /// A member's state.
@@ -64,7 +64,7 @@ impl Queue {
         self.items.is_empty()
     }
 
-    /// Whether an update has never been sent.
+    /// Whether the queue holds an update that has never been sent.
     pub(crate) fn is_fresh(&self) -> bool {
         self.order.first().is_some_and(|((sent, _), _)| *sent == 0)
     }

@@ -1,7 +1,7 @@
 //! Claims about a member: its own record, and its state.
 //!
-//! Of two claims about one member, the later one wins: by generation, then incarnation, then state.
-//! The order in which claims arrive therefore does not matter.
+//! Of two claims about one member, the newer one wins. They are compared by generation, then
+//! incarnation, then state. The order in which claims arrive therefore does not matter.
 //! Source: Das, Gupta, Motivala, "SWIM", 2002, section 4.2.
 //! Deviations: a restarted member has a higher generation, so it need not know its old incarnation;
 //! a member that was wrongly declared dead refutes that with a higher incarnation.
@@ -65,9 +65,11 @@ impl Record {
     }
 }
 
-/// Generations from here on are rejected. A millisecond timestamp reaches this in 140,000 years.
+/// Generations of this value or higher are rejected. A millisecond timestamp reaches it in 140,000
+/// years.
 const GENERATION_MAX: u64 = 1 << 52;
-/// Incarnations from here on are rejected, because a claim at the maximum could not be refuted.
+/// Incarnations of this value or higher are rejected, because a claim with the highest possible
+/// incarnation could not be refuted.
 const INCARNATION_MAX: u32 = 1 << 31;
 
 /// A member's state. At the same version, a later variant overrides an earlier one.
@@ -77,7 +79,7 @@ pub enum State {
     /// It responds to probes.
     #[n(0)]
     Alive,
-    /// A member's probe of it has failed.
+    /// Another member has probed it without getting a response.
     #[n(1)]
     Suspect,
     /// It has been declared dead.
@@ -96,7 +98,7 @@ impl State {
     }
 }
 
-/// Which members suspect a member, and how their probes failed.
+/// The members that suspect a given member, and how their probes of it failed.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Accusation {
     /// Of the failures observed, the one with the longest suspicion timeout.

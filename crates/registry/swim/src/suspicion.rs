@@ -13,17 +13,18 @@ use base::Time;
 pub(crate) struct Suspicion {
     pub(crate) began: Time,
     pub(crate) accusation: Accusation,
-    /// Whether this member's own probe of the suspect failed. Other members use the longest timeout
-    /// and wait for the witnesses, because a refutation may still be in flight.
+    /// Whether this member is a witness: its own probe of the suspect failed. Members that are not
+    /// witnesses use the longest timeout and leave the decision to the witnesses, because a
+    /// refutation may still be in flight.
     pub(crate) is_witness: bool,
-    /// Whether this member was receiving nothing at all when the suspicion began. It then does not
-    /// gossip the suspicion, and accepts any claim that the suspect is alive.
+    /// Whether this member was isolated (receiving no messages at all) when the suspicion began. If
+    /// so, it does not gossip the suspicion, and accepts any claim that the suspect is alive.
     pub(crate) is_private: bool,
 }
 
 impl Suspicion {
-    /// When the suspicion expires. `needed` confirmations, in addition to the first accuser, give
-    /// the minimum timeout.
+    /// When the suspicion expires. The timeout reaches its minimum once `needed` members besides
+    /// the first accuser have confirmed the suspicion.
     pub(crate) fn until(&self, patience: &Patience, needed: usize) -> Time {
         let (shortest, longest) = patience.of(self.accusation.why);
         if !self.is_witness {

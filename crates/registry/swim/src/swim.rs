@@ -37,7 +37,8 @@ pub struct Swim {
     pub(crate) stage: Stage,
     pub(crate) members: Members,
     pub(crate) agenda: Agenda<Timer>,
-    /// Suspicions of suspect members, and of dead members that were suspect.
+    /// The suspicion of each member that is suspect, or that was suspect before it was declared
+    /// dead.
     pub(crate) suspicions: BTreeMap<Id, Suspicion>,
     pub(crate) queue: Queue,
     pub(crate) probes: BTreeMap<u16, Probe>,
@@ -140,8 +141,8 @@ pub struct Seen {
     pub since: Time,
     /// If it is suspect or dead: how its probes failed, and which members reported that.
     pub silence: Option<(Silence, Vec<Name>)>,
-    /// Whether this member reached that conclusion while it was isolated, and so has not gossiped
-    /// it.
+    /// Whether this member suspected the other while it was isolated itself, and so has not
+    /// gossiped the suspicion.
     pub is_private: bool,
     /// Its round-trip time, if it has been measured.
     pub round_trip: Option<Duration>,

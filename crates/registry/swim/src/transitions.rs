@@ -70,14 +70,15 @@ impl Swim {
         is_newer
     }
 
-    /// Handles a name conflict. The first member keeps the name while it is alive, so probe it.
+    /// Handles a name conflict. The member that had the name first keeps it while that member is
+    /// alive, so probe that member.
     fn contested(&mut self, now: Time, id: Id, claim: &Claim, out: &mut Vec<Output>) {
         self.conflict(id, &claim.record, out);
         self.probe(now, id, out);
     }
 
-    /// Merges a confirmation from another accuser. Each one shortens the suspicion, so it is
-    /// gossiped.
+    /// Merges a confirmation from another accuser. Each confirmation shortens the suspicion
+    /// timeout, so it is gossiped to the other members.
     fn confirmed(&mut self, now: Time, id: Id, claim: &Claim) {
         let Some(suspicion) = self.suspicions.get_mut(&id) else { return };
         let accusation = claim.accusation.as_ref();
@@ -143,7 +144,8 @@ impl Swim {
             out.push(Output::Event(Event::Suspected { name, by, why: accusation.why }));
         }
         let is_witness = accusation.by == [self.me.short()];
-        // A stalled member has a long timeout, and its neighbours will probe it anyway.
+        // A stalled member need not be probed right away: it has a long suspicion timeout, and its
+        // neighbours will probe it anyway.
         let is_urgent = accusation.why != Silence::Stalled;
         let suspicion = Suspicion { began: now, accusation, is_witness, is_private: false };
         self.suspicions.insert(id, suspicion);
@@ -164,8 +166,8 @@ impl Swim {
         }
     }
 
-    /// Suspects a member after a failed probe. If this member received nothing at all meanwhile
-    /// (`is_deaf`), it does not gossip the suspicion, which would probably have to be refuted.
+    /// Suspects a member after a failed probe. If this member received no messages at all during
+    /// the probe (`is_deaf`), the suspicion is probably wrong, and is not gossiped.
     pub(crate) fn accuse(
         &mut self,
         now: Time,
@@ -212,8 +214,8 @@ impl Swim {
         }
     }
 
-    /// Records that a datagram arrived. If this member privately suspected the sender, the
-    /// suspicion is dropped.
+    /// Records that a datagram arrived. If this member has a private (never gossiped) suspicion of
+    /// the sender, the suspicion is dropped.
     pub(crate) fn received_from(&mut self, now: Time, sender: Option<Id>, out: &mut Vec<Output>) {
         self.last_heard = now;
         let Some(id) = sender else { return };
@@ -241,7 +243,8 @@ impl Swim {
         }
         let is_right = claim.state == State::Alive && *claim.record == me;
         if is_right || claim.record.version() < me.version() {
-            // The sender has missed an update.
+            // If the claim is outdated, its sender has missed an update, so gossip the current
+            // record again.
             if !is_right && !self.queue.has(Subject::Member(self.me)) {
                 self.announce(now);
             }

@@ -34,7 +34,8 @@ pub(crate) struct Header {
     /// The sender.
     #[n(3)]
     pub(crate) from: Short,
-    /// The intended recipient. Its address may since have passed to another member.
+    /// The intended recipient. It is included because another member may have taken over the
+    /// recipient's address.
     #[n(4)]
     pub(crate) to: Short,
     /// The digest of the sender's member table.
@@ -106,7 +107,7 @@ pub(crate) struct Rumour {
     /// The sequence number within that generation.
     #[n(2)]
     pub(crate) number: u32,
-    /// A later rumour with the same subject replaces this one.
+    /// What the rumour is about. A later rumour with the same value replaces this one.
     #[n(3)]
     pub(crate) subject: u64,
     #[cbor(n(4), with = "octets")]
@@ -130,8 +131,9 @@ pub(crate) enum Asked {
     /// A liveness probe, after a ping got no ack.
     #[n(0)]
     Alive,
-    /// Starts anti-entropy. Carries the sender's own claim and a hash for each equal part of the
-    /// ring, and requests the claims in the parts that differ.
+    /// Starts anti-entropy. Carries the sender's claim about itself, and one hash for each of the
+    /// equal parts into which the ring is divided. The recipient responds with its claims in the
+    /// parts that differ.
     #[n(1)]
     Compare(#[n(0)] Claim, #[n(1)] Vec<u32>),
     /// Claims that are newer than the recipient's.

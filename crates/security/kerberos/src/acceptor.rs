@@ -46,8 +46,8 @@ enum State {
 }
 
 impl Tickets {
-    /// Creates an acceptor that verifies tickets with the keys in `keytab`: those of `principal`,
-    /// or all keys.
+    /// Creates an acceptor that verifies tickets with the keys in `keytab`. It uses only the keys
+    /// of `principal` if one is given, and otherwise all keys.
     ///
     /// # Errors
     /// If the keytab has no such keys.
@@ -122,8 +122,9 @@ impl TicketLogin {
 }
 
 impl Guests {
-    /// Maps a principal to a user. The peer may request another authorization identity: for clients
-    /// that request is ignored, and members may only request their own principal.
+    /// Maps a principal to a user. The peer may request a different authorization identity
+    /// (`wanted`). A client's request is ignored; an ensemble member may request only its own
+    /// principal.
     fn admit(&self, principal: &str, wanted: &[u8]) -> Result<String, Refused> {
         match self {
             Guests::Users(names) => Ok(names.user(principal)),

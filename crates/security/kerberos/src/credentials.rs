@@ -1,7 +1,8 @@
 //! Acquires credentials from named files: a server's keys and a client's tickets.
 //!
-//! The safe binding supports only the process-wide default files. One process may need several: a
-//! server has keys for its clients, other keys for its ensemble, and tickets of its own.
+//! The safe Rust binding of the GSSAPI library supports only the process-wide default files, but
+//! one process may need several files. A server has keys to authenticate its clients, other keys to
+//! authenticate ensemble members, and tickets of its own.
 
 use libgssapi::credential::Cred;
 use libgssapi::error::{Error, MajorFlags};
@@ -34,8 +35,8 @@ pub(crate) fn cached(cache: &Place, principal: Option<&str>) -> Result<Cred, Str
     acquire(principal, Use::Initiate, &[(c"ccache", cache)]).map_err(|why| at(cache, why))
 }
 
-/// Obtains tickets with the key of `principal` and stores them in a cache, unless it already has
-/// fresh ones.
+/// Obtains tickets with the key of `principal` and stores them in a cache, unless the cache already
+/// holds fresh tickets.
 ///
 /// # Errors
 /// If there is no such key, or the KDC does not issue a ticket.
@@ -115,7 +116,7 @@ impl RawName {
 }
 
 impl Drop for RawName {
-    #[allow(unsafe_code)] // see above
+    #[allow(unsafe_code)] // the safe binding does not expose its raw name
     fn drop(&mut self) {
         // SAFETY: this value owns the name, which is not used afterwards.
         unsafe { sys::gss_release_name(&mut 0, &raw mut self.0) };

@@ -1,10 +1,10 @@
 //! Tickets that this process obtains with a keytab, and renews shortly before half of their
 //! lifetime has passed.
 //!
-//! The library could renew them itself, but it empties the cache before refilling it, while other
-//! threads are reading it. New tickets therefore go into a second cache, and exchanges that hold
-//! the old tickets finish with them. Only one thread at a time contacts the KDC. While the KDC is
-//! unreachable, the old tickets remain in use.
+//! The GSSAPI library could renew them itself, but it empties the ticket cache before refilling it,
+//! even while other threads are reading that cache. New tickets therefore go into a second cache,
+//! and authentication exchanges in progress keep using the old tickets. Only one thread at a time
+//! contacts the KDC. While the KDC is unreachable, the old tickets remain in use.
 
 use crate::credentials::{cached, obtain_tickets};
 use libgssapi::credential::Cred;
@@ -103,7 +103,8 @@ impl KeytabTickets {
         let number = u8::from(is_second);
         let cache = Place::At(format!("MEMORY:{} {:?} {number}", self.principal, self.keytab));
         obtain_tickets(&self.keytab, &self.principal, &cache)?;
-        // Acquire them without the keytab, so that the library does not renew them as well.
+        // Load the tickets from the cache without naming the keytab, so that the library does not
+        // also try to renew them.
         let tickets = cached(&cache, Some(&self.principal))?;
         let (now, left) = (Instant::now(), tickets.lifetime().unwrap_or_default());
         let (renewal, end) = (now + left.mul_f64(PART_USED), now + left);
@@ -115,9 +116,9 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The fraction of the ticket lifetime after which tickets are renewed. The library considers
-/// cached tickets fresh until half of their lifetime has passed, and each of the two caches is
-/// reused after twice this fraction.
+/// The fraction of the ticket lifetime after which tickets are renewed. The two caches are used
+/// alternately, so each is refilled after twice this fraction. That must be more than half of the
+/// lifetime: until then the library considers the cached tickets fresh and does not replace them.
 const PART_USED: f64 = 0.4;
 /// The delay before retrying a failed renewal while the tickets are still valid.
 const RETRY: Duration = Duration::from_secs(30);

@@ -31,7 +31,8 @@ struct Format {
     is_repeated: bool,
 }
 
-/// The rest of `security.auth_to_local`, from the first rule that cannot be parsed.
+/// The rules are invalid. Holds the text of `security.auth_to_local` from the first rule that
+/// cannot be parsed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BadRules(pub String);
 

@@ -23,8 +23,8 @@ impl Renewal {
         let (life, end) = channel();
         let (cache, kinit) = (cache.clone(), kinit.to_owned());
         let thread = thread::Builder::new().name("kinit".to_owned());
-        // If the thread cannot start, the tickets expire, and every authentication then reports
-        // that.
+        // Ignore a failure to start the thread: the tickets then expire, and every authentication
+        // reports the expiry.
         let _ = thread.spawn(move || renew(&cache, &kinit, &report, &end));
         Renewal { _life: life }
     }

@@ -60,8 +60,8 @@ pub fn default_realm() -> Option<String> {
     full.rsplit_once('@').map(|(_, realm)| realm.to_owned())
 }
 
-/// The principal of a service on a host according to `krb5.conf`, which may trigger a lookup of the
-/// canonical host name.
+/// The principal of a service on a host, according to `krb5.conf`. Deriving it may trigger a lookup
+/// of the canonical host name.
 fn by_system(service: &str, host: &str) -> Result<Name, String> {
     let name = format!("{service}@{host}");
     let name = Name::new(name.as_bytes(), Some(GSS_NT_HOSTBASED_SERVICE));

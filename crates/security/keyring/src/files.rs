@@ -24,8 +24,8 @@ pub fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
     file.write_all(bytes)?;
     file.sync_all()?;
     fs::rename(&new, &path)?;
-    // Without this, a power loss could undo the rename. The file is already replaced, and some file
-    // systems cannot sync a directory, so a failure is not an error.
+    // Fsync the directory, or a power loss could undo the rename. A failure is not an error: the
+    // file is already replaced, and some file systems cannot fsync a directory.
     let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
     let directory = directory.unwrap_or(Path::new("."));
     let _ = OpenOptions::new().read(true).open(directory).and_then(|it| it.sync_all());

@@ -5,9 +5,9 @@
 //! decrypts received datagrams in place. Without keys, datagrams are sent in plain text with the
 //! same header and a checksum, which protects against accidents but not against attacks.
 //!
-//! A new guard has no state about other senders. It accepts replayed old datagrams until it
-//! receives a current one from the real sender, so the protocol above must tolerate old datagrams,
-//! as on any network.
+//! A new guard has no state about other senders, so it accepts replayed old datagrams until it
+//! receives a current datagram from the real sender. The protocol that uses the guard must
+//! therefore tolerate old datagrams, as on any network.
 
 mod header;
 mod keys;
@@ -91,7 +91,8 @@ pub struct Refused {
 struct Sender {
     start: Start,
     window: Window,
-    /// The newest key and the previous one, because datagrams may arrive late after a key change.
+    /// The sender's newest key and its previous key. The previous key is kept because datagrams may
+    /// arrive late after a key change.
     keys: Vec<Key>,
 }
 
@@ -246,8 +247,8 @@ impl Key {
         Key { mark: header.mark, era: era(header.counter), cipher }
     }
 
-    /// Whether this is the key for a datagram with this header, given the same run of the same
-    /// member.
+    /// Whether this key decrypts a datagram with this header. The datagram must be from the same
+    /// run of the same member as the key.
     fn is_for(&self, header: &Header) -> bool {
         (self.mark, self.era) == (header.mark, era(header.counter))
     }

@@ -20,8 +20,8 @@ pub struct Keyring(Arc<Ring>);
 #[derive(Default)]
 struct Ring {
     keys: RwLock<Vec<Key>>,
-    /// The number of changes to the keys. Code that derives other keys from these uses it to detect
-    /// when to derive them again.
+    /// The number of changes to the keys. Code that derives other keys from this keyring watches
+    /// the count to detect when it must derive them again.
     changes: AtomicU64,
     /// The file from which the keys are loaded at the next start.
     file: Option<PathBuf>,
@@ -55,7 +55,7 @@ pub enum Order {
     Remove(#[n(0)] String),
 }
 
-/// The number of a line that is not a valid key.
+/// A line of the key file is not a valid key. Holds the line number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("line {0}: a key must be {KEY} bytes in base64, as printed by `quorate agent keygen`")]
 pub struct BadKey(usize);
@@ -74,19 +74,19 @@ pub enum NoKeys {
 /// Why a keyring operation failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Disobeyed {
-    /// There is no key, and so none to replace.
+    /// The keyring is empty: encryption is off, so there are no keys to rotate.
     #[error("gossip encryption is off: start all agents with `--keys`")]
     Plain,
-    /// The text is no key.
+    /// The text is not a valid key.
     #[error("a key must be {KEY} bytes in base64, as printed by `quorate agent keygen`")]
     Bad,
     /// The key must be installed first.
     #[error("this key is not installed")]
     Unknown,
-    /// It seals, so it cannot go.
+    /// The key is the primary key, which encrypts, so it cannot be removed.
     #[error("this is the primary key: make another key the primary first")]
     Used,
-    /// The keys are as they were.
+    /// The key file cannot be written. The keys are unchanged.
     #[error("cannot save the keys in {0}: {1}")]
     File(PathBuf, io::Error),
 }
@@ -151,7 +151,7 @@ impl Keyring {
         Ok(!is_same)
     }
 
-    /// Generates a new key, as a line for the file of [`Keyring::read_file`].
+    /// Generates a new key, formatted as a line of the key file for [`Keyring::read_file`].
     ///
     /// # Errors
     /// If the system's random number generator fails.
@@ -216,7 +216,8 @@ impl Keyring {
         }
         let texts: Vec<String> = keys.iter().map(|key| key.text.clone()).collect();
         if *order != Order::List {
-            // Write to disk first: an agent that restarted with older keys would be isolated.
+            // Write to disk first: an agent that restarted with outdated keys could no longer
+            // communicate with its peers.
             if let Some(file) = &self.0.file {
                 let failed = |error| Disobeyed::File(file.clone(), error);
                 replace_file(file, (texts.join("\n") + "\n").as_bytes()).map_err(failed)?;

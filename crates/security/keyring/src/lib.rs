@@ -2,8 +2,8 @@
 //! keys are accepted.
 //!
 //! A [`Keyring`] holds the keys. Operators rotate a key in three steps: install the new key on all
-//! machines, make it the primary key on all, and remove the old key from all. There are two ways to
-//! encrypt:
+//! machines, make it the primary key everywhere, and then remove the old key everywhere. There are
+//! two ways to encrypt:
 //!
 //! - [`Keyring::seal`] is stateless. It is for infrequent messages from arbitrary senders.
 //! - [`Guard`] is for streams of datagrams between the members of a group. It is many times faster,

@@ -3,9 +3,9 @@
 //! ```text
 //! | key: 4 bytes of its hash | nonce 24 | cipher text and tag |
 //! ```
-//! The cipher is XChaCha20-Poly1305, whose nonces are long enough for all agents to choose them at
-//! random for the lifetime of a key. The purpose of a message is authenticated with it, so one kind
-//! of message cannot be passed off as another.
+//! The cipher is XChaCha20-Poly1305, whose nonces are so long that all agents can choose them at
+//! random without a collision during the lifetime of a key. A message's `Purpose` is authenticated
+//! together with the message, so one kind of message cannot be passed off as another.
 
 use crate::keyring::{Key, Keyring, MARK};
 use chacha20poly1305::XNonce;
@@ -20,8 +20,8 @@ pub enum Purpose<'a> {
     Question,
     /// A request to the layers above the gossip protocol.
     Letter,
-    /// A response to the encrypted request that starts with these bytes, which are unique to that
-    /// request.
+    /// A response. Holds the first bytes of the encrypted request, which identify that request
+    /// uniquely.
     Answer(&'a [u8]),
 }
 

@@ -77,7 +77,7 @@ pub struct Client {
 enum State {
     /// The first token was sent, or will be.
     Begun,
-    /// The server must respond with this proof.
+    /// The client has sent its proof. The server must respond with the proof in `expected`.
     Proved { expected: String },
     /// The exchange has ended, successfully or not.
     Over,
@@ -93,7 +93,7 @@ pub enum Reply {
 }
 
 /// Why authentication failed on the client side. A rejection by the server is reported separately,
-/// by the host protocol.
+/// by the protocol that carries the tokens.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ClientError {
     /// The server's token is not valid DIGEST-MD5, or this client does not support it.

@@ -62,7 +62,7 @@ impl Jaas {
     /// Reads a file.
     ///
     /// # Errors
-    /// At the first line that the JDK would not accept either.
+    /// If the JDK would also reject the file. The error names the first invalid line.
     pub fn parse(text: &str) -> Result<Jaas, JaasError> {
         Jaas::parse_with(text, &mut |_| None)
     }
@@ -71,7 +71,7 @@ impl Jaas {
     /// returns.
     ///
     /// # Errors
-    /// As [`Jaas::parse`], and if a property is not set.
+    /// In the same cases as [`Jaas::parse`], and also if a property is not set.
     pub fn parse_with(text: &str, property: &mut Property<'_>) -> Result<Jaas, JaasError> {
         let mut tokens = Tokens::new(text)?;
         let mut jaas = Jaas::default();

@@ -17,7 +17,8 @@
 //!
 //! # Invariants
 //!
-//! - This crate does no I/O and has no source of randomness. The caller supplies both.
+//! - This crate does no I/O and has no source of randomness. The caller does the I/O and supplies
+//!   random bytes.
 //! - A token that exceeds the size limit is always rejected.
 
 mod client;

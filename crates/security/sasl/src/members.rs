@@ -138,7 +138,8 @@ impl Accepting {
         if self.required { Err(failed(reason)) } else { Ok(Next::GoOn(Vec::new())) }
     }
 
-    /// Rejects the authentication. If it is optional, the peer may continue anyway.
+    /// Rejects the peer's authentication. If authentication is optional, the peer may continue
+    /// unauthenticated.
     fn refuse(&self, reason: String) -> Result<Next, NoLogin> {
         let farewell = packet::make(Status::Refused, &[]);
         if self.required { Err(NoLogin { farewell, reason }) } else { Ok(Next::GoOn(farewell)) }

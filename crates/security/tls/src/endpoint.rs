@@ -63,7 +63,7 @@ impl Server {
         Ok(Server { options, current })
     }
 
-    /// When the current certificate, or a CA above it, expires.
+    /// The earliest expiry of the current certificate and the CA certificates in its chain.
     #[must_use]
     pub fn expiry(&self) -> Option<Expiry> {
         self.current.get().parts.expiry.clone()
@@ -136,7 +136,8 @@ impl ServerParts {
         })
     }
 
-    /// The configuration for one client, or for all clients if their host names are not verified.
+    /// Builds the configuration for the client at `host`. With `None`, host names are not verified
+    /// and the configuration serves all clients.
     fn config(&self, host: Option<Host>) -> Result<Arc<ServerConfig>, rustls::Error> {
         let verifier: Arc<dyn ClientCertVerifier> = match &self.trust {
             None => WebPkiClientVerifier::no_client_auth(),

@@ -6,7 +6,7 @@ use rustls::pki_types::CertificateDer;
 use std::time::Duration;
 use x509_parser::prelude::X509Certificate;
 
-/// The validity period of the certificate in a chain that expires first.
+/// The validity period of whichever certificate in a chain expires first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expiry {
     /// The certificate's subject.
@@ -18,8 +18,9 @@ pub struct Expiry {
 }
 
 impl Expiry {
-    /// Considers the first certificate of `chain`, and its issuers in the chain and in the trust
-    /// store. If a CA appears twice, its renewed certificate is used.
+    /// Finds the earliest expiry among the first certificate of `chain` and its issuers, which may
+    /// be in `chain` or in `trusted`. If a CA has two certificates, the one that expires later is
+    /// used.
     pub(crate) fn of(
         chain: &[CertificateDer<'_>],
         trusted: &[CertificateDer<'_>],

@@ -10,9 +10,9 @@ use rustls::sign::CertifiedKey;
 use std::sync::Arc;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-/// Reads the key store; `None` if none is configured. Uses the first certificate that has a private
-/// key and is currently valid, so an old certificate may stay in the file next to its replacement,
-/// and the certificates of a PEM file may be in any order.
+/// Reads the key store; `None` if no key store is configured. Uses the first certificate that has a
+/// private key and is currently valid. An old certificate may therefore stay in the file next to
+/// its replacement, and the certificates of a PEM file may be in any order.
 pub(crate) fn read(
     options: &Options,
     provider: &CryptoProvider,
@@ -35,8 +35,9 @@ pub(crate) fn read(
     Err(Error::file(&store.path, cause))
 }
 
-/// The certificate, followed by its issuers in order, and then by the rest: a peer may need a
-/// cross-signed CA. Other certificates of the same subject are left out.
+/// Builds the chain to present: the certificate `own`, its issuers in order, and then the remaining
+/// certificates, because a peer may need a cross-signed CA. Other certificates with the same
+/// subject as `own` are left out.
 fn chain(
     own: &CertificateDer<'static>,
     all: &[CertificateDer<'static>],

@@ -46,7 +46,8 @@ use tokio::net::TcpStream;
 pub use tokio_rustls::TlsStream as Stream;
 
 /// Whether the first bytes of a connection are the header of a TLS handshake record. ZooKeeper's
-/// plain-text protocols begin with a length below 16 MiB, a four-letter word or a protocol number.
+/// plain-text protocols cannot be mistaken for one: they begin with a length below 16 MiB, a
+/// four-letter word or a protocol number.
 #[must_use]
 pub fn is_tls(first: &[u8]) -> bool {
     matches!(first, [HANDSHAKE] | [HANDSHAKE, 3, ..])

@@ -43,7 +43,7 @@ impl Link {
     }
 
     /// Whether the holder of the `delegate` certificate made this signature, and the issuer has
-    /// authorized it to sign OCSP responses.
+    /// authorized that holder to sign OCSP responses.
     pub(crate) fn is_by_delegate(
         &self,
         delegate: &CertificateDer<'_>,

@@ -8,7 +8,7 @@ use rustls::CertificateError;
 use std::net::{IpAddr, ToSocketAddrs};
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
-/// A host, as a certificate may identify it.
+/// The identifiers of a host that are matched against a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Host {
     /// The address of the host's connection, if known.

@@ -6,8 +6,9 @@
 //! algorithms. It has no options to allow these.
 //!
 //! `webpki` is therefore given an *outline* of each certificate, with only the fields that it has
-//! to check. An outline's key and signature are indexes, which [`Originals`] uses to verify the
-//! real signature of the real certificate. [`crate::purpose`] checks the omitted extensions.
+//! to check. In an outline, the key and the signature are replaced by indexes. When `webpki`
+//! verifies a signature, [`Originals`] uses these indexes to find the real certificates and verify
+//! the real signature. [`crate::purpose`] checks the omitted extensions.
 
 use crate::link::{Link, PublicKey, Signed};
 use crate::purpose::{self, Misuse, Purpose};
@@ -22,7 +23,8 @@ use rustls::pki_types::{
 use std::sync::{Once, OnceLock};
 use webpki::{EndEntityCert, KeyUsage};
 
-/// The links from one of the `trusted` CAs down to `own`, through any of the `others`.
+/// Finds the path from one of the `trusted` CAs down to the peer's certificate `own`. The `others`
+/// may serve as intermediate CAs.
 ///
 /// # Errors
 /// If there is no valid path.
@@ -44,14 +46,15 @@ pub(crate) fn find(
     Ok(links)
 }
 
-/// The real certificates, acting as the signature algorithm for their outlines.
+/// The real certificates. `webpki` calls this type as the signature algorithm of the outlines, and
+/// it verifies the real signatures instead.
 #[derive(Debug)]
 struct Originals<'a> {
     /// The peer's own certificate is first.
     chain: Vec<&'a CertificateDer<'a>>,
     outlines: Vec<CertificateDer<'static>>,
-    /// One entry for each certificate of the chain, followed by the trusted CAs that any of them
-    /// names as its issuer.
+    /// The possible issuers: first each certificate of the chain, and then the trusted CAs that a
+    /// certificate of the chain names as its issuer.
     issuers: Vec<TrustAnchor<'a>>,
     /// The first signature that was rejected because of its type.
     refusal: OnceLock<Misuse>,
@@ -66,7 +69,8 @@ impl<'a> Originals<'a> {
         for (index, certificate) in chain.iter().enumerate() {
             let signed = Signed::from_der(certificate)?;
             let fields: Fields<'a> = signed.data.decode_as()?;
-            // RFC 5280, 4.1.1.2: the unsigned copy of the algorithm must equal the signed one.
+            // RFC 5280, 4.1.1.2: the signature algorithm outside the signed data must equal the one
+            // inside it.
             if fields.algorithm != signed.algorithm || signed.certificates.is_some() {
                 return Err(Tag::Sequence.value_error().into());
             }

@@ -40,8 +40,9 @@ impl From<Misuse> for rustls::Error {
 
 /// Checks that a certificate may issue other certificates.
 ///
-/// Deviation: the JDK lets a trusted version 1 certificate act as an issuer. Such a certificate
-/// cannot state whether it is a CA, and `openssl x509 -req -signkey` creates them for clients too.
+/// Deviation: the JDK lets a trusted version 1 certificate act as an issuer, but this check does
+/// not. A version 1 certificate cannot state whether it is a CA, and `openssl x509 -req -signkey`
+/// creates such certificates for clients too.
 pub(crate) fn check_issuer(certificate: &[u8]) -> Result<(), Misuse> {
     check(certificate, |parsed| {
         if parsed.version() != X509Version::V3 {
@@ -57,10 +58,11 @@ pub(crate) fn check_issuer(certificate: &[u8]) -> Result<(), Misuse> {
     })
 }
 
-/// Checks that a CA that is not in the trust store may issue certificates for this purpose.
+/// Checks that an intermediate CA (one that is not in the trust store) may issue certificates for
+/// this purpose.
 ///
-/// Deviation: the JDK ignores the `extendedKeyUsage` of a CA. OpenSSL and Go honour it, and it is
-/// how an organization limits one of its CAs to servers.
+/// Deviation: the JDK ignores the `extendedKeyUsage` of a CA. This check honours it, as OpenSSL and
+/// Go do, because an organization uses it to limit one of its CAs to server certificates.
 pub(crate) fn check_intermediate(certificate: &[u8], purpose: Purpose) -> Result<(), Misuse> {
     check_issuer(certificate)?;
     check(certificate, |parsed| check_extensions(parsed, purpose))
@@ -122,7 +124,8 @@ fn check_extensions(parsed: &X509Certificate<'_>, purpose: Purpose) -> Result<()
     if is_allowed { Ok(()) } else { Err(refusal.to_owned()) }
 }
 
-/// Any policy is accepted, so policy extensions matter only if a CA requires an explicit policy.
+/// Whether this module understands an extension. Any certificate policy is accepted, so policy
+/// extensions matter only if a CA requires an explicit policy.
 fn is_understood(extension: &X509Extension<'_>) -> bool {
     use ParsedExtension as Is;
     matches!(
@@ -157,8 +160,8 @@ pub(crate) fn has_name_constraints(certificate: &[u8]) -> bool {
         .is_ok_and(|(_, parsed)| !matches!(parsed.name_constraints(), Ok(None)))
 }
 
-/// Replaces a handshake error with the message of its [`Misuse`], which `rustls` would print in
-/// debug format.
+/// If a handshake error contains a [`Misuse`], replaces the error with that message. `rustls` would
+/// print it in debug format.
 pub(crate) fn in_plain_words(error: io::Error) -> io::Error {
     match error.get_ref().and_then(|cause| cause.downcast_ref()) {
         Some(rustls::Error::InvalidCertificate(CertificateError::Other(OtherError(cause))))

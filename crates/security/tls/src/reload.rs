@@ -38,7 +38,8 @@ pub(crate) fn open<T: Send + Sync + 'static>(
     make: fn(&Options) -> Result<T, Error>,
     review: Option<Review<T>>,
 ) -> Result<Arc<Current<T>>, Error> {
-    // Take the stamps before reading the files, so that no change is missed.
+    // Record the files' modification times and sizes before reading them, so that no change is
+    // missed.
     let seen = stamps(options);
     let current = Arc::new(Current(RwLock::new(Arc::new(make(options)?))));
     if options.reload || review.is_some() {

@@ -239,8 +239,8 @@ fn refusal(cause: String) -> io::Error {
     io::Error::new(io::ErrorKind::PermissionDenied, Refusal(cause))
 }
 
-/// How long a handshake waits for all revocation checks. Members abandon a connection after 5
-/// seconds, and failing earlier puts the actual cause in the log.
+/// How long a handshake waits for all revocation checks. Ensemble members abandon a connection
+/// after 5 seconds. This timeout is shorter, so that the log shows the actual cause.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(4);
 /// The timeout for an OCSP request.
 const ANSWER_MAX: Duration = Duration::from_secs(3);

@@ -71,8 +71,8 @@ pub(crate) fn files(location: &Path) -> Vec<PathBuf> {
     }
 }
 
-/// Parses a JKS file without its trailing digest, which a fuzzer could not produce, and returns the
-/// number of keys and certificates.
+/// Parses the body of a JKS file, and returns the number of keys and certificates. For the fuzzer:
+/// the body excludes the trailing digest, which a fuzzer could not produce.
 ///
 /// # Errors
 /// If the file is corrupt, or the password is wrong.

@@ -1,9 +1,9 @@
 //! Verifies certificates against a trust store.
 //!
-//! A certificate is trusted if the store contains it, or contains a CA that it chains to. The first
-//! rule is Java's: many operators put the certificates of all servers into one trust store and have
-//! no CA. As in Java, a certificate in the store remains trusted even if it is expired or revoked.
-//! A stored certificate that is not a CA cannot vouch for other certificates.
+//! A certificate is trusted if it is in the store itself, or if it chains to a CA in the store. The
+//! first rule is taken from Java: many operators put the certificates of all servers into one trust
+//! store and have no CA. As in Java, a certificate in the store remains trusted even if it is
+//! expired or revoked. A stored certificate that is not a CA cannot vouch for other certificates.
 
 use crate::error::Error;
 use crate::link::Link;
@@ -95,7 +95,8 @@ impl Trust {
         };
         let path = path::find((own, others), &self.roots.roots, purpose, now);
         if matches!(path, Err(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer))) {
-            // Only to produce a more specific error.
+            // The certificate is rejected anyway. Check its issuers only to report a more specific
+            // error.
             issuers().try_for_each(|issuer| purpose::check_intermediate(issuer, purpose))?;
         }
         path?.iter().try_for_each(|link| self.check_lists(link, now))?;
@@ -109,8 +110,8 @@ impl Trust {
         }
     }
 
-    /// Warns once if a peer's stored certificate is a CA. By default, `openssl req -x509` marks
-    /// every self-signed certificate as a CA.
+    /// Warns once if a peer's certificate in the trust store is marked as a CA. By default,
+    /// `openssl req -x509` marks every self-signed certificate as a CA.
     fn warn_of_issuer(&self, peer: &CertificateDer<'_>) {
         if !self.warned_of_issuer.is_completed() && purpose::check_issuer(peer).is_ok() {
             let subject = crate::subject(peer).unwrap_or_default();
@@ -179,9 +180,9 @@ fn verify_handshake(
     Ok(HandshakeSignatureValid::assertion())
 }
 
-/// The signature schemes offered to the peer. Java presents a certificate only if this list
-/// includes the algorithm with which its CA signed it. The list therefore ends with SHA-1, although
-/// no handshake may be signed with it.
+/// The signature schemes offered to the peer. A Java peer presents its certificate only if this
+/// list includes the algorithm with which the CA signed that certificate. The list therefore ends
+/// with the SHA-1 schemes, although a handshake may never be signed with SHA-1.
 fn offered_schemes() -> Vec<SignatureScheme> {
     let of_certificates = [SignatureScheme::ECDSA_SHA1_Legacy, SignatureScheme::RSA_PKCS1_SHA1];
     SCHEMES.iter().map(|(scheme, ..)| *scheme).chain(of_certificates).collect()

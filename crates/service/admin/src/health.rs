@@ -1,7 +1,8 @@
 //! Liveness, startup and readiness probes for orchestrators.
 //!
 //! `/livez` fails only when a restart would help. It does not fail during a long log replay at
-//! startup, or while the ensemble has no quorum, because restarts would make both worse.
+//! startup, or while the ensemble has no quorum, because a restart would make either situation
+//! worse.
 
 use crate::subject::Subject;
 use axum::http::{StatusCode, header};
@@ -25,7 +26,8 @@ pub(crate) fn started(subject: &Subject) -> Response {
     }
 }
 
-/// Readiness: whether the server is serving clients, in a quorum, standalone or read-only.
+/// Readiness: whether the server is serving clients. It may do so as part of a quorum, standalone,
+/// or in read-only mode.
 pub(crate) fn ready(subject: &Subject) -> Response {
     match subject.handle().map(server::Handle::health) {
         None => line(StatusCode::SERVICE_UNAVAILABLE, "the server is recovering its data"),

@@ -6,7 +6,7 @@
 //!
 //! # Invariants
 //!
-//! - A request never holds a server lock while it formats text, or waits for a client or for the
+//! - A request never holds a server lock while formatting text or while waiting for a client or the
 //!   disk.
 
 mod access;

@@ -49,9 +49,9 @@ fn page(subject: &Subject, window: &Mutex<Window>, process: bool) -> Response {
     (StatusCode::OK, [(header::CONTENT_TYPE, CONTENT_TYPE)], text).into_response()
 }
 
-/// Earlier copies of the metrics, which are the baseline for quantiles. The older copy is dropped
-/// when the newer one is an interval old. Quantiles therefore cover one to two intervals, provided
-/// that the port is scraped at least once per interval.
+/// Two earlier copies of the metrics, which serve as the baseline for quantiles. The older copy is
+/// dropped once the newer copy is one `interval` old. Quantiles therefore cover one to two
+/// intervals, provided that the port is scraped at least once per interval.
 #[derive(Debug)]
 struct Window {
     interval: Duration,

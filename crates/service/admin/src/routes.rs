@@ -176,8 +176,9 @@ fn escaped(text: &str) -> String {
     text.replace('&', "&amp;").replace('"', "&quot;").replace('<', "&lt;").replace('>', "&gt;")
 }
 
-/// ZooKeeper interprets the same interval as microseconds for snapshots and as milliseconds for
-/// restores. Backups depend on this.
+/// How many times as often snapshots are allowed as restores. ZooKeeper interprets the same rate
+/// limit interval as microseconds for snapshots and as milliseconds for restores. Backups depend on
+/// this higher rate.
 const SNAPSHOTS_PER_RESTORE: u32 = 1000;
 /// The size limit for the request body of `shed_connections`.
 const SHED_BODY_MAX: usize = 4 << 10;

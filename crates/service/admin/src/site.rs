@@ -25,7 +25,7 @@ pub struct Site {
 /// Why the ports could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum SiteError {
-    /// The system gives no thread.
+    /// The thread for the HTTP ports cannot be started.
     #[error("cannot start a thread for the HTTP ports: {0}")]
     Thread(#[from] io::Error),
     /// A configured metrics port cannot be opened.

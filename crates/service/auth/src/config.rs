@@ -34,8 +34,9 @@ pub struct Config {
     pub sasl: Option<Sasl>,
     /// The users who become superusers when they authenticate with SASL.
     pub super_users: BTreeSet<String>,
-    /// The names of this ensemble, one of which a client may require (scheme `ensemble`). An empty
-    /// set accepts any name. `None` if the scheme is disabled.
+    /// The names of this ensemble. With the scheme `ensemble`, a client can demand that the
+    /// server's ensemble has a given name. An empty set accepts any name. `None` if the scheme is
+    /// disabled.
     pub ensemble: Option<BTreeSet<String>>,
 }
 
@@ -79,7 +80,8 @@ pub enum Unproved {
     OtherEnsemble,
 }
 
-/// `enforce` cannot be satisfied: it is empty (`None`), or names a scheme that is not offered.
+/// `enforce` cannot be satisfied. Holds the listed scheme that the server does not offer, or `None`
+/// if the list is empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnknownScheme(pub Option<String>);
 
@@ -240,7 +242,8 @@ impl Config {
         self.scheme(scheme).is_some()
     }
 
-    /// Whether ids of the scheme are proved by a secret, so that an `auth` entry expands to them.
+    /// Whether a client proves ids of this scheme with a secret. An `auth` entry in an ACL expands
+    /// only to such ids.
     pub(crate) fn is_authenticated(&self, scheme: &str) -> bool {
         matches!(self.scheme(scheme), Some(Scheme::Digest | Scheme::X509(_) | Scheme::Sasl(_)))
     }

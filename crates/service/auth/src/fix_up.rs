@@ -72,7 +72,8 @@ impl Config {
     }
 
     fn fix_up_entries<'a>(&self, acls: Acls<'a>, ids: &[Id]) -> Result<Fixed<'a>, InvalidAcl> {
-        // A set, because the client controls the length of the list.
+        // Use a set to find duplicates: the client controls the length of the list, so a linear
+        // search could be slow.
         let mut seen: BTreeSet<(i32, Cow<'a, str>, Cow<'a, str>)> = BTreeSet::new();
         let mut fixed = Vec::with_capacity(acls.len());
         let mut is_changed = false;

@@ -1,12 +1,12 @@
 //! The `ip` scheme: matches a connection's remote address against an address or a prefix.
 //!
-//! Both are parsed as ZooKeeper parses them, which differs from `std` in both directions: signs are
-//! accepted, but an IPv4 tail in an IPv6 address is not.
+//! Addresses and prefixes are parsed as in ZooKeeper, which differs from `std` in two ways: numbers
+//! may have a sign, and an IPv6 address may not end in dotted IPv4 notation.
 
 use std::net::{IpAddr, Ipv4Addr};
 
-/// The id of a connection: dotted IPv4, also for a mapped address, or eight groups of IPv6
-/// without compression.
+/// The `ip` id of a connection. IPv4 addresses, including IPv4-mapped ones, use dotted notation.
+/// IPv6 addresses use eight groups without compression.
 pub(crate) fn id_of(remote: IpAddr) -> String {
     match remote.to_canonical() {
         IpAddr::V4(v4) => dotted(v4),

@@ -1,7 +1,8 @@
 //! Access control: which identities a connection has, and what ACLs allow them to do.
 //!
-//! The schemes are `world`, `ip`, `digest` and, only inside requests, `auth`. The configuration can
-//! also enable `x509`, `sasl` and `ensemble`. Any other scheme is unknown.
+//! The default schemes are `world`, `ip`, `digest` and `auth`; `auth` appears only in requests and
+//! is never stored. The configuration can also enable `x509`, `sasl` and `ensemble`. Any other
+//! scheme is unknown.
 //! Source: ZooKeeper's documented ACL schemes, behaviour of version 3.9.5.
 //!
 //! # Invariants

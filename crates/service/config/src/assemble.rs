@@ -1,9 +1,9 @@
 //! Builds the typed configuration from the settings: derives values, applies minimums, and runs the
 //! checks that involve more than one key.
 //!
-//! Every honoured row of the key table is read here exactly once. The rules are ZooKeeper's:
-//! session timeouts are derived from the tick, counts that are too small are raised to their
-//! minimum, and logs go to the data directory unless `dataLogDir` is set.
+//! Every configuration key that the key table marks as `Honoured` is read here exactly once. The
+//! rules are ZooKeeper's: session timeouts are derived from the tick, counts that are too small are
+//! raised to their minimum, and logs go to the data directory unless `dataLogDir` is set.
 
 mod access;
 mod audit;
@@ -124,7 +124,8 @@ fn ports(
         check_without_port(settings, &from_member, file);
     }
     match secure {
-        // Without a file, the default plaintext port is always opened.
+        // Only a configuration file can leave the TLS port as the sole port. Without a file, the
+        // default plaintext port is always opened.
         Some(secure) if file.is_some() && !is_in_file && from_member == Clients::Unsaid => {
             (secure, None)
         }
@@ -252,7 +253,7 @@ fn words(settings: &Settings) -> Words {
     if settings.bool("readonlymode.enabled") {
         words.insert("isro".to_owned());
     }
-    // ZooKeeper's own scripts get the status with `srvr`.
+    // Always enable `srvr`, because ZooKeeper's own scripts use it to get the status.
     words.insert("srvr".to_owned());
     Words::Only(words)
 }
@@ -297,11 +298,14 @@ const DATA_DIR_DEFAULT: &str = "./quorate-data";
 const SESSION_TICKS_MIN: i64 = 2;
 /// The default maximum session timeout, in ticks.
 const SESSION_TICKS_MAX: i64 = 20;
-/// A snapshot after every single transaction would leave no time for anything else.
+/// The minimum `snapCount`. A snapshot after every single transaction would leave no time for
+/// anything else.
 const SNAP_COUNT_MIN: u32 = 2;
-/// Fewer retained snapshots would leave too little to fall back on.
+/// The minimum number of retained snapshots. Fewer would leave too little to fall back on.
 const RETAIN_COUNT_MIN: u32 = 3;
-/// With fewer transactions in memory, every learner would need a snapshot.
+/// The minimum `commitLogCount`. With fewer transactions in memory, every learner would need a
+/// snapshot.
 const COMMIT_LOG_COUNT_MIN: u32 = 500;
-/// The minimum allowance for the header and stat that a record adds to a request.
+/// The minimum `jute.maxbuffer.extrasize`: room for the header and stat by which a stored record is
+/// larger than its request.
 const EXTRA_SIZE_MIN_BYTES: u32 = 1024;

@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use crate::properties;
 use crate::settings::{Entry, Settings};
 
-/// The contents of a directory, ordered by how much would be lost without the directory.
+/// What a directory contains. Later variants hold more valuable data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Holds {
     /// The directory does not exist.

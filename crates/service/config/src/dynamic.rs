@@ -7,9 +7,10 @@
 //!
 //! `Membership::file_text` and `Membership::next_file_text` produce the first two.
 //!
-//! Deviation: the rest of the static file keeps its comments and its order. ZooKeeper rewrites the
-//! file, unescaped, in hash table order. Only a UTF-16 file, which ZooKeeper cannot read, is
-//! converted, to ASCII with escapes.
+//! Deviation: when Quorate updates the static file, the remaining lines keep their comments and
+//! their order. ZooKeeper instead rewrites the whole file, unescaped, in hash table order. The one
+//! exception is a UTF-16 file: ZooKeeper cannot read it, so Quorate converts it to ASCII with
+//! escapes.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -50,10 +51,10 @@ pub fn names_servers(text: &[u8]) -> bool {
     properties::read("", text).entries.iter().any(|entry| entry.key.starts_with("server."))
 }
 
-/// Returns the new text of the static file for a committed configuration in which `own` is this
-/// server. Entries that the dynamic file replaces are removed, and the last line refers to that
-/// file by its absolute path, `dynamic_file`. A static file that already refers to this
-/// configuration is returned unchanged.
+/// Returns the new text of the static file after a configuration is committed. `own` is this
+/// server's entry in that configuration. Entries that the dynamic file replaces are removed, and
+/// the last line refers to the dynamic file by its absolute path, `dynamic_file`. A static file
+/// that already refers to this configuration is returned unchanged.
 #[must_use]
 pub fn static_text(text: &[u8], own: Option<&Server>, dynamic_file: &str) -> Vec<u8> {
     let (client, secure) =

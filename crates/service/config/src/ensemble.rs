@@ -375,7 +375,7 @@ fn warn_of_numbers(settings: &mut Settings, lines: &[Entry], committed: &Members
     let voters = committed.voters().count();
     let has_oracle = settings.setting("oraclePath").is_some();
     if voters == 2 && has_oracle {
-        // The oracle lets one of the two continue alone.
+        // No warning: the quorum oracle lets one of the two voters continue alone.
     } else if voters <= 2 {
         let text =
             format!("{voters} participants cannot tolerate a failure: at least 3 are needed");
@@ -400,7 +400,8 @@ fn bad_line(line: &Entry, wrong: String, allowed: String) -> Error {
     Error::BadValue { at, key, value, wrong, allowed }
 }
 
-/// By default a leader sends on-disk log of up to this fraction of the snapshot size.
+/// The default `snapshotSizeFactor`: a leader sends a lagging member log from disk only up to this
+/// fraction of the snapshot size.
 const LOG_PER_SNAPSHOT: f64 = 0.33;
 /// The largest server id whose session ids cannot be confused with the owner field of TTL nodes.
 const EXTENDED_ID_MAX: i64 = 0xfe;

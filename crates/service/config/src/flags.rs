@@ -1,8 +1,8 @@
 //! Parses JVM flags such as those in `SERVER_JVMFLAGS`: `-Dzookeeper.snapCount=5 -Xmx1g`.
 //!
-//! A known property has the same meaning as in the file, and the file overrides it. Unknown
-//! properties, Java agents and files with further flags cause a warning. Options that only tune a
-//! JVM are accepted without a warning.
+//! A known property has the same meaning as in `zoo.cfg`; if both set it, `zoo.cfg` takes
+//! precedence. Unknown properties, Java agents and flags that name a file of further flags cause a
+//! warning. Options that only tune a JVM are accepted without a warning.
 //!
 //! [`java_config::words`] defines how the text is split into words.
 

@@ -1,10 +1,12 @@
-//! The table of all keys: name, kind, default, how Quorate handles the key, and a line of help.
+//! The table of all configuration keys: name, value type (`Kind`), default, how Quorate handles the
+//! key, and a line of help.
 //!
 //! The parser looks keys up here, `describe` formats the table as help text, and `compat_rows`
 //! formats it for COMPAT.md. To add a key, add a row. If the key is honoured, also add a field to
 //! `Config` and the line in `assemble` that fills it.
 //!
-//! Invariant: names are unique, and every fixed default is a valid value of its kind (tested).
+//! Invariant: names are unique, and every fixed default is a valid value of the key's type
+//! (tested).
 
 mod audit;
 mod authentication;
@@ -15,7 +17,7 @@ mod quorum;
 mod storage;
 mod tls;
 
-/// One key of `zoo.cfg`, or a family of keys whose name ends in `.*`.
+/// One key of `zoo.cfg`, or a family of keys: all keys with a common prefix, such as `server.*`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Key {
     /// The spelling in `zoo.cfg`; for a family, the common prefix followed by `.*`.
@@ -40,8 +42,9 @@ pub enum Spelling {
     /// The system property `zookeeper.<name>`. In the file it is written without the prefix, which
     /// ZooKeeper adds itself.
     Property,
-    /// A system property without a prefix. ZooKeeper reads it only from JVM flags, because it would
-    /// add the prefix to a key in the file. Quorate also reads it from the file.
+    /// A system property without the `zookeeper.` prefix. ZooKeeper reads it only from JVM flags,
+    /// because ZooKeeper adds the prefix to any such key in the file. Quorate also reads it from
+    /// the file.
     Bare,
     /// A system property that ZooKeeper reads with and without prefix.
     Either,
@@ -184,8 +187,9 @@ pub fn named(name: &str) -> Option<&'static Key> {
     all().find(|key| key.name == name)
 }
 
-/// Returns the row for a key in a file, and the key's canonical name. That name has no prefix and
-/// is the full name (`server.3`) if the row represents a family (`server.*`).
+/// Returns the table row for a key in a file, and the key's canonical name. The canonical name has
+/// no `zookeeper.` prefix. If the row covers several keys (`server.*`), it is the name of the
+/// specific key (`server.3`).
 #[must_use]
 pub fn find_in_file(written: &str) -> Option<(&'static Key, &str)> {
     matching(written, |_| true)
@@ -277,16 +281,16 @@ impl Key {
         self.name.ends_with(".*")
     }
 
-    /// Whether ZooKeeper refuses to start if the value is invalid, as it does for the file's own
-    /// keys. For an invalid system property it uses the default, and it leaves `metricsProvider.*`
-    /// to the provider.
+    /// Whether ZooKeeper refuses to start if this key's value is invalid. That is the case for the
+    /// keys that belong to `zoo.cfg` itself. For an invalid system property ZooKeeper uses the
+    /// default instead, and it leaves the validation of `metricsProvider.*` to the provider.
     pub(crate) fn is_checked_by_zookeeper(&self) -> bool {
         let is_own = matches!(self.spelling, Spelling::Own | Spelling::OwnOrProperty);
         is_own && !self.name.starts_with("metricsProvider.") || self.name == "cnxTimeout"
     }
 
-    /// Whether an invalid or unsupported value matters only in an ensemble. The file's own keys are
-    /// always validated.
+    /// Whether an invalid or unsupported value of this key matters only in an ensemble. Keys that
+    /// belong to `zoo.cfg` itself, unlike system properties, are always validated.
     pub(crate) fn is_between_servers(&self) -> bool {
         let groups =
             [quorum::ROWS, quorum::TUNING, authentication::BETWEEN_SERVERS, tls::BETWEEN_SERVERS];
@@ -378,8 +382,8 @@ impl Disposition {
     }
 }
 
-/// Finds the row for a name. An exact name takes precedence over a family, and a longer family
-/// prefix over a shorter one.
+/// Finds the row for a name. An exact name takes precedence over a wildcard row (`prefix.*`), and a
+/// longer prefix takes precedence over a shorter one.
 fn matching(name: &str, allowed: impl Fn(Spelling) -> bool) -> Option<(&'static Key, &str)> {
     let candidates = || all().filter(|key| allowed(key.spelling));
     let family = |key: &&Key| {

@@ -75,9 +75,9 @@ pub struct Storage {
     /// start instead of creating a new database.
     pub dir_autocreate: bool,
     /// Whether a server without data starts as a new server with an empty tree (`db.autocreate`).
-    /// If not, that requires an `initialize` file in the log directory, which applies once. Without
-    /// the file, a member may have lost its disk, so it does not vote until it has synchronized
-    /// with a leader.
+    /// If false, starting as a new server requires an `initialize` file in the log directory, which
+    /// is valid for one start. A member with neither data nor that file may have lost its disk, so
+    /// it does not vote until it has synchronized with a leader.
     pub database_autocreate: bool,
     /// Whether logs are replayed even if there is no snapshot (`snapshot.trust.empty`). Otherwise a
     /// missing snapshot is treated as data loss, and the server refuses to start.
@@ -87,8 +87,8 @@ pub struct Storage {
     /// members do not take snapshots simultaneously. A larger value means fewer disk writes and a
     /// longer replay at startup.
     pub snapshot_after_txns: u32,
-    /// The same limit in bytes of log (`snapSizeLimitInKb`). Whichever limit is reached first
-    /// applies.
+    /// The maximum number of log bytes between snapshots (`snapSizeLimitInKb`). A snapshot is taken
+    /// when either this limit or `snapshot_after_txns` is reached.
     pub snapshot_after_log_bytes: Option<u64>,
     /// The compression of new snapshots (`snapshot.compression.method`).
     pub snapshot_compression: SnapshotCompression,
@@ -107,8 +107,8 @@ pub struct Storage {
     /// if the file length does not change. `None` disables preallocation.
     pub log_preallocate_bytes: Option<u64>,
     /// How many committed transactions are kept in memory for lagging members, at least 500
-    /// (`commitLogCount`). Size it for the writes made while a member restarts: a member that lags
-    /// further is sent log from disk, or a full snapshot.
+    /// (`commitLogCount`). It should cover the writes made while a member restarts. A member that
+    /// lags further receives transactions from the on-disk log, or a full snapshot.
     pub commit_log_txns: u32,
     /// Whether a write is acknowledged only after fsync (`forceSync`). If not, a machine crash
     /// loses acknowledged writes.
@@ -194,11 +194,11 @@ pub struct Limits {
     /// How much larger than a frame a stored record may be, at least 1024
     /// (`jute.maxbuffer.extrasize`). A transaction is larger than the request it was created from.
     pub record_size_extra_bytes: u32,
-    /// When more requests than this are in flight, the server stops reading from connections that
-    /// have a request in flight (`globalOutstandingLimit`).
+    /// The limit on requests in flight (`globalOutstandingLimit`). Above it, the server stops
+    /// reading from every connection that already has a request in flight.
     pub outstanding_requests_max: u32,
-    /// A request above this size counts as large (`largeRequestThreshold`). With `None` no request
-    /// does.
+    /// A request above this size counts as large (`largeRequestThreshold`). With `None`, no request
+    /// counts as large.
     pub large_request_threshold_bytes: Option<u32>,
     /// The maximum total size of large requests in flight (`largeRequestMaxBytes`). If a request
     /// would exceed it, the server closes that request's connection.
@@ -248,7 +248,7 @@ pub struct ConnectionThrottle {
     pub freeze_time: Option<Duration>,
     /// How much the drop probability rises when there were too few tokens, 0 to 1.
     pub drop_increase: f64,
-    /// How much the drop probability falls when there are enough again, 0 to 1.
+    /// How much the drop probability falls when there are enough tokens again, 0 to 1.
     pub drop_decrease: f64,
     /// The drop probability falls while at most this share of the bucket is used, 0 to 1.
     pub decrease_ratio: f64,
@@ -380,7 +380,7 @@ pub struct Features {
     /// Whether clients can reconfigure the running ensemble (`reconfigEnabled`).
     pub reconfig: bool,
     /// Whether a member without a quorum serves reads to clients that accept a read-only server
-    /// (`readonlymode.enabled`). The four-letter word `isro` is allowed with it.
+    /// (`readonlymode.enabled`). This also enables the four-letter word `isro`.
     pub read_only_mode: bool,
     /// Whether reads in an ensemble are linearizable unless the session requests otherwise
     /// (`quorate.reads`). Each read then costs a round trip to a quorum, or to the leader if it

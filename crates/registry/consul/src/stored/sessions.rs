@@ -57,7 +57,8 @@ fn session(body: &[u8], site: &Site) -> Result<Session, Refusal> {
     let mut fields = if body.is_empty() { Fields::default() } else { Fields::parse(body)? };
     fields.ignore(&["ID", "CreateIndex", "ModifyIndex", "Namespace", "Partition"]);
     let delay = if fields.has("LockDelay") { fields.span("LockDelay")? } else { DELAY };
-    // Some clients send seconds although Consul expects nanoseconds.
+    // Consul expects nanoseconds, but some clients send seconds. Treat a value below 1,000 as
+    // seconds.
     let is_seconds = delay < Duration::from_nanos(1000);
     let delay = if is_seconds { delay * 1_000_000_000 } else { delay }.min(DELAY_MAX);
     let has_checks = fields.has("Checks") || fields.has("NodeChecks");
@@ -127,7 +128,7 @@ impl Stored {
         self.json(200, &Created { id })
     }
 
-    /// The response that a session has ended, whether by this request or earlier.
+    /// The response to a request to end a session. It is the same if the session had already ended.
     #[must_use]
     pub fn ended(&self) -> Answer {
         self.json(200, &true)

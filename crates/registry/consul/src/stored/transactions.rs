@@ -70,7 +70,7 @@ fn impossible(op_index: usize, what: String) -> Answer {
     Answer::json(CONFLICT, json(&report, false))
 }
 
-/// The verb of an operation, its key, and the other fields.
+/// Splits an operation into its verb, its key, and its remaining fields.
 fn about(mut fields: Fields) -> Result<(String, String, Fields), Refusal> {
     let Some(mut about) = fields.object("KV")? else {
         let text = "transactions support only KV operations: register nodes, services and checks \

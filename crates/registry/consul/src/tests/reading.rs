@@ -640,7 +640,8 @@ fn health_of_own_instances() {
     );
 }
 
-/// If most hosts of a service appear to fail at once, the fault is more likely with this agent.
+/// If most hosts of a service appear to fail at once, the fault probably lies with this agent, so
+/// it keeps offering their instances.
 #[test]
 fn guarded_instances_are_offered_as_passing() {
     let mut agent = Agent::new();
@@ -732,7 +733,8 @@ fn a_header_reports_the_health_of_an_instance() {
     }
 }
 
-/// If only the output of a check changes, other agents receive it a few minutes later.
+/// If only the output of a check changes, the check's own agent shows it immediately, but other
+/// agents receive it a few minutes later.
 #[test]
 fn an_agent_shows_the_last_output_of_its_own_checks() {
     let mut agent = Agent::with_services();

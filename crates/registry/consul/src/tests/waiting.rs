@@ -22,7 +22,8 @@ fn a_query_with_the_current_index_blocks_until_a_change() {
     let (least, most) = (Duration::from_secs(10), Duration::from_millis(10_625));
     assert!((agent.now + least..=agent.now + most).contains(&until));
 
-    // A wake-up that does not change this result: the query keeps waiting, with the same deadline.
+    // The query is woken up, but its result is unchanged, so it keeps waiting with the same
+    // deadline.
     request.until = Some(until);
     agent.now += Duration::from_secs(3);
     let again = agent.reply(&request);

@@ -8,7 +8,7 @@ use registry::model::Status;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The model's independent state for a check.
+/// The state that the test's model tracks for a check, independently of the scheduler.
 #[derive(Default)]
 struct Known {
     definition: Option<Definition>,

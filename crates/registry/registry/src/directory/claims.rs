@@ -1,9 +1,9 @@
 //! Conflict resolution when several agents have a record with the same key.
 //!
 //! A provider that loses its connection registers again, possibly with another agent. Until the
-//! first agent drops the instance, both claim it. Callers see only one claim: live agents take
-//! precedence, and among those the last writer wins. An agent that takes over a key gives its
-//! record a higher version than the record it replaces.
+//! first agent drops the instance, both agents have a record (a claim) for it. Callers see only one
+//! claim: the claims of live agents take precedence, and among those the last writer wins. An agent
+//! that takes over a key gives its record a higher version than the record it replaces.
 
 use crate::model::{Key, Value};
 use crate::owner::Packed;
@@ -25,7 +25,7 @@ impl Claim {
     }
 }
 
-/// All claims to keys that have more than one.
+/// The competing claims for each key that several agents claim.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Rivals {
     claims: BTreeMap<Key, Vec<Claim>>,

@@ -21,8 +21,9 @@ impl Flaps {
         *self = Flaps { weight, at: now };
     }
 
-    /// Whether a healthy instance should be withheld. Damping starts at the limit and ends at half
-    /// of it.
+    /// Whether a healthy instance must stay out of the offered instances because it flaps. Damping
+    /// starts when the failure count reaches `max`, and ends when the count has decayed to half of
+    /// `max`.
     pub(super) fn must_damp(
         &self,
         now: Time,

@@ -1,9 +1,9 @@
 //! The instances of one service, and which of them are offered to callers.
 //!
 //! A verdict is an instance's apparent health. If too many instances appear to fail at once, the
-//! mass-failure guard overrides their verdicts, because it is more likely that the registry is
-//! partitioned from them. This module never removes an instance on its own; only the owner can
-//! deregister it.
+//! mass-failure guard overrides their verdicts, because a partition between this agent and the
+//! instances is more likely than a real failure. This module never removes an instance on its own;
+//! only the owner can deregister it.
 
 use super::flaps::Flaps;
 use crate::config::Health;
@@ -78,7 +78,8 @@ struct InstanceState {
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct FailureHistory {
-    /// When the instance was lost, as long as that counts toward the guard.
+    /// When the instance was lost; `None` unless the loss currently counts toward the mass-failure
+    /// guard.
     pub(super) lost: Option<Time>,
     flaps: Flaps,
     pub(super) is_damped: bool,
@@ -97,8 +98,8 @@ impl Group {
         self.troubles.get(place)
     }
 
-    /// Whether callers may still need an instance: the guard is active, or it is the last one that
-    /// might work.
+    /// Whether callers may still need an instance. True if the mass-failure guard is active, or if
+    /// no other instance of the service might work and this one might.
     pub(super) fn is_needed(&self, place: &EntryId) -> bool {
         let is_of_use = |verdict: Verdict| verdict.is_good() || verdict.by == Source::Silence;
         let mut of_use = self.members.iter().filter(|(_, member)| is_of_use(member.verdict));
@@ -275,8 +276,8 @@ fn standing(verdict: Verdict, trouble: Option<&FailureHistory>, is_guarded: bool
     }
 }
 
-/// The fallback when no instance is known to be healthy: offers the flapping instances, or else
-/// those that are merely unreachable and have no failing check.
+/// The fallback when no healthy instance can be offered. Offers the damped (flapping) instances. If
+/// there are none, offers the instances that are unreachable but have no failing check.
 fn keep_last(instances: &mut [Listed], verdicts: impl Iterator<Item = Verdict>) {
     let any_damped = instances.iter().any(|listed| listed.standing == Standing::Damped);
     for (listed, verdict) in instances.iter_mut().zip(verdicts) {

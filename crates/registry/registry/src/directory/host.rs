@@ -18,8 +18,8 @@ pub(super) struct Host {
     pub(super) record: Option<Claim>,
     pub(super) instances: BTreeMap<Arc<str>, Entry>,
     pub(super) checks: BTreeMap<Arc<str>, CheckEntry>,
-    /// The check IDs of each instance, even one that is not registered yet. The host's own checks
-    /// are under "".
+    /// The check IDs by instance ID, including instances that are not registered yet. The host's
+    /// own checks are under the key "".
     links: BTreeMap<Arc<str>, Box<[Arc<str>]>>,
     pub(super) created: u64,
     pub(super) modified: u64,

@@ -75,8 +75,9 @@ impl Directory {
         (self.checks_index, checks)
     }
 
-    /// The version of another agent's record for this key. Returns 0 if there is none, or if the
-    /// version is too high for any well-behaved owner to have reached.
+    /// The version of the record that an agent other than `owner` has for this key. Returns 0 if
+    /// there is no such record, or if its version is higher than any well-behaved agent could
+    /// reach.
     pub(crate) fn rival(&self, key: &Key, owner: &str) -> u64 {
         let rival = self.claim(key).filter(|claim| &*claim.owner != owner);
         rival.map(|claim| claim.version).filter(|version| *version < VERSION_MAX / 2).unwrap_or(0)

@@ -45,7 +45,8 @@ impl Directory {
             && (&current.owner, &current.value) == (&claim.owner, &claim.value)
             && !was_vanished
         {
-            // A restarted agent sends the same records again.
+            // The record is unchanged, as when a restarted agent resends it. Only update the
+            // version.
             current.version = claim.version;
             return;
         }
@@ -179,9 +180,9 @@ impl Directory {
     }
 
     /// Expires records that disappeared without being deleted. Their agent may have lost its disk
-    /// and be about to register them again, so they first get a grace period. An instance then
-    /// counts as lost, and is removed later. Removal is postponed while the guard is active, or if
-    /// it is the service's last instance.
+    /// and may be about to register them again, so they first get a grace period. After that period
+    /// an instance counts as lost, and after a second period it is removed. Removal is postponed
+    /// while the mass-failure guard is active, or if the instance is the last of its service.
     pub(super) fn drop_vanished(&mut self, now: Time) {
         let max = self.health.vanished_max;
         let due = self.vanished.iter().filter(|(_, vanished)| vanished.since + max <= now);

@@ -7,24 +7,25 @@ use crate::model::{Key, Status};
 use crate::view::{CheckView, Guard, Standing};
 use base::Time;
 
-/// One reason for an instance's standing in query results.
+/// One reason why an instance is or is not offered in query results.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reason {
-    /// The agent that reports it. For local conclusions, this is the queried agent.
+    /// The agent that reports the condition. For a condition that the queried agent derived itself,
+    /// this is the queried agent.
     pub who: String,
     /// The reported condition.
     pub says: Says,
-    /// When the condition began, by the queried agent's clock. `None` for checks, which carry their
-    /// own time, and if unknown.
+    /// When the condition began, by the queried agent's clock. `None` if the time is unknown, and
+    /// for checks, which carry their own time.
     pub since: Option<Time>,
 }
 
 /// A condition reported about an instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Says {
-    /// One of its checks, or of its host's, is not passing.
+    /// A check of the instance or of its host is not passing.
     Check(CheckView),
-    /// A note disables it, or its service.
+    /// An operator's note disables the instance or its service.
     Disabled,
     /// Its host is suspected to have failed.
     Suspected,
@@ -32,18 +33,19 @@ pub enum Says {
     Failed,
     /// Its host has left gracefully.
     Left,
-    /// The agent that registered it no longer has it.
+    /// The instance's record disappeared from its agent without being deregistered.
     Vanished,
     /// Too many instances of its service were lost at once, so they are still offered.
     Guarded(Guard),
-    /// It is healthy, but withheld because it has been flapping.
+    /// The instance is healthy, but is not offered because it has been flapping.
     Damped,
     /// It is offered because no better instance is known.
     LastKnown,
 }
 
 impl Directory {
-    /// The reasons; empty if the instance is simply healthy. `None` if there is no such instance.
+    /// The reasons why an instance is or is not offered. Empty if the instance is simply healthy;
+    /// `None` if there is no such instance.
     pub(crate) fn why(&mut self, me: &str, node: &str, id: &str) -> Option<Vec<Reason>> {
         let place = EntryId { node: node.into(), id: id.into() };
         let service = self.hosts.get(node)?.instances.get(id)?.service.clone();

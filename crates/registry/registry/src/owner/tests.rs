@@ -104,12 +104,13 @@ proptest! {
 
     #[test]
     fn merging_is_commutative_associative_and_idempotent(mut steps in steps()) {
-        // Records beyond a replica's version do not count, and are not relayed.
+        // Leave out rumours: they can deliver records beyond a replica's version, which do not
+        // count and are not relayed.
         steps.retain(|step| !matches!(step, Step::Hear(_)));
         let all = run(&steps);
         let (a, b, c) = (&all[1], &all[2], &all[3]);
-        // A replica that collected a tombstone rejects deltas from one that never saw it. Only the
-        // owner can reconcile the two.
+        // A replica that collected a tombstone rejects deltas from a replica that never saw that
+        // tombstone. Only the owner can reconcile two such replicas, so skip these cases.
         let can_join = |one: &Owner, other: &Owner| {
             one.collected() <= other.version() || other.version() == 0
         };
@@ -118,8 +119,8 @@ proptest! {
         }
         let state = |owner: &Owner| {
             let mut live = live(owner);
-            // For a key written after this version, the replica has either nothing or an older
-            // value.
+            // Ignore keys that were written after the replica's version: for those it has either no
+            // value or an older value.
             let latest = |key: &Packed| all[0].get(key).map_or(u64::MAX, |record| record.version);
             live.retain(|key, _| latest(key) <= owner.version());
             (owner.version(), live)
@@ -144,8 +145,8 @@ proptest! {
 
 #[test]
 fn stale_replica_does_not_resurrect_a_deleted_record() {
-    // Replica 2 starts over without the tombstone, and then pulls from replica 3, which has the
-    // record and never saw its deletion.
+    // Replica 2 starts over without the tombstone. It then pulls from replica 3, which still has
+    // the deleted record because it never saw the deletion.
     let all = run(&[
         Step::Write(2, 0),
         Step::Write(1, 0),

@@ -1,5 +1,5 @@
-//! Anti-entropy with peers: finds the buckets that differ, then the owners within them, and then
-//! exchanges their records.
+//! Anti-entropy with peers: finds the buckets that differ, then finds the owners that differ within
+//! those buckets, and then exchanges those owners' records.
 //!
 //! The exchange is push-pull, so it is enough if one of the two agents can connect to the other.
 //! Owners are served round-robin: an owner with many records delays the others by at most one
@@ -40,9 +40,9 @@ struct Peer {
 #[derive(Clone, Debug)]
 struct Comparison {
     peer: Arc<str>,
-    /// Owners on which the peer is ahead, with its generation and version.
+    /// Owners for which the peer has newer records, each with the peer's generation and version.
     wants: VecDeque<(Arc<str>, (u64, u64))>,
-    /// Owners on which the peer is behind, with what it has.
+    /// Owners for which the peer lacks records, each with how much the peer already has.
     gives: VecDeque<(Arc<str>, Known)>,
     /// Owners that the peer should purge.
     buried: Vec<(Arc<str>, u64)>,
@@ -72,8 +72,8 @@ impl AntiEntropy {
         self.peers.remove(name);
     }
 
-    /// Notes that a peer is back. Both sides have missed rumours, so the first hash mismatch starts
-    /// a round.
+    /// Records that an absent peer has returned. Both sides have missed rumours, so the first hash
+    /// mismatch starts a round.
     pub(super) fn welcome(&mut self, now: Time, name: &str) {
         self.peers.insert(name.into(), Peer { since: now, next: now, vain: 0 });
     }
@@ -167,8 +167,8 @@ impl Replica {
             Some(Answer::Deltas(deltas)) => {
                 let before = self.catalogue.hash();
                 self.take(now, &deltas, &[], changes);
-                // If nothing was new, the peer has nothing more. Stop, rather than asking
-                // indefinitely.
+                // Request more only if the response changed the state. Otherwise the peer has
+                // nothing more to send, and the requests would repeat indefinitely.
                 if before != self.catalogue.hash() {
                     comparison.has_changed = true;
                     self.want_again(&mut comparison, &deltas);
@@ -258,8 +258,8 @@ impl Replica {
         }
     }
 
-    /// Requeues the owners that the last response did not fully cover. Owners for which it had
-    /// nothing go first.
+    /// Requeues the owners that the last response did not fully cover. Owners for which the
+    /// response had no records are requested first.
     fn want_again(&self, comparison: &mut Comparison, deltas: &[Delta<'_>]) {
         let mut still = std::mem::take(&mut comparison.asked);
         still.retain(|(name, state)| {
@@ -323,8 +323,8 @@ impl Comparison {
         self.wants.is_empty() && self.gives.is_empty() && self.buried.is_empty()
     }
 
-    /// The deltas for the peer that fit in one request. An owner that was cut short moves to the
-    /// back of the queue.
+    /// Builds as many deltas for the peer as fit in one request. An owner whose records did not all
+    /// fit moves to the back of the queue.
     fn next_gives<'a>(&mut self, catalogue: &'a Catalogue, mut room: usize) -> Vec<Delta<'a>> {
         let (mut deltas, mut rest) = (Vec::new(), Vec::new());
         while room > 0
@@ -350,7 +350,8 @@ impl Known {
         Known { generation, collected, version }
     }
 
-    /// The state for an owner that the peer has purged, so that nothing is pushed.
+    /// Represents an owner that the peer has purged as if the peer had all of its records, so that
+    /// none are pushed.
     fn all_of(generation: u64) -> Known {
         Known { generation, collected: u64::MAX, version: u64::MAX }
     }
@@ -373,8 +374,8 @@ const COMPARISONS_MAX: usize = 2;
 const WANTS_MAX: usize = 1000;
 /// How many times the backoff doubles after unproductive rounds: to about a minute by default.
 const BACKOFF_DOUBLINGS_MAX: u32 = 6;
-/// After this many `settle` periods of mismatch, all buckets are compared, even those that are
-/// changing.
+/// Once the hashes have differed for this many `settle` periods, all buckets are compared, even
+/// those that are still changing.
 const THOROUGH: u32 = 16;
 /// Number of steps into which the jitter is divided.
 const JITTER: u32 = 1000;

@@ -17,7 +17,8 @@ pub(super) struct Dead {
     alive: BTreeSet<Arc<str>>,
     /// Owners that are not alive, or not known to be.
     absent: BTreeMap<Arc<str>, Absence>,
-    /// Purged owners: the generation, and until when the purge is remembered.
+    /// Purged owners, each with the purged generation and the time until which the purge is
+    /// remembered.
     buried: BTreeMap<Arc<str>, (u64, Time)>,
     missing: Vec<Arc<str>>,
 }
@@ -53,7 +54,7 @@ impl Dead {
         false
     }
 
-    /// Marks the owners that the membership has still not mentioned as missing.
+    /// Marks owners as missing if the membership has still not mentioned them.
     pub(super) fn miss(&mut self) {
         let unnamed = self.absent.iter_mut().filter(|(_, absence)| absence.is_unnamed);
         self.missing.extend(unnamed.map(|(name, absence)| {
@@ -98,7 +99,7 @@ impl Replica {
     }
 
     /// Purges the owners whose retention time has ended. If most agents appear dead, this agent is
-    /// probably the one that is partitioned, so it purges only agents that have left.
+    /// probably cut off by a partition itself. It then purges only agents that left gracefully.
     pub(super) fn purge_expired(&mut self, now: Time, changes: &mut Vec<Change>) {
         self.dead.buried.retain(|_, (_, until)| *until > now);
         let failed = self.dead.absent.values().filter(|absence| !absence.has_left).count();
@@ -116,8 +117,8 @@ impl Replica {
         }
     }
 
-    /// Handles a peer's purge of an owner. This agent purges it too, unless it sees the owner alive
-    /// or has a later generation.
+    /// Handles a peer's purge of an owner. This agent purges the owner too, unless it sees the
+    /// owner alive or knows a later generation of the owner.
     pub(super) fn apply_purge(
         &mut self,
         now: Time,

@@ -13,7 +13,8 @@ use std::time::Duration;
 pub(super) struct StableBuckets {
     taken: Time,
     latest: Vec<u64>,
-    /// The previous snapshot, at least as old as a rumour may take to arrive.
+    /// The previous snapshot. It is old enough that the rumours sent before it have had time to
+    /// arrive.
     before: Vec<u64>,
 }
 

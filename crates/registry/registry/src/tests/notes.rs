@@ -169,7 +169,7 @@ fn lagging_agent_rejects_a_session() {
     );
     assert_eq!(second, Err(Refused::Behind(Behind(web.clone()))), "nor can it write there yet");
 
-    // Another client has only read it.
+    // A second client has only read the note, and has written nothing.
     let mut reader = Session::default();
     reader.see(&web, &network.agent(1).notes(&web).context);
     assert!(network.agent(2).check(&reader).is_err());

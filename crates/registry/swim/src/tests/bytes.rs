@@ -7,7 +7,8 @@ use proptest::prelude::{ProptestConfig, any, prop_assert_eq, proptest};
 #[test]
 fn unknown_fields_updates_and_kinds_are_skipped() {
     let mut lab = TestMember::new(&["a"]);
-    // A later version has a ninth header field, and an unknown kind of update before a known one.
+    // Simulate a later protocol version: the header has a ninth field, and an update of an unknown
+    // type precedes a known update.
     let mut bytes = wire::encode(&Header {
         relay: Some(Relay { subject: 1, within_ms: 1 }),
         ..header("a", Kind::Gossip, 0)

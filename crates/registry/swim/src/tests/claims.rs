@@ -73,7 +73,8 @@ fn restart_supersedes_the_previous_generation() {
     let again = Claim { record: record("b", 2, 0).into(), state: State::Alive, accusation: None };
     lab.receive_claim(again);
     assert_eq!(lab.state("b"), Some(State::Alive));
-    // Before its own restart, this member's clock was ahead.
+    // A claim about an earlier run of this member, whose generation is higher because its clock was
+    // ahead.
     let earlier =
         Claim { record: record("me", 9, 17).into(), state: State::Dead, accusation: None };
     lab.receive_claim(earlier);

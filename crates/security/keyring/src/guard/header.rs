@@ -3,13 +3,15 @@
 //! ```text
 //! | "QDG" | form 1 | mark 4 | sender 8 | incarnation 8 | salt 8 | counter 8 | message | proof |
 //! ```
-//! Numbers are big-endian. The form selects the proof of integrity and origin: 1 is a CRC-32C of
-//! all preceding bytes, and 2 is the AES-256-GCM tag.
+//! Numbers are big-endian. `mark` identifies the group and the key. `form` selects the trailing
+//! `proof` of integrity and origin: 1 means a CRC-32C of all preceding bytes, and 2 means the
+//! AES-256-GCM tag.
 
 use super::Start;
 use base::NodeId;
 
-/// The header fields. They are untrusted until the proof has been verified.
+/// The header fields. They are untrusted until the datagram's checksum or authentication tag has
+/// been verified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Header {
     pub(super) form: Form,
@@ -21,7 +23,7 @@ pub(super) struct Header {
     pub(super) counter: u64,
 }
 
-/// The kind of proof that follows the message.
+/// Whether the message is followed by a checksum or by an authentication tag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Form {
     /// A checksum, which detects accidental corruption but not attacks.
@@ -31,7 +33,7 @@ pub(super) enum Form {
 }
 
 impl Form {
-    /// The length in bytes of the proof that follows the message.
+    /// The length in bytes of the checksum or authentication tag that follows the message.
     pub(super) const fn proof(self) -> usize {
         match self {
             Form::Plain => 4,
@@ -76,6 +78,6 @@ impl Header {
 
 /// The length of a header, in bytes.
 pub(super) const HEADER: usize = 40;
-/// The length of a mark, in bytes.
+/// The length of the group and key identifier (`Header::mark`), in bytes.
 pub(super) const MARK: usize = 4;
 const MAGIC: &[u8; 3] = b"QDG";

@@ -3,8 +3,8 @@
 //! AES-GCM is broken if one key encrypts two datagrams with the same nonce. The counter is the
 //! nonce, and each run of each member has its own keys, so members need not coordinate their
 //! counters. A key is used for 2^23 datagrams, which is QUIC's limit for datagrams of 64 KiB (RFC
-//! 9001, appendix B). An attacker can then distinguish the ciphertext from random data with a
-//! probability of at most 2^-57.
+//! 9001, appendix B). Within that limit, an attacker can distinguish the ciphertext from random
+//! data with a probability of at most 2^-57.
 
 use super::header::{Form, Header, MARK};
 use crate::keyring::Keyring;
@@ -18,8 +18,8 @@ pub(super) struct Secrets {
     changes: u64,
     group: Salt,
     pub(super) form: Form,
-    /// The first secret is used for encryption. Never empty: without keys, one secret provides the
-    /// group's mark.
+    /// The secrets, of which the first is used for encryption. Never empty: without keys there is
+    /// still one secret, which provides the group's identifier (`mark`).
     all: Vec<Secret>,
 }
 

@@ -15,7 +15,7 @@ impl Window {
         Window { highest: 0, seen: [0; WORDS] }
     }
 
-    /// Whether no datagram with this counter has been received yet.
+    /// True if this counter has not been received yet and is not too old for the window.
     pub(super) fn is_new(&self, counter: u64) -> bool {
         counter > self.highest
             || self.highest - counter < SPAN && self.seen[word(counter)] & bit(counter) == 0
@@ -25,7 +25,7 @@ impl Window {
     pub(super) fn note(&mut self, counter: u64) {
         if counter > self.highest {
             let (last, next) = (self.highest / 64, counter / 64);
-            // After a large jump, each word is cleared only once.
+            // After a jump beyond the whole window, it is enough to clear each word once.
             for number in last + 1..=next.min(last + WORDS as u64) {
                 self.seen[number as usize % WORDS] = 0;
             }
@@ -44,6 +44,7 @@ fn bit(counter: u64) -> u64 {
 }
 
 const WORDS: usize = 64;
-/// How far a datagram may lag behind the newest one. Networks reorder by tens of datagrams, and
-/// this span also suffices if one of two sockets is read later than the other.
+/// How many counters a datagram may lag behind the newest datagram and still be accepted. Networks
+/// reorder by only tens of datagrams; this span also suffices if a member receives on two sockets
+/// and reads one later than the other.
 pub(super) const SPAN: u64 = (WORDS as u64 - 1) * 64;

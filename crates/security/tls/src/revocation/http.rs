@@ -1,8 +1,8 @@
 //! A minimal HTTP client for single requests whose responses are signed and need no encryption.
 //!
-//! It uses HTTP/1.0, which implies an unchunked body and a closed connection afterwards. Responders
-//! accept it, because OpenSSL uses it too. Redirects are not followed, so that it connects only to
-//! URLs that a CA has signed.
+//! It uses HTTP/1.0, which implies an unchunked body and a closed connection afterwards. OCSP
+//! responders accept HTTP/1.0, because OpenSSL uses it too. Redirects are not followed, so that the
+//! client connects only to URLs that a CA has signed.
 
 use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
@@ -21,7 +21,7 @@ pub(crate) struct Address {
 impl Address {
     /// Parses the URL; `None` if it does not have that form.
     pub(crate) fn parse(text: &str) -> Option<Address> {
-        // Other characters could inject a line into the request.
+        // Allow only visible ASCII characters. Others could inject a line into the request.
         if !text.bytes().all(|byte| byte.is_ascii_graphic()) {
             return None;
         }

@@ -88,8 +88,8 @@ fn end_of_signed(list: &[u8], link: &Link, now: u64) -> Result<u64, String> {
     Ok(end.unix_duration().as_secs())
 }
 
-/// Whether a CRL with this scope is the one that the certificate names. A CA may partition its CRL,
-/// and one partition would report all certificates of the other partitions as good.
+/// Whether a CRL with this scope covers the certificate. A CA may split its CRL into partitions,
+/// and the wrong partition would report a revoked certificate as good.
 fn covers(scope: &[u8], certificate: &X509Certificate<'_>) -> der::Result<bool> {
     let scope = Scope::from_der(scope)?;
     if scope.own_only && certificate.is_ca() || scope.authorities_only && !certificate.is_ca() {
@@ -112,7 +112,8 @@ fn addresses_in(certificate: &X509Certificate<'_>) -> Vec<String> {
         let ParsedExtension::CRLDistributionPoints(points) = extension.parsed_extension() else {
             continue;
         };
-        // Distribution points with reasons or a different issuer provide only partial information.
+        // Skip distribution points that are limited to some revocation reasons or have a different
+        // issuer. They provide only partial information.
         for point in points.iter().filter(|p| p.reasons.is_none() && p.crl_issuer.is_none()) {
             let Some(DistributionPointName::FullName(names)) = &point.distribution_point else {
                 continue;
@@ -188,5 +189,6 @@ impl<'a> Scope<'a> {
     }
 }
 
-/// The least informative error, because a file holds the CRLs of several CAs.
+/// The error for a CRL from another CA. It is expected in a file with the CRLs of several CAs, so
+/// any other error is reported in preference to it.
 const OTHER_ISSUER: &str = "it was issued by another CA";

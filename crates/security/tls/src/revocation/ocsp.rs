@@ -107,8 +107,8 @@ impl OcspQuery {
 }
 
 impl CertificateId<'_> {
-    /// Whether both identify the same certificate. The hash parameters are ignored, because they
-    /// have two encodings.
+    /// Whether `self` and `other` identify the same certificate. The hash parameters are ignored,
+    /// because they have two encodings.
     fn means(&self, other: &CertificateId<'_>) -> bool {
         self.hash.id == other.hash.id
             && self.issuer_name == other.issuer_name

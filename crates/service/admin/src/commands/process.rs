@@ -55,5 +55,5 @@ pub(super) fn set_trace_mask(asked: &mut CommandInput<'_>) -> Object {
     Object::default().with("tracemask", mask)
 }
 
-/// The mask of a server that has not started yet.
+/// The trace mask that is reported for a server that has not started yet.
 const TRACE_MASK: i64 = 306;

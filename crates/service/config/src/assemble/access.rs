@@ -88,8 +88,9 @@ fn further_schemes(settings: &Settings, providers: &[Provider]) -> FurtherScheme
     }
 }
 
-/// Returns the schemes of which a client must use one. Requiring an unavailable scheme is an error,
-/// because it would either lock all clients out or let all of them in.
+/// Returns the required authentication schemes; a client must use at least one of them. Requiring
+/// an unavailable scheme is an error, because it would either lock all clients out or let all of
+/// them in.
 fn required_schemes(
     settings: &mut Settings,
     digest: bool,

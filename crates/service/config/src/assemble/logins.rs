@@ -38,7 +38,8 @@ pub(super) fn logins(
 }
 
 fn read(settings: &mut Settings, outside: &Environment<'_>, setting: &Setting) -> Option<File> {
-    // Java also accepts a URL, and a second `=` to make this the only JAAS file.
+    // Java also accepts a `file:` URL, and a leading `=` that makes this the only JAAS file. Strip
+    // both.
     let path = setting.entry.value.trim_start_matches('=');
     let path =
         path.strip_prefix("file:").map_or(path, |path| path.strip_prefix("//").unwrap_or(path));

@@ -37,9 +37,9 @@ pub(super) fn tls(settings: &mut Settings, listen: Option<Listen>, has_others: b
 fn certificates(settings: &mut Settings, prefix: &str, reload: &str) -> Certificates {
     let key = |suffix: &str| format!("{prefix}{suffix}");
     let is_between_servers = prefix == "ssl.quorum.";
-    // In FIPS mode, which is its default, ZooKeeper cannot verify host names between servers, so
-    // existing ensembles run with certificates whose names do not match. In that mode names are
-    // therefore verified only if the operator sets the key explicitly.
+    // ZooKeeper runs in FIPS mode by default, and in that mode cannot verify host names between
+    // servers. Existing ensembles therefore run with certificates whose names do not match. So in
+    // FIPS mode, verify names only if the operator sets `hostnameVerification` explicitly.
     let names = settings.bool(&key("hostnameVerification"));
     let skips_names = is_between_servers
         && settings.bool("fips-mode")
@@ -69,12 +69,12 @@ fn certificates(settings: &mut Settings, prefix: &str, reload: &str) -> Certific
     Certificates { options, detection_timeout: timeout.max(crate::settings::millis(1)) }
 }
 
-/// Returns the store whose keys have the prefix `name`. A password file takes precedence over an
-/// inline password.
+/// Returns the key store or trust store whose settings have the prefix `name`. A password file
+/// takes precedence over an inline password.
 pub(super) fn store(settings: &Settings, name: &str) -> Option<Store> {
     let text = |suffix: &str| {
         let key = format!("{name}.{suffix}");
-        // Not every store has every key.
+        // Some of these settings do not exist for every store.
         settings.setting(&key)?;
         settings.text(&key).filter(|text| !text.is_empty())
     };
@@ -87,8 +87,8 @@ pub(super) fn store(settings: &Settings, name: &str) -> Option<Store> {
 }
 
 /// Returns the enabled TLS versions. As in ZooKeeper, `enabledProtocols` lists them. Without that
-/// key, an explicit `protocol` is the only version for clients (`ClientX509Util`) and the highest
-/// version between members (`SSLContextAndOptions`).
+/// setting, an explicit `protocol` applies: for clients it is the only version (`ClientX509Util`),
+/// and between members it is the highest version (`SSLContextAndOptions`).
 pub(super) fn versions(settings: &mut Settings, prefix: &str) -> Vec<Version> {
     let name = format!("{prefix}enabledProtocols");
     let Some(listed) = list(settings, &name) else {
@@ -130,8 +130,8 @@ fn revocation(settings: &mut Settings, prefix: &str) -> (Option<PathBuf>, Online
     (lists, online)
 }
 
-/// Reports an error if the key `name` enables TLS but a required key store or trust store is not
-/// set.
+/// Reports an error if the setting `name` enables TLS but a required key store or trust store is
+/// not configured.
 fn check_stores(settings: &mut Settings, name: &str, prefix: &str, certificates: &Certificates) {
     let is_on = settings.bool_if_set(name).unwrap_or_else(|| settings.counts(name));
     let Some(setting) = settings.setting(name).cloned().filter(|_| is_on) else { return };
@@ -142,7 +142,7 @@ fn check_stores(settings: &mut Settings, name: &str, prefix: &str, certificates:
         ("trustStore.location", certificates.trust_store.is_none() && needs_trust),
     ];
     for (key, _) in lacking.into_iter().filter(|(_, is_lacking)| *is_lacking) {
-        // If the key is present with an invalid value, that was already reported.
+        // If the setting is present but invalid, an error was already reported.
         if !settings.mentions(&format!("{prefix}{key}")) {
             let wrong = format!("{prefix}{key} is not set");
             let allowed = format!("the same, and a file in {prefix}{key}");

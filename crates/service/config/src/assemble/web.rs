@@ -16,9 +16,9 @@ pub(super) fn web(settings: &mut Settings) -> Web {
     Web { admin: admin(settings), metrics: metrics(settings), access }
 }
 
-/// ZooKeeper 3.9 starts the admin server on all addresses by default, and 3.10 does not. Here
-/// `admin.enableServer` decides. If it is not set, any other honoured `admin.*` key enables the
-/// server.
+/// Builds the admin server's settings; `None` if it is disabled. ZooKeeper 3.9 starts the admin
+/// server on all addresses by default, and 3.10 does not. In Quorate, `admin.enableServer` decides.
+/// If that key is not set, setting any other supported `admin.*` key enables the server.
 fn admin(settings: &Settings) -> Option<Admin> {
     let is_set = |name: &str| settings.setting(name).is_some();
     let asks = |key: &Key| key.disposition == Disposition::Honoured && is_set(key.name);
@@ -112,7 +112,8 @@ const WITHOUT_PORT: [&str; 2] = [
 ];
 /// The default port of ZooKeeper's Prometheus provider.
 const HTTP_PORT_DEFAULT: u16 = 7000;
-/// Without a timeout an idle connection could stay open forever, so "off" means one day.
+/// The idle timeout that applies if `admin.idleTimeout` is off. Without any timeout, an idle
+/// connection could stay open forever.
 const IDLE_LONGEST: Duration = Duration::from_hours(24);
 /// How long a client may take to send its first byte. No key sets it for this port.
 const DETECTION_TIMEOUT: Duration = Duration::from_secs(5);

@@ -43,7 +43,8 @@ fn directory_with_the_database_is_chosen() {
     use Holds::{Database, MyId, Nothing};
     for folder in [WRITTEN, OF_ZOOKEEPER, IN_ASCII] {
         assert_eq!(chosen(FILE, &[(folder, Database)]), Path::new(folder));
-        // The start script creates the directory under its literal name, for its own file.
+        // The directory with the literal name may exist too, because the start script creates it
+        // for a file of its own.
         let others = [(WRITTEN, Nothing), (OF_ZOOKEEPER, MyId), (folder, Database)];
         let others: Vec<_> = others.into_iter().rev().collect();
         assert_eq!(chosen(FILE, &others), Path::new(folder));

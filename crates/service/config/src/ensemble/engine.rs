@@ -7,8 +7,8 @@ use super::udp;
 use crate::model::Engine;
 use crate::settings::Settings;
 
-/// Returns the configured engine. Keys that have no effect with it cause a warning. Groups are an
-/// error if the engine supports only majority quorums.
+/// Returns the configured engine. Warns about keys that have no effect with this engine. `group.N`
+/// lines are an error if the engine supports only majority quorums.
 pub(super) fn engine(settings: &mut Settings, committed: &Membership) -> Engine {
     let kind = chosen(settings);
     let capabilities = kind.capabilities();
@@ -57,8 +57,8 @@ pub(super) fn engine(settings: &mut Settings, committed: &Membership) -> Engine 
     }
 }
 
-/// Returns the write quorum size. A size above the number of voters is an error, unless a
-/// reconfiguration may have removed voters: then the server still starts, and a write needs all
+/// Returns the write quorum size. A size above the number of voters is normally an error. If a
+/// reconfiguration may have removed voters, the server starts anyway, and a write then needs all
 /// voters.
 fn write_quorum(settings: &mut Settings, committed: &Membership) -> Option<u16> {
     let wanted = settings.int_if_set("quorate.paxos.writeQuorum")?;
@@ -78,8 +78,9 @@ fn write_quorum(settings: &mut Settings, committed: &Membership) -> Option<u16> 
     None
 }
 
-/// Keys that apply only to ZAB, each with the reason given in the warning, where `{}` is replaced
-/// by the engine. `syncLimit` is not listed, because every ensemble's file has it.
+/// Keys that apply only to ZAB, each with the reason that the warning gives for other engines. In a
+/// reason, `{}` is replaced by the engine's name. `syncLimit` is not listed, because every
+/// ensemble's file has it.
 const OF_ZAB: &[(&str, &str)] = &[
     ("observerMasterPort", "with {} observers replicate from the leader"),
     ("fastleader.minNotificationInterval", ELECTIONS),

@@ -4,8 +4,8 @@ use super::{ClientAddress, agrees_with_port};
 use crate::settings::{Entry, Settings};
 use wire::quorum::Server;
 
-/// Sets `secureClientPort` and its address from this server's line. If the keys are also set, they
-/// must agree with the line.
+/// Sets `secureClientPort` and `secureClientPortAddress` from this server's line. If these keys are
+/// also set explicitly, they must agree with the line.
 pub(super) fn take(settings: &mut Settings, line: &Entry, server: &Server) {
     let Some(secure) = server.secure_client() else { return };
     let address = Some(secure.host.clone()).filter(|_| !secure.is_wildcard());
