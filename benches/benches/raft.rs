@@ -1,16 +1,17 @@
 //! Compares the CPU time and instructions per committed entry of Quorate and other implementations.
 //!
-//! `cargo bench [-- [--entries N] [--rounds N] [--instructions] [FILTER ...]]`. The candidates
-//! alternate, so that load on the machine affects all of them equally. The result is the median of
-//! the rounds. Everything runs in one thread, whose CPU time is measured. `--instructions` also
-//! runs each row under callgrind.
+//! `cargo bench [-- [--entries N] [--rounds N] [--instructions] [FILTER ...]]`. The implementations
+//! run in alternation, so that load on the machine affects all of them equally. The result is the
+//! median of the rounds. Everything runs in one thread, whose CPU time is measured.
+//! `--instructions` also runs each benchmark case under callgrind.
 
 use anyhow::{Context, Result, bail};
 use quorate_benches::{CANDIDATES, Candidate, Ensemble, Load, measured};
 use rustix::time::{ClockId, clock_gettime};
 use std::process::Command;
 
-/// The item sizes in bytes. `WINDOWS` has the numbers of items in flight.
+/// The sizes of the proposed items, in bytes. `WINDOWS` lists how many items are in flight at a
+/// time.
 const SIZES: [usize; 2] = [16, 128];
 const WINDOWS: [usize; 3] = [1, 16, 256];
 /// The number of warm-up items: slightly more than a log retains.
@@ -44,7 +45,7 @@ fn main() -> Result<()> {
     compare(&arguments)
 }
 
-/// Runs one row once, for the instruction counter.
+/// Runs one benchmark case once, so that callgrind can count its instructions.
 fn one(words: &[String]) -> Result<()> {
     let [name, size, window, entries] = words else { bail!("--one NAME SIZE WINDOW ENTRIES") };
     let candidate = CANDIDATES.iter().find(|candidate| candidate.name == name);

@@ -16,7 +16,8 @@ struct EngineNode<E> {
     /// The last zxid that the member has assigned, while it is primary.
     primary: Option<Zxid>,
     applied: Applied,
-    /// The member's links: its own link id, the peer's index, and the peer's link id.
+    /// The member's links. Each tuple holds the link's id on this member, the peer's index, and the
+    /// link's id on the peer.
     links: Vec<(LinkId, usize, LinkId)>,
 }
 

@@ -1,7 +1,8 @@
 //! The chroot: a prefix that the client adds to every path it sends and strips from every path it
 //! receives.
 //!
-//! The server is unaware of the chroot. Invariant: it is empty, or a valid path other than `/`.
+//! The server is unaware of the chroot. Invariant: the chroot is empty, or a valid path other than
+//! `/`.
 
 use wire::PathError;
 

@@ -55,8 +55,8 @@ pub struct Config {
     /// [`Error::Overloaded`](crate::Error::Overloaded), which bounds memory use while the client is
     /// disconnected.
     pub outstanding_max: usize,
-    /// How many watchers the session may have. Default: 1,048,576. Further watchers are rejected
-    /// with the same error.
+    /// How many watchers the session may have. Default: 1,048,576. A request that would add a
+    /// further watcher fails with `Error::Overloaded`.
     pub watchers_max: usize,
     /// The maximum request size, in bytes. Set it to the servers' `jute.maxbuffer`. The client
     /// rejects a larger request without sending it. If a request exceeds the servers' limit, the

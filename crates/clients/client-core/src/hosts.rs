@@ -55,10 +55,12 @@ impl Hosts {
     }
 
     /// The handshake timeout. As in ZooKeeper's clients, the session timeout is divided among the
-    /// servers so that each can be tried. If that was too short for most servers, the handshake
-    /// timeout doubles, up to half of the session timeout. The reason: a connect request that the
-    /// client has abandoned can still move the session away from the next connection, so a client
-    /// that keeps timing out would never be served.
+    /// servers so that each can be tried.
+    ///
+    /// If the handshake timed out with at least half of the servers, the handshake timeout doubles,
+    /// up to half of the session timeout. Otherwise a client of slow servers might never be served:
+    /// a server can still process a connect request that the client has abandoned, which takes the
+    /// session away from the client's next connection.
     pub(crate) fn handshake_time(&self, timeout: Duration) -> Duration {
         let share = timeout / u32::try_from(self.hosts.len()).unwrap_or(u32::MAX);
         share.saturating_mul(2_u32.saturating_pow(self.late_rounds)).min(timeout / 2).max(share)

@@ -1,4 +1,4 @@
-//! Names of children as the server sent them.
+//! The names of a znode's children, kept in the encoding in which the server sent them.
 
 use bytes::Bytes;
 use jute::{Reader, put_string};
@@ -21,7 +21,7 @@ impl Names {
 
     fn strings(&self) -> Strings<'_> {
         let names = Strings::decode(&mut Reader::new(&self.0));
-        names.ok().flatten().unwrap_or_default() // empty means no names; else validated
+        names.ok().flatten().unwrap_or_default() // empty: no names; else validated by `read`
     }
 
     /// Iterates over the names. Each name borrows from the frame, unless it is invalid UTF-8.
@@ -45,7 +45,7 @@ impl IntoIterator for Names {
     }
 }
 
-/// For mock servers.
+/// Lets mock servers build a list of names.
 impl FromIterator<String> for Names {
     fn from_iter<T: IntoIterator<Item = String>>(names: T) -> Names {
         let (mut count, mut bytes) = (0, vec![0; 4]);

@@ -83,7 +83,7 @@ pub enum Op {
     Create {
         /// The path. A sequential mode appends a sequence number.
         path: String,
-        /// Its data; null stays null.
+        /// The znode's data; `None` stores null, which differs from empty data.
         data: Option<Bytes>,
         /// Its ACL, which must not be empty.
         acl: Vec<Acl>,
@@ -101,7 +101,7 @@ pub enum Op {
     SetData {
         /// The path of the znode.
         path: String,
-        /// The new data; null stays null.
+        /// The new data; `None` stores null, which differs from empty data.
         data: Option<Bytes>,
         /// The expected data version; [`ANY_VERSION`](crate::ANY_VERSION) matches any version.
         version: i32,
@@ -129,7 +129,8 @@ impl Op {
     pub(crate) fn validate(&self) -> Result<(), Error> {
         match self {
             Op::Create { path, acl, mode, .. } => {
-                // A sequential path may end with a slash: the sequence number then is the name.
+                // A sequential path may end with a slash. The znode's name is then just the
+                // sequence number.
                 let full: Cow<'_, str> =
                     if mode.is_sequential() { format!("{path}1").into() } else { path.into() };
                 if wire::validate_path(&full).is_err() {
@@ -159,7 +160,7 @@ impl Op {
         }
     }
 
-    /// Appends the record to `out`.
+    /// Appends the encoded operation to `out`.
     pub(crate) fn encode(&self, chroot: &Chroot, out: &mut Vec<u8>) {
         match self {
             Op::Create { path, data, acl, mode } => {

@@ -169,7 +169,8 @@ impl Body<'_> {
     }
 
     /// Decodes all results, or the error of the operation that failed. In a failed multi, the
-    /// earlier operations have code 0 and the later ones a separate code.
+    /// operations before the failed one report code 0, and those after it report a placeholder
+    /// error code.
     fn multi(&mut self) -> Result<Result<Reply, Error>, jute::Error> {
         let mut results = Vec::new();
         let mut refused = None;

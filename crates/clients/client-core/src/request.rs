@@ -19,7 +19,7 @@ pub const CONFIG_PATH: &str = "/zookeeper/config";
 /// A request to a server. A *watcher* is notified of changes: see [`WatcherId`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Request {
-    /// One write. A check is rejected, because it is valid only within a multi.
+    /// One write. `Op::Check` is rejected here, because it is valid only within a multi.
     Write(Op),
     /// Several writes, applied atomically.
     Multi(Vec<Op>),

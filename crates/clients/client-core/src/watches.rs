@@ -61,7 +61,7 @@ impl Kind {
     pub(crate) const ALL: [Kind; 5] =
         [Kind::Data, Kind::Exist, Kind::Child, Kind::Persistent, Kind::Recursive];
 
-    /// The type by which the server removes such a watch.
+    /// The `WatcherType` that a request must name to remove this kind of watch from the server.
     pub(crate) fn watcher_type(self) -> WatcherType {
         match self {
             Kind::Data | Kind::Exist => WatcherType::Data,
@@ -75,7 +75,7 @@ impl Kind {
         matches!(self, Kind::Data | Kind::Exist | Kind::Child)
     }
 
-    /// Whether a request to remove watches of this type includes it.
+    /// Whether a request to remove watches of type `which` covers this kind of watch.
     fn is_in(self, which: WatcherType) -> bool {
         which == WatcherType::Any || self.watcher_type() == which
     }
@@ -119,7 +119,7 @@ impl Watches {
         *self.pending.entry(pending_key(registration)).or_default() += 1;
     }
 
-    /// Notes that such a request is no longer outstanding.
+    /// Notes that a request which sets this watch is no longer outstanding.
     pub(crate) fn note_settled(&mut self, registration: &Registration) {
         let key = pending_key(registration);
         if let Some(count) = self.pending.get_mut(&key) {
@@ -165,7 +165,7 @@ impl Watches {
             .collect()
     }
 
-    /// Whether a request is outstanding that will set such a watch.
+    /// Whether an outstanding request will set a watch of type `which` on this path.
     pub(crate) fn is_pending(&self, path: &str, which: WatcherType) -> bool {
         let types = Kind::ALL.into_iter().filter(|k| k.is_in(which)).map(Kind::watcher_type);
         types.into_iter().any(|t| self.pending.contains_key(&(path.to_owned(), t as i32)))

@@ -2,8 +2,9 @@
 //!
 //! `cargo run --release --example turns -- HOSTS CLIENTS`
 //!
-//! Prints `ready` once the lock has been acquired as many times as there are clients. Then prints
-//! the total number of acquisitions for each line on stdin, and exits at the end of the input.
+//! Prints `ready` once the lock has been acquired as many times as there are clients. After that,
+//! each line on stdin makes it print the total number of acquisitions so far. It exits at the end
+//! of the input.
 
 use quorate_client::{Client, Error};
 use std::sync::Arc;

@@ -144,8 +144,8 @@ impl Builder {
     }
 
     /// Makes every read reflect all writes that were acknowledged to any client before the read was
-    /// sent. This costs a round trip between the servers. Without it, a server returns the state
-    /// that it has applied locally, unless it is configured otherwise.
+    /// sent. This costs a round trip between the servers. Without this option, a server returns the
+    /// state that it has applied locally, unless the server is configured otherwise.
     ///
     /// Only Quorate servers support this. With any other server the session ends with
     /// [`Error::LinearizableReadsRefused`].
@@ -180,9 +180,9 @@ impl Builder {
     }
 
     /// The maximum size of requests and responses, in bytes. Set it to the servers'
-    /// `jute.maxbuffer`. Default: 1,048,575. If it is larger than the servers' limit, they close
-    /// the connection on an oversized request. If it is smaller, a read with a larger response
-    /// fails with [`Error::ReplyTooLarge`].
+    /// `jute.maxbuffer`. Default: 1,048,575. If this value is above the servers' limit, a server
+    /// closes the connection when it receives an oversized request. If it is below their limit, a
+    /// read with a larger response fails with [`Error::ReplyTooLarge`].
     pub fn frame_size_max(mut self, bytes: usize) -> Self {
         self.reply_size_max_bytes = bytes;
         self.with(|config| config.frame_size_max_bytes = bytes)

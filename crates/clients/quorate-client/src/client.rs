@@ -93,7 +93,7 @@ impl Client {
 
     /// Waits until the connection to every server has failed because of TLS or SASL, and returns
     /// the cause. The client keeps retrying regardless. If the session ends first, returns the
-    /// reason for that.
+    /// reason why it ended.
     pub async fn trouble(&self) -> Error {
         let mut trouble = self.handle.shared.trouble.clone();
         let is_everywhere = |trouble: &Option<Trouble>| {
@@ -146,7 +146,8 @@ impl Client {
 
 /// Writes.
 impl Client {
-    /// Creates a znode. Await the result, optionally after setting the mode and ACL.
+    /// Returns a builder that creates a znode. Optionally set the mode and ACL on it, then await
+    /// it.
     pub fn create(&self, path: &str, data: impl Into<Bytes>) -> Create<'_> {
         Create::new(&self.handle, path, data.into())
     }
@@ -373,7 +374,7 @@ impl Client {
 
     /// Adds credentials without waiting for the server's response.
     pub(crate) fn offer_auth(&self, scheme: String, credentials: Bytes) {
-        // Cancelling discards the response, but the credentials are still sent.
+        // Dropping the call discards the response, but the credentials are still sent.
         drop(self.add_auth(&scheme, credentials));
     }
 

@@ -1,4 +1,4 @@
-//! The clock with which a client measures its session.
+//! The clock with which a client measures its session's timeouts.
 
 use base::Time;
 use std::time::Duration;

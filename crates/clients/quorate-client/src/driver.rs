@@ -1,7 +1,7 @@
 //! The task that owns the session and its socket.
 //!
 //! It passes inputs to the session one at a time, and executes the outputs. Requests that callers
-//! have queued meanwhile are batched into one write. It uses no locks.
+//! queue while the task is busy are batched into one socket write. The task uses no locks.
 
 use crate::Error;
 use crate::clock;
@@ -30,8 +30,8 @@ use tokio::time::Instant;
 
 /// The maximum number of commands that are taken from the queue at once.
 const BATCH_MAX: usize = 1024;
-/// While more bytes than this wait to be written, the task takes no commands. Callers see this
-/// backpressure as the limit of the command queue.
+/// While more bytes than this wait to be written, the task takes no commands. This backpressure
+/// fills the command queue, until callers reach the queue's limit.
 const OUTGOING_MAX_BYTES: usize = 4 * 1024 * 1024;
 
 /// The maximum interval between clock checks while recipes are running.
@@ -143,7 +143,7 @@ impl Driver {
             }
             self.send();
         }
-        // The session has ended, and fails the commands that are still queued.
+        // The session has ended. Pass it the commands that are still queued, so that it fails them.
         queue.close();
         while let Ok(command) = queue.try_recv() {
             self.obey(command);
@@ -158,8 +158,8 @@ impl Driver {
     ) -> Happened {
         let mut deadline = self.session.deadline().map(clock::instant);
         if !self.session.is_idle() {
-            // Timers stop while the machine is suspended. A lost lock must be detected soon after
-            // it resumes.
+            // Timers stop while the machine is suspended. Wake up periodically, so that a lost lock
+            // is detected soon after the machine resumes.
             deadline = deadline.into_iter().chain([Instant::now() + NAP_MAX]).min();
         }
         let Driver { dial, link, probe, .. } = self;
@@ -267,7 +267,8 @@ impl Driver {
             }
             Output::State(state) => {
                 if let Some(error) = self.session.session().ending() {
-                    // Set before the final status, so that all readers of that find the cause.
+                    // Store the cause before publishing the final status, so that every caller that
+                    // sees the status also finds the cause.
                     let _ = self.shared.ending.set(error.clone().into());
                 }
                 if matches!(state, State::Connected | State::ReadOnly) {
@@ -307,7 +308,7 @@ impl Driver {
             Command::Stop(id) => {
                 self.take_turn(|session, now, out, news| session.stop(now, id, out, news));
                 if !self.session.is_running(id) {
-                    self.listeners.remove(&id); // it had already ended
+                    self.listeners.remove(&id); // the recipe had already ended
                 }
             }
             Command::Close => self.give(Input::CloseRequested),
@@ -345,7 +346,8 @@ impl Driver {
     fn probed(&mut self, probed: Probed) {
         self.probe = None;
         let Probed { host, read_write, address } = probed;
-        // A read-write server is dialed next. Any other address is tried last from now on.
+        // If the probed address accepts writes, the client connects to it next. Otherwise, mark it
+        // as used so that later attempts try it last.
         if let Some(address) = address.filter(|_| !read_write) {
             self.used.note(address);
         }
@@ -356,7 +358,8 @@ impl Driver {
         if let Err(error) = &outcome {
             self.note_refusal(error);
         }
-        // The session may close the connection after any frame; the rest is then ignored.
+        // The session may close the connection after any frame; the remaining frames are then
+        // ignored.
         while let Some(link) = &mut self.link {
             let id = link.id;
             match link.incoming.frames.next_frame() {

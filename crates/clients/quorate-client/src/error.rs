@@ -135,7 +135,7 @@ pub enum Error {
     /// The connect string is not valid.
     #[error("{0}")]
     ConnectString(#[from] ConnectStringError),
-    /// The system gave no random numbers.
+    /// The operating system could not provide random numbers.
     #[error("cannot get random numbers: {0}")]
     NoEntropy(String),
 }

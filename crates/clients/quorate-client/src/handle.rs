@@ -41,7 +41,7 @@ pub(crate) enum Command {
 #[derive(Clone, Debug)]
 pub(crate) struct Trouble {
     pub(crate) error: Error,
-    /// Whether all servers have failed in this way by now.
+    /// Whether every server has now failed because of TLS or SASL.
     pub(crate) is_everywhere: bool,
 }
 

@@ -24,8 +24,10 @@ pub(crate) struct Tickets {
 }
 
 impl Login {
+    /// Builds the SASL credentials for this method of authentication.
+    ///
     /// # Errors
-    /// [`Error::Properties`] if there is no key for the tickets.
+    /// [`Error::Properties`] if there is no Kerberos key with which to obtain tickets.
     pub(crate) fn credentials(&self) -> Result<Arc<dyn Credentials>, Error> {
         match self {
             Login::Password(user, password) => {

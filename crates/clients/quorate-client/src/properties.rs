@@ -208,7 +208,8 @@ impl Entries {
         let jaas = jaas.map_err(|error| wrong(path, error))?;
         let name = self.text(SECTION).unwrap_or("Client");
         let Some(section) = jaas.section(name) else {
-            // The file may be for servers only, so this is an error only for a named section.
+            // The JAAS file may be meant for servers only, so a missing section is an error only if
+            // the properties name that section explicitly.
             let is_named = self.text(SECTION).is_some();
             let missing = || self.refuse(SECTION, format!("{path} has no such section"));
             return if is_named { Err(missing()) } else { Ok(None) };

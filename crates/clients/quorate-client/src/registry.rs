@@ -52,10 +52,11 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 /// - **Picking an instance never waits.** Each watched service is cached in this process, and one
 ///   blocking query to an agent keeps it up to date.
 /// - **A registry failure never removes working instances.** While the registry is unreachable, the
-///   last known instances are kept. An instance is removed immediately only if a health check
-///   fails, or if it is no longer listed while the registry still lists at least half as many
-///   instances as before. Otherwise it is marked as doubted, and removed once agents have not
-///   listed it for five minutes, or a call to it has [failed](Service::failed).
+///   last known instances are kept. An instance is removed immediately in only two cases: its
+///   health check fails, or it disappears while the registry still lists at least half as many
+///   instances as before. Any other missing instance is kept and marked as doubted. It is removed
+///   once agents have not listed it for five minutes, or a call to it has
+///   [failed](Service::failed).
 /// - **If an agent fails, the client fails over to the next one.** When all have failed, it retries
 ///   with a backoff that grows from 100 ms to 10 s.
 #[derive(Clone, Debug)]
@@ -146,9 +147,10 @@ impl Registry {
         Service::new(following)
     }
 
-    /// Registers an instance and sends TTL heartbeats for it, until the result is dropped. The
-    /// instance is registered again if the agent has forgotten it, and with the next agent if the
-    /// current one does not respond for longer than the TTL. Must be called within a tokio runtime.
+    /// Registers an instance and sends TTL heartbeats for it, until the returned `Registration` is
+    /// dropped. If the agent has forgotten the instance, the client registers it again. If the
+    /// agent does not respond for longer than the TTL, the client registers the instance with the
+    /// next agent. Must be called within a tokio runtime.
     #[must_use = "the instance stays registered only until this value is dropped"]
     pub fn register(&self, offer: Offer) -> Registration {
         Registration::start(Arc::clone(&self.settings), offer, seed())

@@ -20,7 +20,7 @@ const READ_SIZE: usize = 16 * 1024;
 const PROBE_TIME_MAX: Duration = Duration::from_secs(2);
 /// How long one address of a host is tried alone, before the next is tried in parallel.
 const HEAD_START: Duration = Duration::from_millis(250);
-/// How many addresses are remembered. This is more than any realistic server list has.
+/// How many used addresses are remembered. No realistic server list has this many.
 const USED_MAX: usize = 64;
 
 /// A connection that is open.
@@ -80,7 +80,8 @@ impl Outgoing {
         let socket = match &mut self.socket {
             Writer::Plain(socket) => socket,
             Writer::Tls(_) => {
-                // Any remainder is polled again, with a real waker, before the task sleeps.
+                // A no-op waker is enough: any unwritten data is polled again, with a real waker,
+                // before the task sleeps.
                 let mut context = Context::from_waker(Waker::noop());
                 return match self.poll_write(&mut context) {
                     Poll::Ready(outcome) => outcome,

@@ -58,7 +58,7 @@ pub struct Watch {
     events: mpsc::UnboundedReceiver<Event>,
     buffer: Arc<Buffer>,
     handle: WeakHandle,
-    /// Whether the server has no watch left that must be removed.
+    /// True if the watch no longer exists on the server, so that nothing must be removed.
     is_over: bool,
 }
 

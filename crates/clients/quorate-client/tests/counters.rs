@@ -27,7 +27,7 @@ pub async fn each_increment_is_applied_once(place: Fixture) {
     let client = place.client().await;
     let counter = client.counter("/a/count");
     assert_eq!(counter.get().await.unwrap(), 6 * EACH);
-    // Many tasks of one process.
+    // Many tasks in one process increment the same counter concurrently.
     let adds: Vec<_> = (0..100)
         .map(|_| {
             let counter = counter.clone();

@@ -28,8 +28,8 @@ async fn quorate_without_quorum_serves_reads_until_a_writable_server_is_found() 
     reads_until_a_better_one_is_found(&alone, &whole).await;
 }
 
-/// Both servers have read-only mode enabled: only then does the server with a quorum answer probes
-/// from any client with `rw`.
+/// Both servers must have read-only mode enabled. Otherwise the server that has a quorum would not
+/// answer every client's `isro` probe with `rw`.
 async fn reads_until_a_better_one_is_found(alone: &Server, whole: &Server) {
     let client = Client::builder(&alone.hosts).read_only(true).connect().await.unwrap();
     assert_eq!(client.status().state, State::ReadOnly);
@@ -38,7 +38,7 @@ async fn reads_until_a_better_one_is_found(alone: &Server, whole: &Server) {
     assert_eq!(refused, Error::Refused(ErrorCode::NotReadOnly));
     assert!(refused.is_retryable() && !refused.outcome_unknown());
     client.close().await;
-    // A client that does not allow read-only servers is not connected to one.
+    // A client that does not allow read-only servers refuses to use this server.
     let picky = Client::builder(&alone.hosts).connect_timeout(Duration::from_secs(1));
     assert!(matches!(picky.connect().await, Err(Error::Unreachable)));
 
@@ -46,7 +46,7 @@ async fn reads_until_a_better_one_is_found(alone: &Server, whole: &Server) {
     let picky = Client::connect(&both).await.unwrap();
     assert_eq!(picky.status().state, State::Connected);
     picky.close().await;
-    // The seed decides which server is tried first; a few seeds cover both.
+    // The seed decides which server is tried first, so a few seeds cover both orders.
     let mut moved = 0;
     for seed in 0..8 {
         let client = Client::builder(&both).read_only(true).seed(seed).connect().await.unwrap();

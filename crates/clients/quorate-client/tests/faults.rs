@@ -132,7 +132,7 @@ pub async fn calls_can_be_dropped_at_any_time(place: Fixture) {
 pub async fn calls_time_out(place: Fixture) {
     let (proxy, client, other) = behind_proxy(&place).await;
     client.create("/a", "").await.unwrap();
-    // Long enough for a busy machine to send the request.
+    // The timeout is long enough for a busy machine to send the request.
     let hasty = client.with_timeout(Duration::from_millis(500));
     proxy.set_answers(false);
     let (write, read) = (hasty.set("/a", "1", None), hasty.get("/a"));

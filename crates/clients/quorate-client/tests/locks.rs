@@ -103,9 +103,9 @@ pub async fn a_lock_is_doubtful_before_it_is_lost(place: Fixture) {
     other.close().await;
 }
 
-/// The znode is created, but the response is lost. The caller then keeps waiting or cancels. It
-/// cancels only once the znode exists, because on a busy machine that can take longer than any
-/// fixed delay.
+/// The lock znode is created, but the response is lost. The caller then either keeps waiting or
+/// cancels. The test cancels only once the znode exists, because on a busy machine the create can
+/// take longer than any fixed delay.
 pub async fn a_lost_reply_leaves_no_second_lock_znode(place: Fixture) {
     let proxy = Proxy::start(&place.hosts).await;
     let client = place.builder_at(&proxy.address()).connect().await.unwrap();
@@ -146,7 +146,7 @@ pub async fn deleted_lock_znodes_are_reported_and_foreign_znodes_ignored(place: 
         while nodes.len() < 2 {
             nodes = lock.contenders().await.unwrap();
         }
-        // Delete the waiter first, or it would acquire the lock.
+        // Delete the waiter's znode first, or the waiter would acquire the lock.
         for node in nodes.iter().rev() {
             client.delete(&node.path, None).await.unwrap();
         }

@@ -105,8 +105,8 @@ pub async fn many_takers_share_a_queue(place: Fixture) {
 
 async fn work(client: Client) -> Vec<usize> {
     let (queue, mut done) = (client.queue("/q"), Vec::new());
-    // On a busy machine a take may time out although items remain, so only an empty queue ends the
-    // work.
+    // On a busy machine `take_within` may time out although items remain, so a consumer stops only
+    // when the queue is empty.
     while !client.children("/q").await.unwrap().is_empty() {
         while let Some(taken) = queue.take_within(Duration::from_millis(300)).await.unwrap() {
             done.push(std::str::from_utf8(taken.data()).unwrap().parse().unwrap());

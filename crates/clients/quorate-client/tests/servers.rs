@@ -7,7 +7,7 @@ use std::time::Duration;
 use std::{env, fs};
 use test_env::zookeeper;
 
-/// A JVM on a busy machine needs seconds.
+/// How long a server may take to start. A JVM on a busy machine needs many seconds.
 const START_TIME_MAX: Duration = Duration::from_secs(90);
 
 /// A running server; it is killed when it is dropped.
@@ -36,9 +36,9 @@ impl Server {
         Server::start(quorate_serve()).await
     }
 
-    /// Member 1 of an ensemble of Debian's ZooKeeper with this many members. The other members
-    /// never start, so one of three has no quorum and only serves reads. Reconfiguration is
-    /// enabled.
+    /// Starts member 1 of an ensemble of `members` servers, using Debian's ZooKeeper. The other
+    /// members never start, so in an ensemble of three this member has no quorum and only serves
+    /// reads. Reconfiguration is enabled.
     pub async fn member_of(members: usize) -> Server {
         let mut command = zookeeper("3.8");
         command.env("SERVER_JVMFLAGS", "-Dreadonlymode.enabled=true");

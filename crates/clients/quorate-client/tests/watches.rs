@@ -40,7 +40,8 @@ pub async fn one_shot_watches_fire_once(place: Fixture) {
 pub async fn lasting_watches_go_on(place: Fixture) {
     let (client, other) = (place.client().await, place.client().await);
     let mut node = client.watch("/a").await.unwrap();
-    // Servers before ZooKeeper 3.9 mix up the two kinds if one connection sets both on one path.
+    // Use a separate client: servers before ZooKeeper 3.9 confuse a persistent and a recursive
+    // watch if one connection sets both on the same path.
     let third = place.client().await;
     let mut tree = third.watch_recursive("/a").await.unwrap();
     other.create("/a", "").await.unwrap();

@@ -79,9 +79,9 @@ impl Network {
         self.state.answers.send_replace(!holds);
     }
 
-    /// Cuts a connection when the server responds to its next request. The request is applied, but
-    /// the client does not learn that. This is the fault that causes lost locks and duplicate
-    /// orders.
+    /// Cuts a connection when the server responds to the client's next request. The request is
+    /// applied, but the client never receives the response. In applications, this fault typically
+    /// causes lost locks and duplicate orders.
     pub fn lose_next_answer(&self) {
         self.state.loses_next.store(true, Ordering::Release);
     }

@@ -64,9 +64,9 @@ impl Server {
         &self.network
     }
 
-    /// Expires a session, as a server does after the session timeout. The session's ephemeral
-    /// znodes are deleted when this returns. Its client reconnects immediately, and then learns of
-    /// the expiry.
+    /// Expires a session, as a server does after the session timeout. By the time this returns, the
+    /// session's ephemeral znodes have been deleted. The session's client reconnects immediately,
+    /// and then learns of the expiry.
     ///
     /// # Errors
     /// If the server is not running.

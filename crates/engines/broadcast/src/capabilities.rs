@@ -38,7 +38,8 @@ pub struct Capabilities {
     pub is_zookeepers: bool,
     /// Whether quorums can be defined by groups and weights. Otherwise a quorum is a majority.
     pub has_groups: bool,
-    /// Whether an oracle can allow one of two voters to continue without the other.
+    /// Whether the engine supports ZooKeeper's quorum oracle, which can allow one of two voters to
+    /// continue without the other.
     pub has_oracle: bool,
     /// Whether a leader can serve linearizable reads under a lease.
     pub has_leases: bool,

@@ -1,4 +1,5 @@
-//! The encoding of slots and bases, which hosts write for engines that keep their own log.
+//! The on-disk encoding of `Slot` and `Base` records. A host writes these records for an engine
+//! that keeps its own log.
 //!
 //! All numbers are big-endian. The index is not encoded: it is the position of the record in its
 //! journal. See `docs/internals/journal.md`.
@@ -89,7 +90,8 @@ impl Base {
     }
 }
 
-/// The name of the text record that holds the base of a snapshot that has yet to arrive.
+/// The name of the text record that holds the `Base` for a snapshot that has been announced but has
+/// not arrived yet.
 pub const ANNOUNCED: &str = "announced";
 
 #[cfg(test)]

@@ -1,9 +1,10 @@
 //! The inputs and outputs of every engine.
 //!
-//! Three parties are involved. The *service* (ZooKeeper's tree and sessions) proposes items and
-//! applies deliveries. The *engine* puts the items into a total order. The *host* owns the disk,
-//! the connections and the clock: it passes inputs to the engine and performs its outputs. This is
-//! a write as the primary sees it:
+//! Three parties are involved. The *service* (ZooKeeper's tree and sessions) proposes items, which
+//! are opaque transactions or requests. The *engine* puts the items into a total order and delivers
+//! them to the service, which applies them. The *host* owns the disk, the connections and the
+//! clock: it passes inputs to the engine and performs its outputs. This is a write as the primary
+//! sees it:
 //!
 //! ```text
 //! in   Proposed [item at 0x5]
@@ -116,9 +117,10 @@ pub enum Input {
     /// The primary's service proposes all of its pending items. Each one results in an
     /// [`Output::Deliver`], an [`Output::Outcome`] or a view change.
     Proposed(Vec<Proposal>),
-    /// The service asks up to which position this member must apply the order before it can serve a
-    /// read. The engine responds with [`Output::ReadReady`], unless the view changes first. Only a
-    /// primary gets this input; with an engine that orders requests, every member is a primary.
+    /// Before it serves a read, the service asks how far this member must first have applied the
+    /// total order. The engine responds with [`Output::ReadReady`], unless the view changes first.
+    /// Only a primary gets this input; with an engine that orders requests, every member is a
+    /// primary.
     ReadRequested {
         /// The service's tag.
         context: Context,
@@ -141,8 +143,8 @@ pub enum Input {
         /// The message, opaque to the engine.
         letter: Bytes,
     },
-    /// A replica's service responds to [`Output::HeartbeatDue`], which it must do immediately. With
-    /// an engine that has no single primary, every member's service responds.
+    /// The response of a replica's service to [`Output::HeartbeatDue`]. The service must respond
+    /// immediately. With an engine that has no single primary, every member's service responds.
     Heartbeat {
         /// The link from [`Output::HeartbeatDue`], or [`LinkId::NONE`] for an unsolicited report
         /// that the service sends before it requests a read.
@@ -158,8 +160,8 @@ pub enum Input {
         /// The channel of the connection.
         channel: Channel,
     },
-    /// A connection was lost or could not be established. The data sent last may or may not have
-    /// arrived.
+    /// A connection was lost or could not be established. The most recently sent data may or may
+    /// not have arrived.
     LinkDown {
         /// The connection.
         link: LinkId,
@@ -200,7 +202,8 @@ pub enum Input {
         at: Lsn,
     },
     /// A snapshot that covers everything up to this position is durable. An engine that keeps its
-    /// own log responds with a [`Base`](crate::Base) once it no longer needs the earlier entries.
+    /// own log persists a new [`Base`](crate::Base) in response, once it no longer needs the
+    /// earlier entries.
     Checkpointed {
         /// The position.
         at: Zxid,
@@ -222,8 +225,8 @@ pub enum Input {
         /// Bytes that were received after the snapshot.
         rest: Bytes,
     },
-    /// Either the received data was not a valid snapshot, in which case this member's state is
-    /// unchanged, or the snapshot could not be stored.
+    /// The snapshot was not installed. Either the received data was not a valid snapshot, and this
+    /// member's state is unchanged, or the snapshot could not be stored.
     SnapshotRefused {
         /// The connection on which the data arrived.
         link: LinkId,
@@ -232,7 +235,7 @@ pub enum Input {
     },
     /// The state has been rolled back to the position given in [`Output::ResetTo`].
     ResetDone {
-        /// The most recent entries that the state includes, without gaps.
+        /// The most recent entries that were applied to the rebuilt state, without gaps.
         recent: Vec<(Zxid, Item)>,
     },
     /// The state at the requested position cannot be rebuilt from disk. The state is unchanged, and
@@ -289,8 +292,8 @@ pub enum Output {
     /// The view has changed. View changes are ordered with respect to deliveries.
     View(View),
     /// A proposal was rejected, or its outcome is unknown. Every proposal results in either this
-    /// output or a delivery, unless the view changes first, which makes the outcome of all pending
-    /// proposals unknown.
+    /// output or a delivery, unless the view changes first. A view change makes the outcome of all
+    /// pending proposals unknown.
     Outcome {
         /// The service's tag.
         context: Context,
@@ -320,9 +323,9 @@ pub enum Output {
     },
     /// The primary requests a heartbeat. The service immediately reports its active sessions with
     /// [`Input::Heartbeat`], so that the primary does not expire them. With an engine that orders
-    /// requests, the request is sent by the one member that expires sessions for the ensemble. No
-    /// other member may send it, because a response lists only the sessions that were active since
-    /// the previous response.
+    /// requests, only the member that expires sessions for the ensemble may request heartbeats. A
+    /// second requester would take reports away from it, because a response lists only the sessions
+    /// that were active since the previous response.
     HeartbeatDue {
         /// The connection on which to respond.
         link: LinkId,
@@ -373,8 +376,8 @@ pub enum Output {
     /// an earlier one.
     ///
     /// With an engine that orders requests, the snapshot is the state at exactly one position. That
-    /// position may be later than the last delivery before this output, but is never earlier than
-    /// the last delivery whose `after` record was durable.
+    /// position may be later than the last delivery that precedes this output. It is never earlier
+    /// than the last delivery whose `after` record was durable.
     SendSnapshot {
         /// The connection.
         link: LinkId,

@@ -25,8 +25,8 @@ impl Inbound {
         self.partial.extend_from_slice(&bytes);
     }
 
-    /// Returns the next frame if it is complete. `len` determines the length of the first frame in
-    /// the buffer.
+    /// Returns the next frame if it is complete. The callback `len` is given the buffered bytes,
+    /// and returns the length of the first frame in them.
     ///
     /// # Errors
     /// Any error that `len` returns.

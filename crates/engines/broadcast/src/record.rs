@@ -1,8 +1,9 @@
 //! The records of an engine's journal.
 //!
-//! ZAB's log is the total order itself: each entry is stored under its position. An engine whose
-//! log also holds empty and control entries, or that overwrites a slot in a later leadership
-//! period, stores slots instead. In both cases, all records become durable in a single order.
+//! ZAB's log is the total order itself: each entry is stored under its position. Other engines
+//! store numbered slots instead, because their log also holds empty and control entries, or because
+//! a later leader may overwrite an entry. In both cases, all records become durable in a single
+//! order.
 
 use crate::contract::Item;
 use crate::items::Entries;
@@ -25,14 +26,14 @@ pub enum Record {
         /// The last entry to keep.
         to: Zxid,
     },
-    /// Sets one of the engine's named numbers.
+    /// Sets a register: a named number that the engine keeps on disk.
     Register {
         /// The name.
         name: &'static str,
         /// The new value.
         value: i64,
     },
-    /// Sets or removes one of the engine's named texts.
+    /// Sets or removes a named string that the engine keeps on disk.
     Text {
         /// The name.
         name: &'static str,
@@ -49,8 +50,8 @@ pub enum Record {
     /// The engine's own log now starts after this base. A snapshot at the base's position is
     /// durable, and the log continues from there.
     Base(Base),
-    /// The engine's own log will start after this base once the snapshot that is about to arrive
-    /// over a link is durable.
+    /// Announces a snapshot that is about to arrive over a link. Once that snapshot is durable, the
+    /// engine's own log starts after this base.
     Announced(Base),
 }
 
@@ -71,8 +72,8 @@ impl Record {
     }
 }
 
-/// A slot of an engine's own log. Engines use slots if their log holds more than the entries of the
-/// total order, and identifies them by more than a position.
+/// A slot of an engine's own log. An engine uses slots if its log holds more than the entries of
+/// the total order, and a position alone therefore does not identify a log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Slot {
     /// The index in that log, starting at 1.
@@ -113,10 +114,12 @@ pub enum SlotKind {
     Items,
 }
 
-/// The start of an engine's own log. A base takes effect once the durable state is at or after its
-/// position; if several qualify, the one with the largest index applies. The slots up to its index
-/// may then be deleted. If the log conflicts with the base (it holds other slots there, and none
-/// with this index and period), the whole log is discarded.
+/// The start of an engine's own log. A base takes effect once the service's durable state has
+/// reached the base's position. If several bases qualify, the one with the largest index applies.
+/// The slots up to its index may then be deleted.
+///
+/// The whole log is discarded if it conflicts with the base, that is, if the log has other slots at
+/// that point but none with the base's index and period.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Base {
     /// The index of the last slot before the start of the log.

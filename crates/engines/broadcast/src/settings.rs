@@ -41,10 +41,12 @@ impl Difference {
     }
 }
 
-/// How a member relates to the rest of its ensemble.
+/// A member's status in its ensemble: the ensemble's identity, the member's right to vote, and
+/// settings that differ from other members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Relations {
-    /// The identity of the ensemble; `None` while the member is empty, or an upgrade is in progress.
+    /// The identity of the ensemble; `None` while the member has no data, or while an upgrade is in
+    /// progress.
     pub identity: Option<u64>,
     /// Whether the member's vote counts, if it is a voter.
     pub votes: bool,

@@ -27,7 +27,8 @@ impl Solo {
         Solo { last, lsn: Lsn::ZERO, failed: false }
     }
 
-    /// Resumes after `last`, the end of a different history that has replaced this one on disk.
+    /// Resumes after the history on disk has been replaced by a different one. `last` is the last
+    /// position of the new history.
     pub fn go_on_after(&mut self, last: Zxid) {
         self.last = last;
     }

@@ -6,7 +6,7 @@
 use crate::contract::{Input, Output};
 use base::Machine;
 
-/// How an engine's order comes about.
+/// The properties of an engine's ordering protocol.
 #[deprecated(note = "unused: see `EngineKind::capabilities`")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Truths {
@@ -42,7 +42,7 @@ pub enum Reads {
 
 /// A total-order broadcast engine.
 pub trait Engine: Machine<Input = Input, Output = Output> {
-    /// What is true of every run of it.
+    /// The properties that hold in every run of this engine.
     #[deprecated(note = "unused: see `EngineKind::capabilities`")]
     const TRUTHS: Truths = Truths {
         name: "",

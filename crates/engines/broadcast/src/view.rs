@@ -12,12 +12,12 @@ pub enum Order {
     /// Requests from all members. A proposer cannot know what will be delivered before its request,
     /// so each member executes the request on delivery and determines then whether it fails.
     ///
-    /// Executing a request against a different state gives a different result. Such an engine
-    /// therefore gives additional guarantees:
+    /// Executing a request against a different state gives a different result. An engine that
+    /// orders requests therefore gives additional guarantees:
     /// - Deliveries are final. Neither [`Output::ResetTo`](crate::Output) nor a crash rolls them
-    ///   back: a restarted member delivers every entry after its state, from its own log or from
-    ///   other members. Entries that the state already includes may be delivered again, and are
-    ///   skipped.
+    ///   back: a restarted member delivers every entry that its recovered state lacks, taking them
+    ///   from its own log or from other members. Entries that the state already includes may be
+    ///   delivered again, and are skipped.
     /// - All members deliver the same requests at the same positions. Positions increase, but may
     ///   have gaps.
     /// - [`View::Primary`] defines which proposals were dropped, so no outcome is unknown while
@@ -37,15 +37,16 @@ pub enum View {
     /// `last`.
     ///
     /// With an engine that orders requests ([`Order`]), this view means that the member belongs to
-    /// a component that can commit. All members of the component may propose concurrently, and
-    /// `last` is merely the last delivered position. The engine repeats this view whenever a member
-    /// joins or leaves the component, without a [`View::WithoutQuorum`] in between.
+    /// a component (a set of connected members) that can commit. All members of the component may
+    /// propose concurrently, and `last` is merely the last delivered position. The engine repeats
+    /// this view whenever a member joins or leaves the component, without a [`View::WithoutQuorum`]
+    /// in between.
     ///
-    /// With such an engine, a proposal that this member made before the view and that was not
-    /// delivered before it will never be delivered on any member. The service proposes it again if
-    /// it is still needed. This includes the proposals of an [`Input::Proposed`](crate::Input)
-    /// whose outputs contain this view. Pending read requests are dropped too, and the service
-    /// repeats them.
+    /// With such an engine, this view also drops every proposal of this member that has not been
+    /// delivered yet: no member will ever deliver it. That includes the proposals of an
+    /// [`Input::Proposed`](crate::Input) whose outputs contain this view. The service proposes a
+    /// dropped item again if it is still needed. Pending read requests are dropped too, and the
+    /// service repeats them.
     Primary {
         /// The last position in use.
         last: Zxid,
@@ -75,9 +76,9 @@ impl View {
 /// The consistency level of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadLevel {
-    /// The read sees everything that the primary has proposed so far, provided that it is still the
-    /// primary. This is ZooKeeper's `sync`. A primary that does not yet know that it was replaced
-    /// may also respond. This level is not used with engines in which all members propose.
+    /// The read sees everything that the primary has proposed so far. This is ZooKeeper's `sync`.
+    /// The result can be stale, because a primary that does not yet know that it was replaced may
+    /// also respond. This level is not used with engines in which all members propose.
     Proposed,
     /// The read sees everything that any member committed before the read was requested. The engine
     /// must confirm that no other member has become primary, which takes a round trip to a quorum

@@ -44,8 +44,9 @@ impl World {
         let mut written = Lsn::ZERO;
         for output in out {
             match output {
-                // A real host writes the record to a file here and fsyncs it. Until then it holds
-                // back the messages that name this record, or a later one, in `after`.
+                // A real host writes the record to a file here and fsyncs it. Until the fsync
+                // completes, the host holds back every message whose `after` field names this
+                // record or a later one.
                 Output::Persist { lsn, .. } => written = lsn,
                 Output::Send { to, message, .. } => {
                     self.show(&message);

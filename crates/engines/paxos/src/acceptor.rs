@@ -1,9 +1,10 @@
 //! An acceptor: promises ballots and reports its votes.
 //!
-//! Invariants: it never votes in a lower ballot than it has promised, even across crashes, so a
-//! promise is sent only when it is durable. It reports all open votes before it promises. It never
-//! reports a chosen slot as empty: it reports the last chosen slot, and the proposer first learns
-//! the values up to there.
+//! Invariants: an acceptor never votes in a lower ballot than it has promised, even across crashes,
+//! so it sends a promise only once the promise is durable. Before the promise, it reports its votes
+//! in all open slots (slots not known to be chosen). A proposer never mistakes a chosen slot for an
+//! empty one: the acceptor reports its last chosen slot, and the proposer first learns the values
+//! up to that slot.
 //! Source: Lamport, "Paxos Made Simple", 2001, section 2.
 
 use crate::ballot::Ballot;
@@ -14,7 +15,8 @@ use base::{Lsn, NodeId, Time};
 use broadcast::{LinkId, Output};
 
 impl Paxos {
-    /// Handles a `Prepare`: promises, refuses, or ignores a proposer that must not lead.
+    /// Handles a `Prepare`. The acceptor promises or refuses the ballot, or ignores the message if
+    /// the proposer must not lead.
     pub(crate) fn prepare_received(
         &mut self,
         from: NodeId,
@@ -41,7 +43,8 @@ impl Paxos {
         self.report(link, ballot, out);
     }
 
-    /// Whether this member leads or has recent contact with its leader, and so accepts no other.
+    /// Whether this member leads or has had recent contact with its leader, and so accepts no other
+    /// leader.
     fn is_bound_to_leader(&self, now: Time) -> bool {
         match &self.role {
             Role::Leading(_) => true,
@@ -50,7 +53,8 @@ impl Paxos {
         }
     }
 
-    /// Sends all open votes, and then the promise.
+    /// Sends this member's votes in all slots that it does not know to be chosen, and then the
+    /// promise.
     fn report(&mut self, link: LinkId, ballot: Ballot, out: &mut Vec<Output>) {
         let core = &mut self.core;
         let chosen = core.log.chosen();

@@ -1,4 +1,5 @@
-//! Reacts to changes of admission ([`replication::Admission`]) and handles the notes of peers.
+//! Reacts when a member gains or loses the right to vote ([`replication::Admission`]), and handles
+//! the `Note` messages of peers.
 
 use crate::ballot::Ballot;
 use crate::engine::{Bad, Paxos, Role};
@@ -20,7 +21,8 @@ impl Paxos {
         }
     }
 
-    /// Sends a new leader the last chosen value, so that it can detect divergence.
+    /// Sends a new leader this member's last chosen value, so that the leader can detect whether
+    /// their logs have diverged.
     pub(crate) fn send_last_chosen(&mut self, link: LinkId, out: &mut Vec<Output>) {
         let index = self.core.log.chosen();
         if let Some(Ballot { round, node }) = self.core.log.proposer_of(index) {
@@ -30,6 +32,9 @@ impl Paxos {
         }
     }
 
+    /// Handles a `Note` from a peer: a readmission, the peer's last chosen value, or a report of
+    /// divergence.
+    ///
     /// # Errors
     /// If this member has diverged from its leader.
     pub(crate) fn note_received(

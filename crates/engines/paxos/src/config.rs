@@ -8,8 +8,8 @@ use replication::{Configuration, Lease, Limits};
 /// The settings of one member's engine. They do not change while it runs.
 #[derive(Clone, Debug, Hash)]
 pub struct Config {
-    /// This member's id, which is permanently tied to one disk. A member started with its old id
-    /// and an empty disk has forgotten its promises and votes. For a lost disk see
+    /// This member's id, which is permanently tied to one disk. A member that restarts with its old
+    /// id and an empty disk has forgotten its promises and votes. To recover from a lost disk, see
     /// [`Durable::is_lost`].
     pub me: NodeId,
     /// A number that all members of one ensemble share and no other ensemble has. Connections
@@ -17,15 +17,17 @@ pub struct Config {
     pub cluster: u64,
     /// The addresses on which this member listens for peers.
     pub listen: Addresses,
-    /// The members until an item in the log replaces them; after that this field is ignored.
+    /// The initial membership. It is ignored once the log holds a reconfiguration.
     ///
-    /// All founding members must get the same value. A member that is added later gets the existing
-    /// members without itself, so that it cannot found an ensemble of its own.
+    /// All members of a new ensemble must be given the same value. A member that is added later
+    /// must be given the existing members without itself, so that it cannot bootstrap an ensemble
+    /// of its own.
     pub initial: Configuration,
     /// How many voters must accept a value; 0 for a majority. See [`Config::with_accept`].
     pub(crate) accept: u16,
-    /// Among the voters that could lead, the one with the highest priority does. It takes over from
-    /// a leader with a lower priority as soon as it has the whole log. Default: 0.
+    /// This member's priority in elections. Among the voters that could lead, the one with the
+    /// highest priority becomes leader. It takes over from a leader with a lower priority as soon
+    /// as it has the whole log. Default: 0.
     pub priority: u32,
     /// Extracts the new members from a reconfiguration item; `None` for all other items. It is
     /// called for every item, so it must be fast, and must return the same result on every member.
@@ -38,8 +40,8 @@ pub struct Config {
 }
 
 impl Config {
-    /// The defaults for the member `me` of the founding members `initial`: majorities decide, no
-    /// item changes the members, and there are no leases.
+    /// The default settings for member `me` of an ensemble that starts with the members `initial`.
+    /// Quorums are majorities, no item counts as a reconfiguration, and leases are disabled.
     #[must_use]
     pub fn new(me: NodeId, cluster: u64, initial: Configuration) -> Config {
         let listen = initial.addresses(me).cloned().unwrap_or_else(|| [].into());
@@ -52,9 +54,9 @@ impl Config {
     /// writes faster and lets them tolerate more failed voters, but a new leader needs `voters -
     /// accept + 1` promises.
     ///
-    /// The ensemble stores the size, and the leader changes it by a log entry. If the voters'
-    /// settings differ, the largest applies, and the size shrinks only while all voters are
-    /// connected.
+    /// The quorum size is part of the replicated state, and the leader changes it with a log entry.
+    /// If the voters are configured with different sizes, the largest applies. The leader reduces
+    /// the size only while all voters are connected.
     ///
     /// # Errors
     /// If the quorums would not intersect.
@@ -78,9 +80,9 @@ pub struct Durable {
     /// Every remaining [`Record::Base`](broadcast::Record::Base) and
     /// [`Record::Announced`](broadcast::Record::Announced), in write order.
     pub bases: Vec<Base>,
-    /// The records of votes by index, without a gap.
+    /// The journal records that hold this member's votes, in index order and without gaps.
     pub slots: Vec<Slot>,
-    /// The last zxid in the service's durable state. The engine delivers what follows it.
+    /// The last zxid in the service's durable state. The engine delivers the items after that zxid.
     pub applied: Zxid,
     /// Whether this member has lost its disk, and with it its promises and votes. It then only
     /// follows until a leader readmits it, which sets the register `lost` to 0.
@@ -107,13 +109,14 @@ impl From<Log> for Durable {
 
 /// The register that holds the round of the last promised ballot.
 ///
-/// It is written before [`NODE`], and the promise is sent when both are durable. A crash in between
-/// leaves a promise that was never sent and is not lower than the previous one.
+/// It is written before [`NODE`], and the promise is sent only when both registers are durable. A
+/// crash between the two writes is harmless: the ballot on disk was never sent as a promise, and is
+/// not lower than the previous promise.
 pub const ROUND: &str = "round";
 /// The register that holds the proposer of that ballot.
 pub const NODE: &str = "node";
-/// The register that holds a slot up to which the log holds chosen values. It may lag, as it only
-/// saves work after a restart.
+/// The register that holds a slot number up to which all values in the log are known to be chosen.
+/// The number may be out of date, because it only serves to save work after a restart.
 pub const CHOSEN: &str = "chosen";
 /// The register that distinguishes logs that began with different imported states. It is 0 or unset
 /// if the log began empty. Members with different histories refuse each other.

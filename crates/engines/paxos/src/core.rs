@@ -16,10 +16,10 @@ use std::sync::Arc;
 /// A member's timers. Setting a timer that is already set moves its deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Timer {
-    /// Voters: send the next `Reach`.
+    /// On a voter: time to send the next connectivity report (`Reach`).
     Reach,
-    /// Followers: the leader is silent, or it is this member's turn to start a ballot. Proposers:
-    /// abandon the ballot.
+    /// On a follower: the leader has been silent for too long, or it is this member's turn to start
+    /// a ballot. On a proposer: time to abandon the ballot.
     Election,
     /// Leaders: the next heartbeat.
     Heartbeat,
@@ -31,7 +31,7 @@ pub(crate) enum Timer {
     Listen,
 }
 
-/// The part of a member that outlives its roles.
+/// The state that a member keeps when its role changes.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Core {
     pub(crate) config: Config,
@@ -53,9 +53,10 @@ pub(crate) struct Core {
     /// When the leader last sent a message; `None` if this member is free to elect another.
     pub(crate) last_contact: Option<Time>,
     pub(crate) connectivity: Connectivity,
-    /// The search for a leader, for the trace.
+    /// The state of the current search for a leader. It is used only for trace events.
     pub(crate) search: Option<Search>,
-    /// The snapshot that is being received, with the log base and members after it.
+    /// The snapshot that is being received, with the log base and the membership that will apply
+    /// once it is installed.
     pub(crate) fetching: Fetching<(Mark, Members)>,
     /// [`Durable::history`].
     pub(crate) history: History,
@@ -114,7 +115,8 @@ impl Core {
         })
     }
 
-    /// The history that this member announces in its greetings.
+    /// The history id (see `Durable::history`) that this member announces when it connects to a
+    /// peer.
     pub(crate) fn history(&self) -> u64 {
         self.history.announced(self.log.last())
     }
@@ -137,8 +139,8 @@ impl Core {
         self.links.admission.votes()
     }
 
-    /// Whether the votes of lost members count. They do if every voter must accept a value, because
-    /// this member then holds all chosen values.
+    /// Whether the votes of members that have lost their disk count. They do if every voter must
+    /// accept each value, because this member is then certain to hold all chosen values itself.
     pub(crate) fn counts_lost(&self) -> bool {
         let members = self.log.members().1;
         members.accept_size() == members.configuration.voters().count()
@@ -154,8 +156,9 @@ impl Core {
         }
     }
 
-    /// Whether this member takes part in elections: it is a voter, or was removed by a
-    /// reconfiguration that is not settled, which it may be the only member to know of.
+    /// Whether this member takes part in elections. Voters do. So does a voter that was removed by
+    /// a reconfiguration that is not settled yet, because it may be the only member that knows of
+    /// that reconfiguration.
     pub(crate) fn stands(&self) -> bool {
         let me = self.me();
         let voted = |before: &Arc<Members>| before.is_voter(me);
@@ -163,7 +166,7 @@ impl Core {
         self.votes() && (self.log.members().1.is_voter(me) || is_leaving())
     }
 
-    /// Promises to take part in no ballot below this one.
+    /// Promises not to take part in any ballot below this one.
     pub(crate) fn promise(&mut self, ballot: Ballot, out: &mut Vec<Output>) {
         assert!(ballot > self.promised, "promises only grow");
         if ballot.round != self.promised.round {
@@ -183,9 +186,9 @@ impl Core {
 
     /// Marks everything up to this slot as chosen.
     ///
-    /// A chosen reconfiguration is persisted immediately, before any later vote. A member that has
-    /// voted in the new configuration thus knows it after a restart, even if all old members are
-    /// down.
+    /// When a reconfiguration is chosen, that fact is persisted immediately, before any later vote.
+    /// A member that has voted in the new configuration therefore still knows that configuration
+    /// after a restart, even if all old members are down.
     pub(crate) fn choose(&mut self, upto: u64, out: &mut Vec<Output>) {
         let before = self.log.members().0;
         self.log.choose(upto, &self.journal, out);

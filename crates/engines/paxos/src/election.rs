@@ -1,10 +1,10 @@
-//! Leader election by connectivity: voters exchange which peers they receive from, and a voter that
-//! reaches a quorum in both directions leads.
+//! Leader election by connectivity: each voter reports which peers it receives messages from, and a
+//! voter that reaches a quorum in both directions leads.
 //!
-//! A voter that has lost its leader is *free*. It announces that immediately and with each
-//! heartbeat. A free voter *stands* (starts a ballot) if the free voters connected to it in both
-//! directions form a quorum. Its log need not be up to date, because it learns the missing values
-//! from that quorum.
+//! A voter that has lost its leader is *free*. It reports this immediately, and again at every
+//! heartbeat interval. A free voter *stands* (starts a ballot) if the free voters connected to it
+//! in both directions form a quorum. Its log need not be up to date, because it learns the missing
+//! values from that quorum.
 //!
 //! ```text
 //! quorum-loss       all, even leader 5, reach only 1:   5 steps down, 1 stands
@@ -12,7 +12,8 @@
 //! chained           2 - 1 - 3, 3 leads:                 2 is free, 1 is not: nothing changes
 //! ```
 //! If several voters could stand, the one with the highest priority does so immediately, and the
-//! others wait for their turn. If two ballots still block each other, random back-off resolves it.
+//! others wait for their turn. If two ballots still block each other, a random back-off resolves
+//! the conflict.
 //!
 //! Source: Ng, Haridi, Carbone, "Omni-Paxos: Breaking the barriers of partial connectivity", 2023.
 
@@ -36,7 +37,7 @@ pub(crate) struct Reach {
     pub(crate) chosen: u64,
     /// [`crate::Config::priority`].
     pub(crate) priority: u32,
-    /// Whether it would follow a new leader.
+    /// Whether the sender would follow a new leader.
     pub(crate) is_free: bool,
     /// The voters that the sender receives reports from.
     pub(crate) receives_from: Vec<NodeId>,
@@ -51,32 +52,34 @@ pub(crate) struct Connectivity {
     reported_free: bool,
     /// Whether the set of reachable voters has changed since this member's last report.
     is_new: bool,
-    /// Since when a quorum would follow this member.
+    /// The time since which a quorum has been willing to follow this member.
     backed: Option<Time>,
-    /// The earliest time to stand, after a failed ballot or while another member prepares one.
+    /// The earliest time at which this member may start a ballot. It is set after a failed ballot,
+    /// and while another member prepares a ballot.
     not_before: Time,
     /// The number of consecutive failed ballots.
     failures: u32,
-    /// The higher-priority voters that this member handed over to and has not seen leading since:
-    /// the number of attempts, and the earliest retry.
+    /// The voters with a higher priority to which this member has tried to hand over leadership,
+    /// and which it has not yet seen as leader. For each: the number of attempts, and the earliest
+    /// time for a retry.
     hand_overs: BTreeMap<NodeId, (u32, Time)>,
 }
 
 impl Connectivity {
-    /// A leader was found.
+    /// Resets the election state, because a leader was found.
     pub(crate) fn settle(&mut self) {
         (self.backed, self.failures, self.not_before) = (None, 0, Time::ZERO);
     }
 
-    /// This member hands over to a voter with a higher priority. Every failed attempt interrupts
-    /// writes, so the wait before the next one doubles.
+    /// Records an attempt to hand over leadership to a voter with a higher priority. Every failed
+    /// attempt interrupts writes, so the wait before the next attempt doubles.
     pub(crate) fn note_hand_over(&mut self, to: NodeId, now: Time, timeout: Duration) {
         let (attempts, retry_at) = self.hand_overs.entry(to).or_default();
         *attempts = (*attempts + 1).min(HAND_OVER_DOUBLINGS_MAX);
         *retry_at = now + timeout * (2 << *attempts);
     }
 
-    /// This voter leads, so earlier attempts to hand over to it no longer count against it.
+    /// Records that this voter has become leader, which resets the back-off for handovers to it.
     pub(crate) fn note_leader(&mut self, leader: NodeId) {
         self.hand_overs.remove(&leader);
     }
@@ -86,7 +89,8 @@ impl Connectivity {
         self.is_new |= self.reports.remove(&node).is_some();
     }
 
-    /// Gives another member that prepares a ballot the time to become leader.
+    /// Delays this member's own ballot, so that another member that is preparing a ballot has time
+    /// to become leader.
     pub(crate) fn defer(&mut self, until: Time) {
         (self.not_before, self.backed) = (until, None);
     }
@@ -101,7 +105,8 @@ impl Connectivity {
         core.connectivity.backed = None;
     }
 
-    /// The highest chosen slot among the free, connected members, and the member that has it.
+    /// The highest chosen slot reported by any connected member that has no leader, and the member
+    /// that reported it.
     pub(crate) fn furthest(&self, now: Time, core: &Core) -> Option<(u64, NodeId)> {
         let free = self.reports.keys().filter_map(|node| {
             let reach = self.of(*node, now, core).filter(|reach| reach.is_free)?;
@@ -179,9 +184,9 @@ impl Paxos {
         }
     }
 
-    /// Responds to a voter that this member does not send regular reports to. If this member has
-    /// missed a reconfiguration, it may not know that the sender is a voter, or that it is one
-    /// itself.
+    /// Responds to a report from a voter that does not get this member's periodic reports. This
+    /// happens if this member has missed a reconfiguration, and so does not know that the sender,
+    /// or this member itself, is a voter.
     pub(crate) fn reach_back(
         &mut self,
         to: NodeId,
@@ -224,7 +229,8 @@ impl Paxos {
         }
     }
 
-    /// Reports urgent changes, and starts a ballot if it is this member's turn.
+    /// Sends a connectivity report if a change cannot wait for the periodic one, and starts a
+    /// ballot if it is this member's turn.
     pub(crate) fn settle_election(&mut self, now: Time, out: &mut Vec<Output>) {
         let is_free = self.is_free(now);
         if is_free != self.core.connectivity.reported_free
@@ -237,19 +243,20 @@ impl Paxos {
         }
     }
 
-    /// Whether this member may begin a ballot: it votes, has not lost its disk, and is not
-    /// receiving a state.
+    /// Whether this member may begin a ballot: it is a voter, has not lost its disk, and is not
+    /// receiving a snapshot.
     pub(crate) fn may_stand(&self) -> bool {
         self.core.stands() && !self.core.fetching.is_active()
     }
 
-    /// Stands if a quorum would follow this member and no higher-ranked voter is about to.
+    /// Starts a ballot if a quorum would follow this member, and no higher-ranked voter is about to
+    /// start one.
     fn consider(&mut self, now: Time, out: &mut Vec<Output>) {
         let members = self.core.members();
         let backers = self.backers(&members, now);
         let backs = |node: NodeId| backers.contains_key(&node);
         let core = &self.core;
-        // A lost member takes no part in elections, but it follows.
+        // A member that has lost its disk takes no part in elections, but it does follow a leader.
         let is_lost =
             |node| core.links.to(node).and_then(|link| core.links.peer_votes(link)) == Some(false);
         let accepts = |node: NodeId| backs(node) || is_lost(node) && core.counts_lost();
@@ -270,8 +277,9 @@ impl Paxos {
         }
     }
 
-    /// This member and the free voters connected to it in both directions, with their ranks. Voters
-    /// that could not lead have the lowest rank.
+    /// The voters that would follow this member, with their ranks: this member itself, and every
+    /// voter without a leader that is connected to it in both directions. Voters that could not
+    /// lead have the lowest rank.
     fn backers(&self, members: &Members, now: Time) -> BTreeMap<NodeId, Rank> {
         let (core, me) = (&self.core, self.core.me());
         let own = self.reach(now);
@@ -292,7 +300,8 @@ impl Paxos {
                 other == *node || free.contains_key(&other) && receives_from.contains(&other)
             };
             let is_able = members.can_promise(is_backed) && members.can_accept(is_backed);
-            // A voter that lags far would have to catch up before any client could write.
+            // Prefer voters that are nearly up to date: a leader that lags far behind must catch up
+            // before any client can write.
             let is_near = reach.chosen + core.config.limits.recent_entries as u64 >= furthest;
             let rank =
                 if is_able { (reach.priority, is_near, *node) } else { (0, false, NodeId(0)) };
@@ -310,8 +319,9 @@ impl Paxos {
     /// The voter to which this leader should hand over: one with a higher priority that has the
     /// whole log and is connected to a quorum in both directions.
     ///
-    /// Receiving from a quorum is not enough. The voter prepares its ballot on the connections that
-    /// it dialled, and only the members at their other ends can confirm that these work.
+    /// It is not enough that the voter receives messages from a quorum. It sends its `Prepare` on
+    /// its outgoing connections, and only the receiving members can confirm that those connections
+    /// work.
     pub(crate) fn preferred(&self, now: Time) -> Option<NodeId> {
         let Role::Leading(leader) = &self.role else { return None };
         let (core, members) = (&self.core, self.core.log.members().1);

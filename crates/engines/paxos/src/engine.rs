@@ -29,9 +29,9 @@ pub struct Paxos {
 /// A member's role, with the state that only this role has.
 #[derive(Clone, Debug, Hash)]
 pub(crate) enum Role {
-    /// It follows a leader, or looks for one.
+    /// The member follows a leader, or looks for one.
     Following,
-    /// It runs phase 1 of a ballot.
+    /// The member runs phase 1 of a ballot.
     Preparing(Box<Proposer>),
     Leading(Box<Leader>),
     /// The disk has failed. The member is inactive until it is restarted.
@@ -77,8 +77,9 @@ impl Paxos {
         Ok(Paxos::begin(core.map_err(Corrupt)?, addresses, now, out))
     }
 
-    /// Like [`Paxos::recover_at`], for a host that passes back every journal register. The ensemble
-    /// then has an identity, and a member with an empty disk votes only if that is safe.
+    /// Like [`Paxos::recover_at`], for a host that restores all of the engine's journal registers,
+    /// in `log`. The extra registers let the ensemble keep an identity, and ensure that a member
+    /// with an empty disk votes only if that is safe.
     ///
     /// # Errors
     /// As for [`Paxos::recover`].
@@ -94,7 +95,8 @@ impl Paxos {
         let (mut journal, member) =
             (Persisted::default(), (config.me, &config.initial, &config.limits));
         let admission = Admission::recover(member, &log, &mut rng, &mut journal, out);
-        // A new log begins with majorities, because the founders' files may name different sizes.
+        // A new log starts with majority quorums, because the initial members may be configured
+        // with different quorum sizes.
         let core = Core::recover(config, log.into(), (admission, journal, 0), rng, now, out);
         Ok(Paxos::begin(core.map_err(Corrupt)?, addresses, now, out))
     }
@@ -114,8 +116,8 @@ impl Paxos {
         paxos
     }
 
-    /// Uses the addresses in the log from now on. Call it when an item has set newer addresses than
-    /// those passed to [`Paxos::recover_at`].
+    /// Uses the members' addresses from the log from now on. Call it when a log entry has set newer
+    /// addresses than those passed to [`Paxos::recover_at`].
     pub fn follow_addresses_of_log(&mut self) {
         self.core.links.addresses.clear();
     }
@@ -152,7 +154,8 @@ impl Paxos {
         self.become_follower(out);
     }
 
-    /// Handles every message that these bytes complete.
+    /// Appends received bytes to the connection's buffer, and handles every message that is now
+    /// complete.
     pub(crate) fn received(
         &mut self,
         link: LinkId,
@@ -173,7 +176,7 @@ impl Paxos {
                 }
                 Next::Greeted => {
                     if let Some(node) = self.core.links.node(link) {
-                        self.core.connectivity.forget(node); // it has reconnected
+                        self.core.connectivity.forget(node); // the peer has reconnected
                     }
                     self.review_admission(now, out);
                     self.check_links(now, out);
@@ -204,7 +207,7 @@ impl Paxos {
         self.link_down(link, reason, now, out);
     }
 
-    /// The connection that this member has dialled to another one is ready.
+    /// Handles an outgoing connection to another member that has become ready.
     fn link_ready(&mut self, node: NodeId, link: LinkId, now: Time, out: &mut Vec<Output>) {
         self.reach_to(node, link, now, out);
         let members = self.core.log.members().1;
@@ -236,8 +239,8 @@ impl Paxos {
         self.check_leader_link(reason, now, out);
     }
 
-    /// A peer has reconnected, which closed its earlier connections. These may include the leader's
-    /// connection or that of an incoming snapshot.
+    /// Cleans up after a peer has reconnected, which closes that peer's earlier connections. One of
+    /// them may have been the connection to the leader, or may have carried an incoming snapshot.
     fn check_links(&mut self, now: Time, out: &mut Vec<Output>) {
         if let Some(link) = self.core.fetching.link()
             && !self.core.links.is_ready(link)
@@ -264,7 +267,8 @@ impl Paxos {
     ) -> Result<(), Bad> {
         if let Some(ballot) = message.leads() {
             let counts = self.leader_contacted(from, link, ballot, now, out)?;
-            // A snapshot that is not read off the connection would be misread as messages.
+            // Close the connection: the snapshot that follows this stale message would otherwise be
+            // misread as further messages.
             if !counts && matches!(message, Message::State { .. }) {
                 return Err(format!("ballot {ballot} is stale"));
             }
@@ -361,7 +365,8 @@ impl Paxos {
         self.core.redial(now, out);
     }
 
-    /// The leader is silent, a ballot takes too long, or it is this member's turn to stand.
+    /// Handles the election timer: the leader is silent, this member's ballot has taken too long,
+    /// or it is this member's turn to start a ballot.
     fn election_due(&mut self, now: Time, out: &mut Vec<Output>) {
         match &self.role {
             Role::Following if self.core.service.leader().is_some() => {
@@ -438,8 +443,9 @@ impl Paxos {
             Input::SnapshotRefused { link, reason } => {
                 self.snapshot_refused(link, reason, now, out);
             }
-            // Paxos never requests these. The state holds only chosen values and is never rolled
-            // back, and members are served from memory or by snapshot.
+            // Paxos never requests a reset or a log read. The service's state holds only chosen
+            // values and is never rolled back, and lagging members are sent values from memory or a
+            // snapshot.
             Input::ResetDone { .. } | Input::ResetFailed { .. } | Input::LogRead { .. } => {}
         }
     }

@@ -1,8 +1,9 @@
 //! A follower: votes for its leader's proposals and delivers the chosen values.
 //!
 //! Non-voters follow in the same way, but the leader does not count them.
-//! Invariants: a vote is acknowledged only when it is durable. A slot is marked chosen only if its
-//! local value is known to be the leader's, because an older vote may be for another value.
+//! Invariants: a vote is acknowledged only when it is durable. A slot is marked chosen only if the
+//! follower knows that it holds the leader's value there, because a vote from an older ballot may
+//! be for another value.
 
 use crate::ballot::Ballot;
 use crate::core::Timer;
@@ -15,8 +16,8 @@ use replication::emit;
 use trace::Ensemble as Event;
 
 impl Paxos {
-    /// Handles the ballot of a message that only a leader sends. Returns whether the ballot is
-    /// current, in which case this member follows the sender.
+    /// Checks the ballot of a message from a leader. If the ballot is current, this member follows
+    /// the sender, and the result is true.
     ///
     /// # Errors
     /// If no correct member could have sent the message.
@@ -53,7 +54,8 @@ impl Paxos {
         Ok(true)
     }
 
-    /// Starts to follow a leader, and reports from which slot it must send.
+    /// Starts to follow a leader, and reports this member's log position so that the leader knows
+    /// where to start sending.
     fn follow(&mut self, leader: NodeId, link: LinkId, out: &mut Vec<Output>) {
         let core = &mut self.core;
         core.service.follow(leader, link, out);
@@ -67,7 +69,8 @@ impl Paxos {
         }
     }
 
-    /// Reports how far this member's log matches the leader's, once that is durable.
+    /// Reports to the leader how far this member's log matches the leader's log. The report is sent
+    /// once those slots are durable.
     pub(crate) fn send_position(&mut self, link: LinkId, out: &mut Vec<Output>) {
         let core = &mut self.core;
         core.matched = core.matched.max(core.log.chosen());
@@ -76,7 +79,7 @@ impl Paxos {
         core.links.send(link, &message, core.journal.lsn, out);
     }
 
-    /// Votes for a run of values.
+    /// Votes for a run: the values of consecutive slots.
     ///
     /// # Errors
     /// If the run would leave a gap in the log.
@@ -101,8 +104,9 @@ impl Paxos {
         core.log.accept(run, Vec::new(), &mut core.journal, out);
         core.matched = core.matched.max(last);
         self.chosen_upto(chosen, out);
-        // The run may extend past a reconfiguration, whose record must be durable too: the old
-        // members may shut down as soon as this vote counts.
+        // The acknowledgement waits for all records written so far. If the run extends past a
+        // reconfiguration, the record that marks the reconfiguration as chosen must be durable too,
+        // because the old members may shut down as soon as this vote counts.
         let core = &mut self.core;
         let after = core.journal.lsn;
         core.links.send(link, &Message::Accepted { ballot, upto: last }, after, out);
@@ -136,8 +140,9 @@ impl Paxos {
         core.service.heartbeat(beat, out);
     }
 
-    /// Lets the service serve once it has applied everything that was chosen when this member
-    /// joined, including a value that originates from the current leader.
+    /// Lets the service start serving clients once it has caught up. It must have applied
+    /// everything that was chosen when this member began to follow, and a value that the current
+    /// leader itself proposed.
     pub(crate) fn settle_follower(&mut self, out: &mut Vec<Output>) {
         let core = &mut self.core;
         let Some((_, link)) = core.service.leader() else { return };
@@ -148,15 +153,16 @@ impl Paxos {
         let position = (core.log.chosen(), place.at);
         let is_caught_up =
             core.service.catch_up::<Message>(position, &mut core.links, core.hard, out);
-        // Operators assume that a serving member votes. Leaders of older releases never readmit.
+        // Wait for readmission, because operators assume that a serving member also votes. Do not
+        // wait under a leader of an older release, which never readmits a member.
         let is_admitted = core.votes() || core.links.peer_votes(link).is_none();
         if is_caught_up && is_admitted && core.is_settled() && place.origin == Some(core.promised) {
             core.service.become_replica(core.promised.round, out);
         }
     }
 
-    /// Handles the loss of the leader or its connection. Without leases this member is free
-    /// immediately.
+    /// Handles the loss of the leader or of the connection to it. Without leases, this member may
+    /// follow a new leader immediately.
     pub(crate) fn leader_lost(&mut self, reason: String, now: Time, out: &mut Vec<Output>) {
         self.core.service.report_leader_lost(reason, out);
         self.core.service.reset(out);

@@ -127,8 +127,8 @@ impl Message {
     }
 }
 
-/// Encodes an `Accept` and returns the frame and the run within it. The journal and all acceptors
-/// share these bytes. `size` estimates the size of the values.
+/// Encodes an `Accept`. Returns the frame, and the `Run` of values within it. The leader's journal
+/// and the messages to all acceptors share these bytes. `size` estimates the size of the values.
 pub(crate) fn accept_frame(
     chosen: u64,
     (ballot, first): (Ballot, u64),
@@ -168,7 +168,8 @@ pub fn show(bytes: &Bytes) -> String {
 pub enum Claim {
     /// The sender has promised this ballot.
     Promised(Ballot),
-    /// Up to this slot the sender has voted in this ballot or knows the chosen values.
+    /// For every slot up to this one, the sender has either voted in this ballot or knows the
+    /// chosen value.
     Accepted(Ballot, u64),
 }
 
@@ -313,7 +314,7 @@ fn begin(body: &mut &[u8]) -> Result<Begin, &'static str> {
     Ok(Begin { history, mark, members })
 }
 
-/// The bytes of an `Accept` besides its values, including the header.
+/// The size of an `Accept` frame in bytes, with its header but without its values.
 pub(crate) const ACCEPT_OVERHEAD: usize = HEADER + 1 + 8 + RUN_OVERHEAD;
 
 /// The first bytes of a `Hello`, which identify the engine.

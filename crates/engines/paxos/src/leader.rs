@@ -1,10 +1,12 @@
-//! A leader: has values chosen in consecutive slots of its ballot, and steps down when it loses
-//! contact with an accept quorum.
+//! A leader: proposes values for consecutive slots in its ballot until they are chosen. It steps
+//! down when it loses contact with an accept quorum.
 //!
-//! Invariants: it proposes one value per slot in its ballot. It proposes after a reconfiguration
-//! only when that is chosen and enough of the new members have promised the ballot. Its service
-//! becomes primary once all inherited values, and a no-op of its own after them, are chosen and
-//! applied.
+//! Invariants:
+//! - The leader proposes only one value per slot in its ballot.
+//! - It proposes nothing after a reconfiguration until the reconfiguration is chosen and enough of
+//!   the new members have promised the ballot.
+//! - Its service becomes primary only when all values inherited from earlier ballots, followed by
+//!   the leader's own no-op, are chosen and applied.
 
 mod handover;
 mod members;
@@ -31,7 +33,7 @@ pub use replication::Replication;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use trace::Ensemble as Event;
 
-/// The state of one leadership.
+/// The state of a leader, for the duration of one ballot.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Leader {
     pub(crate) ballot: Ballot,
@@ -40,44 +42,52 @@ pub(crate) struct Leader {
     /// The voters that have promised the ballot and whose votes this leader has recorded
     /// completely.
     pub(crate) promised: BTreeSet<NodeId>,
-    /// Voters whose promises are known to have held at the same time; see [`promises`].
+    /// The voters whose promises are known to have all been valid at the same time; see
+    /// [`promises`].
     confirmed: BTreeSet<NodeId>,
-    /// The round of heartbeats whose answers confirm `promised`, once it has begun.
+    /// The heartbeat round whose responses will confirm the promises in `promised`; `None` until
+    /// that round has begun.
     confirming: Option<u64>,
-    /// Acceptors whose reports were discarded because the leader already had enough promises. Their
-    /// next promise is therefore incomplete.
+    /// Acceptors whose reported votes were discarded because the leader already had enough
+    /// promises. The next promise from such an acceptor does not count, because its votes are
+    /// missing.
     pub(crate) unreported: BTreeSet<NodeId>,
     /// The reported votes for slots that are not yet proposed in this ballot.
     pub(crate) reports: Reports,
     /// The last slot that is proposed in this ballot, or was known to be chosen before it.
     pub(crate) proposed: u64,
-    /// The last slot that is durable locally, which is this member's share of a quorum.
+    /// The last slot that is durable on this member. The leader's own vote counts towards a quorum
+    /// up to this slot.
     own: u64,
-    /// Whether no acknowledgement has changed since the quorum was last computed.
+    /// True if the chosen slots are up to date: no acknowledgement has changed since the quorum was
+    /// last computed.
     is_counted: bool,
     /// Journal records that are not durable yet, each with its last slot.
     written: VecDeque<(Lsn, u64)>,
-    /// The first no-op of this leader; 0 if it is not proposed yet.
+    /// The slot of this leader's first no-op; 0 until the no-op is proposed.
     first: u64,
     /// The slot of a reconfiguration that is not settled. No later slot is proposed until it is
     /// chosen.
     barrier: Option<u64>,
-    /// Whether items may be proposed next: the last proposed value is this leader's own and is no
-    /// reconfiguration. An item after another leader's value would be void.
+    /// Whether the next slot may hold an item from the service. True if the last proposed value is
+    /// this leader's own and is not a reconfiguration. An item that directly followed another
+    /// leader's value would be void, so every member would skip it.
     is_open: bool,
     /// Proposals that wait for a slot.
     waiting: VecDeque<Proposal>,
-    /// The bytes of their items.
+    /// The total size of the items in `waiting`, in bytes.
     waiting_bytes: usize,
     /// The zxid of the last item that the service has proposed.
     last_at: Zxid,
     reads: Reads,
     transfer: LeadershipTransfer,
-    /// The reconfiguration that `peers` reflects, and whether it was settled at the time.
+    /// The slot of the reconfiguration that `peers` reflects, and whether that reconfiguration was
+    /// settled when `peers` was updated.
     followed: (u64, bool),
     /// Whether some member's admission may have changed, or a readmission is in progress.
     pub(crate) reviews_votes: bool,
-    /// A reconfiguration that the configuration files require, until it is proposed.
+    /// A pending reconfiguration that the members' configuration files require. It is cleared when
+    /// it is proposed.
     change: Option<Change>,
 }
 
@@ -205,8 +215,8 @@ impl Paxos {
         self.prefer(preferred, now, out);
     }
 
-    /// Handles a request from a replica's service. During a handover the request is dropped, and
-    /// the sender detects that by the next ballot.
+    /// Handles a request from a replica's service. During a handover the request is dropped; the
+    /// replica learns of the loss when the next ballot begins.
     pub(crate) fn forwarded(
         &mut self,
         node: NodeId,
@@ -220,8 +230,8 @@ impl Paxos {
         }
     }
 
-    /// Sends an answer from the primary's service to a replica's, which first delivers everything
-    /// that the primary has seen.
+    /// Sends a message from the primary's service to a replica's service. The replica passes it on
+    /// only after delivering everything that is chosen at this point.
     pub(crate) fn answer(&mut self, to: LinkId, letter: Bytes, out: &mut Vec<Output>) {
         if self.core.service.is_primary() && self.core.links.is_ready(to) {
             let (ballot, behind) = (self.core.promised, self.core.log.chosen());
@@ -232,7 +242,8 @@ impl Paxos {
 }
 
 impl Leader {
-    /// The largest value that an accept quorum has reached, counting only admitted members.
+    /// The highest slot or heartbeat round that an accept quorum has reached. `own` is this
+    /// member's number, and `of` extracts a peer's. Only members that may vote are counted.
     #[inline]
     fn reached(&self, core: &Core, own: u64, of: impl Fn(&Progress) -> u64) -> u64 {
         let me = core.me();
@@ -243,17 +254,17 @@ impl Leader {
         })
     }
 
-    /// Whether a member that has `origin`'s value as chosen in this slot has diverged from this
-    /// log.
+    /// Whether a member's log has diverged from this leader's log. The member reports that the
+    /// value chosen in `slot` was first proposed in ballot `origin`.
     pub(crate) fn contradicts(&self, core: &Core, slot: u64, origin: Ballot) -> bool {
         if slot > self.proposed {
-            return self.first > 0; // all earlier chosen values precede that no-op
+            return self.first > 0; // older chosen values precede this leader's no-op
         }
         core.log.proposer_of(slot).is_some_and(|own| own != origin)
     }
 
-    /// Returns why a proposal is refused, if it is. An accepted reconfiguration is also prepared
-    /// for.
+    /// Returns the reason for refusing a proposal, or `None` to accept it. If an accepted proposal
+    /// is a reconfiguration, this also calls `prepare_for`.
     fn check(&mut self, core: &Core, proposal: &Proposal) -> Option<Refusal> {
         let Proposal { at, item, .. } = proposal;
         if !core.service.is_primary() {
@@ -274,7 +285,7 @@ impl Leader {
         None
     }
 
-    /// Whether no reconfiguration is in progress.
+    /// Whether a reconfiguration may start, which requires that no other is in progress.
     pub(crate) fn may_reconfigure(&self, core: &Core) -> bool {
         let changes = |proposal: &Proposal| (core.config.names)(&proposal.item).is_some();
         self.barrier.is_none()

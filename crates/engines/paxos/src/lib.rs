@@ -1,20 +1,20 @@
 //! Multi-Paxos: a replicated log in which a quorum chooses one value per slot. The [`synod`] module
 //! offers single-decree Paxos on its own.
 //!
-//! Every member is an acceptor and a learner, and one at a time is also the proposer, or leader.
-//! The path of a write, from the leader's service to the services of all members:
+//! Every member is an acceptor and a learner, and one member at a time is also the proposer, or
+//! leader. The path of a write, from the leader's service to the services of all members:
 //!
 //! 1. The service proposes an item. The leader assigns it the next slot of its [`Ballot`] and sends
 //!    it to the acceptors (`Accept`), in parallel with its own disk write.
 //! 2. Each acceptor writes its vote to disk and responds once it is durable (`Accepted`).
 //! 3. When a quorum has voted in that ballot, the value is chosen: every later leader will propose
 //!    the same value for the slot. The leader delivers the item to its service and notifies the
-//!    followers, which do the same.
+//!    followers, which deliver it to their services.
 //!
 //! If the leader falls silent, a voter that reaches a quorum in both directions starts a higher
 //! ballot (`Prepare`). The acceptors promise to ignore lower ballots and report their votes. The
-//! new leader learns the chosen values and proposes the highest reported vote of each open slot
-//! again, so its own log need not be up to date.
+//! new leader learns the chosen values and for each remaining slot proposes the value of the
+//! highest reported vote. Its own log therefore need not be up to date.
 //!
 //! Quorums are majorities by default. [`Config::with_accept`] trades a smaller write quorum for a
 //! larger election quorum, and [`Config::priority`] selects a preferred leader.
@@ -33,13 +33,14 @@
 //! - **Connections.** Listen and dial as requested, on the channel [`PEERS`]. A connection must be
 //!   ordered and lossless until it breaks. The engine closes connections from other clusters and
 //!   connections with malformed data.
-//! - **Time.** Send `TimerExpired` at the engine's deadline. Give each member an [`Rng`](base::Rng)
-//!   with its own seed.
+//! - **Time.** Pass `TimerExpired` to the engine when its deadline is reached. Give each member an
+//!   [`Rng`](base::Rng) with its own seed.
 //! - **Service.** Apply delivered items in order. Propose only while the last view is `Primary`,
-//!   and give each item the next zxid. Checkpoint the state at any time and send `Checkpointed`, so
-//!   that the log on disk can be compacted. A member that lags too far receives a snapshot.
-//! - **Members** change by an item that [`Config::names`] recognises. It is delivered once the new
-//!   members have chosen a value of their own.
+//!   and give each item the next zxid. Snapshot the state at any time and then pass `Checkpointed`
+//!   to the engine, so that the log on disk can be compacted. A member that lags too far receives a
+//!   snapshot.
+//! - **Membership.** A reconfiguration is an item that [`Config::names`] recognises. The engine
+//!   delivers it once the new members have chosen a value of their own.
 //!
 //! # Guarantees
 //! - At most one value is chosen per slot.
@@ -51,7 +52,7 @@
 //! - A member never sends a promise or a vote before it is durable.
 //! - A follower never treats its vote from an older ballot as the current leader's value.
 //! - An item is delivered only if the previous slot holds the value that the item's own proposer
-//!   put there. Otherwise the item was prepared on a state that never existed, and it is *void*:
+//!   put there. Otherwise the item was computed from a state that never existed, and it is *void*:
 //!   every member skips it.
 //!
 //! Sources: Lamport, "Paxos Made Simple", 2001; Howard, Malkhi, Spiegelman, "Flexible Paxos", 2016;

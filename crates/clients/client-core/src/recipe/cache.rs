@@ -1,12 +1,12 @@
 //! A local copy of a znode, its children or its whole subtree, kept up to date by watches.
 //!
 //! One persistent recursive watch reports every change to these znodes. Servers before ZooKeeper
-//! 3.6 do not support it. With those, each znode has its own one-time watches, which every read
-//! sets again.
+//! 3.6 do not support it. With these older servers, the cache sets one-time watches on each znode,
+//! and renews them with every read.
 //!
 //! An event names the changed znode but not its new state, so each event queues a read (a
-//! `CacheRead`). A response reflects all changes whose events arrived before it. This determines the
-//! order of notifications: a change is held back while a pending read may still reveal an older
+//! `CacheRead`). A response reflects all changes whose events arrived before it. This determines
+//! the order of notifications: a change is held back while a pending read may still reveal an older
 //! change.
 //!
 //! ```text
@@ -60,8 +60,8 @@ struct Moment {
     zxid: i64,
 }
 
-/// The order of changes within one moment: children are deleted before their parents, and created
-/// after them.
+/// The order of changes that have the same `Moment`: children are deleted before their parents, and
+/// created after them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
     Gone(std::cmp::Reverse<usize>),
@@ -72,9 +72,9 @@ enum Rank {
 enum Standing {
     /// Changes were missed, and not all reads that are needed to find them have been issued.
     Behind,
-    /// All changes up to the first moment are reported in one batch, once no pending read is older
-    /// than the second moment. The second is later than the first if a znode has changed again
-    /// since.
+    /// The missed changes, up to the first `Moment`, will be reported in one batch. The batch waits
+    /// until no pending read is older than the second `Moment`. The two are equal at first; the
+    /// second advances if a read finds that its znode has changed again after the first.
     CatchingUp(Moment, Moment),
     Current,
 }
@@ -177,7 +177,8 @@ impl Cache {
         self.missed.clear();
         self.unseen = self.nodes.clone();
         self.standing = Standing::Behind;
-        // Reads after the sync reflect all writes that were committed when the cache started.
+        // Reads that follow this `sync` request reflect all writes that were committed when the
+        // cache started.
         self.sync(out);
         let root = Arc::clone(&self.root);
         self.visit(&root, Moment { event: self.events, zxid: 0 });
@@ -240,7 +241,8 @@ impl Cache {
                 let since = Moment { event: self.events, zxid: 0 };
                 let question = self.questions.open(&path, What::Data, since);
                 question.zxid = question.zxid.max(event.zxid);
-                // Order the znode by its creation, so that it precedes its new descendants.
+                // A new znode keeps the position of its creation event, so that it is reported
+                // before its descendants.
                 if event.kind == EventKind::Created || !question.is_new {
                     question.event = self.events;
                 }
@@ -381,8 +383,8 @@ impl Cache {
             }
             self.note(Arc::clone(path), *since, *since, None);
         }
-        // With a recursive watch, an event reports the deletion, or the full scan ends without this
-        // znode.
+        // With a recursive watch, the deletion is detected elsewhere: either an event reports it,
+        // or the full scan ends without having seen this znode.
         self.questions.settle(n, false);
     }
 
@@ -498,7 +500,7 @@ impl Cache {
         if !std::mem::replace(&mut self.is_connected, true) {
             match self.watching {
                 Watching::Together if self.is_watched => self.visit_all(out),
-                // The response to the pending `addWatch` request starts the scan.
+                // The scan starts when the response to the pending `addWatch` request arrives.
                 Watching::Together => {}
                 Watching::Apart => self.sync(out),
             }
@@ -506,9 +508,9 @@ impl Cache {
     }
 }
 
-/// Updates one znode, and appends the result to `changes`. Deleting a znode also deletes its
-/// descendants: there is no other trace of a znode that was deleted and recreated together with its
-/// parent.
+/// Updates one znode in the cache, and appends the change to `changes`. Deleting a znode also
+/// deletes its cached descendants. If a descendant was deleted and recreated together with its
+/// parent, nothing else would reveal that deletion.
 fn put(nodes: &mut Nodes, path: Arc<str>, new: State, changes: &mut Vec<Change>) {
     let Some(node) = &new else {
         changes.extend(nodes.cut(&path));
@@ -521,7 +523,7 @@ fn put(nodes: &mut Nodes, path: Arc<str>, new: State, changes: &mut Vec<Change>)
 }
 
 fn fail(error: Error, out: &mut Vec<Step>) {
-    // `Fact::Ended` reports the errors that end the session.
+    // An error that ends the session is not reported here, because `Fact::Ended` reports it.
     if !error.ends_session() {
         out.extend([Step::Tell(News::Failed(error.into())), Step::Over]);
     }

@@ -71,13 +71,14 @@ impl Decision {
         loop {
             let path = || self.path.clone();
             let sync = link.ask(Request::Sync { path: path() });
-            // Data that is read after a read-only ACL is final.
+            // Read the ACL first: if it is read-only, the data that is read next can no longer
+            // change.
             let acl = link.ask(Request::GetAcl { path: path() });
             let data = link.ask(Request::GetData { path: path(), watch: None });
             let (sync, acl, data) = (sync.await, acl.await, data.await);
             match sync.and(acl).and_then(|acl| Ok((acl, data?))) {
                 Ok((Reply::Acl(acl, node), Reply::Data(data, stat))) => {
-                    // Otherwise the znode was replaced between the two reads.
+                    // A different czxid means that the znode was replaced between the two reads.
                     if node.czxid == stat.czxid {
                         return Ok(Some((acl, data.unwrap_or_default())));
                     }
@@ -108,8 +109,8 @@ mod tests {
 
     const PATH: &str = "/a/value";
 
-    /// Each client proposes a new value every time. An operator deletes the znode, or replaces it
-    /// with an ordinary one.
+    /// A scenario in which each client proposes a new value every time. An operator deletes the
+    /// znode, or replaces it with an ordinary one.
     struct Once;
 
     impl Scenario for Once {

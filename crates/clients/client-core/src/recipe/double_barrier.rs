@@ -1,15 +1,17 @@
 //! Double barriers: a fixed number of members enter together and leave together.
 //!
 //! Each member creates a child of the barrier znode. Once there are enough members, one of them
-//! creates the child `ready`, and all have entered. To leave, the members delete their znodes. The
-//! member with the lowest name deletes its znode last, so that every other member waits for only
-//! one znode.
+//! creates the child `ready`, which lets all members enter. To leave, the members delete their
+//! znodes. The member with the lowest name deletes its znode last, so that every other member waits
+//! for only one znode.
 //!
-//! The znodes are compatible with Curator and kazoo. This recipe avoids two bugs that both have:
+//! The znodes are compatible with Curator and kazoo. This recipe avoids two bugs that both
+//! libraries have:
 //! - A stale `ready`, left by members that died, does not open the barrier: `ready` counts only for
-//!   members whose znodes are older. The last member deletes it together with its own znode.
+//!   members whose znodes are older than `ready`. The last member deletes `ready` together with its
+//!   own znode.
 //! - A leaving member waits only for the members that entered with it, not for members that have
-//!   already re-entered. Otherwise the two would deadlock.
+//!   already re-entered. Otherwise the leaving and the re-entered member would wait for each other.
 
 use super::flow::{Flow, Link};
 use super::{Layout, Line, Loss, News, Recipe, Role};
@@ -17,7 +19,8 @@ use crate::{ANY_VERSION, Error, Mode, Op, Request};
 use bytes::Bytes;
 use wire::{Acl, ErrorCode};
 
-/// The maximum size of a double barrier. A single request must name all members.
+/// The maximum number of members of a double barrier. It is limited because one multi request must
+/// check the znodes of all members.
 pub const MEMBERS_MAX: u32 = 1000;
 
 /// The parameters of one member of a double barrier.
@@ -94,9 +97,9 @@ impl DoubleBarrier {
         }
     }
 
-    /// Creates `ready`, provided that these members still exist. Without that check, members that
-    /// have withdrawn could be counted together with new ones. Waiting members accept only a
-    /// `ready` that is newer than their own znode, so a stale one is replaced.
+    /// Creates `ready`, provided that the znodes of these members still exist. Without that check,
+    /// members that have withdrawn could be counted together with new members. A stale `ready` is
+    /// replaced, because a waiting member accepts only a `ready` that is newer than its own znode.
     async fn open(&self, link: &Link, is_old: bool, members: &[String]) -> Result<(), Error> {
         let check = |name: &String| Op::Check { path: self.child(name), version: ANY_VERSION };
         let path = self.child("ready");
@@ -135,7 +138,7 @@ impl DoubleBarrier {
             }
             let awaited = awaited.unwrap_or(lowest).clone();
             match link.exists(OTHER, self.child(&awaited)).await? {
-                // That member has re-entered, and is waiting for this one.
+                // The awaited member has already re-entered, and is now waiting for this member.
                 Some(stat) if stat.czxid > opened => inside.retain(|name| *name != awaited),
                 Some(_) => link.fired(OTHER).await,
                 None => {}

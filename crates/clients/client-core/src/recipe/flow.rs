@@ -6,8 +6,8 @@
 //! as steps. The same facts therefore always produce the same steps.
 //!
 //! This module implements the behaviour that all recipes share:
-//! - When the session ends, the caller is notified that the resource is lost, or could not be
-//!   acquired.
+//! - When the session ends, the caller is notified that the recipe's resource (such as a lock) is
+//!   lost, or could not be acquired.
 //! - When the session may have expired, the caller is notified that a held resource is lost.
 //! - A flow can wait in a lock queue: a [`Place`] runs inside it, with its own range of request
 //!   ids.
@@ -28,7 +28,7 @@ pub(super) struct Flow {
     body: Pin<Box<dyn Future<Output = News> + Send>>,
 }
 
-/// The function's handle to the session.
+/// The handle through which a flow's async function uses the session.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Link(Arc<Mutex<State>>);
 
@@ -104,7 +104,8 @@ impl Recipe for Flow {
 impl State {
     fn take(&mut self, fact: Fact) {
         match fact {
-            // Pending requests fail before `Fact::Ended` is delivered.
+            // When the session ends, pending requests fail before `Fact::Ended` arrives, so treat
+            // such a failure as the end of the session.
             Fact::Answered(_, Err(error)) if error.ends_session() => self.take(Fact::Ended(error)),
             Fact::Answered(n, outcome) if n < NUMBERS => _ = self.answers.insert(n, outcome),
             Fact::Changed(n) if n < NUMBERS => self.fired.push(n),
@@ -147,7 +148,7 @@ impl State {
 
     /// Reports the final update, unless it repeats a loss that was already reported.
     fn end(&mut self, news: News) {
-        // A znode that could not be deleted has been removed with the session.
+        // If a delete failed because the session ended, the znode was removed with the session.
         let is_gone = matches!(&news, News::Stuck(error) if error.ends_session());
         let is_left = is_gone || self.is_stopped && matches!(news, News::Lost(_));
         let news = if is_left { News::Left } else { news };
@@ -157,7 +158,7 @@ impl State {
         self.steps.push(Step::Over);
     }
 
-    /// Passes a fact to a `Place`. `n` is its position, starting at 1.
+    /// Passes a fact to the flow's `n`th `Place`, counting from 1.
     fn tell_place(&mut self, n: u32, fact: Fact) {
         let Some(inner) = self.turns.get_mut(n as usize - 1).filter(|inner| !inner.is_over) else {
             return;
@@ -244,11 +245,12 @@ impl Link {
         }
     }
 
-    /// Lists a znode's children after a sync, so that the result reflects all earlier requests of
-    /// this session. By then, a request sent on a lost connection has either been applied or never
-    /// will be.
+    /// Lists a znode's children after a `sync` request, so that the result reflects all earlier
+    /// requests of this session. Once the `sync` has completed, a request sent on a lost connection
+    /// has either been applied or never will be.
     pub(super) async fn search(&self, folder: &str) -> Result<Vec<String>, Error> {
-        // Any server that responds after the sync is at least as up to date.
+        // Even after a failover, the server that lists the children is at least as up to date as
+        // the server that completed the `sync`.
         self.read(Request::Sync { path: folder.to_owned() }).await?;
         Ok(self.names(folder).await?.unwrap_or_default())
     }
@@ -279,8 +281,8 @@ impl Link {
         self.state().is_stopped
     }
 
-    /// Whether the session may have expired. Responses may then be stale, although a fresh response
-    /// proves that the session is alive.
+    /// Whether the session may have expired. While this is true, a response may be stale. A fresh
+    /// response, however, proves that the session is alive.
     pub(super) fn is_doubtful(&self) -> bool {
         self.state().is_doubtful
     }

@@ -21,18 +21,21 @@ use wire::{Acl, Id, perms};
 pub(super) trait Scenario: Sized {
     /// The number of clients.
     const CLIENTS: usize = 4;
-    /// A client that holds nothing cancels at one in this many opportunities.
+    /// When a client is chosen to cancel its recipe but holds nothing, it cancels only with
+    /// probability `1 / PATIENCE`.
     const PATIENCE: u64 = 1;
 
-    /// A client pauses or cancels at one in this many opportunities.
+    /// When a client is chosen to pause or to cancel its recipe, it does so with probability `1 /
+    /// CALM`.
     const CALM: u64 = 1;
-    /// A connection breaks at one in this many opportunities.
+    /// When a connection is chosen to break, it does so with probability `1 / STEADY`.
     const STEADY: u64 = 1;
 
     /// Makes the next recipe of a client.
     fn begin(harness: &mut Harness<Self>, at: usize) -> Box<dyn Recipe>;
 
-    /// Checks an update to a client. `client.held` has not been updated yet.
+    /// Checks an update that a recipe reports to its client. `client.held` does not reflect the
+    /// update yet.
     fn told(harness: &mut Harness<Self>, at: usize, news: &News);
 
     /// Checks the invariants after each step.
@@ -41,7 +44,8 @@ pub(super) trait Scenario: Sized {
     /// Makes external changes to the znodes, as an operator would.
     fn meddle(_: &mut Harness<Self>) {}
 
-    /// Whether a client stops its recipe in the final phase without faults.
+    /// Whether the client should now stop its recipe. Called in the final, fault-free phase of a
+    /// run.
     fn is_done(harness: &Harness<Self>, at: usize) -> bool {
         harness.clients[at].held.is_some()
     }
@@ -114,7 +118,7 @@ impl<S: Scenario> Harness<S> {
         self.history.last().unwrap()
     }
 
-    /// The tree of a client's server when the client connected to it, and all later trees.
+    /// The tree that a client's server had when the client connected, followed by all later trees.
     pub(super) fn since_connected(&self, at: usize) -> &[Rc<Tree>] {
         &self.history[self.clients[at].connected..]
     }
@@ -153,8 +157,8 @@ impl<S: Scenario> Harness<S> {
         self.tell(at, Fact::Begun);
     }
 
-    /// Passes a fact to the recipe. Like the real host, it first reports if the session is in
-    /// doubt.
+    /// Passes a fact to the recipe. Like the real host, the harness first passes `Fact::Doubtful`
+    /// if the session may have expired.
     fn tell(&mut self, at: usize, fact: Fact) {
         let client = &mut self.clients[at];
         let mut facts = vec![fact];
@@ -243,8 +247,9 @@ impl<S: Scenario> Harness<S> {
         // One transaction may cause several events.
         let proven = if request.is_some() { view } else { view.saturating_sub(1) };
         client.proven = client.proven.max(proven);
-        // A response to a request sent after the doubt began proves that the session is alive,
-        // unless the client has since been paused for so long that the session has expired.
+        // The session is proven alive by a response to a request that was sent while the session
+        // was in doubt. The exception is a client that was paused after the response was sent, for
+        // so long that the session has expired.
         let is_recent = client.has_session && request.is_some_and(|(_, was_overdue)| was_overdue);
         if client.is_overdue && is_recent {
             client.is_overdue = false;
@@ -394,7 +399,7 @@ impl<S: Scenario> Harness<S> {
         }
         let waiting = self.clients.iter().filter(|client| client.recipe.is_some()).count();
         assert_eq!(waiting, 0, "a client waits forever: {:?}", self.now().keys());
-        // Marks are kept for the lifetime of their session.
+        // Mark znodes (see `once`) are not leaks: they are kept for the lifetime of their session.
         let is_left = |path: &str, node: &Node| node.owner.is_some() && !path.contains("/mark-");
         let left = self.now().iter().filter(|(path, node)| is_left(path, node));
         assert_eq!(left.count(), 0, "nodes stay behind: {:?}", self.now());

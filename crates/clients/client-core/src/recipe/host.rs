@@ -19,7 +19,7 @@ pub struct RecipeId(pub u32);
 pub struct Recipes {
     session: Session,
     running: BTreeMap<RecipeId, Running>,
-    /// Whether the session may have expired. All recipes have been notified of this value.
+    /// Whether the session may have expired, as last reported to all recipes.
     is_doubtful: bool,
     proof: Proof,
     /// Empty between inputs; kept to reuse the allocation.
@@ -125,7 +125,8 @@ impl Recipes {
         self.take_proofs(out);
         if !self.running.is_empty() {
             self.prove(now, out);
-            // Check before responses: after a pause, the socket may hold stale ones.
+            // Check for a possible expiry before delivering responses: after a pause of this
+            // process, the socket may hold stale responses.
             self.doubt(now);
             self.take_facts(out);
             self.run(now, out, news);
@@ -162,7 +163,8 @@ impl Recipes {
         self.tell(now, id, Fact::Stopped, out, news);
     }
 
-    /// When [`Input::TimerExpired`] is due, unless another input arrives first.
+    /// The time at which the driver must pass [`Input::TimerExpired`] to `handle`, unless another
+    /// input arrives first.
     #[must_use]
     pub fn deadline(&self) -> Option<Time> {
         let deadline = self.session.deadline();
@@ -186,7 +188,8 @@ impl Recipes {
         self.run(now, out, news);
     }
 
-    /// Sends a sync, if one is due, so that the leader confirms that the session is alive.
+    /// Sends a `sync` request if one is due, so that the leader can confirm that the session is
+    /// still alive.
     fn prove(&mut self, now: Time, out: &mut Vec<Output>) {
         if self.is_connected() && self.proof.next().is_some_and(|next| next <= now) {
             self.proof.asks(now, &self.session);
@@ -197,7 +200,8 @@ impl Recipes {
         }
     }
 
-    /// Removes the responses to those syncs from the session's outputs, and records them.
+    /// Removes the responses to the `sync` requests of `prove` from the session's outputs, and
+    /// records them in `proof`.
     fn take_proofs(&mut self, out: &mut Vec<Output>) {
         let Recipes { session, proof, .. } = self;
         out.retain(|output| match output {
@@ -219,7 +223,8 @@ impl Recipes {
         });
     }
 
-    /// Notifies all recipes when the session becomes doubtful, and when it is confirmed again.
+    /// Notifies all recipes when the session may have expired, and again when it is confirmed to be
+    /// alive.
     fn doubt(&mut self, now: Time) {
         let is_doubtful = self.proof.until() <= now;
         if std::mem::replace(&mut self.is_doubtful, is_doubtful) != is_doubtful {

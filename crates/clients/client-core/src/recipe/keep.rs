@@ -1,5 +1,5 @@
-//! Operations of flows on their own znodes: holding them, deleting them, and creating their
-//! parents.
+//! The operations that a flow performs on its own znodes: holding them, deleting them, and creating
+//! their parents.
 
 use super::flow::Link;
 use super::{Loss, News};
@@ -9,14 +9,14 @@ use std::ops::Range;
 use wire::{Acl, ErrorCode, Stat};
 
 impl Link {
-    /// Reports these znodes as held until one of them is deleted or the caller releases them. Then
-    /// deletes them. `watches` must have one id per znode.
+    /// Reports these znodes as held, and waits until one of them is deleted or the caller releases
+    /// them. Then deletes the remaining znodes. `watches` must have one id per znode.
     pub(super) async fn hold(&self, paths: Vec<String>, watches: Range<u32>) -> News {
         let lost = self.watch_over(&paths, watches).await;
         let last = match lost {
             Ok(()) | Err(News::Left) => News::Left,
             Err(news) => {
-                // Report the loss now, without waiting until the rest is deleted.
+                // Report the loss now, without waiting until the remaining znodes are deleted.
                 if let News::Lost(_) = news {
                     self.tell(news.clone());
                 }
@@ -29,8 +29,8 @@ impl Link {
         }
     }
 
-    /// Reports these znodes as held. Returns when the caller releases them, or with the reason why
-    /// they are not held.
+    /// Reports these znodes as held, and watches them. Returns `Ok` when the caller releases them,
+    /// or an error that says why they were lost or never held.
     pub(super) async fn watch_over(
         &self,
         paths: &[String],
@@ -40,8 +40,8 @@ impl Link {
         self.watch_over_as(paths, watches, None, news).await
     }
 
-    /// Like `watch_over`, but `news` builds the update. If the token is known, the znodes are
-    /// already watched.
+    /// Like `watch_over`, but the closure `news` builds the update from the fencing token. Pass the
+    /// token in `known` only if the znodes are already watched.
     pub(super) async fn watch_over_as(
         &self,
         paths: &[String],
@@ -68,7 +68,7 @@ impl Link {
                 }
             }
             if self.is_doubtful() && !is_told {
-                // The responses may predate a pause of this process.
+                // The responses may predate a pause of this process, so read the znodes again.
                 continue;
             }
             if !std::mem::replace(&mut is_told, true) {
@@ -122,7 +122,8 @@ impl Link {
         }
     }
 
-    /// Deletes znodes that no other client would create, which makes retries safe.
+    /// Deletes these znodes. Retrying a delete is safe, because no other client would create a
+    /// znode at these paths.
     pub(super) async fn delete(&self, paths: &[String]) -> Result<(), Error> {
         let delete =
             |path: &String| self.write(Op::Delete { path: path.clone(), version: ANY_VERSION });

@@ -117,11 +117,12 @@ impl Line {
         name.starts_with(&self.tag)
     }
 
-    /// The sequence number of a conflicting znode, which blocks this entry if its number is lower.
-    /// `None` for all other znodes, including those that are not part of the queue.
+    /// The sequence number of the znode `name`, if that znode conflicts with this entry. A
+    /// conflicting znode with a lower number blocks this entry. `None` for all other znodes,
+    /// including those that are not part of the queue.
     ///
-    /// Znodes of both libraries conflict, and plain locks conflict with readers and writers. The
-    /// libraries themselves recognize only their own znodes.
+    /// Both Curator's and kazoo's znodes count as conflicting, although each library recognizes
+    /// only its own. Plain locks conflict with readers and writers.
     pub(super) fn rival(&self, name: &str) -> Option<i32> {
         let marks: &[&str] = match self.role {
             Role::Lead if self.layout == Layout::Curator => &["latch-"],

@@ -56,8 +56,9 @@ pub enum Fact {
     Event(u32, Event),
     /// The session is disconnected. Reads wait for the next connection.
     Disconnected,
-    /// The session, with this id, is connected. After a connection loss, a persistent watch may
-    /// have missed events. One-time watches deliver their missed events before the next response.
+    /// The session is connected; the value is the session id. After a connection loss, a persistent
+    /// watch may have missed events. One-time watches deliver their missed events before the next
+    /// response.
     Connected(i64),
     /// The session may have expired, although no server has reported that. The responses that
     /// follow may be stale.
@@ -73,8 +74,8 @@ pub enum Fact {
 /// An output of a recipe.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Send a request. Its id can be reused after the response. A watcher in the request has the
-    /// same id.
+    /// Send a request under this id, which can be reused after the response. If the request sets a
+    /// watch, the watch's events carry the same id.
     Ask(u32, Request),
     /// Report an update to the caller.
     Tell(News),
@@ -85,7 +86,7 @@ pub enum Step {
 /// An update from a recipe to its caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum News {
-    /// Other contenders are ahead.
+    /// The recipe is waiting, because other contenders are ahead of it in the queue.
     Waiting {
         /// The number of contenders ahead.
         ahead: usize,
@@ -107,7 +108,7 @@ pub enum News {
         /// The fencing token.
         token: i64,
     },
-    /// An item of a queue is held.
+    /// An item was taken from a work queue, and is now held.
     Taken {
         /// The path of the item's lock znode. While it exists, no other client has the item.
         lock: String,

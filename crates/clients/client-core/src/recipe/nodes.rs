@@ -14,7 +14,8 @@ use wire::Stat;
 pub struct CachedNode {
     /// The data. Null data is returned as empty.
     pub data: Bytes,
-    /// The stat. Its fields about children are only as recent as the data.
+    /// The stat, as of the last read of the data. Its fields about children may therefore be out of
+    /// date.
     pub stat: Stat,
 }
 
@@ -98,7 +99,8 @@ impl Nodes {
                     // The root is not its own child.
                     None if name.is_empty() => {}
                     None => return Some((name, node)),
-                    // Skip a child's descendants: `0` is the character after the slash.
+                    // Skip the child's descendants by seeking to its name followed by `0`, the
+                    // character that sorts directly after `/`.
                     Some(at) => rest = self.0.range(From(format!("{folder}{}0", &name[..at]))),
                 }
             }

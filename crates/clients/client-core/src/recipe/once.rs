@@ -1,10 +1,10 @@
 //! Writes that are applied exactly once, even if the reply is lost.
 //!
-//! A client that loses the reply to a write does not know whether the write was applied. If the
-//! write has no unique name, like an increment or a new queue item, the tree does not reveal it
-//! either. Each such write therefore also updates a *mark* in the same multi: an ephemeral znode
-//! that no other client touches. After a lost reply, the mark's version shows whether the write was
-//! applied.
+//! A client that loses the reply to a write does not know whether the write was applied. Reading
+//! the tree does not settle the question if the write leaves no uniquely named znode, as with an
+//! increment or a new queue item. Each such write therefore also updates a *mark* in the same
+//! multi: an ephemeral znode that no other client touches. After a lost reply, the mark's version
+//! shows whether the write was applied.
 //!
 //! The cost is one more operation in the multi, and no extra round trip. Marks are reused, so a
 //! client has one mark per concurrent write.
@@ -124,8 +124,8 @@ impl Link {
         }
     }
 
-    /// The version of a znode, read after a sync so that it reflects all earlier requests of this
-    /// session.
+    /// The version of a znode. It is read after a `sync` request, so that it reflects all earlier
+    /// requests of this session.
     pub(super) async fn version(&self, path: &str) -> Result<Option<i32>, Error> {
         self.read(Request::Sync { path: path.to_owned() }).await?;
         let exists = Request::Exists { path: path.to_owned(), watch: None };

@@ -54,7 +54,7 @@ pub struct Place {
 struct Node {
     name: String,
     number: i32,
-    /// The zxid of its creation; 0 while it is not known.
+    /// The fencing token: the zxid that created the znode. 0 while it is not known.
     token: i64,
 }
 
@@ -64,8 +64,8 @@ enum Stage {
     Entering,
     /// The parent is missing. It is created once the pending read of the children has returned.
     Homeless,
-    /// The outcome of the create is unknown. Only a listing requested after a successful sync can
-    /// determine it.
+    /// The outcome of the create is unknown. To find out, the recipe must list the children after a
+    /// successful `sync` request.
     Searching {
         is_synced: bool,
     },
@@ -170,7 +170,7 @@ impl Place {
                 acl: self.acl.clone(),
                 mode: match self.line.layout() {
                     Layout::Curator if self.folders == 1 => Mode::Container,
-                    // Also the fallback for servers without containers.
+                    // A persistent znode is also the fallback for servers that have no containers.
                     Layout::Curator | Layout::Kazoo => Mode::Persistent,
                 },
             };
@@ -210,8 +210,8 @@ impl Place {
                 self.stage = Stage::Searching { is_synced: true };
                 self.look(out);
             }
-            // A leader without a quorum serves reads but not syncs, and may still commit the
-            // create.
+            // Retry until the `sync` succeeds. A leader without a quorum serves reads but not
+            // `sync` requests, and it may still commit the create later.
             Err(Error::ConnectionLost | Error::Refused(ErrorCode::ThrottledOp)) => self.sync(out),
             Err(error) => self.fail(error.into(), out),
         }
@@ -251,8 +251,8 @@ impl Place {
 
     fn compare(&mut self, names: &Names, out: &mut Vec<Step>) {
         let Some(own) = &self.own else { return };
-        // Runs on every handover of the lock, so it makes a single pass: with thousands of waiters,
-        // copying or sorting the names would dominate the handover time.
+        // This code runs on every handover of the lock, so it makes a single pass over the names.
+        // With thousands of waiters, copying or sorting them would dominate the handover time.
         let mut ahead = 0;
         let (mut first, mut last) = ((i32::MAX, Cow::default()), (-1, Cow::default()));
         let mut is_there = false;
@@ -326,7 +326,7 @@ impl Place {
                 self.stage = Stage::Leaving;
                 self.delete(out);
             }
-            // Leaving continues once it is known whether the znode exists.
+            // The entry leaves the queue later, once it is known whether its znode was created.
             Stage::Entering | Stage::Homeless | Stage::Searching { .. } => {}
             Stage::Leaving | Stage::Over => {}
         }
@@ -388,7 +388,8 @@ impl Recipe for Place {
             Fact::Answered(ask::FOLDER.., Err(error)) => {
                 let is_there = error == Error::Refused(ErrorCode::NodeExists);
                 let has_no_containers = error == Error::Refused(ErrorCode::Unimplemented);
-                // If the parent was not created, creating the child will fail.
+                // An unknown outcome can be ignored: if the parent was not created, creating the
+                // child will fail.
                 let is_unknown = error == Error::Unknown;
                 if !is_there && !has_no_containers && !is_unknown {
                     self.folder_error.get_or_insert(error);
@@ -411,5 +412,6 @@ impl Recipe for Place {
     }
 }
 
-/// How many times the parent znode is recreated. It can be deleted whenever it is empty.
+/// How many times the parent znode is recreated. Retries are needed because the parent can be
+/// deleted whenever it is empty.
 const PATH_RETRIES_MAX: u32 = 10;

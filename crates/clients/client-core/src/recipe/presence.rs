@@ -7,7 +7,8 @@
 //! Guarantees:
 //! - Two sessions never hold the same name at the same time, provided that each stops using it when
 //!   its znode is reported as lost.
-//! - The recipe never deletes a znode of another session. Curator's service discovery does.
+//! - The recipe never deletes a znode of another session. Curator's service discovery, in contrast,
+//!   does delete such znodes.
 
 use super::flow::{Flow, Link};
 use super::keep::PATH_RETRIES_MAX;
@@ -43,7 +44,8 @@ impl Presence {
         }
         let paths = [self.path.clone()];
         match link.watch_over(&paths, NODE..NODE + 1).await {
-            // By now the name may belong to another session.
+            // The znode was deleted, so skip the cleanup: the name may already belong to another
+            // session.
             Err(news @ (News::Lost(Loss::Deleted) | News::Failed(Loss::Deleted))) => return news,
             Err(news @ News::Lost(_)) => link.tell(news),
             Ok(()) | Err(_) => {}
@@ -132,7 +134,7 @@ mod tests {
 
     const NAMES: [&str; 2] = ["/g/a", "/g/b"];
 
-    /// The last token of each name.
+    /// The last fencing token that was issued for each name.
     #[derive(Default)]
     struct Names([i64; 2]);
 

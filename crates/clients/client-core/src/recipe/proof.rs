@@ -3,12 +3,14 @@
 //!
 //! The leader expires sessions. A server that has lost contact with the leader still responds to
 //! pings and reads for a few ticks, while the leader learns nothing about that server's clients.
-//! Only a response that involved the leader therefore proves that the session is alive: first the
-//! connect response, then the response to a `sync` that replaces each ping.
+//! Therefore, only a response that involved the leader proves that the session is alive. The
+//! connect response is the first such proof. After it, the client sends `sync` requests in place of
+//! pings.
 //!
 //! In addition, the leader learns of client activity only with its next heartbeat. A client that
 //! was silent until its session had nearly expired can get a response and still lose the session.
-//! Such a client must wait until its activity has certainly reached the leader.
+//! For such a client, a response counts as proof only once its activity has certainly reached the
+//! leader.
 
 use crate::session::Session;
 use base::Time;
@@ -17,7 +19,8 @@ use base::Time;
 #[derive(Debug)]
 pub(super) struct Proof {
     until: Time,
-    /// The sync in flight: when it was sent, and whether its response counts as proof.
+    /// The `sync` request in flight: when it was sent, and whether its response will prove that the
+    /// session is alive.
     asked: Option<(Time, bool)>,
     next: Time,
 }

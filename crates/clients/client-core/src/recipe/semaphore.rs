@@ -18,8 +18,8 @@ use crate::{ANY_VERSION, Error, Mode, Op, OpResult, Reply, Request};
 use bytes::Bytes;
 use wire::{Acl, ErrorCode};
 
-/// The maximum number of leases that can be acquired at once. Creating that many takes a tenth of
-/// the servers' request size limit.
+/// The maximum number of leases that can be acquired at once. The request that creates this many
+/// uses a tenth of the servers' request size limit.
 pub const LEASES_MAX: u32 = 1000;
 
 /// The parameters of one attempt to acquire leases of a semaphore.
@@ -121,8 +121,8 @@ impl Semaphore {
         }
     }
 
-    /// kazoo stores the number of leases in the znode. Using a different number could exceed the
-    /// limit.
+    /// Checks that `size` equals the number of leases that kazoo stores in the semaphore's znode. A
+    /// client that used a different size could exceed the limit.
     async fn check_size(&self, link: &Link) -> Result<(), News> {
         if self.layout == Layout::Curator {
             return Ok(());
@@ -136,7 +136,8 @@ impl Semaphore {
                         let why = format!("the semaphore has {size} leases, not {}", self.size);
                         Err(News::Failed(Loss::Unfit { path, why }))
                     }
-                    // The application may use the data for something else.
+                    // Data that is not a number is ignored, because the application may use it for
+                    // something else.
                     Some(_) | None => Ok(()),
                 }
             }
@@ -218,8 +219,8 @@ mod tests {
             assert!(held <= SIZE as usize, "{held} leases");
         }
 
-        /// Deletes the first znode in the lock queue or, if there is none, the leases' parent if it
-        /// is empty.
+        /// Deletes the first znode in the lock queue. If that queue is empty, deletes the parent
+        /// znode of the leases instead, provided that it has no children.
         fn meddle(harness: &mut Harness<Shared>) {
             let is_kazoo = harness.scenario.0 == Layout::Kazoo;
             let line = if is_kazoo { "/s-__lock__" } else { "/s/locks" };

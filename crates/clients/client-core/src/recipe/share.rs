@@ -2,16 +2,17 @@
 //!
 //! This is rendezvous hashing. Each pair of member and task has a score, and a task goes to the
 //! member with the highest score that still has capacity. All members have the same capacity, so
-//! none gets more than a fair share. When a member joins or leaves, most scores still decide as
-//! before, so few tasks move.
+//! none gets more than a fair share. When a member joins or leaves, most tasks keep their
+//! highest-scoring member, so few tasks move.
 //!
 //! Source: Thaler, Ravishankar, "A name-based mapping scheme for rendezvous", 1996.
 //! Deviation: the number of tasks per member is bounded.
 
 use std::collections::BTreeMap;
 
-/// The tasks of each member. The same names give the same result in any order. The result is also
-/// stable across versions, because members that run different versions must agree.
+/// Returns the tasks assigned to each member. The result does not depend on the order of the input
+/// names. It is also stable across releases, because members that run different releases must
+/// agree.
 #[must_use]
 pub fn share<'a>(members: &[&'a str], tasks: &[&'a str]) -> BTreeMap<&'a str, Vec<&'a str>> {
     let mut shares: BTreeMap<&str, Vec<&str>> =

@@ -8,7 +8,7 @@ use wire::Stat;
 
 const FOLDER: &str = "/a/line";
 
-/// Remembers the last token.
+/// The scenario's state: the fencing token of the last holder.
 #[derive(Default)]
 struct Alone(i64);
 
@@ -53,7 +53,7 @@ fn begun() -> (Place, Vec<Step>) {
     (place, steps)
 }
 
-/// Otherwise every release would wake all waiters.
+/// If all waiters watched the holder, every release would wake all of them.
 #[test]
 fn a_waiter_watches_only_its_predecessor() {
     let (mut place, mut steps) = begun();
@@ -77,7 +77,8 @@ fn a_waiter_watches_only_its_predecessor() {
     assert_eq!(*news, News::Waiting { ahead: 2, holder: "/l/lock-0000000001".to_owned() });
 }
 
-/// After 2147483647 the sequence numbers turn negative, and would overtake all other waiters.
+/// After 2147483647 the sequence numbers turn negative, so a new znode would overtake all other
+/// waiters.
 #[test]
 fn a_znode_with_an_overflowed_sequence_number_is_deleted() {
     let (mut place, mut steps) = begun();

@@ -41,14 +41,14 @@ impl Value {
         Value { path: path.to_owned(), acl, marks, known: Arc::default() }
     }
 
-    /// Whether [`Value::clean`] has anything to do.
+    /// Whether no marks remain, so that [`Value::clean`] has nothing to do.
     #[must_use]
     pub fn is_clean(&self) -> bool {
         self.marks.is_empty()
     }
 
-    /// The recipe that deletes the marks that this session created for its updates. Run it when
-    /// this session no longer uses the value.
+    /// The recipe that deletes this session's marks: the ephemeral znodes that ensure that each
+    /// update is applied exactly once. Run it when this session no longer uses the value.
     #[must_use]
     pub fn clean(self) -> impl Recipe + 'static {
         Flow::new(|link| async move {

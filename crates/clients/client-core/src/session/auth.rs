@@ -1,5 +1,5 @@
-//! Credentials. For the lifetime of the session, they are sent once on every connection, before any
-//! other request.
+//! A session's credentials. The client keeps them for the lifetime of the session, and sends them
+//! once on every connection, before any other request.
 //!
 //! Servers respond to auth requests in order, but separately from other requests. A single
 //! rejection ends the session.
@@ -26,8 +26,8 @@ pub(super) struct Auth {
 /// A pseudo auth scheme with which a session selects its read consistency. It authenticates
 /// nothing. Quorate servers support it; all other servers reject it.
 pub const READS_SCHEME: &str = "reads";
-/// With [`READS_SCHEME`]: a read reflects every write that was acknowledged to any client before
-/// the read started.
+/// The credentials for [`READS_SCHEME`] that select linearizable reads: a read reflects every write
+/// that was acknowledged to any client before the read started.
 pub const LINEARIZABLE_READS: &str = "linearizable";
 
 impl Session {

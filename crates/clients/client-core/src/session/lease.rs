@@ -1,9 +1,9 @@
 //! A lower bound on the session's lifetime, computed by the client.
 //!
-//! A server expires a session when it has received nothing from it for the session timeout. A
-//! response proves that the server received the request, and it cannot have received it before it
-//! was sent. The session therefore lives for at least one timeout after the client sent the last
-//! request that got a response, whatever has happened to the connection since.
+//! A server expires a session when it has received nothing from the client for the session timeout.
+//! A response proves that the server received the request, no earlier than the time at which the
+//! client sent it. The session therefore lives for at least one timeout after the client sent the
+//! last request that got a response, whatever happens to the connection afterwards.
 
 use super::Session;
 use base::Time;
@@ -17,8 +17,8 @@ pub(super) struct Lease {
     /// The send time of the current connection's connect request.
     connecting: Time,
     /// The request whose response will advance `heard` next, and its send time. Tracking one
-    /// request is enough: while it is in flight, others could advance `heard` by at most its
-    /// round-trip time.
+    /// request is enough: tracking later requests too would make `heard` more recent by at most
+    /// this request's round-trip time.
     asked: Option<(Asked, Time)>,
     /// The number of pings in flight.
     pings: u32,
@@ -27,7 +27,8 @@ pub(super) struct Lease {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Asked {
     Request(i32),
-    /// The ping at this position among the pings in flight. All pings have the same xid.
+    /// A ping, identified by its position among the pings in flight, because all pings have the
+    /// same xid.
     Ping(u32),
 }
 

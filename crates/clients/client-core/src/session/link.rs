@@ -4,10 +4,11 @@
 //! After the handshake the client authenticates with SASL if configured. It then sends its
 //! credentials, its watches and the queued requests, in that order.
 //!
-//! Watches are re-registered together with a zxid, and the server reports the changes since then.
-//! That zxid must not be the highest one seen: one transaction can cause several events, so an
-//! event proves only that the events of *earlier* transactions have arrived. During
-//! re-registration, events prove nothing until the last setWatches request has its response.
+//! Watches are re-registered together with a zxid, and the server reports the changes after that
+//! zxid. The client cannot simply use the highest zxid that it has seen: one transaction can cause
+//! several events, so an event proves only that the events of *earlier* transactions have arrived.
+//! During re-registration, an event does not even prove that, until the server has responded to the
+//! last setWatches request.
 
 use super::requests::{Pending, Work};
 use super::{
@@ -188,7 +189,8 @@ impl Session {
     }
 
     fn take_reply(&mut self, now: Time, header: ReplyHeader, frame: &Bytes, out: &mut Vec<Output>) {
-        // Responses arrive in request order. After an unexpected xid they cannot be matched.
+        // Responses arrive in request order. After an unexpected xid, they can no longer be matched
+        // to their requests.
         let sent = match self.in_flight.pop_front() {
             Some(sent) if sent.xid == header.xid => sent,
             Some(sent) => {
@@ -321,7 +323,7 @@ impl Session {
     }
 }
 
-/// A whole frame: length, header and what `body` appends.
+/// Builds a whole frame: the length, the header, and the bytes that `body` appends.
 pub(super) fn frame(xid: i32, op: OpCode, body: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(64);
     bytes.extend_from_slice(&[0; 4]);

@@ -95,8 +95,9 @@ fn answer(exchange: &mut Exchange, token: Option<&[u8]>) -> Result<Reply, String
             exchange.is_answered = true;
             exchange.client.step(token).map_err(|error| error.to_string())
         }
-        // If the client sends the last token, an empty response completes the exchange. A server
-        // that keeps clients after a failed authentication sends the same response.
+        // If the mechanism ends with a token from the client, the server's empty response completes
+        // the exchange. But a server that keeps clients connected after a failed authentication
+        // also sends an empty response, so the mechanism decides which case this is.
         None if exchange.is_answered => {
             exchange.client.step(&[]).map_err(|_| exchange.client.refusal().to_owned())
         }

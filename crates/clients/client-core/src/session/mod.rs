@@ -3,16 +3,16 @@
 //! Invariants:
 //! - Requests are sent in submission order, and `queue` is empty while the session is connected.
 //! - A write is sent only once.
-//! - The requests in `in_flight` get their responses in that order, or are settled when the
-//!   connection is lost.
+//! - The requests in `in_flight` get their responses in that order, or are failed or queued again
+//!   when the connection is lost.
 //!
 //! Source: ZooKeeper's client.
 //!
 //! Deviations:
-//! - Nothing is sent before the connect response arrives, so a rejected session leaves no outcome
-//!   unknown.
+//! - Nothing is sent before the connect response arrives, so no write has an unknown outcome if the
+//!   server rejects the session.
 //! - Queued requests survive a connection loss, and reads in flight are retried.
-//! - Watches are re-registered with a different zxid; see [`link`].
+//! - Watches are re-registered with a different zxid than ZooKeeper's client uses; see [`link`].
 
 mod auth;
 mod lease;
@@ -53,10 +53,10 @@ pub struct LinkId(pub u64);
 pub enum Input {
     /// The time returned by [`Machine::deadline`] has been reached.
     TimerExpired,
-    /// The SASL authentication for the next connection. The driver passes it before `Connected`,
-    /// because it may first have to obtain a ticket for the server. On success the session has the
-    /// identity `sasl:` followed by the user name. A rejection ends the session with
-    /// [`Error::LoginRefused`].
+    /// The SASL authentication for the next connection. The driver passes this input before
+    /// `Connected`, because the driver may first have to obtain a Kerberos ticket for the server.
+    /// On success the session has the identity `sasl:` followed by the user name. A rejection ends
+    /// the session with [`Error::LoginRefused`].
     Login {
         /// The user name, for error messages.
         user: String,
@@ -280,8 +280,8 @@ const STABLE_AFTER: Duration = Duration::from_secs(1);
 /// The maximum interval between pings, however long the session timeout is. ZooKeeper's clients use
 /// the same value.
 const PING_INTERVAL_MAX: Duration = Duration::from_secs(10);
-/// The lower and upper bound on the maximum reconnect backoff. Within these bounds it is a sixth of
-/// the session timeout.
+/// The reconnect backoff is capped at a sixth of the session timeout. These are the smallest and
+/// the largest value of that cap.
 const BACKOFF_MAX: (Duration, Duration) = (Duration::from_millis(10), Duration::from_secs(1));
 /// The initial and the maximum delay between probes while the server is read-only.
 const PROBE_WAIT: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(60));
@@ -303,8 +303,8 @@ pub struct Session {
     timers: Timers<Timer>,
     /// The session's id and password, once a server has opened it.
     identity: Identity,
-    /// Whether a read-write server has ever served the session. If not, no other server knows the
-    /// session, and it cannot be resumed.
+    /// Whether a read-write server has ever served the session. If not, the session exists only on
+    /// the read-only server that opened it, and cannot be resumed elsewhere.
     seen_read_write: bool,
     /// The session timeout that the server has granted or, until then, the requested timeout.
     timeout: Duration,
@@ -329,8 +329,8 @@ pub struct Session {
     /// Requests that were sent and await a response, in the order in which the responses must
     /// arrive.
     in_flight: VecDeque<Pending>,
-    /// The submission position of each caller's request, by which the request is found in the two
-    /// queues.
+    /// Maps each request's id to its position in submission order. The position is used to find the
+    /// request in `queue` or `in_flight`.
     places: BTreeMap<Ctx, u64>,
     /// The requests that have a deadline, the earliest first.
     deadlines: BTreeSet<(Time, Ctx)>,
@@ -447,7 +447,8 @@ impl Session {
                 self.send_close(now, out);
             }
             Phase::Live(_) | Phase::Ended(_) => {}
-            // Without a connection no server is notified, and the session expires by its timeout.
+            // Without a connection the client cannot notify a server, so the session expires on the
+            // servers after its timeout.
             Phase::Waiting | Phase::Dialing(_) | Phase::Handshaking(_) | Phase::LoggingIn(..) => {
                 self.end(Error::Closed, out);
             }

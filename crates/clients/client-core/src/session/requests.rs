@@ -23,9 +23,9 @@ use wire::{ErrorCode, xid};
 /// The kind of a request, which determines how its outcome is handled.
 #[derive(Debug)]
 pub(super) enum Work {
-    /// May be retried; may set a watch.
+    /// A read, which may be retried and may set a watch.
     Read(Option<Registration>),
-    /// Is sent only once.
+    /// A write, which is sent only once.
     Write,
     /// Removes local watchers when the response arrives or the connection is lost.
     Remove(Removal),
@@ -43,10 +43,10 @@ pub(super) struct Pending {
     pub(super) seq: u64,
     /// The caller's id; `None` if the request was cancelled or is internal.
     ctx: Option<Ctx>,
-    /// 0 before it is sent.
+    /// The request's xid; 0 until the request is sent.
     pub(super) xid: i32,
-    /// The frame, with length and header. The xid is filled in on sending. Empty once it cannot be
-    /// needed again.
+    /// The frame, with length and header. The xid is filled in when the frame is sent. Empty once
+    /// the request can no longer be retried.
     frame: Vec<u8>,
     expect: Expect,
     pub(super) work: Work,
@@ -127,7 +127,8 @@ impl Session {
             | Phase::LoggingIn(..) => {}
         }
         request.validate()?;
-        // A recipe limits its own requests, and must always be able to release its locks.
+        // Requests of recipes are exempt from this limit: a recipe bounds its own requests, and
+        // must always be able to release its locks.
         if self.outstanding() >= self.config.outstanding_max && ctx.0 < Recipes::NUMBERS {
             return Err(Error::Overloaded);
         }
@@ -292,16 +293,16 @@ impl Session {
         }
     }
 
-    /// Fails the oldest request in flight, if it is a read. Retrying it would break every later
-    /// connection too.
+    /// Fails the oldest request in flight, if it is a read. Used when its response is too large,
+    /// because a retry would break every later connection too.
     pub(super) fn fail_oldest_read(&mut self, error: Error, out: &mut Vec<Output>) {
         if let Some(sent) = self.in_flight.pop_front_if(|sent| matches!(sent.work, Work::Read(_))) {
             self.settle(&sent, Err(error), out);
         }
     }
 
-    /// Settles the requests that were in flight on a lost connection. Retryable reads return to the
-    /// queue.
+    /// Handles the requests that were in flight on a lost connection. Retryable reads return to the
+    /// queue, and all other requests are completed.
     pub(super) fn settle_in_flight(&mut self, out: &mut Vec<Output>) {
         self.auths_in_flight.clear();
         self.auths.iter_mut().for_each(|auth| auth.accepted = false);
@@ -323,7 +324,7 @@ impl Session {
         self.queue = again;
     }
 
-    /// Settles all requests at the end of the session.
+    /// Completes all outstanding requests when the session ends.
     pub(super) fn settle_all(&mut self, error: &Error, out: &mut Vec<Output>) {
         for sent in std::mem::take(&mut self.in_flight) {
             let is_write = matches!(sent.work, Work::Write);

@@ -26,7 +26,8 @@ use wire::{Acl, AddWatchMode};
 enum Asked {
     Write,
     Read,
-    /// Completes immediately or on connection loss, so it is exempt from the order check.
+    /// A request that completes immediately or on connection loss, and so is exempt from the check
+    /// of the response order.
     Beside,
 }
 
@@ -42,9 +43,9 @@ struct Watcher {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Waits {
-    /// A change to the data with this mzxid or, for `None`, the znode's creation.
+    /// The next data change after this mzxid; for `None`, the creation of the znode.
     Data(Option<i64>),
-    /// A change to the children with this pzxid.
+    /// The next change to the children after this pzxid.
     Children(i64),
     Persistent,
     Recursive,
@@ -406,8 +407,8 @@ fn no_reply_is_lost_or_duplicated_and_no_watcher_misses_a_change() {
     assert!(all.timed_out > 1000 && all.cancelled > 1000 && all.chunked >= 2, "{all:?}");
 }
 
-/// The number of steps in a run that is cut once. More than `IN_FLIGHT_MAX` frames are rarely in
-/// flight.
+/// The number of steps in a run whose connection is cut once. It is rare that more than
+/// `IN_FLIGHT_MAX` frames are in flight.
 const SHORT_RUN: usize = 60;
 const IN_FLIGHT_MAX: usize = 5;
 

@@ -341,7 +341,7 @@ fn hosts_share_the_time_to_connect_and_are_tried_in_turn() {
     assert_eq!(world.out[0], Output::Hangup { link: first });
     let (second, other) = world.dialed();
     assert_ne!(host, other);
-    // The first dial is no longer of interest.
+    // The session has abandoned the first connection attempt, and ignores its result.
     world.give(Input::Connected { link: first });
     assert_eq!(world.take(), []);
     world.give(Input::ConnectFailed { link: second });
@@ -402,13 +402,14 @@ fn watches_are_restored_from_a_zxid_that_misses_no_event() {
     world.take();
     world.reply(link, 1, 10, 0, &data_bytes(b""));
     world.reply(link, 2, 10, 0, &data_bytes(b""));
-    // A multi at 15 changed both; the link ends between its two events.
+    // A multi at zxid 15 changed both znodes, and the connection is lost between its two events.
     world.event(link, 15, EventType::NodeDataChanged, "/a");
     world.give(Input::Disconnected { link });
     let link = world.connect();
     let zxid = |sent: &Sent| i64::from_be_bytes(*sent.body.first_chunk().unwrap());
     assert_eq!(zxid(&world.sent()[0]), 14);
-    // Events prove nothing until the watches are re-registered.
+    // Until the watches are re-registered, an event does not prove that earlier events have
+    // arrived.
     world.event(link, 25, EventType::NodeCreated, "/c");
     world.give(Input::Disconnected { link });
     let link = world.connect();

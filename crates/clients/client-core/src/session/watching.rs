@@ -1,8 +1,8 @@
-//! Watch removal: watchers are removed locally on request, and the server's watch once no local
-//! watcher needs it.
+//! Watch removal. A local watcher is removed on request. The watch on the server is removed once no
+//! local watcher needs it.
 //!
-//! All local watchers of a path and type share one watch on the server. It is therefore removed
-//! only with the last of them, and not while an outstanding request will set it.
+//! All local watchers of one path and type share one watch on the server. That watch is therefore
+//! removed only with the last watcher, and never while an outstanding request is about to set it.
 
 use super::link::frame;
 use super::requests::{Pending, Work};
@@ -78,7 +78,8 @@ impl Session {
         }))
     }
 
-    /// `Any` if nothing else is watched on the path, because servers before ZooKeeper 3.9 have no
+    /// The watcher type to name in a removal request: `Any` if nothing else is watched on the path,
+    /// and otherwise `which`. `Any` is preferred because servers before ZooKeeper 3.9 have no
     /// narrower type for persistent watches.
     fn widest(&self, path: &str, which: WatcherType) -> WatcherType {
         if self.watches.has_others(path, which) { which } else { WatcherType::Any }

@@ -1,4 +1,4 @@
-//! Barriers: processes wait until one process releases them, or until all have arrived.
+//! Barriers: processes wait until one process releases them, or until all processes have arrived.
 
 use crate::recipe::finish;
 use crate::recipe::guard::Turn;
@@ -126,8 +126,8 @@ impl Barrier {
 }
 
 impl DoubleBarrier {
-    /// Uses the given library's naming scheme for znodes. Curator and kazoo count each other's
-    /// znodes.
+    /// Uses the given library's naming scheme for znodes. With either scheme, Curator and kazoo
+    /// count each other's znodes as members.
     #[must_use]
     pub fn layout(mut self, layout: Layout) -> DoubleBarrier {
         self.settings.layout = layout;
@@ -176,8 +176,8 @@ impl DoubleBarrier {
 }
 
 impl Inside {
-    /// The guard of this member's znode. It reports when the other members may consider this member
-    /// to have left.
+    /// The guard of this member's znode. It reports a loss as soon as the other members might see
+    /// this member as having left.
     #[must_use]
     pub fn guard(&self) -> &Guard {
         &self.guard
@@ -186,8 +186,8 @@ impl Inside {
     /// Waits until all other members are leaving too.
     ///
     /// # Errors
-    /// This member was no longer inside: it was disconnected for too long, or its znode was
-    /// deleted. The other members may have left without it.
+    /// This member had already dropped out of the barrier: it was disconnected for too long, or its
+    /// znode was deleted. The other members may have left without it.
     pub async fn leave(self) -> Result<(), Error> {
         if let Some(loss) = self.guard.loss() {
             return Err(loss);

@@ -86,7 +86,8 @@ struct Batch {
     nodes: Nodes,
 }
 
-/// How many batches a consumer may lag behind before it gets a computed difference instead.
+/// How many batches a consumer may lag behind. A slower consumer gets the difference between its
+/// last snapshot and the current one instead.
 const BATCHES_MAX: usize = 256;
 
 /// Caches.
@@ -143,7 +144,7 @@ impl IntoFuture for OpenCache {
 }
 
 /// Handles the recipe's updates, in the session's task.
-#[allow(clippy::wildcard_enum_match_arm)] // only other recipes send the rest
+#[allow(clippy::wildcard_enum_match_arm)] // the other updates come from other recipes
 fn listen(news: News, view: &watch::Sender<View>, batches: &broadcast::Sender<Arc<Batch>>) {
     match news {
         News::Copied { nodes, changes, is_current } => {
@@ -246,8 +247,8 @@ impl Changes {
         }
     }
 
-    /// The snapshot after all changes returned so far, and after the remaining changes of the
-    /// current batch.
+    /// The snapshot at the end of the current batch of changes. It reflects all changes returned so
+    /// far, and also any changes of that batch that have not been returned yet.
     #[must_use]
     pub fn nodes(&self) -> &Nodes {
         &self.batch.nodes

@@ -43,7 +43,7 @@ enum Format {
 struct Pending {
     is_busy: bool,
     adds: Vec<Add>,
-    /// This many increments must be applied one at a time, because their batch failed.
+    /// How many of the queued increments must be applied one at a time, because their batch failed.
     alone: usize,
 }
 
@@ -110,8 +110,8 @@ impl Counter {
         answer.await.map_err(final_error)?
     }
 
-    /// Queues an increment. Returns whether a write is in progress, whose completion will pick it
-    /// up.
+    /// Queues an increment. Returns true if a write is in progress; the increment is then sent when
+    /// that write completes.
     fn queue(&self, add: Add) -> bool {
         let mut pending = self.pending();
         pending.adds.push(add);
@@ -163,7 +163,8 @@ impl Counter {
     /// Reports the outcome to the callers, and starts the next batch.
     fn end(self, adds: Vec<Add>, outcome: &Result<Option<Bytes>, Error>) {
         if matches!(outcome, Err(Error::Unfit { .. })) && adds.len() > 1 {
-            // One overflowing increment must not fail the others.
+            // Retry the increments one at a time, so that one that overflows does not fail the
+            // others.
             let mut pending = self.pending();
             pending.alone += adds.len();
             pending.adds.splice(..0, adds);

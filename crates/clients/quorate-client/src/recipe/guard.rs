@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// A held lock, or held leases of a semaphore. Clones share them, and they are released when the
-/// last clone is dropped.
+/// A held lock, or held leases of a semaphore. Clones of the guard share the lock or leases, which
+/// are released when the last clone is dropped.
 #[derive(Clone, Debug)]
 pub struct Guard {
     turn: Arc<Turn>,
@@ -41,7 +41,8 @@ impl Turn {
         })
     }
 
-    /// The update that ends the wait. If `waits` is false, `News::Waiting` ends it too.
+    /// Waits for the update that decides the attempt, and returns it. If `waits` is false, also
+    /// returns on `News::Waiting`.
     #[allow(clippy::wildcard_enum_match_arm)] // each recipe has its own updates
     pub(super) async fn settled(&mut self, waits: bool) -> Result<Option<News>, Error> {
         let is_settled = |news: &Option<News>| match news {
@@ -94,8 +95,8 @@ impl Guard {
         is_held(&self.turn.news.borrow()) && clock::now() < self.handle().shared.certain_until()
     }
 
-    /// How much longer the session is certain to last, even if no server responds again. Work that
-    /// takes time to stop should start stopping while enough time remains.
+    /// How much longer the session is certain to last, even if no server responds again. If your
+    /// work needs time to shut down, begin the shutdown while at least that much time remains.
     #[must_use]
     pub fn certain_for(&self) -> Duration {
         self.handle().shared.certain_until().since(clock::now())

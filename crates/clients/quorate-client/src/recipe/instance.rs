@@ -126,8 +126,8 @@ impl Instance {
         serde_json::to_string(self).expect("all keys are texts")
     }
 
-    /// Whether the instance accepts traffic. Curator stores this in a field, Spring Cloud as a
-    /// status in the metadata.
+    /// Whether the instance accepts traffic. Curator stores this flag in a field of the instance,
+    /// and Spring Cloud stores it as a status in the metadata.
     #[must_use]
     pub fn is_enabled(&self) -> bool {
         let status = &self.payload["metadata"]["instance_status"];

@@ -32,8 +32,8 @@ use std::time::Duration;
 ///   Consumers do not wait for each other, so concurrent consumers may start on nearby items in a
 ///   different order.
 ///
-/// Keep the `Queue` and clone it: it caches the item list, so that it need not be read again for
-/// each item.
+/// Reuse one `Queue`, or clones of it. It caches the list of items, so that the list is not read
+/// again for each item.
 #[derive(Clone, Debug)]
 pub struct Queue {
     inner: Arc<Inner>,
@@ -92,9 +92,11 @@ impl Queue {
     }
 
     /// Sets the parent znode of the locks on taken items, which Curator calls `lockPath`. All
-    /// consumers must use the same path. The default is the queue's path with the suffix `-taken`
-    /// or, with kazoo's layout, the child `taken` that `LockingQueue` uses. With an explicit path,
-    /// kazoo's layout matches its plain `Queue`.
+    /// consumers must use the same path.
+    ///
+    /// With Curator's layout, the default is the queue's path with the suffix `-taken`. With
+    /// kazoo's layout, it is the child `taken` that `LockingQueue` uses. If you set a path with
+    /// kazoo's layout, the items are stored as in kazoo's plain `Queue` instead.
     #[must_use]
     pub fn taken_at(self, path: &str) -> Queue {
         let Inner { client, path: items, queue, .. } = &*self.inner;
@@ -250,8 +252,8 @@ impl Taken {
     /// same without waiting.
     ///
     /// # Errors
-    /// [`Error::NoAuth`] if the ACL denies it. The item then returns to the queue when the session
-    /// ends.
+    /// [`Error::NoAuth`] if the ACL does not let this client delete its lock on the item. The item
+    /// then returns to the queue when the session ends.
     pub async fn give_back(self) -> Result<(), Error> {
         self.guard.release().await
     }

@@ -129,7 +129,8 @@ impl Semaphore {
         let held = leases.len();
         let mut contenders = Contender::read(&self.client, leases, held).await?;
         contenders.sort_by_key(|contender| contender.token);
-        // Curator creates its lease znode before it is allowed to hold the lease.
+        // A Curator client creates its lease znode while it still waits, so the znodes beyond the
+        // semaphore's size belong to waiters.
         for contender in contenders.iter_mut().skip(self.settings.size as usize) {
             contender.holds = false;
         }

@@ -58,7 +58,7 @@ pub struct Tasks {
 #[derive(Debug)]
 pub struct Share {
     tasks: mpsc::Receiver<Result<Task, Error>>,
-    /// The background tasks, which are aborted when this is dropped.
+    /// The background tokio tasks, which are aborted when the `Share` is dropped.
     _workers: JoinSet<()>,
 }
 
@@ -68,7 +68,7 @@ pub struct Task {
     name: String,
     guard: Guard,
     wanted: watch::Receiver<BTreeSet<String>>,
-    /// When dropped, notifies the share that the task was released.
+    /// Dropping this sender notifies the `Share` that the task was released.
     _done: oneshot::Sender<()>,
 }
 
@@ -122,7 +122,8 @@ impl Tasks {
                     }
                 };
                 tasks_of.follow(&name, &member, &members, &wanted).await;
-                // The member's znode was deleted, or this machine was suspended.
+                // The membership was lost, because the member's znode was deleted or this machine
+                // was suspended. Release all tasks and join again.
                 wanted.send_replace(BTreeSet::new());
                 drop(member);
                 joined = group.join(&name, "").await;
@@ -187,7 +188,7 @@ async fn serve(
             _done: done,
         });
         match task {
-            // The task's znode was deleted, or this machine was suspended.
+            // The task's znode was deleted, or this machine was suspended, so try again.
             Err(Error::LockDeleted | Error::LockDoubtful) => continue,
             task => {
                 let is_last = task.is_err();

@@ -15,8 +15,9 @@ use std::sync::Arc;
 /// # }
 /// ```
 ///
-/// Each update is applied exactly once, even if the reply is lost. Keep the `SharedValue` and clone
-/// it: an update then takes one round trip, unless another process has changed the value.
+/// Each update is applied exactly once, even if the reply is lost. Reuse one `SharedValue`, or
+/// clones of it. It caches the data, so an update takes only one round trip, unless another process
+/// has changed the value.
 #[derive(Clone, Debug)]
 pub struct SharedValue {
     pub(super) inner: Arc<Inner>,

@@ -42,8 +42,8 @@ impl Agents {
         self.failures = 0;
     }
 
-    /// Records a failed request. The next agent is tried immediately until all have failed, and
-    /// then after an exponential backoff.
+    /// Records a failed request. The next agent is tried immediately. Once all agents have failed,
+    /// the next attempt waits for an exponential backoff.
     pub(super) fn failed(&mut self, now: Time) {
         self.failures += 1;
         self.turn(now);
@@ -56,7 +56,7 @@ impl Agents {
         }
     }
 
-    /// Switches to the next agent. Returns whether there is more than one.
+    /// Switches to the next agent. Returns false if there is no other agent.
     pub(super) fn turn(&mut self, now: Time) -> bool {
         self.turn_to(now, (self.at + 1) % self.count);
         self.count > 1

@@ -15,14 +15,14 @@ pub enum Choice {
     Random,
 }
 
-/// Distributes turns over instances in proportion to their weights.
+/// Distributes turns (successive picks) over the instances in proportion to their weights.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Shares {
-    /// The cumulative weights. The last is the length of a round.
+    /// The cumulative weights. The last value is the number of turns in one round.
     ends: Vec<u64>,
-    /// How far the position advances with each turn. The step is coprime to the length of a round,
-    /// so that each position occurs once per round. It is large, so that the turns of a heavy
-    /// instance are spread out.
+    /// How far the position in `ends` advances with each turn. The step is coprime to the length of
+    /// a round, so that each position occurs once per round. It is large, so that the turns of an
+    /// instance with a high weight are spread out.
     step: u64,
 }
 
@@ -50,8 +50,9 @@ impl Shares {
         Some(self.ends.partition_point(|end| u128::from(*end) <= place))
     }
 
-    /// Picks a free instance or, failing that, any instance that the caller accepts. The turns of
-    /// an instance that is not free are spread over the others.
+    /// Picks an instance for which `is_free` is true, that is, one that is not being avoided after
+    /// a failed call. If there is none, picks any instance that the caller accepts (`is_taken`).
+    /// The turns of an avoided instance are spread over the other instances.
     pub(super) fn choose(
         &self,
         turn: u64,
@@ -71,10 +72,11 @@ fn divisor(a: u64, b: u64) -> u64 {
     if b == 0 { a } else { divisor(b, a % b) }
 }
 
-/// The number of random draws before all instances are scanned.
+/// The number of random draws that `choose` makes before it scans all instances for a usable one.
 const TRIES: u64 = 8;
 
-/// The call failures that callers have reported for an instance. All snapshots share this state.
+/// The call failures that callers have reported for an instance. All snapshots of the instance list
+/// share this state.
 #[derive(Debug, Default)]
 pub(super) struct Calls {
     /// When a call last failed.

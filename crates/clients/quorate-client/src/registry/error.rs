@@ -12,7 +12,7 @@ pub enum Error {
         /// What is wrong with it.
         why: &'static str,
     },
-    /// A token has characters that none has.
+    /// The ACL token contains invalid characters.
     #[error("the token contains invalid characters")]
     Token,
     /// The directory for saved instances cannot be used.

@@ -21,8 +21,8 @@ pub(super) struct Follower {
     index: u64,
     /// Set if known instances were missing from the last response.
     gap: Option<Gap>,
-    /// Whether an agent has returned a complete response, or a partial one with at least one
-    /// instance known.
+    /// Whether the list is usable. That is the case once an agent has returned a complete response,
+    /// or has returned a partial one and at least one instance is known.
     is_ready: bool,
     /// Whether the last response came from an agent with only a partial view.
     is_partial: bool,
@@ -53,7 +53,7 @@ pub(super) enum Query {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Answer {
     pub(super) index: u64,
-    /// Whether the agent may have only a partial view.
+    /// Whether the agent may know only part of the registry, for example just after it has started.
     pub(super) is_partial: bool,
     pub(super) instances: Vec<(Instance, Health)>,
 }
@@ -156,10 +156,11 @@ impl Follower {
 
 /// The wait time of a blocking query.
 const WAIT: Duration = Duration::from_secs(60);
-/// The wait time while instances are doubted, because a call to one of them may have failed.
+/// The wait time of a blocking query while instances are doubted. It is short, so that a doubted
+/// instance is removed soon after a call to it fails.
 const WAIT_DOUBTFUL: Duration = Duration::from_secs(10);
-/// The wait time while the agent has a partial view. Completing its view does not end a blocking
-/// query.
+/// The wait time of a blocking query while the agent has a partial view. It is short, because the
+/// query does not return when the agent's view becomes complete.
 const WAIT_PARTIAL: Duration = Duration::from_secs(1);
 /// The minimum interval between two queries, however often the service changes.
 const PACE: Duration = Duration::from_millis(50);

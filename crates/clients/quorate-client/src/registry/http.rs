@@ -86,7 +86,7 @@ async fn exchange(
         response = &mut conversation => return response,
         _ = connection => {}
     }
-    // The data that the connection read before it closed must still be consumed.
+    // The connection has closed, but the response may still be in the data that was read before.
     conversation.await
 }
 

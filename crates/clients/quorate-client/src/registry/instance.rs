@@ -86,7 +86,8 @@ struct Entry {
     checks: Option<Vec<Check>>,
 }
 
-/// Go programs write `null` for empty collections.
+/// A host in an agent's JSON. Collections are optional, because Go programs write `null` for empty
+/// ones.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Node {
@@ -154,7 +155,7 @@ impl Entry {
 
 /// The id of the check that reports whether a host's agent is reachable.
 const MEMBER_CHECK: &str = "serfHealth";
-/// Consul's limit.
+/// The maximum weight of an instance, as in Consul.
 const WEIGHT_MAX: i64 = 65_535;
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
 //! The known instances of a service, and how a registry response updates them.
 //!
-//! A registry failure must never remove working instances. Instances that a response lists are
-//! therefore accepted as they are, but an instance that it no longer lists is removed only for one
-//! of these reasons:
+//! A registry failure must never remove working instances. Every instance that a response lists is
+//! therefore accepted, but an instance that is missing from the response is removed only for one of
+//! these reasons:
 //! - A health check of the instance fails, or the registry omits the instance on purpose.
 //! - The instance has disappeared, and the response still lists at least half as many instances as
 //!   were known.
@@ -73,7 +73,7 @@ struct Entry {
 #[derive(Clone, Copy, Debug)]
 struct Doubt {
     since: Time,
-    /// Whether no agent with a complete view has confirmed the absence yet.
+    /// True until an agent with a complete view has confirmed that the instance is missing.
     is_vague: bool,
 }
 
@@ -121,8 +121,8 @@ impl Known {
         self.0.insert(place, entry);
     }
 
-    /// Removes or doubts each missing instance, based on the registry's full list. Returns whether
-    /// there are new doubts.
+    /// Removes each missing instance or marks it as doubted, based on the registry's full list.
+    /// Returns whether a complete response has made any instance newly doubted.
     pub(super) fn resolve_missing(
         &mut self,
         now: Time,
@@ -139,7 +139,8 @@ impl Known {
                 return true;
             }
             match (listed.get(place), entry.doubt) {
-                // It has recovered since the last response, and the next one will list it.
+                // The instance has recovered since the last response, and the next response will
+                // list it.
                 (Some(Health::Works), _) if has_changed => return true,
                 (Some(Health::Works | Health::Fails), _) => return false,
                 (Some(Health::Silence) | None, Some(Doubt { since, is_vague: false })) => {

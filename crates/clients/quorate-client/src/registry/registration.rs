@@ -95,7 +95,8 @@ async fn keep(
     tenure: &mut Registrar,
     state: &watch::Sender<State>,
 ) {
-    // One agent's rejection is more informative than another agent's lack of response.
+    // Keep the last rejection: it is a more informative error than a later agent's lack of
+    // response.
     let mut refusal = None;
     loop {
         let step = tenure.step(clock::now());
@@ -137,7 +138,8 @@ async fn keep(
 }
 
 async fn leave(settings: &Settings, offer: &Offer, tenure: &Registrar) -> Result<(), Error> {
-    // A registration may have been in flight. Assume that it went to the first agent.
+    // If no agent is known to hold the instance, a registration may still have been in flight.
+    // Assume that it went to the first agent.
     let agent = tenure.holder().unwrap_or(0);
     let target = format!("/v1/agent/service/deregister/{}", encode(&offer.own_id()));
     match http::ask(settings, agent, "PUT", &target, String::new(), Duration::ZERO).await {

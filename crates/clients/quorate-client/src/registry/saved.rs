@@ -49,7 +49,7 @@ fn path(folder: &Path, service: &str) -> PathBuf {
     folder.join(format!("{}.json", encode(service)))
 }
 
-/// Older addresses may have been reassigned.
+/// The maximum age of a saved file. The addresses in an older file may have been reassigned.
 const AGE_MAX: Duration = Duration::from_secs(24 * 3600);
 
 #[cfg(test)]

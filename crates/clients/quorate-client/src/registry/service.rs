@@ -67,7 +67,8 @@ impl Following {
             name: name.to_owned(),
             list: watch::Sender::new(Arc::default()),
             state: watch::Sender::new(State::default()),
-            // Programs that start together do not all call the same instance first.
+            // Start at a random turn, so that programs that start together do not all call the same
+            // instance first.
             turn: AtomicU64::new(seed >> 16),
         });
         let task = tokio::spawn(Arc::clone(&shared).follow(Rng::new(seed))).abort_handle();
@@ -88,7 +89,7 @@ impl Service {
     }
 
     /// Waits until there is an instance to call, or it is certain that there is none. Instances
-    /// that were saved before a restart count.
+    /// that were saved before a restart also end the wait.
     ///
     /// # Errors
     /// All agents were tried, and none responded. The service is still watched, and becomes ready
@@ -101,8 +102,8 @@ impl Service {
         trouble.map_or_else(|| Ok(self.instances()), Err)
     }
 
-    /// Waits until the instances have changed since this method last returned on this handle or, on
-    /// the first call, since the handle was created.
+    /// Waits until the instances differ from those that this method last returned on this handle.
+    /// The first call waits for a change since the handle was created.
     pub async fn changed(&mut self) -> Arc<Instances> {
         // The sender lives as long as this handle.
         let _ = self.list.changed().await;

@@ -61,7 +61,8 @@ impl Registrar {
         match (step, outcome) {
             (Step::Register(agent), Outcome::Done) => {
                 self.agents.answered();
-                // The check may still have its old status, which the first heartbeat updates.
+                // Send a heartbeat immediately, because the TTL check may still have its old
+                // status.
                 (self.holder, self.next) = (Some((agent, now)), now);
             }
             (Step::Register(_), Outcome::Refused | Outcome::Silent) => self.agents.failed(now),
@@ -69,7 +70,8 @@ impl Registrar {
                 (self.holder, self.next) = (Some((agent, now)), now + self.ttl / 3);
             }
             (Step::Report(_), Outcome::Refused) => {
-                // The agent has forgotten the check. The delay limits retries if it always does.
+                // The agent has forgotten the check, so register again. The delay prevents a busy
+                // loop if the agent keeps forgetting it.
                 (self.holder, self.next) = (None, now + self.ttl / 30);
             }
             (Step::Report(_), Outcome::Silent) => {
@@ -88,7 +90,7 @@ impl Registrar {
         self.holder.map(|(agent, _)| agent)
     }
 
-    /// Whether no agent accepts the instance.
+    /// Whether every agent has been tried without success.
     pub(super) fn is_alone(&self) -> bool {
         self.agents.are_silent()
     }

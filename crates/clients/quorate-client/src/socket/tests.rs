@@ -27,7 +27,8 @@ fn each_attempt_starts_with_the_least_recently_used_address() {
         found[0]
     };
     assert_eq!([0; 4].map(|_| attempt(&[a, b, c])), [a, b, c, a]);
-    // This holds for any order of the resolved addresses, and when they change.
+    // The least recently used address is chosen whatever the order of the resolved addresses, and
+    // even if the set of addresses changes.
     assert_eq!(attempt(&[c, a, b]), b);
     assert_eq!(attempt(&[b, a]), a);
     let new = "127.0.0.3:1".parse().unwrap();

@@ -1,9 +1,11 @@
-//! Handover: leadership transfer to a voter that the service names or that has a higher priority.
+//! Handover: the transfer of leadership to another voter, either on request or because that voter
+//! has a higher priority.
 //!
 //! 1. The service stops being primary, so nothing new is proposed.
 //! 2. When the target has the whole log, it gets `HandOver` and starts a ballot immediately.
-//! 3. That ballot ends this leadership. If it does not arrive within an election timeout, the
-//!    leader steps down, and a normal election follows, which this member may win again.
+//! 3. That ballot ends this leadership. If the target's `Prepare` does not arrive within an
+//!    election timeout, the leader steps down. A normal election follows, which the old leader may
+//!    win again.
 
 use super::Leader;
 use crate::core::{Core, Timer};

@@ -1,7 +1,7 @@
 //! Reconfiguration on the leader.
 //!
-//! 1. The old members choose the item that names the new ones. No later slot is proposed until
-//!    then.
+//! 1. The old members choose the reconfiguration item, which lists the new members. No later slot
+//!    is proposed until then.
 //! 2. The new voters promise the leader's ballot and choose a no-op after the item. They then hold
 //!    the whole log, know their configuration, and no longer need the old members.
 //! 3. The item is delivered. Removed members are notified and disconnected. A leader that is no
@@ -18,7 +18,8 @@ use base::{Lsn, NodeId, Time, Zxid};
 use broadcast::Output;
 use replication::Configuration;
 
-/// A reconfiguration that the engine proposes itself, to follow the configuration files.
+/// A reconfiguration that the engine proposes on its own, to bring the ensemble in line with the
+/// members' configuration files.
 #[derive(Clone, Debug, Hash)]
 pub(super) enum Change {
     Members(Configuration),
@@ -46,7 +47,7 @@ impl Paxos {
 }
 
 impl Leader {
-    /// Queues a reconfiguration towards the configuration files, if one is due.
+    /// Queues a reconfiguration if one is needed to match the members' configuration files.
     pub(super) fn follow_files(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         if !self.is_established(core) || !self.waiting.is_empty() || !self.may_reconfigure(core) {
             return;
@@ -75,9 +76,9 @@ impl Leader {
         core.log.place().at == Zxid::ZERO && wanted_quorum(core, members).is_some_and(is_larger)
     }
 
-    /// Prepares for a reconfiguration by the service. New members cannot vote until a leader
-    /// readmits them, so a non-default quorum size could be permanently unreachable. In that case
-    /// majorities apply in the meantime.
+    /// Prepares for a reconfiguration that the service has proposed. New members cannot vote until
+    /// a leader readmits them, so with a non-default quorum size the new configuration might never
+    /// reach a quorum. In that case the leader first switches to majority quorums.
     pub(super) fn prepare_for(&mut self, configuration: Configuration, core: &Core) {
         let next = Members { configuration, accept: core.log.members().1.accept };
         let reports_vote = |node| {
@@ -138,9 +139,9 @@ impl Leader {
     }
 }
 
-/// The accept quorum size in the voters' configuration files, if it differs from the current one.
-/// The largest size wins because it is the safest, so it shrinks only when every voter is
-/// connected.
+/// The accept quorum size that the voters' configuration files ask for, if it differs from the
+/// current size. The largest configured size wins, because it is the safest. The size therefore
+/// shrinks only when every voter is connected, so that all configured sizes are known.
 fn wanted_quorum(core: &Core, members: &Members) -> Option<u16> {
     let size = |accept| Members { accept, ..members.clone() }.accept_size();
     let of = |node| {

@@ -1,10 +1,12 @@
 //! Decides when a leader has enough promises to propose.
 //!
-//! A voter may promise, lose its disk, and be readmitted by the leader of a lower ballot, all
-//! before the next voter promises. The promises would form a quorum, yet both leaders could choose
-//! values. Promises therefore count only after each voter has acknowledged a later heartbeat on the
-//! same connection, which proves that all of them held at the time of the last one. If only one
-//! other member must promise, no confirmation is needed.
+//! Counting promises is not enough. A voter may promise, lose its disk and with it the promise, and
+//! be readmitted by the leader of a lower ballot, all before the next voter promises. The new
+//! leader would then count a quorum of promises, yet both leaders could choose values.
+//!
+//! A promise therefore counts only after the voter has acknowledged a later heartbeat on the same
+//! connection. This proves that all the promises were still valid when the last of them was made.
+//! If the leader needs a promise from only one other member, no confirmation is needed.
 
 use super::Leader;
 use crate::core::Core;
@@ -28,7 +30,8 @@ impl Leader {
     /// Confirms the promises, if the leader needs them to propose.
     #[inline]
     pub(super) fn confirm_promises(&mut self, core: &mut Core, now: Time, out: &mut Vec<Output>) {
-        // A leader with `is_open` has already proposed in the current configuration.
+        // If `is_open` is set, the leader has already proposed in the current configuration, so it
+        // has enough promises.
         if !self.is_open && !self.has_promises(core.log.members().1) {
             self.count_promises(core, now, out);
         }
@@ -55,7 +58,8 @@ impl Leader {
         }
     }
 
-    /// Asks the connected voters that have not promised, if their promises are needed.
+    /// Sends a `Prepare` to the connected voters that have not promised yet, if their promises are
+    /// needed.
     pub(super) fn ask_missing_promises(&self, core: &mut Core, out: &mut Vec<Output>) {
         let members = core.members();
         if members.can_promise(|node| self.promised.contains(&node)) || self.has_promises(&members)

@@ -26,8 +26,8 @@ impl Leader {
     /// Proposes everything that may be proposed now: values from earlier ballots, then a no-op,
     /// then the service's items.
     ///
-    /// A reconfiguration is also followed by a no-op. Once the new members have chosen it, they no
-    /// longer need the old ones.
+    /// A reconfiguration is also followed by a no-op. Once the new members have chosen that no-op,
+    /// they no longer need the old members.
     pub(super) fn extend(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         while let Some(next) = self.next(core) {
             let chosen = core.log.chosen();
@@ -39,14 +39,15 @@ impl Leader {
         }
     }
 
-    /// The kind of the next proposal; `None` if there is none or it must wait for open slots.
+    /// The kind of the next proposal. `None` if there is nothing to propose, or if earlier slots
+    /// must be chosen first.
     fn next(&self, core: &Core) -> Option<Next> {
         if self.reports.has(self.proposed + 1) {
             Some(Next::Reported)
         } else if !self.is_open {
-            // The no-op asserts that all earlier slots are chosen. Otherwise, if this leader
-            // failed, its items could follow another leader's values, which they were not prepared
-            // on.
+            // Propose the no-op only when all earlier slots are chosen. Otherwise, if this leader
+            // failed, a later leader could fill those slots with different values. This leader's
+            // items would then follow values other than those they were computed from.
             (core.log.chosen() == self.proposed).then_some(Next::NoOp)
         } else if self.transfer.target().is_none() && self.change.is_some() {
             Some(Next::Change)
@@ -65,7 +66,8 @@ impl Leader {
         let (frame, run) = accept_frame(chosen, (ballot, first), size, |run| match next {
             Next::Reported => self.put_reported(core, run),
             Next::NoOp => {
-                // Logs have no gaps, so no value is chosen after a slot without votes.
+                // Discard the remaining reports: logs have no gaps, so no value can have been
+                // chosen after a slot without votes.
                 self.reports = Reports::default();
                 if self.first == 0 {
                     self.first = first;

@@ -1,13 +1,14 @@
 //! Readmission: how a leader restores the vote of a member that has lost its disk.
 //!
-//! 1. The member reports that it is lost. It follows, but does not count for values or reads.
+//! 1. The member reports that it has lost its disk. It follows the leader, but does not count
+//!    towards the quorums that choose values or confirm reads.
 //! 2. The leader starts a heartbeat round and records its last proposed slot.
-//! 3. When the other members have acknowledged that round and the member has that slot, the leader
-//!    readmits the member.
+//! 3. When the other members have acknowledged that round and the member has caught up to that
+//!    slot, the leader readmits the member.
 //!
-//! The member then holds every chosen value. No higher ballot had a quorum of promises when the
-//! disk was lost, or the round would have failed. None can complete its quorum with a promise from
-//! the old disk either (see `promises`).
+//! The member then holds every chosen value. Its forgotten promises do no harm. If a higher ballot
+//! had had a quorum of promises when the disk was lost, the heartbeat round would have failed. Nor
+//! can a higher ballot complete its quorum later with a promise from the old disk (see `promises`).
 
 use super::Leader;
 use crate::core::Core;
@@ -15,18 +16,19 @@ use base::Time;
 use broadcast::Output;
 use replication::Note;
 
-/// The steps of a readmission, on one connection.
+/// The progress of one member's readmission. It is valid for one connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Readmission {
     round: u64,
     slot: u64,
-    /// A member without a current leader ignores the note, so each heartbeat repeats it.
+    /// Whether the readmission `Note` has been sent since the last heartbeat. The leader repeats it
+    /// with each heartbeat, because a member without a current leader ignores it.
     pub(super) is_sent: bool,
 }
 
 impl Leader {
-    /// Records which connected members report that they may vote. Older releases report it in
-    /// `Follow`.
+    /// Records, for each connected member, whether it reports that it may vote. Members on older
+    /// releases report this in their `Follow` message instead.
     pub(super) fn review_votes(&mut self, core: &Core) {
         for (node, progress) in &mut self.peers {
             let says = core.links.to(*node).and_then(|link| core.links.peer_votes(link));
@@ -36,7 +38,7 @@ impl Leader {
         }
     }
 
-    /// Takes the next step for each connected member that is lost.
+    /// Advances the readmission of each connected member that has lost its disk.
     pub(super) fn readmit(&mut self, core: &mut Core, now: Time, out: &mut Vec<Output>) {
         if !self.is_established(core) {
             return;

@@ -1,7 +1,7 @@
 //! Confirms reads by heartbeat rounds ([`replication::Reads`]).
 //!
-//! An accept quorum confirms a round. It intersects every promise quorum, so no other leader can
-//! have chosen a value before the round began.
+//! A round is confirmed when an accept quorum has responded to it. Every accept quorum intersects
+//! every promise quorum, so no other leader can have chosen a value before the round began.
 
 use super::Leader;
 use crate::core::Core;
@@ -27,7 +27,8 @@ impl Paxos {
         };
         match level {
             ReadLevel::Proposed => {
-                // Waiting items may have to follow a no-op.
+                // Count the slots of the waiting items, plus one if a no-op must be proposed before
+                // them.
                 let waiting = leader.waiting.len() as u64;
                 let slot = leader.proposed + waiting + u64::from(waiting > 0 && !leader.is_open);
                 leader.reads.ask_behind(reader, slot.max(leader.first).max(1));

@@ -38,12 +38,14 @@ pub enum Replication {
 pub(crate) struct Progress {
     pub(crate) state: Replication,
     next: u64,
-    /// The last slot up to which the member has accepted this leader's values or knows them chosen.
+    /// The slot up to which the member has either accepted this leader's values or knows that they
+    /// are chosen.
     pub(crate) matched: u64,
     /// Whether the member counts towards a quorum; false after it has lost its disk.
     pub(super) votes: bool,
     pub(super) readmission: Option<Readmission>,
-    /// Whether it has been silent for an election timeout, as of the last heartbeat.
+    /// Whether the member had been silent for an election timeout at the time of the last
+    /// heartbeat.
     is_silent: bool,
     window: Window,
     /// The last chosen slot sent to the member.
@@ -52,8 +54,8 @@ pub(crate) struct Progress {
     pub(super) round: u64,
     /// When the member last responded.
     pub(crate) last_contact: Time,
-    /// The end of the leader's log when the member began to follow: the trace reports that it has
-    /// joined when it gets there.
+    /// The last slot of the leader's log when the member began to follow. When the member reaches
+    /// this slot, the leader emits a trace event that the member has joined.
     joins_at: Option<u64>,
 }
 
@@ -88,7 +90,7 @@ impl Progress {
             && self.votes
     }
 
-    /// A heartbeat is due.
+    /// Updates this record when a heartbeat is due.
     pub(super) fn heartbeat(&mut self, now: Time, patience: Duration) {
         self.is_silent = now.since(self.last_contact) >= patience;
         self.readmission.iter_mut().for_each(|step| step.is_sent = false);
@@ -103,7 +105,8 @@ impl Progress {
         }
     }
 
-    /// The connection is lost, with everything that was in flight.
+    /// Resets the replication state after a connection loss, which also loses everything that was
+    /// in flight.
     fn disconnected(&mut self) {
         let Progress { round, last_contact, votes, .. } = *self;
         *self = Progress { round, votes, ..Progress::new(last_contact) };
@@ -137,7 +140,7 @@ impl Paxos {
     /// Handles the loss of the connection to a member.
     pub(crate) fn follower_lost(&mut self, node: NodeId, reason: String, out: &mut Vec<Output>) {
         let Role::Leading(leader) = &mut self.role else { return };
-        leader.unreported.remove(&node); // it will be asked again and report all of its votes
+        leader.unreported.remove(&node); // the peer will get a new `Prepare` and report all votes
         if let Some(progress) = leader.peers.get_mut(&node) {
             progress.disconnected();
             emit(Event::LearnerLost { learner: node, reason }, out);
@@ -236,7 +239,7 @@ impl Leader {
         }
     }
 
-    /// Sends newly proposed values to every member that has all earlier ones.
+    /// Sends newly proposed values to every member that has already been sent all earlier values.
     pub(super) fn send_new(&mut self, core: &mut Core, new: &Shared, out: &mut Vec<Output>) {
         let chosen = core.log.chosen();
         for (node, progress) in &mut self.peers {

@@ -36,7 +36,7 @@ pub(super) struct CacheRead {
     pub(super) path: Arc<str>,
     pub(super) what: What,
     stage: Stage,
-    /// The response reveals no change that is older than this.
+    /// A lower bound: the response to this read cannot reveal a change older than this `Moment`.
     pub(super) since: Moment,
     /// The position of the znode's last event among all events.
     pub(super) event: u64,
@@ -65,13 +65,14 @@ pub(super) struct CacheReads {
     /// All reads, indexed by id.
     all: Vec<CacheRead>,
     free: Vec<u32>,
-    /// For each znode, the id of its read of each kind, or [`NONE`].
+    /// For each znode, the ids of its reads, indexed by `What`; [`NONE`] where there is no such
+    /// read.
     numbers: BTreeMap<Arc<str>, [u32; 3]>,
     queue: VecDeque<u32>,
     asked: usize,
     /// The number of pending reads for each value of `since`.
     since: BTreeMap<Moment, usize>,
-    /// The number of reads that go down to their znode's descendants.
+    /// The number of reads after which the znode's descendants must be visited too.
     walking: usize,
     answered: usize,
     /// A running estimate of the size of a znode's data, in bytes.
@@ -79,7 +80,8 @@ pub(super) struct CacheReads {
 }
 
 impl CacheReads {
-    /// Queues a read, or returns the same read if it is already pending.
+    /// Queues a read and returns it. If the same read is already pending, returns that read
+    /// instead.
     pub(super) fn open(&mut self, path: &Arc<str>, what: What, since: Moment) -> &mut CacheRead {
         let n = if let Some(n) = self.number(path, what) {
             if self.all[index(n)].stage != Stage::Watching {
@@ -191,7 +193,7 @@ impl CacheReads {
         self.queue.push_back(n);
     }
 
-    /// Completes the read. If it has set a watch, the watch may queue it again.
+    /// Completes the read. If the read has set a watch, it is queued again when the watch fires.
     pub(super) fn settle(&mut self, n: u32, is_watched: bool) {
         let question = &mut self.all[index(n)];
         question.stage = if is_watched { Stage::Watching } else { Stage::Moot };
@@ -239,7 +241,7 @@ impl CacheReads {
         }
     }
 
-    /// All changes before this moment are known.
+    /// The oldest `since` of any pending read. All changes before that moment are known.
     pub(super) fn earliest(&self) -> Option<Moment> {
         self.since.keys().next().copied()
     }

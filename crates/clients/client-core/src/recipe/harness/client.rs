@@ -7,16 +7,17 @@ use std::collections::VecDeque;
 
 pub(in crate::recipe) struct Client {
     pub(in crate::recipe) recipe: Option<Box<dyn Recipe>>,
-    /// The requests in flight, each with whether the session was in doubt when it was sent.
+    /// The requests in flight. The flag is true if the session was in doubt when the request was
+    /// sent.
     pub(super) asked: VecDeque<(u32, Request, bool)>,
     /// The messages that the server has sent and the client has not read yet.
     pub(super) socket: VecDeque<Sent>,
     /// How many transactions the client's server has applied, and how many the client has seen.
     pub(super) view: usize,
     pub(super) seen: usize,
-    /// The number of transactions when the recipe started.
+    /// The number of committed transactions at the time when the recipe started.
     pub(super) begun: usize,
-    /// The client has received all events of this many transactions.
+    /// The number of transactions whose events the client has received completely.
     pub(super) proven: usize,
     /// How many transactions the client's server had applied when the client connected.
     pub(super) connected: usize,
@@ -36,7 +37,8 @@ pub(in crate::recipe) struct Client {
     pub(in crate::recipe) is_new_session: bool,
 }
 
-/// A fact from a server, and how many transactions it reflects; 0 if it does not say.
+/// A message from a server. `view` is the number of transactions that it reflects, or 0 if the
+/// message does not carry that number.
 pub(super) struct Sent {
     pub(super) fact: Fact,
     pub(super) view: usize,
@@ -103,8 +105,8 @@ impl Client {
         }
     }
 
-    /// Fires the one-time watches whose znode differs between the trees. The events carry the
-    /// transaction `told`, or 0.
+    /// Fires the one-time watches whose znode differs between the trees. `told` is the transaction
+    /// number that the events carry; 0 for none.
     pub(super) fn fire(&mut self, before: &Tree, after: &Tree, told: usize) {
         let fired = self.watches.extract_if(.., |watch| watch.differs(before, after));
         self.socket.extend(fired.map(|watch| Sent {

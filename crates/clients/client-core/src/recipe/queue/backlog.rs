@@ -1,8 +1,8 @@
 //! A cached list of a queue's items, so that a consumer need not list the queue for every item it
 //! takes.
 //!
-//! Other consumers take from the same queue. A consumer whose chosen item was already taken picks
-//! from a wider window next time, until collisions are rare.
+//! Other consumers take from the same queue. A consumer whose chosen item was already taken chooses
+//! among more items at the front next time. This window keeps growing until collisions are rare.
 
 use super::item::class;
 use base::Rng;
@@ -20,8 +20,9 @@ pub(super) struct Backlog {
 
 /// The maximum size of the window.
 const WINDOW_MAX: usize = 256;
-/// A list is refreshed once `1 / PART` of it has been taken. Each item thus costs `PART` listed
-/// names, and a later item of higher priority waits for at most that fraction.
+/// The cached list is refreshed once `1 / PART` of its items have been taken. On average, `PART`
+/// names are therefore listed per item taken. A new item with a higher priority is noticed after at
+/// most that fraction of the list.
 const PART: usize = 8;
 
 impl Backlog {
@@ -35,7 +36,7 @@ impl Backlog {
     pub(super) fn choose(&mut self, rng: &mut Rng) -> Option<String> {
         self.left = self.left.checked_sub(1)?;
         let first = class(self.names.front()?);
-        // Never choose an item before one of higher priority.
+        // Never choose an item while the list has an item of higher priority.
         let window = self.names.iter().take(self.window.max(1));
         let alike = window.take_while(|name| class(name) == first).count();
         self.names.remove(usize::try_from(rng.below(alike as u64)).unwrap_or(0))

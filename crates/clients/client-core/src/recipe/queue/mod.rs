@@ -44,7 +44,8 @@ pub struct Queue {
     backlog: Arc<Mutex<Backlog>>,
 }
 
-/// A flag that says whether an item has been processed when its recipe is stopped.
+/// A flag by which the caller marks an item as processed. The recipe that holds the item reads the
+/// flag when it is stopped.
 #[derive(Clone, Debug, Default)]
 pub struct Confirmation(Arc<AtomicBool>);
 
@@ -108,14 +109,14 @@ impl Queue {
         })
     }
 
-    /// Whether [`Queue::clean`] has anything to do.
+    /// Whether no marks remain, so that [`Queue::clean`] has nothing to do.
     #[must_use]
     pub fn is_clean(&self) -> bool {
         self.marks.is_empty()
     }
 
-    /// The recipe that deletes the marks that this session created for its puts. Run it when this
-    /// session no longer uses the queue.
+    /// The recipe that deletes this session's marks: the ephemeral znodes that ensure that each put
+    /// is applied exactly once. Run it when this session no longer uses the queue.
     #[must_use]
     pub fn clean(self) -> impl Recipe + 'static {
         Flow::new(|link| async move {
@@ -223,7 +224,7 @@ impl Queue {
     /// Locks an item, unless another consumer has locked or already confirmed it.
     async fn lock(&self, link: &Link, name: String, random: u128) -> Result<Option<Locked>, News> {
         let (item, lock) = (self.item(&name), self.lock_of(&name));
-        // Identifies this lock as ours if the reply is lost.
+        // This random data lets the client recognize its own lock znode if the reply is lost.
         let own = Bytes::from(format!("{random:032x}"));
         let ops = vec![
             Op::Check { path: item.clone(), version: ANY_VERSION },

@@ -32,7 +32,8 @@ pub(super) struct Tree {
     pub(super) zxid: i64,
     /// How many times each request's write was applied; key 0 stands for other clients.
     pub(super) done: BTreeMap<u64, usize>,
-    /// For each path, the steps of the last change to the znode and to its children.
+    /// For each path, the simulation step in which the znode last changed, and the step in which
+    /// its children last changed.
     changed: BTreeMap<String, (usize, usize)>,
 }
 
