@@ -40,13 +40,13 @@ pub struct Entry {
 pub struct Properties {
     /// The entries in the order of the file, repeated keys included.
     pub entries: Vec<Entry>,
-    /// Every invalid escape with its line, or the limit that was exceeded; empty if the whole file
-    /// was parsed.
+    /// The errors: every invalid escape with its line, or the size limit that the file exceeded.
+    /// Empty if the whole file was parsed.
     pub errors: Vec<Error>,
 }
 
-/// Parses a file, which errors refer to as `name`. Valid entries are returned along with the
-/// errors, so that invalid values can be reported in the same run.
+/// Parses a file. `name` identifies the file in error messages. Valid entries are returned along
+/// with the errors, so that invalid values can be reported in the same run.
 #[must_use]
 pub fn read(name: &str, bytes: &[u8]) -> Properties {
     let source: Arc<str> = Arc::from(name);
@@ -112,8 +112,8 @@ pub fn without_secrets(bytes: &[u8]) -> String {
     String::from_utf8_lossy(&without(bytes, is_secret)).into_owned()
 }
 
-/// Finds the first continuation line that was probably not meant as one: it sets a known key, or it
-/// is a comment after a path.
+/// Finds the first line that a trailing backslash has joined to the previous line, probably by
+/// accident: the line sets a known key, or it is a comment that follows a path.
 fn swallowed(entry: &Logical) -> Option<u32> {
     let mut parts = entry.parts();
     let first = parts.next().unwrap_or_default();

@@ -1,8 +1,9 @@
 //! Merges the entries of all sources by key and provides typed access to them.
 //!
 //! Later sources override earlier ones. If a source has a key twice, the last entry wins, with a
-//! warning. Only the value of the winning entry is parsed. The key's disposition is applied here
-//! for all keys: a warning if the key is ignored, an error if it is refused.
+//! warning. Only the value of the winning entry is parsed. This module also applies each key's
+//! `Disposition`: a key that Quorate ignores causes a warning, and a key that it refuses causes an
+//! error.
 //!
 //! Errors are collected. An invalid value is replaced by the default, so that one mistake does not
 //! cause further errors.
@@ -49,15 +50,17 @@ pub(crate) struct Layer {
 /// How the names in a layer are looked up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Names {
-    /// Names of `zoo.cfg`. ZooKeeper adds its prefix to those that are not its own keys.
+    /// The names are keys of `zoo.cfg`. ZooKeeper turns any key that it does not parse itself into
+    /// a system property, by adding the prefix `zookeeper.`.
     File,
     /// Full names of system properties.
     Flags,
-    /// Names of `zoo.cfg`, with or without prefix. Only Quorate has such a source.
+    /// The names are keys of `zoo.cfg`, with or without the prefix `zookeeper.`. ZooKeeper has no
+    /// such source.
     CommandLine,
 }
 
-/// The winning entry for a key, with the key's row and the parsed value.
+/// The winning entry for a key, with the key's row in the key table and the parsed value.
 #[derive(Clone)]
 pub(crate) struct Setting {
     pub(crate) entry: Entry,
@@ -210,7 +213,8 @@ impl Settings {
             self.warn(&entry.at, text);
         } else {
             self.reject(key, entry, wrong.wrong, wrong.allowed);
-            // ZooKeeper checks the file's own keys before it knows whether there are other servers.
+            // Only errors in system properties can be deferred. ZooKeeper checks the keys that it
+            // parses itself before it knows whether there are other servers.
             if key.spelling == Spelling::Property {
                 self.leave_to_ensembles(key, entry);
             }
@@ -312,7 +316,7 @@ impl Settings {
         all.filter(|(_, setting)| setting.key.disposition == Disposition::Honoured)
     }
 
-    /// The settings of a family: those whose keys have the given prefix, such as `authProvider.`.
+    /// The settings whose keys have the given prefix, such as `authProvider.`.
     pub(crate) fn family(&self, beginning: &str) -> impl Iterator<Item = &Setting> {
         let from_there = self.map.range(beginning.to_owned()..);
         let of_family = from_there.take_while(move |(name, _)| name.starts_with(beginning));
@@ -343,7 +347,7 @@ impl Settings {
         self.map.contains_key(name) || self.bad.contains(name)
     }
 
-    /// Whether a source sets the key and the key is honoured.
+    /// Whether a source sets the key, and the key is one that has an effect in Quorate.
     pub(crate) fn counts(&self, name: &str) -> bool {
         self.setting(name).is_some_and(|setting| setting.key.disposition == Disposition::Honoured)
     }
@@ -357,7 +361,7 @@ impl Settings {
         lines
     }
 
-    /// The configured value, or else the table's default, or else `None`.
+    /// The configured value, or else the default from the key table, or else `None`.
     fn value(&self, name: &str) -> Option<Value> {
         if let Some(setting) = self.map.get(name) {
             return Some(setting.value.clone());

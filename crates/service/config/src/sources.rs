@@ -33,9 +33,9 @@ pub struct Loaded {
 /// The sources of one configuration.
 ///
 /// A source overrides earlier sources of the same kind. Across kinds, the order of the calls does
-/// not matter: the file overrides flags, and the command line overrides both. No call fails before
-/// [`Sources::config`]. The type does not implement `Debug`, because the sources hold secrets in
-/// plain text.
+/// not matter: the file overrides flags, and the command line overrides both. Adding a source never
+/// fails; [`Sources::config`] reports all errors. The type does not implement `Debug`, because the
+/// sources hold secrets in plain text.
 #[derive(Clone, Default)]
 pub struct Sources {
     flags: Vec<Layer>,
@@ -84,8 +84,8 @@ impl Sources {
         let entry = |entry| Entry::of_file(entry, &source);
         let entries = read.entries.into_iter().map(entry).collect();
         self.files.push(Layer { entries, names: Names::File });
-        // Report no missing keys after a parse error: they may be in the part that could not be
-        // parsed.
+        // Do not report missing keys after a parse error, because they may be in the part that
+        // could not be parsed.
         self.file_name = Some(source).filter(|_| read.errors.is_empty());
         self.errors.extend(read.errors);
         self.static_file = Some(PathBuf::from(name));
@@ -109,7 +109,7 @@ impl Sources {
     }
 
     /// Adds ZooKeeper's positional arguments `<clientPort> <dataDir> [tickTime] [maxClientCnxns]`.
-    /// Without the last one, connections from one address are not limited.
+    /// If `maxClientCnxns` is omitted, the number of connections per address is not limited.
     #[must_use]
     pub fn positional(mut self, arguments: &[&str]) -> Self {
         if !(2..=POSITIONS.len()).contains(&arguments.len()) {
@@ -152,8 +152,8 @@ impl Sources {
     }
 
     /// Builds the configuration. `read` reads the other files of an ensemble: `myid` and the files
-    /// that list the servers. `look` inspects a directory, in case a non-ASCII name could refer to
-    /// several directories.
+    /// that list the servers. `look` inspects a directory. It is needed when a non-ASCII name could
+    /// refer to several directories.
     ///
     /// # Errors
     /// All errors, ordered by source and line, followed by the errors in other files.

@@ -1,9 +1,9 @@
 //! Determines the JVM flags that a server would get from its start script and from the JVM.
 //!
 //! `zkServer.sh` runs `zookeeper-env.sh` and then `java.env` from its configuration directory.
-//! These scripts may change any variable. It then starts Java with the flags in `SERVER_JVMFLAGS`,
-//! followed by those in `JVMFLAGS`. If `ZOO_DATADIR_AUTOCREATE_DISABLE` is set, it adds a flag
-//! before them. Kafka's script has its own variables, and the JVM reads
+//! These scripts may change any variable. `zkServer.sh` then starts Java with the flags in
+//! `SERVER_JVMFLAGS`, followed by those in `JVMFLAGS`. If `ZOO_DATADIR_AUTOCREATE_DISABLE` is set,
+//! one more flag precedes all of these. Kafka's script has its own variables, and the JVM reads
 //! [`java_config::OPTION_VARIABLES`]. If two flags set the same property, the last one wins, and
 //! `zoo.cfg` overrides all flags.
 //!
@@ -42,8 +42,8 @@ pub enum Launcher {
 }
 
 impl Sources {
-    /// Adds the flags that the start script would pass. `variable` looks up its environment
-    /// variables, and `scripts` are the [`START_SCRIPTS`] that exist.
+    /// Adds the flags that the start script would pass. `variable` looks up the script's
+    /// environment variables, and `scripts` are the [`START_SCRIPTS`] that exist.
     #[must_use]
     pub fn start_script(
         self,
@@ -72,7 +72,8 @@ impl Sources {
     }
 }
 
-/// Warnings about variables that other start scripts pass on, and that have no effect here.
+/// Returns warnings about variables that other start scripts pass to the JVM, but that have no
+/// effect here.
 fn unread(shell: &Shell<'_>, read: &[&str]) -> Vec<Warning> {
     let others = OF_KAFKA.into_iter().chain(["JAVA_OPTS"]).filter(|name| !read.contains(name));
     let has_settings = |name: &&str| {
@@ -89,8 +90,8 @@ fn unread(shell: &Shell<'_>, read: &[&str]) -> Vec<Warning> {
     flags.chain(ports).collect()
 }
 
-/// Returns the client flag variables after evaluating the scripts, and warnings about flags that
-/// only a shell could compute.
+/// Evaluates the scripts. Returns the variables that hold a client's JVM flags, and warnings about
+/// flags that only a shell could compute.
 #[must_use]
 pub fn client_flags(
     variable: Variable<'_>,

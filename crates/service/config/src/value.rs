@@ -21,8 +21,8 @@ pub(crate) enum Value {
 pub(crate) struct InvalidValue {
     pub(crate) wrong: String,
     pub(crate) allowed: String,
-    /// Whether Java also fails to parse the text as a number. For some keys ZooKeeper then uses the
-    /// default.
+    /// Whether Java also fails to parse the text as a number. In that case ZooKeeper uses the
+    /// default for some keys.
     pub(crate) is_unreadable: bool,
 }
 

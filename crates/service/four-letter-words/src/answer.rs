@@ -1,4 +1,5 @@
-//! Builds the response to a word, fetching from the server only the data that this word needs.
+//! Builds the response to a four-letter word, fetching from the server only the data that this word
+//! needs.
 
 use base::Zxid;
 

@@ -86,7 +86,7 @@ impl fmt::Display for MemberConf {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "initLimit={}", self.init_limit)?;
         writeln!(f, "syncLimit={}", self.sync_limit)?;
-        // Fast leader election, the only one since 3.5.
+        // 3 means fast leader election, the only algorithm since ZooKeeper 3.5.
         writeln!(f, "electionAlg=3")?;
         writeln!(f, "electionPort={}", joined(&self.election_ports))?;
         writeln!(f, "quorumPort={}", joined(&self.quorum_ports))?;

@@ -20,9 +20,11 @@ impl<T> Default for Buckets<T> {
 /// The sessions that a server knows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Sessions {
-    /// This server tracks their expiry: it is standalone or the leader.
+    /// The sessions by expiry time, on a server that tracks expiry: a standalone server or the
+    /// leader.
     Tracked(Buckets<SessionId>),
-    /// The id of each session, and its timeout in milliseconds. The leader tracks their expiry.
+    /// The id of each session and its timeout in milliseconds, on a server that leaves expiry to
+    /// the leader.
     Known(Vec<(SessionId, i32)>),
 }
 

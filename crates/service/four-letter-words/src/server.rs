@@ -53,7 +53,8 @@ pub struct Server {
     pub mode: Mode,
     /// The number of znodes.
     pub node_count: u64,
-    /// The sizes of proposals, in bytes. Only a leader shows them, and only if there were any.
+    /// The sizes of proposals, in bytes. Only a leader shows them, and only if it has made a
+    /// proposal.
     pub proposal_sizes: Option<Sizes>,
 }
 

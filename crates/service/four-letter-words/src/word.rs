@@ -84,7 +84,7 @@ impl Word {
 pub struct Whitelist(BTreeSet<Word>);
 
 impl Default for Whitelist {
-    /// Only `srvr`, which scripts depend on.
+    /// Allows only `srvr`, which scripts depend on.
     fn default() -> Self {
         Whitelist(BTreeSet::from([Word::Srvr]))
     }

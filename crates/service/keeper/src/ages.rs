@@ -2,8 +2,8 @@
 //!
 //! A znode's `mtime` is taken from the wall clock of the member that accepted the write. If that
 //! clock is behind, the znode looks older than it is and would expire early. Each member of an
-//! ensemble therefore records when it applied which zxid, and derives ages from these marks. The
-//! ages are lower bounds.
+//! ensemble therefore records marks, which pair a zxid with the time at which the member applied
+//! it, and derives ages from these marks. The ages are lower bounds.
 
 use base::{Time, WallTime, Zxid};
 use std::time::Duration;
@@ -11,9 +11,10 @@ use std::time::Duration;
 /// Records when this member applied which zxids.
 #[derive(Debug, Default)]
 pub(crate) struct Ages {
-    /// Every transaction up to the zxid was applied by that time. Both values ascend.
+    /// Pairs of a zxid and a time by which every transaction up to that zxid was applied. Both
+    /// values increase along the list.
     marks: Vec<(Zxid, Time)>,
-    /// The number of marks left by the last thinning.
+    /// The number of marks that remained after the last call of `thin`.
     thinned: usize,
 }
 
@@ -45,7 +46,8 @@ impl Ages {
             || wall.0.saturating_sub(mtime.0) > limit_ms.saturating_add(SKEW_MAX_MS)
     }
 
-    /// Drops each mark whose neighbours are close together relative to their age.
+    /// Saves memory by dropping each mark whose two neighbours are close together in time, relative
+    /// to their age.
     fn thin(&mut self, now: Time) {
         let mut kept: Vec<(Zxid, Time)> = Vec::new();
         for mark in self.marks.drain(..) {
@@ -62,8 +64,8 @@ impl Ages {
 
 /// No znode expires early as long as the members' wall clocks differ by less than this.
 const SKEW_MAX_MS: i64 = 3_600_000;
-/// Thinning underestimates an age by at most `1 / PRECISION` of it. A year of marks then takes less
-/// than 100 KiB.
+/// Dropping marks makes an age too low by at most `1 / PRECISION` of its true value. With this
+/// value, a year of marks takes less than 100 KiB.
 const PRECISION: u32 = 128;
 const MARKS_BETWEEN_THINNINGS: usize = 1024;
 

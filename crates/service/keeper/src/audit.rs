@@ -1,10 +1,10 @@
 //! Audit logging of writes. The server that the client is connected to records each write when it
 //! responds.
 //!
-//! The transaction alone is not enough: a failed one has no path, and none has the client's user
-//! names. A note is therefore kept for each write that is prepared or forwarded. A connection's
-//! writes are answered in order, so its notes are consumed in order. A write is recorded even if
-//! its connection has closed.
+//! The transaction alone is not enough: a failed transaction has no path, and no transaction has
+//! the client's user names. A note is therefore kept for each write that is prepared or forwarded.
+//! A connection's writes are answered in order, so its notes are consumed in order. A write is
+//! recorded even if its connection has closed.
 //! Source: ZooKeeper's `AuditHelper` and `DataTree.deleteNodes`. Deviations: password hashes are
 //! omitted from ACLs, and deletions of ephemeral znodes are not recorded again when a restarted
 //! server replays its log.
@@ -46,7 +46,7 @@ struct Details {
 }
 
 impl Trail {
-    /// Keeps a note for a write that is answered later.
+    /// Keeps an audit note for a write, until the write is answered.
     pub(crate) fn asked(
         &mut self,
         submission: &Submission,

@@ -3,11 +3,11 @@
 use crate::Connection;
 use base::{ConnectionId, Time};
 
-/// The client connections of this server, as seen by the member's half of the service. Only called
-/// while the tree cannot change.
+/// The client connections of this server, as seen by the member's half of the service. Its methods
+/// are called only while the tree cannot change.
 pub trait Clients {
     /// Runs `act` on a connection, if it still exists. The implementation then sends the
-    /// connection's output and checks again whether it accepts more input.
+    /// connection's output and checks again whether the connection accepts more input.
     fn with(&mut self, connection: ConnectionId, act: &mut dyn FnMut(&mut Connection));
 
     /// When the connection last received data from its client; `None` if it no longer exists.
@@ -27,14 +27,15 @@ pub trait Clients {
         ids.into_iter().for_each(|id| self.with(id, act));
     }
 
-    /// Closes every connection, because this member has stopped serving. The server must already
-    /// report that it is not serving when the first client notices.
+    /// Closes every connection, because this member has stopped serving. By the time the first
+    /// client sees its connection close, the server must already report that it is not serving.
     fn close_all(&mut self) {
         self.with_all(&mut |connection| connection.close());
     }
 }
 
-/// An empty set of connections, for example for a member whose data a tool replays.
+/// An empty set of connections. It is used, for example, when a tool replays a member's data
+/// offline.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoClients;
 

@@ -7,8 +7,8 @@ use wire::quorum::Rules;
 
 /// The settings of the service. They do not change while it runs.
 ///
-/// Every read accesses them, so they are aligned to a pair of cache lines to avoid false sharing
-/// with adjacent data.
+/// Every read request accesses the settings, so the struct is aligned to a pair of cache lines to
+/// avoid false sharing with adjacent data.
 #[derive(Clone, Debug)]
 #[repr(align(128))]
 pub struct Config {
@@ -21,8 +21,8 @@ pub struct Config {
     /// The longest session timeout that a client can negotiate (`maxSessionTimeout`). The ephemeral
     /// znodes of a crashed client can remain for this long.
     pub session_timeout_max: Duration,
-    /// Whether new sessions are local to this member, which saves two writes per session. A
-    /// standalone server knows all sessions anyway.
+    /// Whether new sessions are local to this member, which saves two writes per session. It makes
+    /// no difference on a standalone server, which knows all sessions anyway.
     pub local_sessions: LocalSessions,
     /// How long this member must be without a quorum before it serves reads to clients that accept
     /// a read-only server. `None` disables read-only mode.
@@ -46,8 +46,8 @@ pub struct Config {
     pub reconfig_enabled: bool,
     /// The rules for parsing the text of an ensemble configuration.
     pub membership: Rules,
-    /// Whether each transaction carries a digest of the tree, and members compare it with their
-    /// own.
+    /// Whether each transaction carries a digest of the tree, which members compare with the digest
+    /// of their own tree.
     pub digest: bool,
     /// Whether a transaction that closes a session lists the znodes that it deletes.
     pub close_session_txn: bool,

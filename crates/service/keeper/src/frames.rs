@@ -1,11 +1,11 @@
-//! Splits a byte stream into frames, and distinguishes four-letter words from them.
+//! Splits a byte stream into frames, and distinguishes four-letter words from frame lengths.
 
 use std::ops::Range;
 
-/// The first item in the received bytes.
+/// The frame or four-letter word at the start of the received bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Frame {
-    /// The item is not complete yet.
+    /// The frame is not complete yet.
     Incomplete {
         /// The total number of bytes needed.
         needed: usize,
@@ -16,7 +16,7 @@ pub enum Frame {
     Payload(Range<usize>),
 }
 
-/// A frame declares an invalid length. The connection is closed without a reply.
+/// The error for a frame that declares an invalid length. The connection is closed without a reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FrameError {
     /// The declared length, in bytes.
@@ -40,7 +40,8 @@ impl Frames {
         Frames { payload_size_max, started: false }
     }
 
-    /// Parses the item at the start of `bytes`. `is_word` decides whether four bytes are a command.
+    /// Parses the frame or four-letter word at the start of `bytes`. `is_word` decides whether four
+    /// bytes are a command.
     ///
     /// # Errors
     /// If the length is negative, zero or too large.

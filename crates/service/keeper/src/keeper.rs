@@ -2,8 +2,8 @@
 //! transactions, and replies to the clients.
 //!
 //! The engine determines the member's role:
-//! - The *primary* turns requests into transactions, both those of its own clients and those that
-//!   replicas forward. It also expires sessions.
+//! - The *primary* turns requests into transactions, whether they are from its own clients or
+//!   forwarded by replicas. It also expires sessions.
 //! - A *replica* forwards its clients' writes, and replies when it applies their transactions.
 //! - An *active* member proposes its own clients' writes, as all other members do; there is no
 //!   primary. Every member executes a write when it is delivered.
@@ -111,9 +111,11 @@ impl Serving {
 #[derive(Debug)]
 struct Service {
     config: Arc<Config>,
-    /// With an engine that orders requests, the settings under which they are executed.
+    /// The settings under which requests are executed, if the engine orders requests instead of
+    /// transactions.
     in_force: InForce,
-    /// `None` on a standalone server, where all timestamps in the tree are from one clock.
+    /// Tracks the ages of znodes. `None` on a standalone server, where all timestamps in the tree
+    /// are from one clock.
     ages: Option<Ages>,
     /// The global sessions, which all members know.
     sessions: Expiry,
@@ -148,7 +150,7 @@ struct ReplyTarget {
     op: OpCode,
 }
 
-/// An action on a connection, pending until the connections are accessible.
+/// An action on a connection. It is queued until the service next has access to the connections.
 #[derive(Debug)]
 enum Ready {
     Established {
@@ -172,12 +174,12 @@ enum Ready {
     },
     /// Close all connections, because the member has left its role.
     CloseAll,
-    /// Reply to a request that was not ordered, now that all earlier requests are answered.
+    /// Reply to a request that has no log entry, now that all earlier requests are answered.
     Answer {
         origin: ReplyTarget,
         err: i32,
     },
-    /// A sync has completed. `body` is the body of the request.
+    /// A client's `sync` request has completed. `body` is the body of the request.
     Synced {
         origin: ReplyTarget,
         body: Box<[u8]>,
@@ -229,7 +231,8 @@ impl Keeper {
         matches!(self.role, Serving::Primary(_) | Serving::Replica(_) | Serving::Active(_))
     }
 
-    /// Whether this member orders writes, both for its own clients and for replicas.
+    /// Whether this member is the primary, which orders the writes of its own clients and the
+    /// writes that replicas forward.
     #[must_use]
     pub fn is_primary(&self) -> bool {
         matches!(self.role, Serving::Primary(_))
@@ -282,9 +285,9 @@ impl Keeper {
             Serving::Active(Box::new(Active::new(&self.service.config, tree.last_zxid(), now)));
     }
 
-    /// Reports that the engine has dropped this active member's undelivered proposals.
-    /// [`Keeper::become_active`] follows as soon as all earlier deliveries are applied. Until then
-    /// this member proposes nothing.
+    /// Reports that the engine has dropped this active member's undelivered proposals. The caller
+    /// must call [`Keeper::become_active`] as soon as all earlier deliveries are applied. Until
+    /// then this member proposes nothing.
     pub fn await_view(&mut self, out: &mut Outgoing) {
         if let Serving::Active(active) = &mut self.role {
             active.await_view(out);
@@ -306,9 +309,10 @@ impl Keeper {
         self.role = Serving::WithoutQuorum { read_only_at: None };
     }
 
-    /// Handles a disk failure. The outcome of every request in flight is unknown, so those
-    /// connections are closed. On a standalone server the remaining clients can continue to read.
-    /// In an ensemble all are disconnected, because other members can serve them better.
+    /// Handles a disk failure. The outcome of every request in flight is unknown, so the
+    /// connections with such requests are closed. On a standalone server the remaining clients can
+    /// continue to read. In an ensemble all clients are disconnected, because other members can
+    /// serve them better.
     pub fn become_silent(&mut self) {
         if !self.service.config.alone {
             return self.lose_quorum();
@@ -320,8 +324,8 @@ impl Keeper {
         self.role = Serving::Silent;
     }
 
-    /// Leaves a role in which clients were served. They reconnect to this or another member. A
-    /// client with a local session gets a new session.
+    /// Leaves a role in which clients were served. The clients reconnect to this or another member,
+    /// and those that had a local session get a new session.
     fn leave(&mut self) {
         self.service.locals = Expiry::new(self.service.config.tick);
         self.service.trail = self.service.config.audit.then(Box::default);
@@ -388,9 +392,9 @@ impl Keeper {
         self.read_only_if_due(now);
     }
 
-    /// Records that everything in the tree was written by `now`. The age of TTL znodes is derived
-    /// from these marks. [`Keeper::expire`] also does this; a replica needs this call on each
-    /// heartbeat.
+    /// Records that everything in the tree was written by `now`. The ages of TTL znodes are derived
+    /// from these records. [`Keeper::expire`] makes one too, but on a replica the caller must call
+    /// this method on each heartbeat.
     pub fn note_time(&mut self, tree: &Tree, now: Time) {
         if let Some(ages) = &mut self.service.ages {
             ages.note(tree.last_zxid(), now);

@@ -11,8 +11,8 @@ pub struct Members {
     /// The last configuration that was proposed. If it is newer than the committed one, a
     /// reconfiguration is in progress.
     pub last_seen: Membership,
-    /// The members that have the primary's whole history, itself included. They must be a quorum of
-    /// the new configuration.
+    /// The members that have the primary's whole history, including the primary. They must form a
+    /// quorum of the new configuration.
     pub synced: BTreeSet<i64>,
     /// Whether hierarchical quorums (groups) are supported.
     pub knows_groups: bool,

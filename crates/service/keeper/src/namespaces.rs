@@ -63,7 +63,7 @@ fn write(set: &mut Keyed<Summary>, txn: &Txn<'_>) {
     }
 }
 
-/// Counts one access. Only the namespace must be valid UTF-8; otherwise the access is not counted.
+/// Counts one access, unless the namespace is not valid UTF-8. The rest of the path is not checked.
 fn count(set: &mut Keyed<Summary>, path: &[u8], bytes: usize) {
     let Some(rest) = path.strip_prefix(b"/").filter(|rest| !rest.is_empty()) else { return };
     let size = (path.len() + bytes) as u64;

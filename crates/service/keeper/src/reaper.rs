@@ -7,7 +7,8 @@ use std::collections::VecDeque;
 use std::time::Duration;
 use tree::{ReapRules, Tree};
 
-/// Finds these znodes and schedules their deletion, while this member is responsible for expiry.
+/// Finds empty containers and expired TTL znodes and schedules their deletion, while this member is
+/// responsible for expiry.
 #[derive(Debug)]
 pub(crate) struct Reaper {
     config: ReaperConfig,

@@ -1,7 +1,7 @@
 //! The settings that determine the result of a request, for ensembles in which every member
 //! executes requests.
 //!
-//! They are replicated state: a log entry sets them, and the tree stores them. A member's
+//! These settings are replicated state: a log entry sets them, and the tree stores them. A member's
 //! configuration file only states which settings the member wants. Replaying a request therefore
 //! gives its original result, whatever the file contains today.
 
@@ -109,7 +109,7 @@ impl Config {
 
     fn set_rule(&mut self, name: &str, value: &str) -> Option<()> {
         let flag = || value.parse::<bool>().ok();
-        // Whether a scheme is enabled, and its special user.
+        // Parses whether a scheme is enabled, and the name of its special user if it has one.
         let scheme = || match value.strip_prefix("true ") {
             Some(user) => Some(Some(Some(user.to_owned()).filter(|user| !user.is_empty()))),
             None => (value == "false").then_some(None),
@@ -136,13 +136,13 @@ impl Config {
 }
 
 /// The latest version of the request semantics that this release knows. A release that changes what
-/// a request does increments it, and keeps the old behaviour while a lower version is in force.
-/// Like any setting, the new version takes effect when all running members want it.
+/// a request does increments this number, and keeps the old behaviour while a lower version is in
+/// force. Like any setting, the new version takes effect when all running members request it.
 const REQUESTS_VERSION: u32 = 1;
 
 pub(crate) const RECONFIG: &str = "reconfigEnabled";
-/// Each member takes this setting from its own file, because it changes no result. It is listed
-/// among the rules because older releases compare it.
+/// Each member takes this setting from its own file, because it does not affect the result of any
+/// request. It is listed in `Config::rules` only because older releases compare it.
 pub(crate) const DIGEST: &str = "digest.enabled";
 
 const ORIGIN: &str = "origin ";

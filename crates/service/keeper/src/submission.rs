@@ -1,7 +1,7 @@
 //! The requests that connections pass to the member: in order, with their bodies in one buffer.
 //!
-//! Many connections fill a batch, and it is drained as a whole. Both its vectors are reused, so a
-//! request costs one copy of its body and no allocation.
+//! Many connections add requests to a batch, and the member takes the batch as a whole. The batch's
+//! two vectors are reused, so a request costs one copy of its body and no allocation.
 
 use crate::Access;
 use base::{ConnectionId, SessionId, Time};
@@ -153,7 +153,8 @@ pub struct Origin<'a> {
     pub arrived: Time,
 }
 
-/// The body capacity in bytes that an empty batch keeps: a few full socket buffers.
+/// The capacity of the body buffer that an empty batch keeps, in bytes: the size of a few full
+/// socket buffers.
 const BODIES_KEPT_MAX: usize = 1 << 20;
-/// The request capacity that an empty batch keeps.
+/// The number of requests for which an empty batch keeps capacity.
 const ITEMS_KEPT_MAX: usize = 1 << 12;

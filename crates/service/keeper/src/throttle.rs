@@ -1,9 +1,9 @@
 //! A token bucket that rate-limits new connections.
 //!
 //! A connect request costs a number of tokens that depends on its kind. If there are not enough,
-//! the connection is closed and the client retries later. With a freeze time, an empty bucket
-//! raises the probability that connections are dropped at random before they use any tokens, and a
-//! full bucket lowers it.
+//! the connection is closed and the client retries later. If a freeze time is configured,
+//! connections are also dropped at random before they use any tokens. The probability of a drop
+//! rises while the bucket is empty, and falls while it is full.
 //! Source: ZooKeeper's `BlueThrottle`.
 
 use base::{Rng, Time};
@@ -59,7 +59,8 @@ impl ConnectThrottle {
             return true;
         }
         self.fill(now);
-        // Adjust before drawing: at a probability of 1, the code after the draw never runs.
+        // Adjust the drop probability before the random draw. At a probability of 1 the code after
+        // the draw never runs, so an adjustment there could never lower it again.
         self.adjust(now);
         if self.drop_probability > 0.0 && self.draw() < self.drop_probability {
             return false;

@@ -43,7 +43,7 @@ enum Watchers {
     Many(BTreeMap<ConnectionId, Modes>),
 }
 
-/// One of the two sets of watches.
+/// One of the two sets of watches: data watches or child watches.
 #[derive(Debug, Default)]
 struct Manager {
     /// The watchers of each path.
@@ -68,8 +68,8 @@ pub struct Watches {
 }
 
 impl Watches {
-    /// The metrics that the thread holding the table updates: for triggered watches and for applied
-    /// transactions.
+    /// The metrics for triggered watches and applied transactions. The thread that holds the table
+    /// updates them.
     pub fn metrics(&mut self) -> &mut Metrics {
         &mut self.metrics
     }
@@ -356,16 +356,17 @@ impl Watchers {
     }
 }
 
-/// Records how many connections one manager has added (`hit[from..]`), and deduplicates `hit`: a
-/// watch on an ancestor or the second manager can add a connection again. Returns the new length of
-/// `hit`.
+/// Records in `count` how many connections one manager has added (`hit[from..]`), and removes
+/// duplicates from `hit`. Duplicates arise when a connection also watches an ancestor, or has a
+/// watch in both managers. Returns the new length of `hit`.
 fn count_and_dedup(hit: &mut Vec<ConnectionId>, from: usize, count: &mut Distribution) -> usize {
     let of_second = hit.len() - from;
     if hit.len() > 1 && of_second > 0 {
         hit.sort_unstable();
         hit.dedup();
     }
-    // Only the first manager has recursive watches, so the second adds no connection twice.
+    // Only the first manager (data) has recursive watches, so the second (child) adds no connection
+    // twice.
     let triggered = if from == 0 { hit.len() } else { of_second };
     if triggered > 0 {
         count.record(triggered as u64);

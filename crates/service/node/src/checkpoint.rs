@@ -1,7 +1,7 @@
 //! Decides when a snapshot is due: after a number of transactions or of log bytes. Both limits are
 //! randomized, so that the servers of an ensemble do not all write snapshots at the same time. A
-//! snapshot is skipped if another is in progress, or ended so recently that snapshots would take
-//! more than a fifth of the time.
+//! snapshot is skipped if another is in progress, or if the last one ended so recently that the
+//! server would spend more than a fifth of its time writing snapshots.
 
 use base::{Rng, Time};
 
@@ -64,8 +64,8 @@ pub(crate) struct Snapshots {
     /// When the snapshot in progress began, or `None` if there is none.
     began: Option<Time>,
     not_before: Time,
-    /// Set when the log on disk does not lead to the current tree, so that a snapshot would be
-    /// harmful.
+    /// Set when replaying the log on disk would not produce the current tree. A snapshot would then
+    /// be harmful, so no more are taken.
     is_over: bool,
 }
 

@@ -1,10 +1,11 @@
 //! The inputs and outputs of a member: the events that its host reports, and the commands that the
 //! host must perform.
 //!
-//! The engine identifies connections, ports and addresses, so the [`broadcast`] contract describes
-//! [`LinkId`], [`Channel`] and [`Addresses`], and the inputs and outputs that have the same names
-//! here. There is one difference: the member itself holds back frames that must wait for the disk,
-//! so the host sends each [`Output::Send`] immediately.
+//! Connections, ports and addresses are the engine's concepts, so see the [`broadcast`] contract
+//! for [`LinkId`], [`Channel`] and [`Addresses`]. That contract also describes the inputs and
+//! outputs that have the same names there and here. There is one difference: the member itself
+//! holds back frames that must wait for the disk, so the host sends each [`Output::Send`]
+//! immediately.
 
 use base::{Lsn, WallTime, Zxid};
 use broadcast::{Addresses, Base, Channel, Item, LinkId, Slot};
@@ -32,7 +33,8 @@ pub enum Input {
     Durable {
         /// The last durable record.
         upto: Lsn,
-        /// The wall time, for requests that connections submit because of the replies that follow.
+        /// The wall-clock time. The replies to durable writes may unblock further requests, which
+        /// get this timestamp.
         wall: WallTime,
     },
     /// A journal write or fsync has failed. The host reports this once and writes nothing more,
@@ -78,8 +80,8 @@ pub enum Input {
         /// The wall-clock time, used for the timestamps of new znodes.
         wall: WallTime,
     },
-    /// A port could not be opened, or has closed unexpectedly. The member requests it again when
-    /// needed.
+    /// A port could not be opened, or has closed unexpectedly. The member sends `Output::Listen`
+    /// again when it needs the port.
     ListenFailed {
         /// The port.
         channel: Channel,
@@ -175,8 +177,8 @@ pub enum Output {
         /// The last slot that is no longer in the log.
         base: Base,
     },
-    /// The engine's own log will begin after this slot, as soon as the tree of its position is
-    /// installed ([`Output::Install`]).
+    /// Announces that the engine's own log will begin after this slot. This takes effect when the
+    /// tree at the slot's position is installed ([`Output::Install`]).
     Announced {
         /// The record's number.
         lsn: Lsn,
@@ -229,8 +231,8 @@ pub enum Output {
         /// The connection.
         link: LinkId,
     },
-    /// Another member's tree has replaced ours, and a snapshot of it is about to be taken. From now
-    /// on, write nothing more from the old tree.
+    /// A tree from another member has replaced this member's tree, and a snapshot of the new tree
+    /// is about to be taken. From now on, the host must write nothing more from the old tree.
     BeginInstall {
         /// The zxid of the new tree.
         at: Zxid,

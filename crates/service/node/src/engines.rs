@@ -1,7 +1,8 @@
-//! Adapts the engines to the member. Each has a module here, and [`EngineConfig`] selects one.
+//! Adapts the engines to the member. Each engine has a module here, and [`EngineConfig`] selects
+//! one.
 //!
 //! A member passes inputs to its engine and performs the outputs, according to the [`broadcast`]
-//! contract. It queries everything else, such as the members or the leader, through
+//! contract. The member gets all other information, such as the membership or the leader, through
 //! [`MemberEngine`]. To add an engine, write a module that implements [`StartEngine`] for its
 //! configuration, and add an arm to [`EngineConfig::start`].
 
@@ -80,11 +81,12 @@ pub struct Beginning<'a> {
     pub tree: &'a Tree,
     /// With a transaction log: the largest epoch that the member promised to follow.
     pub accepted_epoch: i64,
-    /// With a transaction log: the epoch whose initial history the member has.
+    /// With a transaction log: the epoch of the last leader with which the member synchronized.
     pub current_epoch: i64,
     /// With a transaction log: its last entries, without a gap.
     pub recent: Vec<(Zxid, Item)>,
-    /// With a transaction log: whether the log is lost, and with it the member's promises.
+    /// With a transaction log: whether the member has lost its log, and so also the record of its
+    /// promises.
     pub is_lost: bool,
     /// With a journal: everything that the engine stored there.
     pub log: Log,
@@ -110,29 +112,31 @@ pub trait MemberEngine:
     }
 
     /// For an engine that orders requests: whether this member expires sessions and TTL nodes for
-    /// the ensemble. One member per component does, for example the one with the lowest id, and its
-    /// engine polls the others for session activity ([`Output::HeartbeatDue`]) several times per
-    /// tick. If two members do so briefly, the only harm is that a session may expire early.
+    /// the ensemble. One member in each connected group of members does this, for example the one
+    /// with the lowest id. Its engine polls the other members for session activity
+    /// ([`Output::HeartbeatDue`]) several times per tick. If two members briefly both expire
+    /// sessions, the only harm is that a session may expire early.
     fn keeps_time(&self) -> bool {
         true
     }
 
-    /// For an engine that orders requests: this member has applied a reconfiguration request. Every
-    /// member gets this call once per reconfiguration, in order. The engine may already have
-    /// delivered later entries.
+    /// For an engine that orders requests: notifies the engine that this member has applied a
+    /// reconfiguration request. Every member gets this call once per reconfiguration, in order. The
+    /// engine may already have delivered later entries.
     ///
     /// After a start or a snapshot, the tree determines the members ([`shown`]).
     fn reconfigured(&mut self, members: &Membership) {
         let _ = members;
     }
 
-    /// For an engine that orders requests: whether the last reconfiguration has taken effect. Its
-    /// client gets the response only then.
+    /// For an engine that orders requests: whether the last reconfiguration has taken effect. The
+    /// client that requested it gets no response before that.
     fn has_reconfigured(&self) -> bool {
         true
     }
 
-    /// For an engine that orders requests: this member has applied everything up to `at`.
+    /// For an engine that orders requests: notifies the engine that this member has applied
+    /// everything up to `at`.
     fn applied(&mut self, now: Time, at: Zxid, out: &mut Vec<Output>) {
         let _ = (now, at, out);
     }
@@ -143,14 +147,14 @@ pub trait MemberEngine:
     }
 
     /// The membership against which a reconfiguration is validated; `None` unless this member leads
-    /// an ensemble. Not called on an engine that orders requests, where the current configuration
-    /// and the order decide.
+    /// an ensemble. Not called on an engine that orders requests. With such an engine, each member
+    /// validates the request on delivery, against the current configuration.
     fn members(&self) -> Option<Members> {
         None
     }
 
-    /// The oracle of a two-server ensemble has decided whether this server may continue alone. Only
-    /// for engines with an oracle ([`broadcast::Capabilities::has_oracle`]).
+    /// Passes the engine the decision of a two-server ensemble's oracle: whether this server may
+    /// continue alone. Only for engines with an oracle ([`broadcast::Capabilities::has_oracle`]).
     fn oracle_says(&mut self, now: Time, may_go_on: bool, out: &mut Vec<Output>) {
         let _ = (now, may_go_on, out);
     }
@@ -166,8 +170,8 @@ pub trait MemberEngine:
         None
     }
 
-    /// Whether the engine has changed its membership to match the configuration files since the
-    /// last call.
+    /// Returns true if, since the last call, the engine has changed its membership to match the
+    /// configuration files.
     fn take_followed(&mut self) -> bool {
         false
     }
@@ -177,8 +181,8 @@ pub trait MemberEngine:
         let _ = (members, settings, out);
     }
 
-    /// The member's admission state and configuration differences; `None` if the engine has
-    /// neither.
+    /// Whether the ensemble has admitted this member, and how its configuration differs from that
+    /// of its peers; `None` if the engine tracks neither.
     fn relations(&self) -> Option<replication::Relations> {
         None
     }
@@ -193,7 +197,8 @@ pub trait MemberEngine:
         None
     }
 
-    /// The engine itself, if it is Totem's. Its members compare their settings.
+    /// The engine itself if it is Totem; otherwise `None`. Totem needs this direct access because
+    /// its members compare their settings.
     fn replica(&self) -> Option<&::totem::replica::Replica> {
         None
     }
@@ -251,11 +256,8 @@ pub trait StoppedLog {
         Ok(encoded.into())
     }
 
-    /// The valid transactions after the state. The whole log is treated as decided, because offline
-    /// there is no way to determine which part is.
-    ///
-    /// # Errors
-    /// If the engine cannot recover from this log.
+    /// The valid transactions that follow the snapshot. The whole log is treated as decided,
+    /// because an offline tool cannot determine which entries are.
     fn items(
         &self,
         me: NodeId,
@@ -270,8 +272,8 @@ pub trait StoppedLog {
         Ok(entries.filter(|(at, _)| *at > log.applied).collect())
     }
 
-    /// The registers of a log that begins in this period with an imported tree. Only members with
-    /// the same `history` accept each other.
+    /// The registers (named values) for a new log that starts from an imported tree in this period.
+    /// Only members with the same `history` accept each other.
     fn registers(&self, period: u64, history: u64) -> Vec<(&'static str, i64)>;
 }
 

@@ -3,7 +3,8 @@
 //! The host passes the member's outputs to a [`Recorder`] in order, and reports the progress of
 //! [`Recorder::commit`] back to the member. Guarantee: a record is reported durable only after an
 //! fsync, and nothing is written after the first failure. Where the records go depends on the
-//! engine: to ZooKeeper's transaction log and its companion files, or to a journal of slots.
+//! engine: to ZooKeeper's transaction log and its companion files, or to a journal of slots
+//! (entries keyed by log index).
 
 mod memory;
 mod slots;
@@ -30,7 +31,7 @@ use txns::Txns;
 pub struct Recorder<D: Disk> {
     store: Store<D>,
     appended: Lsn,
-    /// The last record covered by the sync in progress.
+    /// The last record covered by the fsync in progress.
     syncing: Option<Lsn>,
     durable: Lsn,
 }
@@ -47,7 +48,8 @@ enum Store<D: Disk> {
 
 /// The result of passing an output to a store.
 enum Performed {
-    /// The store accepted the output, which is durable once everything up to this record is.
+    /// The store accepted the output as the record with this LSN. It is durable once all records up
+    /// to that LSN are.
     Appended(Lsn),
     /// The store accepted the output, which has no record of its own.
     Done,
@@ -64,8 +66,8 @@ pub struct JournalFiles<D> {
     pub dirs: Dirs,
     /// How to read records during truncation.
     pub read: ReadOptions,
-    /// Where engine texts are stored. If `None`, each is a file with its name in the data
-    /// directory.
+    /// Where the engine's texts, such as the configuration, are stored. If `None`, each text is
+    /// stored in the data directory, in a file with the text's name.
     pub texts: Option<Arc<dyn Texts>>,
 }
 
@@ -90,7 +92,7 @@ pub trait Texts: fmt::Debug + Send + Sync {
 /// The durability progress of a [`Recorder`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
-    /// Everything is durable up to here.
+    /// All records up to this LSN are durable.
     Durable(Lsn),
     /// No new record has become durable.
     Idle,
@@ -125,7 +127,8 @@ impl<D: Disk> Chore<D> {
 }
 
 impl<D: Disk> Recorder<D> {
-    /// A recorder for a standalone server, which writes only entries, to `log`.
+    /// Creates a recorder for a standalone server. It writes entries to `log`, and writes nothing
+    /// else.
     #[must_use]
     pub fn new(log: TxnLog<D>) -> Recorder<D> {
         Recorder::on(Store::Txns(Box::new(Txns::new(log, None))))
@@ -138,8 +141,8 @@ impl<D: Disk> Recorder<D> {
         Recorder::on(Store::Txns(Box::new(Txns::new(log, Some(files)))))
     }
 
-    /// A recorder for a member whose engine keeps slots. It writes to the journal that recovery has
-    /// opened.
+    /// Creates a recorder for a member whose engine keeps its own log of slots. It writes to the
+    /// journal that recovery has opened.
     #[must_use]
     pub fn of_slots(journal: storage::journal::Journal<D>, files: JournalFiles<D>) -> Recorder<D> {
         Recorder::on(Store::Slots(Box::new(Slots::new(journal, files))))
@@ -179,9 +182,9 @@ impl<D: Disk> Recorder<D> {
         Ok(None)
     }
 
-    /// Replaces everything on disk with a tree received from another member, writing its snapshot
-    /// first. Durable records at later positions become invalid, and so does the log that led to
-    /// the old tree. Nothing from the old tree may be written afterwards.
+    /// Replaces everything on disk with a tree received from another member. The tree's snapshot is
+    /// written first. After that, the durable records at later positions and the log that produced
+    /// the old tree are invalid. Nothing from the old tree may be written afterwards.
     ///
     /// # Errors
     /// If the disk fails. The host must then report [`crate::Input::DiskFailed`], and the journal
@@ -214,19 +217,20 @@ impl<D: Disk> Recorder<D> {
         }
     }
 
-    /// Whether any records are neither durable nor covered by the sync in progress.
+    /// True if some appended records still need an fsync: they are not durable, and the fsync in
+    /// progress does not cover them.
     #[must_use]
     pub fn is_dirty(&self) -> bool {
         self.appended > self.syncing.unwrap_or(self.durable)
     }
 
-    /// Whether a sync is in progress on another thread.
+    /// Whether an fsync is in progress on another thread.
     #[must_use]
     pub fn is_syncing(&self) -> bool {
         self.syncing.is_some()
     }
 
-    /// Writes all appended records and returns the job that syncs them, or `None` if everything is
+    /// Writes all appended records and returns the job that fsyncs them, or `None` if everything is
     /// already durable. Another thread performs the job; pass its result to [`Recorder::end_sync`].
     ///
     /// # Errors
@@ -259,8 +263,8 @@ impl<D: Disk> Recorder<D> {
             Store::Slots(slots) => drop(slots.journal.end_sync(done)?),
             Store::Memory(_) => {}
         }
-        // An output performed in the meantime may have made more records durable than the job
-        // covers.
+        // Report only the records that the job covers, although an output performed while the job
+        // ran may have made later records durable too.
         self.durable = self.syncing.take().unwrap_or(self.durable);
         Ok(Progress::Durable(self.durable))
     }
@@ -320,8 +324,8 @@ impl<D: Disk> Recorder<D> {
         Ok(())
     }
 
-    /// Whether the next commit needs a file that another thread is preparing. Waiting for that file
-    /// is better than preparing a second one.
+    /// Whether the next commit needs a file that another thread is preparing. If so, the caller
+    /// should wait for that file instead of letting the commit create a second one.
     #[must_use]
     pub fn awaits_space(&self) -> bool {
         match &self.store {

@@ -1,11 +1,11 @@
 //! The member: the service ([`Keeper`]) and the engine as one state machine.
 //!
 //! The service's proposals and messages go to the engine. The engine's deliveries wait in a queue,
-//! `gated`, until the record that they depend on is durable on this server's disk. They are then
-//! applied while readers are locked out of the tree ([`Shared::write`]). Replies and watch events
-//! reach the connections before that critical section ends, so no client can read a change before
-//! its watchers are notified. Invariant: nothing is applied before the record that it depends on is
-//! durable.
+//! `gated`, until the record that they depend on is durable on this server's disk. The deliveries
+//! are then applied while readers are locked out of the tree ([`Shared::write`]). Replies and watch
+//! events reach the connections before that critical section ends, so no client can read a change
+//! before its watchers are notified. Invariant: nothing is applied before the record that it
+//! depends on is durable.
 
 mod gates;
 mod perform;
@@ -87,7 +87,8 @@ pub struct Member<S> {
     /// the member has a role, because the tail of its log may still be discarded.
     settled: bool,
     transfer: Transfer,
-    /// A configuration from a log entry that the host has not yet been asked to persist.
+    /// A configuration from a log entry. It is kept here until the member asks the host to persist
+    /// it.
     unwritten: Option<Membership>,
     /// The last record that the engine persisted.
     persisted: Lsn,
@@ -98,7 +99,7 @@ pub struct Member<S> {
     /// Requests that connections submitted while they received replies. A reply can unblock the
     /// next request.
     follow_up: Submissions,
-    /// An empty batch whose allocation the host reuses.
+    /// An empty batch, which the host takes to reuse its allocation.
     spare: Submissions,
     /// The service's pending output for the engine and for other members.
     outgoing: Outgoing,
@@ -186,8 +187,8 @@ impl<S: Shared> Member<S> {
     }
 
     /// Prevents sessions from expiring before this time. A host that could not read from its
-    /// clients for a while must call this, or it would expire sessions whose pings are still
-    /// unread.
+    /// clients for a while must call this, or the member would expire sessions whose pings are
+    /// still unread.
     pub fn hold_expiry(&mut self, until: Time) {
         self.expiry_not_before = until;
     }
@@ -207,9 +208,9 @@ impl<S: Shared> Member<S> {
     }
 
     /// Defers applying committed entries until [`Member::apply_deferred`], so that the host can
-    /// first send and sync the results of the next inputs. This helps when members pass a token:
-    /// while the token holder applies entries, all other members wait. A new view also ends the
-    /// deferral.
+    /// first send the messages and fsync the records that the next inputs produce. This helps when
+    /// members pass a token: while the token holder applies entries, all other members wait. A new
+    /// view also ends the deferral.
     pub fn defer_applying(&mut self) {
         self.defers = true;
     }
@@ -233,7 +234,8 @@ impl<S: Shared> Member<S> {
         std::mem::take(&mut self.spare)
     }
 
-    /// Prepares a batch, and then the requests that connections submit because of its replies.
+    /// Prepares a batch of requests. If the replies unblock further requests on the connections,
+    /// prepares those too.
     fn submitted(
         &mut self,
         now: Time,
@@ -317,8 +319,8 @@ impl<S: Shared> Member<S> {
     fn settle(&mut self, now: Time, out: &mut Vec<Output>) {
         loop {
             if self.order == Order::Requests {
-                // Do this before proposing anything else: a new view voids the proposals made
-                // before it, but not those made after it.
+                // Handle the engine's outputs before proposing anything else. They may include a
+                // new view, which voids the proposals made before it but not those made after it.
                 self.perform_engine(now, out);
                 self.keeper.keep_time(self.engine.keeps_time(), now);
             }
@@ -417,7 +419,8 @@ impl<S: Shared> Member<S> {
         self.order
     }
 
-    /// Calls `take` with the zxid and the bytes of each item that an output writes to the log.
+    /// Calls `take` with the zxid and the bytes of each transaction or request that an output
+    /// writes to the log.
     pub fn each_item(&self, output: &Output, mut take: impl FnMut(Zxid, &[u8])) {
         if let Output::Append { at, record, .. } = output {
             take(*at, record);
@@ -427,9 +430,10 @@ impl<S: Shared> Member<S> {
     }
 }
 
-/// For hosts that track the transactions when the engine orders requests.
+/// Methods for hosts that need the resulting transactions when the engine orders requests.
 impl<S: Shared> Member<S> {
-    /// From now on, keeps the transactions that requests produce until they are taken.
+    /// From now on, keeps the transactions that requests produce, until
+    /// [`Member::take_transactions`] takes them.
     pub fn keep_transactions(&mut self) {
         self.keeper.keep_transactions();
     }

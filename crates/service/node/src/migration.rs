@@ -3,13 +3,13 @@
 //!
 //! A migration to Raft writes a snapshot of everything in ZooKeeper's files, and a journal whose
 //! log begins after that snapshot. The last zxid becomes both the index and the position of the
-//! log's base, and its epoch becomes the term. Members with the same state therefore get the same
-//! base and the same history number (`raft::HISTORY`), and accept each other.
+//! log's base, and the zxid's epoch becomes the term. Members with the same state therefore get the
+//! same base and the same history number (`raft::HISTORY`), and accept each other.
 //!
 //! A migration to ZooKeeper's files writes a snapshot of everything in Raft's files, including
 //! uncommitted entries. The new epoch is the last term or the epoch of the last zxid, whichever is
-//! higher, so that an election prefers the same member as Raft would. In both directions, a stopped
-//! member's whole log counts as its history.
+//! higher, so that an election prefers the same member as Raft would. In both directions, the
+//! stopped member's whole log is migrated, whether or not its entries were committed.
 //!
 //! The old data is only read, and is moved aside once the new data is durable. A marker file
 //! (`note`) records the migration's progress for the next start and for a retry.
@@ -140,7 +140,7 @@ pub enum MigrateError {
     )]
     OtherCluster(PathBuf),
     /// The member lost its data in the past. Its log may lack entries that it acknowledged, so the
-    /// log must not count as history.
+    /// log must not be used as the ensemble's history.
     #[error(
         "{}: this member once lost its data, so its log may lack entries that it acknowledged: use \
          another member's data with --from-data",
@@ -206,7 +206,8 @@ impl Migration {
     }
 
     /// Migrates data to the engine `to`. The source is this member's own data or, with `from`, a
-    /// copy of another member's `dataDir`. It may belong to any other engine.
+    /// copy of another member's `dataDir`. The source data may belong to any engine other than
+    /// `to`.
     ///
     /// # Errors
     /// [`MigrateError`] gives the reason. After a disk error, call this again: it resumes from the

@@ -1,5 +1,5 @@
 //! The last log entries, kept in memory. A leader sends them instead of a snapshot to a member that
-//! missed only a few.
+//! missed only a few entries.
 
 use base::Zxid;
 use broadcast::Item;

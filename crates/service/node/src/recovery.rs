@@ -144,8 +144,8 @@ pub fn recover_telling<D: Disk>(
 }
 
 /// Like [`recover_telling`], for a member that uses ZooKeeper's files. It also returns the engine's
-/// initial state. A member that has lost its database, or may have, is not treated as new, and no
-/// snapshot is written for it.
+/// initial state. A member that may have lost its database is not treated as new, and no snapshot
+/// is written for it.
 ///
 /// # Errors
 /// As for [`recover`].
@@ -186,8 +186,8 @@ pub fn recover_member<D: Disk>(
 
 /// The initial state of an observer that keeps no log ([`crate::Recorder::of_memory`]): an empty
 /// tree, regardless of what is on its disk. The observer fetches the whole state from the ensemble
-/// before it serves. It is marked as having lost its data, so it does not vote even if it has since
-/// become a voter.
+/// before it serves. It is marked as having lost its data, so it does not vote even if the ensemble
+/// has made it a voter since its last start.
 #[must_use]
 pub fn begin_in_memory(tree: tree::Config) -> RecoveredMember {
     let durable =
@@ -211,10 +211,10 @@ pub struct RecoveredSlots<D: Disk> {
     pub log: Log,
 }
 
-/// Recovers a member whose engine keeps slots in a journal next to the snapshots. A member that has
-/// lost its database or its journal, or may have, is not treated as new. The loss is recorded in
-/// the journal: the member may have forgotten a vote, so it cannot vote until the other members
-/// readmit it. The exception is an ensemble that an operator has told to start from scratch.
+/// Recovers a member whose engine keeps slots in a journal next to the snapshots. A member that may
+/// have lost its database or its journal is not treated as new. The loss is recorded in the
+/// journal: the member may have forgotten a vote, so it cannot vote until the other members readmit
+/// it. None of this applies if an operator has marked the ensemble to start from scratch.
 ///
 /// # Errors
 /// As for [`recover`].
@@ -240,29 +240,30 @@ pub fn recover_slots<D: Disk>(
         SnapshotTask::take(disk.clone(), &dirs.snapshots(), &tree, snapshot)?;
     }
     let found = find_slots(disk, dirs.logs(), identity, journal, applied)?;
-    // Totem's snapshots are exact and have no orphans. An apparent orphan is a TTL node that this
-    // member's configuration does not recognize, and the other members keep it.
+    // Do not remove orphans (ephemeral nodes without a session) from Totem's snapshots, which are
+    // exact and have none. An apparent orphan there is a TTL node that this member's configuration
+    // does not recognize, and the other members keep it.
     if !found.registers.contains_key(totem::replica::RING) && tree.settings().is_empty() {
         kill_orphans(&mut tree);
     }
     let begins_anew = restored.outcome == Outcome::Empty;
-    // The journal's existence proves nothing: an earlier start may have failed after creating an
-    // empty one.
+    // Check whether the journal is blank, not whether it exists: an earlier start may have failed
+    // after creating an empty journal.
     let has_lost_journal = found.is_blank() && !begins_anew && (is_marked || applied > Zxid::ZERO);
     let FoundSlots { mut journal, torn, base, slots, registers } = found;
     let noted = registers.get(LOST).copied();
     let was_lost = noted.is_some_and(|lost| lost != 0) && !begins_anew;
     let lost = is_lost || restored.outcome == Outcome::Unknown || has_lost_journal || was_lost;
-    // Write this before the database marker, so that the journal of a marked database is never
-    // blank.
+    // Write this register before the marker file of the database, so that the journal is never
+    // blank once the marker exists.
     if noted != Some(i64::from(lost)) {
         let record = Record::Register { name: LOST, value: i64::from(lost) };
         journal.append(Lsn(journal.appended().0 + 1), &record)?;
         journal.commit()?;
     }
     if restored.outcome == Outcome::Unknown {
-        // The journal now records that the member lost its data. Without a snapshot, every start
-        // would record that again, even after readmission.
+        // The journal now records that the member lost its data. Write a snapshot too. Without one,
+        // every start would record the loss again, even after the member was readmitted.
         SnapshotTask::take(disk.clone(), &dirs.snapshots(), &tree, snapshot)?;
     }
     storage::mark_database(disk, dirs)?;
@@ -270,9 +271,9 @@ pub fn recover_slots<D: Disk>(
     Ok(RecoveredSlots { tree, restored, journal, torn, log })
 }
 
-/// Reads the tree as it was at `at`, from the newest snapshot that leads there, for a member whose
-/// later log was truncated. Also returns the last replayed entries up to that position. Nothing on
-/// disk changes, and the log may be open for writing.
+/// Rebuilds the tree as it was at `at`, for a member whose log was truncated to that position. It
+/// starts from the newest snapshot from which the log reaches `at`. Also returns the last replayed
+/// entries up to that position. Nothing on disk changes, and the log may be open for writing.
 ///
 /// # Errors
 /// If the files cannot reproduce that position, or the data is damaged.
@@ -421,13 +422,13 @@ impl Restore for Target<'_> {
     fn snapshot_done(&mut self, zxid: Zxid, trailer: &SnapshotTrailer) -> Result<(), Self::Error> {
         let builder = self.builder.take().unwrap_or_else(|| TreeBuilder::new(self.config));
         let mut tree = builder.finish(zxid)?;
-        // A tree that is still fuzzy has no valid digest, and its snapshot stores zxid 0 with the
-        // digest.
+        // A snapshot of a tree that was still fuzzy has no valid digest. It stores zxid 0 with the
+        // digest, so ignore such a digest.
         let digest = trailer.digest.filter(|digest| digest.zxid > Zxid::ZERO);
         match digest.filter(|digest| digest.version == TxnDigest::VERSION) {
             Some(digest) => drop(tree.expect_digest(digest.zxid, digest.tree)),
-            // Like a received tree, this one may contain later changes, so digests are compared
-            // only after the first one that matches.
+            // Like a received tree, this one may contain later changes, so digest checks start only
+            // once a transaction's digest has matched.
             None => tree.expect_fuzzy(),
         }
         self.tree = Some(tree);

@@ -6,7 +6,8 @@ use broadcast::LinkId;
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 
-/// Frames that wait for a record, and the frames queued after them on the same link.
+/// Frames that wait for a record to become durable, and the frames queued after them on the same
+/// link.
 #[derive(Debug, Default)]
 pub(crate) struct Sends {
     waiting: BTreeMap<LinkId, VecDeque<(Lsn, Sent)>>,
@@ -58,7 +59,8 @@ impl Sends {
         self.waiting.remove(&link);
     }
 
-    /// Passes `leave` everything that may be sent now, in order on each link.
+    /// Calls `leave` for every queued frame or tree that may be sent now, preserving the order on
+    /// each link.
     pub(crate) fn release(&mut self, durable: Lsn, mut leave: impl FnMut(LinkId, Sent)) {
         self.waiting.retain(|&link, waiting| {
             while let Some((_, frame)) = waiting.pop_front_if(|(after, _)| *after <= durable) {

@@ -53,7 +53,8 @@ impl<D: Disk> SnapshotTask<D> {
         SnapshotTask::start(disk, dir, tree.begin_walk(), options)
     }
 
-    /// Begins a snapshot from a walk that has already begun, so the tree need not be locked.
+    /// Begins a snapshot from a tree traversal (`walk`) that the caller has already started, so the
+    /// tree need not be locked.
     ///
     /// # Errors
     /// If the file cannot be created.
@@ -134,5 +135,6 @@ impl<D: Disk> SnapshotTask<D> {
     }
 }
 
-/// The maximum number of nodes per batch. The tree stays locked for about this many cache misses.
+/// The maximum number of nodes per batch. Each node costs about one cache miss, and the tree stays
+/// locked for the whole batch.
 const NODES_PER_LOOK_MAX: usize = 256;

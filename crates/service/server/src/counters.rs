@@ -15,7 +15,8 @@ pub(crate) struct Counters {
     pub(crate) slow_syncs: u64,
     /// Sizes of the proposals that this server made as leader.
     pub(crate) proposal_sizes: Sizes,
-    /// The ring's counters as of the last timer or event. Only the driver's block has them.
+    /// The Totem ring's counters as of the last timer or event. Only the driver's `Counters` has
+    /// them.
     pub(crate) ring: Option<RingGauges>,
 }
 

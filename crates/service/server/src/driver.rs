@@ -2,20 +2,21 @@
 //!
 //! A mutex protects the driver. A thread that has work for the member puts it in the [`Inbox`] and
 //! tries to lock the driver. If another thread is already driving, that thread picks up the work.
-//! The driving thread is usually a worker. When the disk is slow, it is the thread of
-//! [`crate::journalist`].
+//! The driving thread is usually a worker. When the disk is slow, the thread of
+//! [`crate::journalist`] drives instead.
 //!
 //! A round takes everything from the inbox, has the member prepare it, makes the records durable
 //! with one commit, and has the member apply them and reply. Requests that arrive in the meantime
-//! form the next round: no timer waits for a batch to fill. After the first failed write or sync,
+//! form the next round: no timer waits for a batch to fill. After the first failed write or fsync,
 //! the driver stops writing and notifies the member with `Input::DiskFailed`.
 //!
 //! Messages to other members are sent in two batches. Messages produced while preparing are sent
 //! before this server waits for its own disk, so that all disks work in parallel. Messages that
 //! require durability, such as acknowledgements, are sent right after the commit.
 //!
-//! In each round the member handles link events before client requests. Messages complete older
-//! requests, and the loss of a link determines how new requests are handled.
+//! In each round the member handles link events before client requests. The reason is that messages
+//! from other members complete older requests, and the loss of a link determines how new requests
+//! are handled.
 
 mod commits;
 mod counts;
@@ -157,16 +158,17 @@ impl Driver {
     /// Drives one round: prepares everything in the inbox, makes it durable, applies it and
     /// replies. Returns whether the inbox contained a timer expiry.
     ///
-    /// With [`Pace::Overlapped`], a large batch may still be syncing when this returns.
-    /// [`Driver::has_more`] is then true, and the caller must drive another such round.
+    /// With [`Pace::Overlapped`], the fsync of a large batch may still be running when this
+    /// returns. [`Driver::has_more`] is then true, and the caller must drive another such round.
     pub(crate) fn round(&mut self, inbox: &Inbox, pace: Pace) -> bool {
         let started = self.clock.now();
         let facts = std::mem::take(&mut self.facts);
         let waiting = inbox.take(self.member.spare(), facts);
         let Waiting { mut submissions, facts, snapshot, timer } = waiting;
         if self.member.order() == Order::Requests {
-            // If the link events include a token, the new requests are sent with it, and it is
-            // passed on before this member applies the entries that it delivered.
+            // The link events may include the ring's token. Prepare the new requests first, so that
+            // they are sent while this member holds the token. Defer applying, so that the token is
+            // passed on before this member applies the delivered entries.
             self.member.defer_applying();
             if !submissions.is_empty() {
                 self.prepare(std::mem::take(&mut submissions), started);
@@ -206,14 +208,15 @@ impl Driver {
         timer
     }
 
-    /// Whether a sync is in progress, or appended records still need one.
+    /// Whether an fsync is in progress, or appended records still need one.
     pub(crate) fn has_more(&self) -> bool {
         self.journal.as_ref().is_some_and(|journal| journal.is_syncing() || journal.is_dirty())
     }
 
     /// Passes events from other members to the member. This runs before the requests of local
     /// clients: acknowledgements complete older requests, the loss of a link determines how new
-    /// ones are handled, and the messages that result from both are sent together.
+    /// ones are handled, and the messages that result from the events and the requests are sent
+    /// together.
     fn take_in(&mut self, mut facts: Vec<LinkEvent>) {
         for fact in facts.drain(..) {
             let wall = self.clock.wall();
@@ -285,8 +288,9 @@ impl Driver {
         self.member.deadline()
     }
 
-    /// Replaces the tree, on disk first. Earlier requests are made durable and answered before
-    /// that, and clients have to reconnect. Returns the zxid at which the new tree begins.
+    /// Replaces the tree, first on disk and then in memory. Earlier requests are made durable and
+    /// answered before the replacement. Clients have to reconnect. Returns the zxid at which the
+    /// new tree begins.
     ///
     /// # Errors
     /// If the disk fails, or has failed before. The next start then recovers either the old or the
@@ -316,8 +320,8 @@ impl Driver {
         self.failed_journal = None;
     }
 
-    /// Takes the disk reads that the member has requested and that can start now. A state is read
-    /// only after everything before it is durable.
+    /// Takes the disk reads that the member has requested and that can start now. A reload of the
+    /// tree must wait until all appended records are durable.
     pub(crate) fn take_reads_due(&mut self) -> Vec<Read> {
         let has_more = self.has_more();
         let is_due = |read: &mut Read| !has_more || matches!(read, Read::Log { .. });
@@ -360,8 +364,8 @@ impl Driver {
                 | Output::BeginInstall { .. }
                 | Output::Install { .. }
                 | Output::Roll => {
-                    // A missing journal has failed, and the member already knows or is notified
-                    // next.
+                    // If `journal` is `None`, it has failed, and the member already knows this or
+                    // is about to be notified.
                     if failure.is_none() {
                         failure = self.log(output).err();
                     }
@@ -467,8 +471,8 @@ impl Driver {
 
 /// The minimum interval for publishing the member's status, unless an event triggers it.
 const PUBLISH_EVERY: Duration = Duration::from_millis(50);
-/// After a round that takes longer than this, sessions get [`GRACE`], because client pings may
-/// still be unread.
+/// If a round takes longer than this, no session expires for the next [`GRACE`], because client
+/// pings may still be unread.
 const STALL: Duration = Duration::from_millis(500);
 /// The period after a long round during which no session expires.
 const GRACE: Duration = Duration::from_secs(1);

@@ -44,7 +44,7 @@ pub enum EngineError {
     /// The write quorum is not valid for these members.
     #[error("quorate.paxos.writeQuorum: {0}")]
     WriteQuorum(#[from] ::paxos::QuorumError),
-    /// This server is configured to join an ensemble, but no other server is listed.
+    /// This server is configured to join an ensemble, but the other listed servers do not form one.
     #[error(
         "quorate.join=true, but the server lines are not a valid ensemble without this server: {0}"
     )]
@@ -54,7 +54,8 @@ pub enum EngineError {
     Data(#[from] MigrateError),
 }
 
-/// The channel on which a connecting member sends its id before it authenticates.
+/// The channel on which a connecting member sends its id before it authenticates; `None` if the
+/// engine has no such channel.
 pub(crate) fn names_first(engine: EngineKind) -> Option<Channel> {
     match engine {
         EngineKind::Zab => Some(::zab::ELECTION),
@@ -79,7 +80,8 @@ fn configured_dirs(storage: &config::Storage) -> Dirs {
     Dirs { data: storage.data_dir.clone(), log: storage.data_log_dir.clone() }
 }
 
-/// Locks a server's directories for this process, and corrects their paths in its configuration.
+/// Locks a server's directories for this process. If the log directory is the data directory under
+/// another name, the configuration is changed to use the data directory's path for both.
 pub(crate) fn take_dirs(
     config: &mut config::Config,
     may_create: bool,

@@ -1,4 +1,4 @@
-//! Logs the events of the cores, each at its level.
+//! Logs the events of the sans-I/O state machines (the cores), each at its own log level.
 
 use crate::audit::write_audit;
 use crate::listener::LogLimiter;

@@ -1,9 +1,9 @@
 //! Exports a point-in-time snapshot while writes continue.
 //!
 //! The server's own snapshots are fuzzy: they may contain changes after the zxid in their name,
-//! because the log is replayed on top of them. The recipient of an export does not have that log.
-//! So if anything was written during the snapshot, the state at one zxid is rebuilt from disk and
-//! written again.
+//! which is safe because recovery replays the log on top of them. The recipient of an export does
+//! not have that log. So if anything was written during the snapshot, the state at one zxid is
+//! rebuilt from disk and written again.
 
 use crate::environment::kib;
 use crate::hub::Hub;
@@ -104,7 +104,7 @@ fn has_memory() -> bool {
     free.zip(of("/proc/self/status", "VmRSS:")).is_none_or(|(free, used)| free > used)
 }
 
-/// The number of attempts to take a snapshot without concurrent writes, for engines whose log
-/// cannot be replayed up to a given zxid.
+/// The number of attempts to take a snapshot during which no write happens. Used with engines whose
+/// log cannot be replayed up to a given zxid.
 const QUIET_TRIALS: usize = 3;
 pub(crate) const STAGING_DIR: &str = "quorate.snapshot";

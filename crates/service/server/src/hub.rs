@@ -4,8 +4,8 @@
 //! watches, the hub's counters, one connection, its worker's counters, the inbox. There is one
 //! exception. A connection task that holds the tree's read lock, its own connection and its
 //! worker's counters may still lock the watches. This is safe because only a thread with the tree's
-//! write lock locks connections after the watches, and no task is reading at that time. Connections
-//! are woken after the tree is unlocked.
+//! write lock locks connections after the watches, and no connection task can hold the read lock at
+//! that time. Connections are woken after the tree is unlocked.
 //!
 //! The tree's lock is sharded: a reader touches only the cache line of its own thread, and a writer
 //! touches all of them, once per batch. The lock has 8 shards, so with more than 8 workers some
@@ -65,7 +65,8 @@ impl Hub {
                 told.extend(to_tell.map(Arc::clone));
             }
         }
-        // Signal only at the end, so that one signal makes a worker wake all of its connections.
+        // Signal the workers only at the end, so that each worker wakes all of its connections on a
+        // single signal.
         told.iter().for_each(|worker| worker.wakes.signal());
         touched.clear();
         *lock(&self.touched) = touched;

@@ -1,4 +1,5 @@
-//! The inbox: work that other threads queue for the member until its driver takes it.
+//! The inbox: work that other threads queue for the member, and that the member's driver takes in
+//! each round.
 //!
 //! Requests and events are queued because the submitting thread must not wait for the driver, which
 //! may be waiting for the disk.
@@ -68,8 +69,8 @@ impl Inbox {
         self.is_pending.load(Ordering::SeqCst)
     }
 
-    /// Takes all pending work. The two empty lists replace the current ones, so that their
-    /// allocations are reused.
+    /// Takes all pending work. `spare` and `facts` must be empty; they replace the current lists,
+    /// so that their allocations are reused.
     pub(crate) fn take(&self, spare: Submissions, facts: Vec<LinkEvent>) -> Waiting {
         let spare = Waiting { submissions: spare, facts, ..Waiting::default() };
         let mut waiting = lock(&self.waiting);

@@ -23,7 +23,7 @@ impl Journalist {
     /// Wakes the thread because work is pending for the member. Returns whether the thread is
     /// running. If it is not, the caller must drive the member.
     pub(crate) fn wake(&self) -> bool {
-        // A wakeup that arrives while the thread is busy is kept until it parks.
+        // If the thread is busy, the wakeup is not lost: its next `park` returns immediately.
         self.thread.get().is_some_and(|thread| {
             thread.unpark();
             !self.is_ending.load(Ordering::SeqCst)

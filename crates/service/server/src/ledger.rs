@@ -1,12 +1,12 @@
 //! The journal with its two helper threads: `log-space` preallocates log space, and `log-sync`
-//! syncs the log while the member continues.
+//! fsyncs the log while the member continues.
 //!
-//! Both threads hide disk latency. A preallocated log file syncs faster, and while there are more
-//! requests to prepare, the service does not have to stall during a sync.
+//! Both threads hide disk latency. An fsync is faster on a preallocated log file, and the service
+//! can prepare further requests while an fsync runs.
 //!
-//! Invariant: a job is either with its thread or its result is on the way back, never both.
-//! Dropping the ledger joins both threads and closes the journal's files, so nothing writes to them
-//! afterwards.
+//! Invariant: either a helper thread holds a job, or the job's result is on its way back, never
+//! both. Dropping the ledger joins both threads and closes the journal's files, so nothing writes
+//! to them afterwards.
 
 use node::{Chore, ChoreDone, Output, Progress, Recorder, SnapshotOptions};
 use std::io;
@@ -23,10 +23,10 @@ pub(crate) trait Ledger: Send {
     fn install(&mut self, tree: &Tree, options: SnapshotOptions) -> Result<(), Error>;
     /// As [`Recorder::commit`].
     fn commit(&mut self) -> Result<Progress, Error>;
-    /// Starts a commit on the sync thread. `Idle` means that [`Ledger::end_commit`] returns the
-    /// result.
+    /// Starts a commit on the `log-sync` thread. If this returns `Idle`, call
+    /// [`Ledger::end_commit`] to get the result.
     fn begin_commit(&mut self) -> Result<Progress, Error>;
-    /// Finishes a started commit. `Idle` means that the sync is still running and `waits` is `No`.
+    /// Finishes a started commit. `Idle` means that the fsync is still running and `waits` is `No`.
     fn end_commit(&mut self, waits: Waits) -> Result<Progress, Error>;
     /// Whether a commit is in progress.
     fn is_syncing(&self) -> bool;
@@ -51,7 +51,7 @@ pub(crate) struct DiskLedger<D: Disk> {
     /// The error of a background job that was fatal for the journal. The next commit returns it.
     chore_error: Option<Error>,
     /// Whether commits are waiting because the process or the system is out of file descriptors.
-    /// Prevents logging this on every attempt.
+    /// The flag ensures that the shortage is logged once, not on every attempt.
     lacks_files: bool,
 }
 

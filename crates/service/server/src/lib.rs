@@ -1,4 +1,5 @@
-//! The running server: sockets, threads, files, clocks and logging around the cores.
+//! The running server: sockets, threads, files, clocks and logging around the sans-I/O state
+//! machines (the cores).
 //!
 //! [`Server::start`] recovers the data directory, binds the port and starts the worker threads.
 //! Each worker runs a share of the client connections. One thread at a time drives the member,

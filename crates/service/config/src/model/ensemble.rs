@@ -19,8 +19,8 @@ pub struct Ensemble {
     /// The last configuration that is known to be committed. Its version is the one in the name of
     /// the dynamic file, or 0.
     pub committed: Membership,
-    /// A newer configuration that this server has seen but does not know to be committed. A crash
-    /// during a reconfiguration leaves one.
+    /// A newer configuration that this server has seen but does not know to be committed. Such a
+    /// configuration remains on disk after a crash during a reconfiguration.
     pub last_seen: Option<Membership>,
     /// The rules for parsing a configuration.
     pub rules: Rules,
@@ -34,21 +34,22 @@ pub struct Ensemble {
     /// Whether observers persist their state (`syncEnabled`, `observer.syncEnabled`). Otherwise
     /// they fetch it from the ensemble at each start, and write only configurations to disk.
     pub observers_keep: bool,
-    /// The port on which followers serve observers (`observerMasterPort`). An observer then looks
-    /// for such a follower, which takes load off the leader. `None` if observers connect to the
+    /// The port on which followers serve observers (`observerMasterPort`). If it is set, observers
+    /// connect to a follower, which takes load off the leader. If it is `None`, they connect to the
     /// leader.
     pub observer_port: Option<u16>,
-    /// In an ensemble with two voters, the file in which the oracle records whether this server may
-    /// continue without the other (`oraclePath`). The file begins with `1` if it may. With `None`
-    /// both voters are always required. The oracle must never authorize both servers.
+    /// The file in which an external arbiter (the oracle) records whether this server may continue
+    /// without the other voter of a two-voter ensemble (`oraclePath`). The file begins with `1` if
+    /// the server may continue. With `None` both voters are always required. The oracle must never
+    /// authorize both servers.
     pub oracle: Option<PathBuf>,
     /// Whether TCP keepalive is on for connections between members (`tcpKeepAlive`).
     pub tcp_keepalive: bool,
     /// Whether a session is known only to the server that opened it, which saves two writes per
-    /// session (`localSessionsEnabled`). It must be the same on all members.
+    /// session (`localSessionsEnabled`). This setting must be the same on all members.
     pub local_sessions: bool,
     /// Whether a local session becomes global when it creates its first ephemeral node
-    /// (`localSessionsUpgradingEnabled`). Otherwise it cannot create any.
+    /// (`localSessionsUpgradingEnabled`). Otherwise a local session cannot create ephemeral nodes.
     pub local_sessions_upgrade: bool,
     /// Whether the leader serves clients (`leaderServes`). If it does not, it has more time for
     /// writes.
@@ -57,9 +58,9 @@ pub struct Ensemble {
     /// (`forceSnapshotSync`). This is meant for tests and repairs: each restart of a member costs a
     /// state transfer.
     pub force_snapshot: bool,
-    /// How much on-disk log a leader may send to a member instead of a snapshot, as a fraction of
-    /// the snapshot size, 0 to 1 (`snapshotSizeFactor`). 0 means no limit. With `None` the leader
-    /// never sends log from disk.
+    /// The maximum amount of on-disk log that a leader sends to a member instead of a snapshot, as
+    /// a fraction (0 to 1) of the snapshot size (`snapshotSizeFactor`). 0 means no limit. With
+    /// `None` the leader never sends log entries from disk.
     pub log_per_snapshot: Option<f64>,
     /// The maximum number of concurrent snapshot transfers (`leader.maxConcurrentSnapSyncs`). Only
     /// observers are made to wait, because followers may be needed for a quorum.
@@ -75,7 +76,7 @@ pub struct Ensemble {
 }
 
 impl Ensemble {
-    /// This server's own line.
+    /// This server's own `server.N` line in the committed configuration.
     #[must_use]
     pub fn own(&self) -> &Server {
         let own = self.committed.server(self.me.0.cast_signed());
@@ -108,7 +109,7 @@ pub struct Engine {
     /// The protocol. It must be the same on all members.
     pub kind: EngineKind,
     /// The cluster name (`quorate.cluster`). All engines except ZAB reject members and data of a
-    /// cluster with a different name, so a wrong address does no harm.
+    /// cluster with a different name, so an address that points to the wrong cluster does no harm.
     pub cluster: String,
     /// Whether this server stays out of the ensemble until `reconfig` adds it (`quorate.join`). Set
     /// it on a server that joins a running ensemble, with any engine except ZAB.
@@ -155,13 +156,13 @@ pub struct Times {
     /// long enough to transfer the largest state, or the member times out every time and never
     /// joins. With Raft it limits how long a state transfer may stall.
     pub init_ticks: u32,
-    /// After how many ticks without a message a ZAB leader and a joined member disconnect from each
-    /// other, at least 1 (`syncLimit`). It must be longer than any pause of a healthy process or
-    /// disk.
+    /// The number of ticks without a message after which a ZAB leader and a member that has joined
+    /// it disconnect from each other (`syncLimit`). It is at least 1, and must be longer than any
+    /// pause of a healthy process or disk.
     pub sync_ticks: u32,
-    /// How long a new ZAB leader keeps waiting for a quorum after a voter that elected it has
-    /// started another election (`leader.maxTimeToWaitForEpoch`). With `None` the normal timeout
-    /// for gathering a quorum applies.
+    /// How long a new ZAB leader keeps waiting for a quorum once one of the voters that elected it
+    /// has started another election (`leader.maxTimeToWaitForEpoch`). With `None` the normal
+    /// timeout for gathering a quorum applies.
     pub disloyal_wait: Option<Duration>,
     /// The maximum delay before a member retries connecting to its leader
     /// (`leaderConnectDelayDuringRetryMs`).

@@ -1,5 +1,5 @@
-//! The settings of SASL authentication, for clients and between servers, and of the schemes that
-//! are available only if configured.
+//! The settings of SASL authentication, for clients and between servers, and of the optional ACL
+//! schemes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -25,7 +25,7 @@ pub struct Logins {
 pub struct Kerberos {
     /// The server's keytab; `None` for the system default.
     pub keytab: Option<PathBuf>,
-    /// The realm of the server's own principal. Principals in this realm need no rule.
+    /// The realm of the server's own principal. Principals in this realm need no entry in `rules`.
     pub realm: String,
     /// The rules that map principals to user names (`security.auth_to_local`).
     pub rules: String,
@@ -83,7 +83,8 @@ pub enum OwnLogin {
     },
 }
 
-/// The schemes that are available only if `authProvider.*` or another key enables them.
+/// The optional ACL schemes, which are available only if `authProvider.*` or another setting
+/// enables them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FurtherSchemes {
     /// Whether ACLs can name the subjects of client certificates (scheme `x509`). Always true if
@@ -98,7 +99,7 @@ pub struct FurtherSchemes {
     pub any_sasl_user: Option<String>,
     /// The SASL users that are superusers (`superUser`, `superUser.*`).
     pub sasl_superusers: BTreeSet<String>,
-    /// The names of this ensemble, one of which a client can require (`ensembleAuthName`). An empty
-    /// set matches any name; `None` if the `ensemble` scheme is not enabled.
+    /// The names of this ensemble (`ensembleAuthName`). A client can require that the ensemble has
+    /// a given name. An empty set matches any name; `None` if the `ensemble` scheme is not enabled.
     pub ensemble_names: Option<BTreeSet<String>>,
 }

@@ -21,7 +21,7 @@ pub struct Tls {
     pub drop_early: bool,
     /// Whether connections between members use TLS.
     pub between_servers: BetweenServers,
-    /// The certificates between servers, and of the admin port (`ssl.quorum.*`).
+    /// The certificates for connections between servers, and for the admin port (`ssl.quorum.*`).
     pub servers: Certificates,
 }
 
@@ -43,9 +43,9 @@ pub enum BetweenServers {
 /// This server's certificate, and the rules for verifying peer certificates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Certificates {
-    /// The files and the rules, for the crate `tls`.
+    /// The certificate files and the verification rules, in the form that the `tls` crate takes.
     pub options: Options,
-    /// How long a port that accepts both TLS and plaintext waits for the first byte, which
-    /// distinguishes them.
+    /// How long a port that accepts both TLS and plaintext waits for the peer's first byte, which
+    /// shows whether the peer uses TLS.
     pub detection_timeout: Duration,
 }

@@ -20,8 +20,8 @@ pub struct Web {
 /// Access control for the HTTP ports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HttpAccess {
-    /// The file of bearer tokens, one of which every request must present
-    /// (`quorate.http.tokenFile`).
+    /// The file that lists the valid bearer tokens (`quorate.http.tokenFile`). Every request must
+    /// present one of them.
     pub token_file: Option<PathBuf>,
     /// Additional host names accepted in `Host` and `Origin` (`quorate.http.allowedHosts`).
     pub hosts: Vec<String>,
@@ -74,8 +74,9 @@ pub struct MetricsPort {
     pub https: Option<u16>,
     /// Whether process metrics are exported (`metricsProvider.exportJvmInfo`).
     pub process: bool,
-    /// The rotation period of summaries, whose quantiles cover the last one to two periods
-    /// (`metricsProvider.prometheusMetricsSummaryRotateSeconds`).
+    /// The rotation period of Prometheus summaries
+    /// (`metricsProvider.prometheusMetricsSummaryRotateSeconds`). Their quantiles cover the last
+    /// one to two periods.
     pub rotation: Duration,
     /// The certificates of the port with TLS (`metricsProvider.ssl.*`).
     pub certificates: Certificates,

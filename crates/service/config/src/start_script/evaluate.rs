@@ -191,7 +191,8 @@ impl<'a> Shell<'a> {
         }
     }
 
-    /// A variable's value, empty if it is not set; `None` if it is unknown or the limit is reached.
+    /// Copies a variable's value, which is empty if the variable is not set. Returns `None` if the
+    /// value is unknown or the limit on copied bytes is reached.
     fn copy(&mut self, name: &str) -> Option<Vec<Piece>> {
         if self.copies_left == 0 {
             return None;
@@ -250,7 +251,7 @@ impl<'a> Shell<'a> {
 
 /// The right side of an assignment.
 struct Assigned<'w> {
-    /// The part of the value that is in the same part of the word as the `=`.
+    /// The start of the value: the text after the `=` in the word's first `Part`, if there is any.
     first: Option<(u32, Part)>,
     rest: &'w [(u32, Part)],
     /// Whether the value is appended to the current value (`+=`).
@@ -292,8 +293,8 @@ fn known(pieces: &[Piece]) -> Vec<Piece> {
 /// The maximum size of a variable's value; real values have a few hundred bytes.
 const VALUE_MAX_BYTES: usize = 64 * 1024;
 /// The maximum number of bytes copied between variables, including memory overhead. Beyond the
-/// limit, values are unknown. Without it a short script could double a value many times. Real
-/// scripts need a few KiB.
+/// limit, values are unknown. Without this limit a short script could double a value many times.
+/// Real scripts need a few KiB.
 const COPIED_MAX_BYTES: usize = 1024 * 1024;
 /// The memory overhead of a piece, excluding its text.
 const PIECE_BYTES: usize = size_of::<Piece>();

@@ -28,7 +28,7 @@ pub(super) struct Command {
     pub(super) is_joined: bool,
     /// The line of its first word.
     pub(super) line: u32,
-    /// How many more `(` than `)` follow the command.
+    /// The number of `(` minus the number of `)` that follow the command.
     pub(super) brackets: i32,
 }
 
@@ -119,7 +119,8 @@ impl Reader<'_> {
             let line = self.line;
             match c {
                 ' ' | '\t' | '\r' | '\n' | ';' | '&' | '|' | ')' | '<' | '>' => break,
-                // An array, or the definition of a function.
+                // `(` begins an array if it follows `=`, and otherwise belongs to a function
+                // definition.
                 '(' if !ends_with_equals(&word) => break,
                 '(' => {
                     self.next();
@@ -271,7 +272,8 @@ fn in_braces(inside: &str) -> Part {
     }
 }
 
-/// Appends a character to the last part if that is text of the same line, or else to a new part.
+/// Appends a character to the word's last part if that part is text from the same line. Otherwise
+/// starts a new part.
 fn push(word: &mut Word, line: u32, c: char) {
     match word.last_mut() {
         Some((of, Part::Text(text))) if *of == line => text.push(c),

@@ -3,7 +3,8 @@
 use super::*;
 use crate::keys::Key;
 
-/// A valid value that is neither the default nor the value that is accepted silently.
+/// Returns a valid sample value for the key. It is neither the default nor a value that is accepted
+/// without a warning although the key is not implemented.
 fn sample(key: &Key) -> String {
     let text = match key.kind {
         Kind::Text if key.name == "authProvider.*" => SASL_PROVIDER,
@@ -177,7 +178,7 @@ fn ignored_keys_change_nothing_and_give_one_warning() {
         let Disposition::Ignored { reason, unless } = key.disposition else { continue };
         let name = sample_name(key);
         let value = match (key.kind, unless) {
-            // The key's `true` value is the unimplemented one.
+            // Only `true` is unimplemented for this key, so only `true` causes the warning.
             (Kind::LenientBool, Some("false")) => "true".to_owned(),
             _ => sample(key),
         };

@@ -384,7 +384,7 @@ fn dynamic_files_hold_the_servers() {
     assert_eq!(load(Some(next), &lines.replace("true", "false")).last_seen, None);
 
     let one = |text| [("/d/myid", "1"), (file, text)];
-    // One of four voters was removed after the key was set.
+    // The write quorum was set to 4, and one of the four voters was removed later.
     check_with(
         &format!("{lines}engine=paxos\nquorate.paxos.writeQuorum=4\n"),
         &one(servers),

@@ -1,11 +1,12 @@
-//! The gate keeps a session's requests in order, although reads and writes are handled in different
-//! places.
+//! The gate keeps a session's requests in order, although the connection handles reads and the
+//! member handles writes.
 //!
 //! Writes go to the member immediately, even if earlier reads are waiting, so that the writes of a
-//! pipelining client share a batch. The reads in between run while the writes are applied, each
-//! after the preceding write and before the next. The exception is a read that waits for a read
-//! index round: later writes wait too, because they could otherwise be applied before that read
-//! runs. The bodies of waiting requests share one buffer, so a waiting request needs no allocation.
+//! pipelining client share a batch. A read between two writes runs after the first write is applied
+//! and before the second. There is one exception: while a linearizable read waits for its read
+//! index, later writes are held too, because they could otherwise be applied before that read runs.
+//!
+//! The bodies of waiting requests share one buffer, so a waiting request needs no allocation.
 
 use super::{Connection, Desk, OUTBOX_PAUSE_BYTES};
 use crate::submission::{Ask, Ids, Origin};
@@ -53,11 +54,11 @@ pub(super) struct Waiting {
 enum Kind {
     /// A write that was submitted to the member.
     Submitted,
-    /// A read. It runs when it is the oldest request and `round` has completed; 0 means that it
-    /// needs no round.
+    /// A read. It runs once it is the oldest request and the read index round numbered `round` has
+    /// completed. A `round` of 0 means that the read needs no read index.
     Read { ids: Ids, round: u64 },
-    /// A write that must not overtake the earlier reads, because there are too many of them or one
-    /// waits for a round.
+    /// A write that is not submitted yet, because too many earlier reads are waiting or one of them
+    /// waits for a read index.
     Held(Ids),
 }
 
@@ -110,8 +111,8 @@ impl Gate {
         self.waiting.push_back(Waiting { op, xid, arrived, kind, body });
     }
 
-    /// Releases buffer space: all of it when no request waits, otherwise the part before the oldest
-    /// request once that exceeds half of the buffer.
+    /// Releases buffer space. If no request is waiting, the whole buffer is cleared. Otherwise the
+    /// unused bytes before the oldest request are removed once they exceed half of the buffer.
     fn release(&mut self) {
         match self.waiting.front() {
             None => {
@@ -137,8 +138,8 @@ impl Connection {
         self.gate.keep(op, xid, now, kind, body);
     }
 
-    /// Queues a linearizable read and requests a read index from the member. One request covers all
-    /// reads that arrive before the member picks it up.
+    /// Queues a linearizable read and requests a read index from the member. Later reads share that
+    /// read index request until the member has picked it up.
     pub(super) fn keep_linearizable_read(
         &mut self,
         op: OpCode,
@@ -177,10 +178,11 @@ impl Connection {
         }
     }
 
-    /// Runs the reads at the front of the queue, and submits the writes that were held after them.
+    /// Runs the reads at the front of the queue, and submits the writes that were waiting for those
+    /// reads.
     ///
     /// If a later write was already submitted, the reads must run now, because that write may be
-    /// applied next. Otherwise they pause while the client is not reading its replies.
+    /// applied next. Otherwise the reads are paused while the client is not reading its replies.
     pub(super) fn drain_gate(&mut self, desk: &mut Desk<'_>) {
         while let Some(front) = self.gate.waiting.front() {
             match front.kind {
@@ -250,7 +252,7 @@ const WAITING_MAX: usize = 2048;
 const BODIES_MAX_BYTES: usize = 4 << 20;
 /// The buffer capacity that an idle connection keeps for bodies.
 const BODIES_KEPT_BYTES: usize = 4096;
-/// The maximum number of reads that a write may overtake on its way to the member. Their replies
-/// are built while the write is applied, whether or not the client is reading, so their number must
-/// be bounded.
+/// The maximum number of waiting reads that a write may overtake on its way to the member. The
+/// replies to those reads are built when the write is applied, even if the client is not reading
+/// its socket, so their number must be bounded.
 const READS_AHEAD_MAX: usize = 64;

@@ -9,7 +9,8 @@ use std::time::Duration;
 use wire::{ConnectRequest, ConnectResponse};
 
 impl Connection {
-    /// Whether nothing was received yet: the next frame opens a session, or closes the connection.
+    /// True until the first frame is received. That frame either opens a session or causes the
+    /// connection to be closed.
     #[must_use]
     pub fn is_fresh(&self) -> bool {
         self.phase == Phase::Fresh
@@ -56,7 +57,8 @@ impl Connection {
         });
     }
 
-    /// Counts the creation of a new session, by the transaction at `zxid`, as a write.
+    /// Counts the creation of a new session as a write in the statistics. `zxid` is the transaction
+    /// that created the session.
     pub(crate) fn count_opening(&mut self, zxid: Zxid, now: Time) {
         let latency = now.since(self.last_heard); // nothing was read since the connect request
         self.tally.answered(latency);

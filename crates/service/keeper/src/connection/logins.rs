@@ -1,8 +1,8 @@
 //! SASL authentication: the token exchange that proves a client's identity.
 //!
-//! Tokens are answered on arrival, ahead of waiting requests. A connection has one exchange. If it
-//! fails, the connection is closed, unless `allowSaslFailedClients` lets the client stay without
-//! the identity.
+//! Tokens are answered on arrival, ahead of waiting requests. Each connection gets only one
+//! exchange. If the exchange fails, the connection is closed, unless `allowSaslFailedClients` lets
+//! the client stay without the identity.
 
 use super::{Connection, Desk, Reply, Then};
 use crate::Config;
@@ -65,8 +65,8 @@ impl Connection {
     }
 
     /// Replies to a token. A server without SASL replies to every token with null. Some clients
-    /// (kazoo 2.11) treat that as the first step, and would loop indefinitely if their tokens were
-    /// not counted.
+    /// (kazoo 2.11) treat that reply as the first step of an exchange, and would loop indefinitely
+    /// if the number of tokens were not limited.
     fn answer_token(&mut self, xid: i32, token: Option<&[u8]>) {
         self.reply(Reply::new(xid, Zxid::ZERO, 0), |out| {
             put_buffer(out, token);

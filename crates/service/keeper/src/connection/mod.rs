@@ -84,8 +84,8 @@ pub trait WatchSource {
     /// Returns the watch table.
     fn watches(&mut self) -> &mut Watches;
 
-    /// The metrics that a step updates. By default these are the watch table's own; a driver can
-    /// provide a separate, uncontended block.
+    /// The metrics that a step updates. By default these are the metrics in the watch table. A
+    /// driver can provide separate metrics to avoid lock contention.
     fn metrics(&mut self) -> &mut Metrics {
         self.watches().metrics()
     }
@@ -110,14 +110,15 @@ pub struct Connection {
     login: LoginState,
     /// The read level that the session has requested, if any.
     read_level: ReadLevel,
-    /// Whether its reads wait until a quorum has confirmed the leader.
+    /// Whether the session's reads are linearizable, and so wait until a quorum has confirmed the
+    /// leader.
     reads_linearizably: bool,
     /// The requests that are not answered yet.
     gate: Gate,
     /// Replies and events that are not sent yet, as frames.
     outbox: Vec<u8>,
-    /// The length of the outbox prefix that may be sent. The rest is held back, starting with a
-    /// reply whose result is not confirmed yet.
+    /// The length of the outbox prefix that may be sent; `None` if nothing is held back. The held
+    /// part starts with a reply whose result is not confirmed yet.
     held_from: Option<usize>,
     last_heard: Time,
     /// The statistics that `cons` shows.
@@ -191,8 +192,9 @@ impl Connection {
         self.last_heard = self.last_heard.max(now);
     }
 
-    /// When the driver must close the connection unless a frame arrives first: the client has not
-    /// opened a session in time, or has been silent for longer than its session timeout.
+    /// The time at which the driver must close the connection, unless a frame arrives first. By
+    /// then the client has either failed to open a session in time, or been silent for longer than
+    /// its session timeout.
     #[must_use]
     pub fn idle_deadline(&self, sessionless: Duration) -> Time {
         match self.phase {
@@ -286,8 +288,8 @@ impl Connection {
         self.drain_gate(desk);
     }
 
-    /// Appends the member's reply to the oldest submitted write. `write` appends the body of the
-    /// reply.
+    /// Answers the oldest submitted write, by appending the member's reply to the output. `write`
+    /// appends the body of the reply.
     pub fn answer(&mut self, desk: &mut Desk<'_>, reply: Reply, write: impl FnOnce(&mut Vec<u8>)) {
         let Some(submitted) = self.gate.answer() else {
             // The connection was closed meanwhile.
@@ -346,7 +348,8 @@ impl Connection {
         self.tally.response_sizes.record(size);
     }
 
-    /// Appends a reply. If `body` fails, its error replaces what it has written.
+    /// Appends a reply. If `body` fails, the bytes that it has written are discarded and the reply
+    /// carries its error instead.
     fn reply(&mut self, reply: Reply, body: impl FnOnce(&mut Vec<u8>) -> Result<(), ErrorCode>) {
         let Reply { xid, zxid, err, .. } = reply;
         let start = self.begin_frame();

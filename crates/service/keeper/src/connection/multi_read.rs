@@ -12,10 +12,11 @@ use wire::{
 
 /// The decoded operations of a multiRead.
 enum MultiReadOps<'a> {
-    /// Only reads. They run up to the first null path, which ZooKeeper detects only when it reaches
-    /// that read.
+    /// All operations are reads. They run up to the first null path, which ZooKeeper detects only
+    /// when it reaches that read.
     Reads(Vec<(OpCode, Option<Cow<'a, str>>)>),
-    /// Only writes. ZooKeeper detects this only when it runs the first one.
+    /// All operations are writes, which is an error. ZooKeeper detects it only when it runs the
+    /// first operation.
     Writes,
 }
 

@@ -1,8 +1,8 @@
 //! A session requests linearizable reads with an `addAuth` of the scheme `reads`. Every client
 //! library has this request, and repeats it after a reconnect.
 //!
-//! The request proves nothing, so it adds no identity. Clients repeat their `addAuth`s in any
-//! order, so the strongest level wins and cannot be lowered again.
+//! The request carries no credentials, so it adds no identity. Clients repeat their `addAuth`
+//! requests in any order, so the strongest level wins and a later request cannot lower it.
 
 use super::{Connection, Desk, Reply};
 use crate::Config;
@@ -29,8 +29,8 @@ impl ReadLevel {
         }
     }
 
-    /// Whether reads must wait for a read index. A standalone server already has every acknowledged
-    /// write.
+    /// Whether reads must wait for a read index. They never wait on a standalone server, which
+    /// already has every acknowledged write.
     pub(super) fn is_linearizable(self, config: &Config) -> bool {
         !config.alone
             && match self {

@@ -267,7 +267,8 @@ impl Asker<'_> {
         Ok(())
     }
 
-    /// Replies with the path. A standalone server already has every committed write.
+    /// Answers ZooKeeper's `sync` request with its path. A standalone server already has every
+    /// committed write, so there is nothing to wait for.
     fn sync(&self, request: Reader<'_>, out: &mut Vec<u8>) -> Outcome {
         let PathRequest { path } = decode(request)?;
         put_buffer(out, path.as_deref().map(str::as_bytes));

@@ -22,8 +22,8 @@ enum Route {
     Refused,
 }
 
-/// The route of an operation. On a standalone server a sync is a read, because the server has every
-/// committed write.
+/// Decides how an operation is handled. On a standalone server a `sync` request is treated as a
+/// read, because the server has every committed write.
 fn route(op: OpCode, alone: bool) -> Route {
     match op {
         OpCode::Auth | OpCode::Sasl => Route::Immediate,
@@ -54,8 +54,9 @@ fn route(op: OpCode, alone: bool) -> Route {
         | OpCode::Reconfig
         | OpCode::CloseSession
         | OpCode::Sync => Route::Write,
-        // The last two are internal to the server. ZooKeeper accepts them from clients, which can
-        // then delete znodes without permission or confuse their own state.
+        // `CreateSession` and `DeleteContainer` are internal to the server. ZooKeeper accepts them
+        // from clients, which lets a client delete znodes without permission or confuse its own
+        // state.
         OpCode::Error | OpCode::Check | OpCode::CreateSession | OpCode::DeleteContainer => {
             Route::Refused
         }

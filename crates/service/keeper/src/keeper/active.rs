@@ -7,8 +7,8 @@
 //! the request.
 //!
 //! The engine begins a new view whenever a member joins or is lost. An earlier proposal that is not
-//! delivered by then is never delivered on any member. No outcome is therefore unknown: this member
-//! proposes the request again, and its clients notice only a delay.
+//! delivered by then is never delivered on any member. The outcome of every request is therefore
+//! known. This member proposes the undelivered requests again, and its clients notice only a delay.
 
 use super::batch::{Batch, BatchSize};
 use super::inflight::Inflight;
@@ -41,8 +41,8 @@ pub(super) struct Active {
     /// The context of the last proposal.
     last: Context,
     last_batch: BatchSize,
-    /// Whether the engine has begun a view that this member has not reached, because deliveries of
-    /// the previous view are still to be applied. Until then the member proposes nothing, because
+    /// True from the moment the engine begins a new view until this member has applied all
+    /// deliveries of the previous view. During that time the member proposes nothing new, because
     /// its earlier proposals must be ordered first.
     awaits_view: bool,
     /// Whether this member expires sessions and deletes expired znodes.
@@ -134,9 +134,9 @@ impl Active {
         out.proposals.clear(); // they are retried with all other undelivered proposals
     }
 
-    /// Begins the new view. Earlier proposals that were not delivered are void on all members and
-    /// are proposed again in order, except those of clients that have since moved to another
-    /// member.
+    /// Begins the new view. Earlier proposals that were not delivered are void on all members, so
+    /// this member proposes them again, in order. It skips the proposals of clients that have moved
+    /// to another member in the meantime.
     pub(super) fn begin_view(&mut self, service: &Service, tree: &Tree, out: &mut Outgoing) {
         self.awaits_view = false;
         let me = service.config.server_id;
@@ -148,7 +148,8 @@ impl Active {
                     tree.session_timeout(session).is_none_or(|timeout| holder(timeout) == me)
                 }
                 Cause::Session | Cause::FirstSettings => true,
-                // The members of the new view may have different settings.
+                // Do not propose this change again: the members of the new view may have different
+                // settings.
                 Cause::OtherSettings => false,
                 Cause::Time => keeps_time,
             };
@@ -242,12 +243,14 @@ impl Active {
             return self.inflight.answer(origin, ErrorCode::ThrottledOp);
         }
         if op == OpCode::Sync {
-            // Lock holders treat the reply as proof that the session is alive. The next periodic
-            // report would be lost if this member failed.
+            // Report the client's activity now, because lock holders treat the reply to a `sync` as
+            // proof that the session is alive. The next periodic report would be lost if this
+            // member failed first.
             if let Some(known) = service.sessions.get(session).filter(|_| !self.keeps_time) {
                 put_touch(&mut out.touches, session.0, timeout_ms(known.timeout));
             }
-            // Other members' proposals count too, so only the engine knows the read index.
+            // The `sync` must also see the writes that other members proposed, so only the engine
+            // knows the read index.
             return self.inflight.sync(origin, ReadLevel::Linearizable, body, out);
         }
         if let Some(trail) = &mut service.trail {
@@ -268,8 +271,8 @@ impl Active {
         if op != OpCode::Reconfig {
             return self.propose(service, &head, moment, batch, |out| out.extend_from_slice(body));
         }
-        // Include the membership as this member knows it. Until a reconfiguration is in the log, it
-        // exists only in each member's own configuration file.
+        // Include the membership as this member knows it. Until the first reconfiguration is in the
+        // log, the membership exists only in each member's own configuration file.
         let members = (moment.members)().map(|members| members.last_seen.to_string());
         self.propose(service, &head, moment, batch, |out| {
             put_buffer(out, members.as_deref().map(str::as_bytes));
@@ -287,7 +290,8 @@ impl Active {
     ) {
         let origin =
             ReplyTarget { connection: ConnectionId::NONE, xid: 0, op: OpCode::CloseSession };
-        // With this cause it is proposed again in every view, until it is delivered.
+        // `Cause::Session` makes the member propose the report again in every view, until it is
+        // delivered.
         let (asker, cause) = (Asker::Member, Cause::Session);
         let head = Head { asker, cause, origin, session: SessionId::NONE, ids: &[] };
         let mut batch = Batch::default();
@@ -338,7 +342,8 @@ impl Active {
             service.events.push(Event::SessionExpired { session, timeout_ms });
             let Some(held) = moment.tree.session_timeout(session) else { continue };
             let head = unasked(session, OpCode::CloseSession);
-            // If the client reconnects before this is delivered, `held` no longer matches.
+            // `held` encodes the member that holds the session. If the client reconnects before
+            // this request is delivered, `held` no longer matches and the session stays open.
             self.propose(service, &head, moment, &mut batch, |out| put_int(out, held));
         }
         for path in self.reaper.due(moment.tree, service.ages.as_ref(), moment.now, moment.wall) {
@@ -351,8 +356,8 @@ impl Active {
         self.finish(service, batch, out);
     }
 
-    /// Proposes a settings record, unless one of the same kind is in flight. One member proposes a
-    /// change for the whole ensemble.
+    /// Proposes a settings record, either the initial one or a change, unless a record of the same
+    /// kind is in flight. Only the member that expires sessions proposes changes.
     pub(super) fn propose_settings(
         &mut self,
         service: &Service,

@@ -98,8 +98,8 @@ impl Keeper {
         applied.results
     }
 
-    /// Replies to the client that requested a transaction. If the transaction ends a session, then
-    /// closes that session's connection.
+    /// Replies to the client that requested a transaction. If the transaction ends a session, that
+    /// session's connection is closed after the reply.
     pub(super) fn answer_and_end(
         &mut self,
         section: &mut Section<'_>,
@@ -123,7 +123,7 @@ impl Keeper {
     }
 
     /// Finds the client that waits for this transaction, if it is connected to this member. Replies
-    /// that must precede it become ready.
+    /// that must be sent before that client's reply become ready.
     fn take(&mut self, record: &TxnRecord<'_>) -> Option<ReplyTarget> {
         let ready = &mut self.service.ready;
         match &mut self.role {
@@ -142,7 +142,7 @@ impl Keeper {
         }
     }
 
-    /// Sends the replies that needed no ordering and are now due.
+    /// Sends the replies that are now due for requests without a log entry.
     pub fn answer_ready(&mut self, section: &mut Section<'_>) {
         if !self.has_ready() {
             return;
@@ -204,7 +204,8 @@ impl Keeper {
     ) {
         let sessions = &mut self.service.sessions;
         if sessions.get(session).is_none() {
-            // Opened by a client of any replica, or before this member became primary.
+            // The session is not tracked yet if it was opened through a replica, or before this
+            // member became primary.
             let place = origin.map_or(Place::default(), |origin| Place::on(origin.connection));
             sessions.track(session, millis(timeout_ms), place, now);
         }
@@ -273,8 +274,8 @@ impl Keeper {
             return; // an internal request, or one forwarded by a replica
         }
         if err == ErrorCode::SessionMoved.number() {
-            // The client has moved to another member, and would mistake this for that member's
-            // reply.
+            // The client has moved to another member. Close the old connection without a reply,
+            // which the client would mistake for a reply from its new member.
             return section.clients.with(origin.connection, &mut |c| c.close());
         }
         let ends = origin.op == OpCode::CloseSession && err == 0;

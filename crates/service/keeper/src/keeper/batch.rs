@@ -12,7 +12,8 @@ pub(super) struct Batch {
 }
 
 impl Batch {
-    /// An empty batch with capacity for one of the previous size, to avoid repeated reallocation.
+    /// Creates an empty batch with enough capacity for a batch of size `last`, to avoid repeated
+    /// reallocation.
     pub(super) fn like(last: BatchSize) -> Batch {
         let BatchSize { bytes, ends } = last;
         Batch { bytes: Vec::with_capacity(bytes), ends: Vec::with_capacity(ends) }
@@ -52,5 +53,5 @@ pub(super) struct BatchSize {
     ends: usize,
 }
 
-/// The upper limit for preallocation, so that an estimate cannot hold much memory.
+/// The upper limit for preallocation, so that a high estimate cannot tie up much memory.
 const BATCH_SIZE_EXPECTED_MAX: BatchSize = BatchSize { bytes: 1 << 20, ends: 1 << 12 };

@@ -1,10 +1,10 @@
 //! Detects that this member's tree has diverged from the other members' trees, and stops serving.
 //!
-//! With a primary, every transaction carries the digest that the tree must have after it. Without
-//! one, every request carries a recent digest of the member that proposed it. A mismatch does not
-//! show which of the two members is wrong, so each member that sees one proposes a *report* of its
-//! own digest at that position. A member has diverged if a quorum agrees on a digest that differs
-//! from its own.
+//! With a primary, every transaction carries the digest that the tree must have after it. Without a
+//! primary, every request carries a recent digest of the member that proposed it. A mismatch does
+//! not show which of the two members is wrong, so each member that sees a mismatch proposes a
+//! *report* of its own digest at that position. A member has diverged if a quorum agrees on a
+//! digest that differs from its own.
 
 use super::{Keeper, Moment, Section, Serving};
 use base::{SessionId, WallTime, Zxid};
@@ -14,7 +14,7 @@ use trace::Event;
 use wire::OpCode;
 use wire::quorum::{Asker, OrderedRequest};
 
-/// A position, and the digest of some member's tree there.
+/// A zxid, and the digest of some member's tree at that zxid.
 type Seen = (i64, u64);
 
 /// A member's record of digest mismatches with other members.
@@ -22,11 +22,13 @@ type Seen = (i64, u64);
 pub(super) struct Divergence {
     /// The position at which this member detected that it has diverged.
     found_at: Option<Zxid>,
-    /// The last digest that showed no mismatch. Most requests carry the same one.
+    /// The last digest that showed no mismatch. Most requests carry the same digest as the previous
+    /// request.
     checked: Seen,
     /// Digests that differ from this member's, each with the members that reported it.
     dissent: BTreeMap<Seen, BTreeSet<u8>>,
-    /// The entry of `dissent` that has grown since [`Keeper::check_dissent`].
+    /// The entry of `dissent` that has gained a member since the last call of
+    /// [`Keeper::check_dissent`].
     grown: Option<Seen>,
     /// The latest position for which this member has proposed a report.
     reported: i64,
@@ -34,7 +36,7 @@ pub(super) struct Divergence {
 
 impl Keeper {
     /// The position at which this member detected that its tree has diverged. From then on the
-    /// caller must give it no transaction and no role.
+    /// caller must not pass the member any transaction or assign it a role.
     #[must_use]
     #[inline]
     pub fn diverged_at(&self) -> Option<Zxid> {
@@ -51,7 +53,8 @@ impl Keeper {
     }
 
     /// Stops serving if the last transaction revealed a digest mismatch, and returns whether it
-    /// stopped. A standalone server only counts the mismatch, since no other copy could replace it.
+    /// stopped. A standalone server only counts the mismatch, since there is no other copy that
+    /// could replace its tree.
     #[inline]
     pub(super) fn stops_if_disputed(&mut self, section: &mut Section<'_>) -> bool {
         let stops = section.tree.is_disputed() && !self.service.config.alone;
@@ -132,8 +135,9 @@ impl Keeper {
     }
 }
 
-/// The digest in a report. A report is encoded as the closing of a nonexistent session, so it
-/// yields an error transaction, even on releases that do not know reports.
+/// Extracts the digest from a request that is a digest report. A report is encoded as a request to
+/// close a nonexistent session, so it yields an error transaction even on releases that do not know
+/// reports.
 #[inline]
 fn read_report(request: &OrderedRequest<'_>) -> Option<Seen> {
     let is_report = request.session_id == SessionId::NONE.0

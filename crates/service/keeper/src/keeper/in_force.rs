@@ -1,9 +1,9 @@
-//! Tracks the settings in force when every member executes requests, and changes them.
+//! Tracks and changes the settings in force, for engines with which every member executes requests.
 //!
-//! The first settings entry records the ensemble's original settings. After that, the member that
-//! expires sessions proposes a change when the configuration files of all members of a view agree
-//! on different settings. It checks the files when a view begins, and when the engine learns more
-//! about them.
+//! The first settings entry in the log records the ensemble's original settings. The settings
+//! change when the configuration files of all members of a view agree on new values; the member
+//! that expires sessions then proposes the change. That member checks the files when a view begins,
+//! and whenever the engine learns more about them.
 //!
 //! Invariant: between two settings entries, every member executes requests under the same settings.
 
@@ -23,12 +23,15 @@ pub type Files = BTreeMap<NodeId, Option<Vec<String>>>;
 /// The settings in force, and the settings in the members' files.
 #[derive(Debug)]
 pub(super) struct InForce {
-    /// This member's configuration, with the settings in force in place of those of its file.
+    /// This member's configuration, in which the settings in force override the values from its
+    /// file.
     pub(super) config: Arc<Config>,
     rules: Vec<String>,
-    /// A setting in force that this release does not know. No request is executed after it.
+    /// A setting in force that this release does not know. Once this is set, the member executes no
+    /// more requests.
     pub(super) unknown: Option<String>,
-    /// `None` while the engine is between two views.
+    /// The members of the current view, with the settings in their files; `None` while the engine
+    /// is between two views.
     pub(super) files: Option<Files>,
     needs_review: bool,
     /// The last warning, so that it is not repeated in each view.
@@ -59,8 +62,8 @@ impl InForce {
         self.needs_review = true;
     }
 
-    /// Whether clients may reconfigure the ensemble. A member whose file disables reconfiguration
-    /// would not follow the change.
+    /// Whether clients may reconfigure the ensemble. They may not if the file of any member
+    /// disables reconfiguration, because that member would not follow the change.
     pub(super) fn allows_reconfig(&self) -> bool {
         let disabled = format!("{RECONFIG}=false");
         let mut files = self.files.iter().flat_map(|files| files.values().flatten());
@@ -125,7 +128,8 @@ impl Keeper {
         let recorded = Recorded::of_lines(tree.settings());
         let origin = recorded.as_ref().map_or(rules, |recorded| &recorded.origin).clone();
         if recorded.is_none() {
-            // Precedes this member's first request, so that all its requests follow a record.
+            // Propose the initial record before this member's first request, so that all its
+            // requests follow a settings record in the log.
             let first = Recorded { origin: origin.clone(), changed: None };
             active.propose_settings(service, &first, moment, out);
         }
@@ -165,8 +169,8 @@ impl Keeper {
         }
     }
 
-    /// Applies a settings entry. Several members may propose the initial record; only the first
-    /// takes effect.
+    /// Applies a settings entry. Several members may propose the initial record; only the first one
+    /// in the log takes effect.
     #[cold]
     pub(super) fn apply_settings(&mut self, tree: &mut Tree, body: &[u8]) {
         let in_force = &mut self.service.in_force;

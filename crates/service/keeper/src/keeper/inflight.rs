@@ -1,8 +1,8 @@
 //! The in-flight requests of a member that proposes its clients' writes itself.
 //!
 //! One queue holds the requests in the order in which they were prepared. It also holds requests
-//! from other sources, which have no client to reply to. Syncs and linearizable reads are tracked
-//! separately, and wait for the engine to report a read index.
+//! from other sources, which have no client to reply to. `sync` requests and linearizable reads are
+//! tracked separately, and wait for the engine to report a read index.
 //! Invariant: every request ahead of a write in the queue is answered before that write is applied.
 
 use super::outgoing::Outgoing;
@@ -22,7 +22,7 @@ pub(super) struct Inflight {
     pub(super) syncs: Syncs,
     /// Linearizable reads of this member's clients.
     pub(super) reads: Reads,
-    /// The context of the last read index request for those reads.
+    /// The context of the last read index request that was made for `reads`.
     round: Context,
     /// The last zxid that is applied.
     applied: Zxid,
@@ -35,8 +35,8 @@ enum Entry {
     Proposed { context: Context, origin: ReplyTarget },
     /// Has no log entry, and waits until all earlier requests are answered.
     Answer { origin: ReplyTarget, err: i32 },
-    /// The oldest sync of a client of this member. It also waits for the condition that [`Syncs`]
-    /// tracks.
+    /// A `sync` request from a client of this member; it corresponds to the oldest such request in
+    /// [`Syncs`]. It waits for all earlier requests, and until its read index is applied.
     Sync { origin: ReplyTarget },
 }
 
@@ -82,8 +82,8 @@ impl Inflight {
         self.entries.push_back(Entry::Answer { origin, err: err.number() });
     }
 
-    /// Queues a sync of a client of this member. It is answered when all earlier requests are
-    /// answered and this member has applied the engine's read index.
+    /// Queues a `sync` request from a client of this member. It is answered when all earlier
+    /// requests are answered and this member has applied the engine's read index.
     pub(super) fn sync(
         &mut self,
         origin: ReplyTarget,
@@ -95,8 +95,8 @@ impl Inflight {
         self.entries.push_back(Entry::Sync { origin });
     }
 
-    /// Fails the proposals with these contexts, each in request order. They are not in the log and
-    /// will not be proposed again.
+    /// Replaces the proposals with these contexts by error replies, which are sent in request
+    /// order. The proposals are not in the log and will not be proposed again.
     pub(super) fn refuse(&mut self, refused: &BTreeSet<Context>, err: ErrorCode) {
         for entry in &mut self.entries {
             if let Entry::Proposed { context, origin } = entry
@@ -138,8 +138,8 @@ impl Inflight {
         }
     }
 
-    /// Finds the client that waits for the proposal with this context. Earlier requests that have
-    /// no log entry become ready.
+    /// Finds the client that waits for the proposal with this context. The replies to earlier
+    /// requests that have no log entry become ready to send.
     pub(super) fn take(&mut self, context: Context, ready: &mut Vec<Ready>) -> Option<ReplyTarget> {
         match self.entries.front() {
             Some(Entry::Proposed { context: proposed, origin }) if *proposed == context => {

@@ -1,8 +1,9 @@
 //! Local sessions: only this member knows them, and it opens, renews and closes them without the
 //! other members. Their writes are ordered like all other writes.
 //!
-//! A local session that creates an ephemeral znode is upgraded: a transaction ahead of the create
-//! makes it global. A member that leaves its role drops its local sessions.
+//! A local session that creates an ephemeral znode is upgraded: a transaction that is ordered
+//! before the create makes the session global. A member that leaves its role drops its local
+//! sessions.
 //! Invariant: a session is either local or global, never both.
 //! Source: ZooKeeper's `UpgradeableSessionTracker` and `QuorumZooKeeperServer`.
 
@@ -46,7 +47,7 @@ impl Service {
         !self.locals.is_empty() && self.locals.is_open(session)
     }
 
-    /// Opens a local session if new sessions are local; returns whether they are.
+    /// Opens a local session if local sessions are enabled. Returns whether it opened one.
     pub(super) fn opens_local(
         &mut self,
         tree: &Tree,
@@ -147,9 +148,9 @@ impl Service {
         Admission { any: known, ephemeral: known }
     }
 
-    /// Like `admit`, for a session that is not global. It may be local to this member or to the
-    /// replica that sent the request. A replica checks its own local sessions, but only this member
-    /// can know that a session has moved here and ended.
+    /// Like `admit`, for a session that is not global. The session may be local to this member or
+    /// to the replica that sent the request. A replica checks its own local sessions, but only this
+    /// member can know that the session has since moved here and ended.
     #[cold]
     fn admit_local(&mut self, session: SessionId, owner: Owner) -> Admission {
         let expired = Err(ErrorCode::SessionExpired);
@@ -168,8 +169,9 @@ impl Service {
     }
 }
 
-/// The global sessions that ended most recently. A request of such a session that is still in
-/// flight from a replica must not be mistaken for a request of a session local to that replica.
+/// The global sessions that ended most recently. A replica may still have a request of such a
+/// session in flight. Without this list, the primary would assume that the session is local to that
+/// replica, and accept the request.
 /// Deviation: ZooKeeper accepts such a request.
 #[derive(Debug, Default)]
 pub(super) struct Ended {

@@ -3,7 +3,8 @@
 //!
 //! A forwarded request is prepared like one from a directly connected client, with the identities
 //! in the message, but no client on the primary waits for it. No client can make a replica send an
-//! invalid message, so an invalid message is the sender's fault, and its link is closed.
+//! invalid message. Such a message is therefore the replica's fault, and the primary closes the
+//! link to it.
 //! Source: ZooKeeper's `LearnerHandler`, `Leader` and `Follower`.
 
 use super::batch::Batch;
@@ -41,10 +42,10 @@ impl Keeper {
     /// ([`Keeper::is_primary`]). After an invalid message, the remaining messages from that link
     /// are ignored.
     ///
-    /// Messages that a replica sent after a sync are held until the sync is answered
+    /// Messages that a replica sent after a `sync` request are held until that request is answered
     /// ([`Keeper::freed`]). ZooKeeper's replicas accept the results of writes and syncs only in the
-    /// order in which they forwarded them. A write that commits before the sync response is sent
-    /// would block all later requests permanently.
+    /// order in which they forwarded them. If a later write committed before the sync response was
+    /// sent, all further requests of that replica would be blocked permanently.
     pub fn forwarded(
         &mut self,
         tree: &Tree,
@@ -94,8 +95,8 @@ impl Keeper {
         }
     }
 
-    /// Handles the loss of the link to a replica. Its clients' sessions stay alive until they
-    /// expire, because the clients may reconnect to any member.
+    /// Handles the loss of the link to a replica. The sessions of that replica's clients stay alive
+    /// until they expire, because the clients may reconnect to any member.
     pub fn link_lost(&mut self, link: LinkId) {
         if let Serving::Primary(primary) = &mut self.role {
             primary.inflight.syncs.forget(link);
@@ -137,8 +138,9 @@ impl Primary {
         match packet.kind() {
             Some(PacketKind::Request) => {
                 let request = ForwardedRequest::decode(&mut data)?;
-                // A request relayed by an observer master cannot be answered directly. It is
-                // answered through the log like any failed write, which all members see.
+                // A read index request that an observer master has relayed for an observer cannot
+                // be answered directly. It is ordered like any failed write instead, and the error
+                // transaction, which all members see, serves as the response.
                 if let Some(question) = ReadIndexRequest::of(&request, packet.auth_ids.as_ref())
                     && question.is_of(message.node)
                 {
@@ -174,8 +176,9 @@ impl Primary {
             return Err(InvalidMessage("a request without a session"));
         }
         let op = OpCode::from_number(op).ok_or(InvalidMessage("an unknown operation"))?;
-        // Recipes treat the reply to a sync as proof that the session timeout has restarted, and
-        // the replica may crash before its next heartbeat reports the client.
+        // Restart the session timeout now. Client recipes treat the reply to a `sync` as proof that
+        // the timeout has restarted, and the replica may crash before its next heartbeat reports
+        // the client's activity.
         if op == OpCode::Sync {
             service.sessions.hear(session, moment.now);
         }
@@ -203,8 +206,8 @@ impl Primary {
                 let timeout_ms = Reader::new(body).int()?;
                 self.create_session(service, from, head, timeout_ms, moment, batch);
             }
-            // A client that has moved finds out from its replica, which sees no further writes of
-            // the session.
+            // The session's owner is not checked here. If the client has moved, it finds out from
+            // its replica, which sees no further writes of the session.
             OpCode::Sync => out.reads.push(self.inflight.syncs.of_link(ReadLevel::Proposed, from)),
             OpCode::Error
             | OpCode::Exists
@@ -229,7 +232,7 @@ impl Primary {
     }
 
     /// Opens a session with the id that a replica has chosen. If the session already exists and is
-    /// not closing, it moves to that replica.
+    /// not closing, the session moves to that replica.
     fn create_session(
         &mut self,
         service: &mut Service,

@@ -5,7 +5,8 @@ use broadcast::{Context, LinkId, Proposal, ReadLevel};
 use bytes::Bytes;
 
 /// The requests to the engine from one step of the service. The service appends them, and the host
-/// passes them on. Proposals must be passed before reads, which must see them.
+/// passes them to the engine. The host must pass the proposals before the reads, because the reads
+/// must see those proposals.
 #[derive(Debug, Default)]
 pub struct Outgoing {
     /// Transactions to order.
@@ -14,8 +15,9 @@ pub struct Outgoing {
     pub messages: Vec<u8>,
     /// Messages to the services of replicas, each with the link to send it on.
     pub answers: Vec<(LinkId, Bytes)>,
-    /// When every member executes requests: session activity that must reach the member responsible
-    /// for expiry before the reads are answered, in the format of [`crate::Keeper::heartbeat`].
+    /// Session activity, in the format of [`crate::Keeper::heartbeat`]. It must reach the member
+    /// that expires sessions before `reads` are answered. Used only when every member executes
+    /// requests.
     pub touches: Vec<u8>,
     /// Read index requests. The responses go to [`crate::Keeper::read_ready`].
     pub reads: Vec<(Context, ReadLevel)>,
@@ -40,7 +42,8 @@ impl Outgoing {
         self.refused.push(Refused { link, reason });
     }
 
-    /// Whether a message from this link was rejected. Its remaining messages are then ignored.
+    /// Whether a message from this link was rejected. If so, the remaining messages from the link
+    /// are ignored.
     pub(super) fn has_refused(&self, link: LinkId) -> bool {
         self.refused.iter().any(|refused| refused.link == link)
     }

@@ -1,8 +1,8 @@
 //! The primary role: validates requests against the tree and all pending changes, and turns them
 //! into transactions.
 //!
-//! The requests that its clients wait for are in [`Inflight`], each write under the zxid of its
-//! transaction.
+//! [`Inflight`] holds the requests that the primary's own clients wait for. It identifies each
+//! write by the zxid of its transaction.
 
 use super::batch::{Batch, BatchSize};
 use super::inflight::Inflight;
@@ -31,7 +31,8 @@ pub(super) struct Primary {
     reaper: Reaper,
     /// The last zxid assigned to a transaction.
     last: Zxid,
-    /// The zxid of the last reconfiguration. No other can start until it is applied.
+    /// The zxid of the last reconfiguration. No other reconfiguration can start until this one is
+    /// applied.
     reconfigured: Zxid,
     pub(super) last_batch: BatchSize,
     /// The in-flight requests of this member's clients, and the read index requests of replicas.
@@ -52,7 +53,7 @@ pub(super) struct Head {
 }
 
 impl Head {
-    /// For a transaction that no client of this member waits for.
+    /// Creates the head for a transaction that no client of this member waits for.
     pub(super) fn unasked(session: SessionId, xid: i32, op: OpCode, owner: Owner) -> Head {
         Head { connection: ConnectionId::NONE, session, xid, op, owner }
     }
@@ -167,7 +168,8 @@ impl Primary {
             trail.asked(submission, op, body, service.config.field_size_max);
         }
         match service.local_write(session, op, body, moment.now) {
-            // `admit` rejects a refused write later, in request order.
+            // For `Local::Refused`, `admit` rejects the write later, so that the error is sent in
+            // request order.
             None | Some(Local::Write | Local::Refused) => {}
             Some(Local::Upgrade { timeout_ms }) => {
                 self.upgrade(service, session, timeout_ms, moment, batch);
@@ -271,8 +273,8 @@ impl Primary {
         });
     }
 
-    /// Handles a sync from a client of this member. It is answered when all earlier requests are
-    /// answered and the engine has confirmed that this member is still primary.
+    /// Handles a `sync` request from a client of this member. It is answered when all earlier
+    /// requests are answered and the engine has confirmed that this member is still primary.
     fn sync(
         &mut self,
         service: &mut Service,

@@ -5,8 +5,8 @@
 //! server starts a new session. A global session cannot be resumed here; the rest of the ensemble
 //! keeps or expires it.
 //! Source: ZooKeeper's `ReadOnlyZooKeeperServer` and `ReadOnlyRequestProcessor`. Deviation: local
-//! sessions are granted even if `localSessionsEnabled` is off, in which case ZooKeeper grants no
-//! sessions.
+//! sessions are granted even if `localSessionsEnabled` is off. ZooKeeper grants no sessions in that
+//! case.
 
 use super::{Keeper, Ready, ReplyTarget, Service, Serving};
 use crate::Access;

@@ -1,12 +1,15 @@
 //! Linearizable reads: each waits until this member has applied every write that was acknowledged
 //! to any client before the read arrived.
 //!
-//! The primary's engine determines that position, the read index, with a round trip to a quorum. It
-//! does so for the primary's own clients and for replicas. All reads that arrive while a round is
-//! in flight share the next round. A replica asks for the read index with a request that belongs to
-//! no session and can only fail. A Quorate primary recognizes the request by its identity and
-//! responds with the read index. Any other primary orders an error transaction, which follows all
-//! previously acknowledged writes.
+//! The position of the last such write is the read index. The primary's engine determines it in a
+//! round trip to a quorum (a round), both for the primary's own clients and for replicas. All reads
+//! that arrive while a round is in flight share the next round.
+//!
+//! A replica asks for the read index by forwarding a request that belongs to no session and can
+//! only fail. A Quorate primary recognizes the request by a special authentication identity, and
+//! responds with the read index. A ZooKeeper primary orders an error transaction instead. That
+//! works too, because the transaction follows all previously acknowledged writes.
+//!
 //! Invariant: a read is released by a round that began after the read arrived.
 
 use super::Ready;
@@ -65,13 +68,13 @@ impl Reads {
     }
 }
 
-/// A replica's read index request. Its two numbers identify the response.
+/// A replica's read index request. `session_id` and `number` match the response to the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ReadIndexRequest {
-    /// The session id in the request. It is not used by any session, any other member, or a later
-    /// role of this member.
+    /// The session id in the request. No real session has this id, and neither another member nor a
+    /// later role of this member uses it.
     pub(super) session_id: i64,
-    /// The sequence number of the request within this role.
+    /// The sequence number of the request, counted since this member entered its current role.
     pub(super) number: i32,
 }
 
@@ -88,7 +91,7 @@ impl ReadIndexRequest {
     }
 
     /// Recognizes a forwarded request as a read index request. Clients cannot forge one, because no
-    /// scheme gives them the required identity.
+    /// authentication scheme gives them the required identity.
     pub(super) fn of(
         request: &ForwardedRequest<'_>,
         ids: Option<&AuthIds<'_>>,
@@ -100,8 +103,8 @@ impl ReadIndexRequest {
             .then_some(ReadIndexRequest { session_id: request.session_id, number: request.cxid })
     }
 
-    /// Whether the request is from `node` itself, not from an observer that it serves. The session
-    /// id begins with the requesting member's id.
+    /// Whether the request is from `node` itself, and not relayed by `node` for an observer. The
+    /// session id begins with the requesting member's id.
     pub(super) fn is_of(self, node: NodeId) -> bool {
         self.session_id.to_be_bytes()[0] == node.0.to_le_bytes()[0]
     }

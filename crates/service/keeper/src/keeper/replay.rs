@@ -8,9 +8,9 @@ use tree::Tree;
 use wire::quorum::OrderedRequest;
 
 /// Applies logged requests to the tree, as every member does. They are executed under the settings
-/// recorded in the tree and the log; `config` is used for this only if there is no record.
-/// Afterwards the tree has no settings record and interprets owners according to `config`, so it
-/// can be moved to any engine.
+/// recorded in the tree and the log; the settings in `config` apply only if there is no such
+/// record. Afterwards the tree has no settings record and interprets `ephemeralOwner` values
+/// according to `config`, so the tree can be migrated to any engine.
 ///
 /// # Errors
 /// The position of the first item that is not a request or needs a later release. The tree contains

@@ -26,16 +26,17 @@ use wire::{ErrorCode, OpCode, Txn, TxnHeader};
 pub(super) struct Replica {
     /// The requests that its clients wait for, by session.
     queues: Queues,
-    /// The sessions whose syncs the primary has not answered, in the order of the messages.
+    /// The sessions whose `sync` requests the primary has not answered yet, in the order in which
+    /// the requests were sent.
     syncs: VecDeque<SessionId>,
     /// How many syncs the primary has answered.
     synced: u64,
-    /// Clients that wait for the primary to revalidate their sessions, in the order of the
-    /// messages.
+    /// Clients that wait for the primary to revalidate their sessions, in the order in which the
+    /// requests were sent.
     renewals: VecDeque<Renewal>,
     /// The linearizable reads of its clients.
     reads: Reads,
-    /// The last read index request to the primary for those reads.
+    /// The last read index request that was sent to the primary for `reads`.
     question: Option<ReadIndexRequest>,
     /// Client activity to report to the primary.
     pub(super) heard: SessionActivity,
@@ -112,7 +113,8 @@ impl Replica {
         }
     }
 
-    /// Completes the read index request, which a message or a transaction has answered.
+    /// Completes the read index request in flight. The primary has answered it, either with a
+    /// message or with an error transaction.
     fn end_round(&mut self, at_least: Zxid, out: &mut Outgoing) {
         self.reads.answer(at_least);
         self.begin_round(out);
@@ -161,7 +163,7 @@ impl Replica {
         match service.local_write(session, op, body, now) {
             None | Some(Local::Write) => {}
             Some(Local::Upgrade { timeout_ms }) => put_session(session, timeout_ms, out),
-            // For a multi, the primary rejects the offending operation.
+            // A multi is forwarded anyway, and the primary rejects the offending operation.
             Some(Local::Refused) if op == OpCode::Multi => {}
             Some(Local::Refused) => {
                 let err = ErrorCode::EphemeralOnLocalSession;

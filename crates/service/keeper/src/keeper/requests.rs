@@ -31,10 +31,11 @@ pub(super) struct Executed {
     /// The same identities, as encoded in the request.
     written_ids: Vec<u8>,
     events: Vec<Event>,
-    /// The membership that a reconfiguration has set, until [`Keeper::take_reconfigured`] returns
-    /// it.
+    /// The membership that a reconfiguration has set. It is kept until
+    /// [`Keeper::take_reconfigured`] returns it.
     reconfigured: Option<(Zxid, Membership)>,
-    /// The connections of clients that requested a reconfiguration, until it completes.
+    /// The connections of clients that requested a reconfiguration and are waiting for it to
+    /// complete.
     await_members: Vec<ConnectionId>,
     /// All transactions since the last [`Keeper::take_transactions`], if they are being kept.
     kept: Option<Vec<(Zxid, Item)>>,
@@ -69,7 +70,8 @@ impl Keeper {
         }
         let (request, ids) = OrderedRequest::decode(item).expect("the order holds requests only");
         if request.op == OrderedRequest::SETTINGS {
-            // Its transaction is an error, the same as on members that do not know the operation.
+            // A settings entry yields an error transaction, as it does on older members that do not
+            // know the operation.
             self.apply_settings(section.tree, request.body);
         }
         if self.service.in_force.unknown.is_some() {
@@ -102,8 +104,8 @@ impl Keeper {
             let members = Membership::of_text(text, true);
             self.worked_out.reconfigured = members.map(|members| (at, members));
             if let Some(ReplyTarget { connection, .. }) = origin {
-                // Hold the reply until the engine has switched, because the client may stop the
-                // removed members as soon as it receives it.
+                // Hold the reply until the engine has switched to the new membership, because the
+                // client may stop the removed members as soon as it receives the reply.
                 section.clients.with(connection, &mut |c| c.hold());
                 self.worked_out.await_members.push(connection);
             }
@@ -119,7 +121,8 @@ impl Keeper {
         self.answer_ready(section);
     }
 
-    /// From now on, keeps the transactions that requests produce until they are taken.
+    /// From now on, keeps the transactions that requests produce, until
+    /// [`Keeper::take_transactions`] takes them.
     pub fn keep_transactions(&mut self) {
         self.worked_out.kept.get_or_insert_default();
     }
@@ -288,14 +291,16 @@ impl Hold {
             return None;
         }
         let mut body = Reader::new(request.body);
-        // Members never write a malformed body, and all would decode one identically.
+        // Members never write a malformed body. Even if one did, all members would decode it
+        // identically.
         let (timeout_ms, renews) = (body.int().unwrap_or(0), body.bool().unwrap_or(false));
         Some(Hold { timeout_ms, renews })
     }
 }
 
-/// Maps an operation number that clients cannot send. A reconfiguration without a quorum is
-/// validated like any other, so that its client gets errors in the usual order.
+/// Maps an internal operation number, which clients cannot send, to an operation or an error. A
+/// reconfiguration that lacks a quorum is still validated like any other, so that its client gets
+/// errors in the usual order.
 #[cold]
 fn refused(op: i32) -> Result<OpCode, ErrorCode> {
     match op {
@@ -305,19 +310,20 @@ fn refused(op: i32) -> Result<OpCode, ErrorCode> {
     }
 }
 
-/// The membership that a reconfiguration is validated against, and the client's request.
+/// Returns the membership that a reconfiguration is validated against, and the client's request.
 ///
 /// The request carries the membership that its proposer knew, because before the first
-/// reconfiguration each member's tree may show a different one. A newer membership from the log
-/// takes precedence. Members can disagree about which members are connected, so the proposer has
-/// checked that (`vetting`). The check here is that a quorum of the new configuration are already
-/// members.
+/// reconfiguration each member's tree may show a different membership. A newer membership from the
+/// log takes precedence. Members can disagree about which members are connected, so only the
+/// proposer checks whether enough of them are (`vetting`). The check here is only that the current
+/// members include a quorum of the new configuration.
 fn members<'a>(tree: &Tree, op: i32, body: &'a [u8]) -> Option<(Option<Members>, &'a [u8])> {
     let mut reader = Reader::new(body);
     let known = reader.buffer().ok()?.and_then(|text| Membership::of_text(text, true));
     let shown = tree.find(CONFIG_PATH).and_then(|node| tree.data(node));
     let shown = shown.and_then(|text| Membership::of_text(text, true));
-    // A version at the start of an epoch is from this member's file, not from the log.
+    // Ignore a membership whose version is the first zxid of an epoch: it is from this member's
+    // file, not from the log.
     let shown = shown.filter(|shown| Zxid(shown.version()).counter() != 0);
     let has_quorum = op != OrderedRequest::RECONFIG_WITHOUT_QUORUM;
     let last_seen = known.map(|known| match shown {

@@ -9,8 +9,8 @@ use tree::Tree;
 use wire::{ErrorCode, OpCode, PASSWORD_SIZE};
 
 impl Service {
-    /// Restarts tracking of all sessions in the tree. Each has no connection, and its timeout
-    /// restarts at `now`.
+    /// Restarts tracking of all sessions in the tree. Each session starts without a connection, and
+    /// its timeout restarts at `now`.
     pub(super) fn track_all(&mut self, tree: &Tree, now: Time) {
         self.sessions = Expiry::new(self.config.tick);
         for (session, timeout_ms) in tree.sessions() {
@@ -65,7 +65,7 @@ impl Service {
 
     /// Closes the old connection of a session that reconnects. The session may have been on another
     /// member in the meantime, and writes still queued on the old connection must not be ordered
-    /// after the writes made there.
+    /// after the writes that the client made on that member.
     pub(super) fn leave_before(&mut self, session: SessionId, connection: ConnectionId, now: Time) {
         let sessions = if self.is_local(session) { &mut self.locals } else { &mut self.sessions };
         let before = sessions.get(session).and_then(|liveness| liveness.connection);

@@ -1,14 +1,15 @@
-//! Syncs on the primary, and read index requests from replicas. Each waits for the engine to report
-//! a read index, and then for that index to be applied.
+//! Tracks ZooKeeper `sync` requests on the primary, and read index requests from replicas. Each
+//! request waits for the engine to report a read index, and then for that index to be applied.
 //!
 //! A sync from a directly connected client is answered in order with its session's writes. Syncs
 //! from replicas are answered by messages, in arrival order across all replicas. Read index
 //! requests are answered the same way, in their own queue.
 //!
-//! A replica's sync is completed either by the primary's message or by the earlier delivery of a
-//! write that was forwarded after it; both prove the same thing. A ZooKeeper follower, however,
-//! waits for the request that it forwarded first. The primary therefore processes nothing that
-//! followed a sync on the same link until it has sent the response to the sync.
+//! A replica can complete a sync when it receives the primary's response, or earlier, when a write
+//! that it forwarded after the sync is delivered. Either event proves that the replica has caught
+//! up. A ZooKeeper follower, however, always waits for the result of the request that it forwarded
+//! first. So after a sync arrives on a link, the primary processes no later messages from that link
+//! until it has sent the sync response.
 
 use super::outgoing::Outgoing;
 use super::reads::ReadIndexRequest;
@@ -79,7 +80,8 @@ impl Syncs {
         }
     }
 
-    /// Removes the oldest sync of a client of this member, whether or not the engine has responded.
+    /// Removes the oldest `sync` request from this member's own clients, whether or not the engine
+    /// has reported its read index.
     pub(super) fn take_own(&mut self) -> Box<[u8]> {
         self.own.pop_front().expect("the in-flight queue has as many entries").asker
     }
@@ -97,7 +99,7 @@ impl Syncs {
         note(&mut self.questions, context, at_least);
     }
 
-    /// Whether the oldest sync of a client of this member is ready to be answered.
+    /// Whether the oldest `sync` request from this member's own clients is ready to be answered.
     pub(super) fn is_own_ready(&self, applied: Zxid) -> bool {
         self.own.front().is_some_and(|sync| sync.is_ready(applied))
     }
@@ -113,7 +115,7 @@ impl Syncs {
         self.links.iter().any(|sync| sync.asker == link)
     }
 
-    /// Sends the responses to replicas that are ready.
+    /// Sends replicas the responses that are ready.
     pub(super) fn answer_links(&mut self, applied: Zxid, out: &mut Outgoing) {
         while let Some(sync) = self.links.pop_front_if(|sync| sync.is_ready(applied)) {
             let mut message = Vec::new();

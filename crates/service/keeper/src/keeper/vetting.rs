@@ -1,9 +1,10 @@
 //! Checks a reconfiguration against the running members, before an active member proposes it.
 //!
 //! The log does not record which members are running, so the members that execute the request
-//! cannot check this. The proposer checks it, and gives a failing request a different operation
-//! number. The request is still ordered, so that its client gets the error in request order and the
-//! audit log records it. Older releases do not know the number, so they fail the request too.
+//! cannot check this. The proposer checks it, and marks a request that fails the check with a
+//! different operation number. The request is still ordered, so that its client gets the error in
+//! request order and the audit log records it. Older releases do not know the number, so they fail
+//! the request too.
 
 use super::in_force::InForce;
 use crate::prepare::next_members;
@@ -13,7 +14,8 @@ use jute::{Decode, Reader};
 use wire::ReconfigRequest;
 use wire::quorum::{Membership, OrderedRequest};
 
-/// The reconfiguration as it is proposed in the current view.
+/// Returns the reconfiguration request to propose in the current view, marked if it fails the
+/// check.
 #[cold]
 pub(super) fn vetted(in_force: &InForce, item: &Item) -> Item {
     let (request, ids) = OrderedRequest::decode(item).expect("this member has written it");
@@ -29,8 +31,9 @@ pub(super) fn vetted(in_force: &InForce, item: &Item) -> Item {
     refused.into()
 }
 
-/// Whether the members of the view fail to form a quorum of the new configuration. `None` if they
-/// are unknown, or if the request is invalid, in which case executing it reports the error.
+/// `Some(true)` if the members of the view do not form a quorum of the new configuration. `None` if
+/// the members are unknown, or if the request is invalid; executing an invalid request reports the
+/// error.
 fn lacks_quorum(in_force: &InForce, body: &[u8]) -> Option<bool> {
     let running = in_force.files.as_ref().filter(|files| !files.is_empty())?;
     let mut reader = Reader::new(body);

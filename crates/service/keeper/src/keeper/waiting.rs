@@ -2,7 +2,7 @@
 //! flight.
 //!
 //! A delivered transaction answers the oldest write in its session's queue if both have the same
-//! cxid. Otherwise it belongs to a request that is not queued here.
+//! cxid. Otherwise the transaction belongs to a request that is not queued here.
 //! Invariant: a session's replies are sent in request order.
 
 use super::{Ready, ReplyTarget};
@@ -59,8 +59,9 @@ impl Queues {
         *len += 1;
     }
 
-    /// Removes the write that this transaction answers. Earlier requests become ready, because the
-    /// transaction shows that the primary has handled everything sent before it.
+    /// Removes the write that this transaction answers. The replies to earlier requests become
+    /// ready, because the transaction shows that the primary has handled everything that was sent
+    /// before the write.
     pub(super) fn take(
         &mut self,
         session: SessionId,

@@ -54,7 +54,7 @@ pub(crate) enum Prefix {
     Off,
     /// The prefix of this znode in the tree, computed on demand.
     InTree(NodeIndex),
-    /// Not stored separately, but recoverable from the full digest and the stat.
+    /// The prefix is not stored, but can be recovered from the full digest and the stat.
     Behind,
     /// Already computed.
     Known(DigestPrefix),
@@ -102,7 +102,8 @@ pub(crate) struct IndexSlot {
 struct Entry {
     /// The transaction that makes the change.
     zxid: Zxid,
-    /// The position of its path, counted over all bytes ever appended to [`Changes::paths`].
+    /// The byte range of the znode's path, as offsets into all bytes ever appended to
+    /// [`Changes::paths`].
     path: Range<usize>,
     /// The position of the path in the index before this change.
     before: IndexSlot,
@@ -114,7 +115,8 @@ struct Entry {
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
     entries: VecDeque<Entry>,
-    /// The number of `entries[0]`. Numbers are never reused.
+    /// The sequence number of `entries[0]`. Changes are numbered consecutively, and numbers are
+    /// never reused.
     first: u64,
     /// The index: for each path the number of its latest change.
     latest: HashTable<u64>,
@@ -138,7 +140,8 @@ struct Undo {
 }
 
 impl Changes {
-    /// Swaps the cached parent with the tree's: see [`Tree::swap_near`].
+    /// Exchanges the cached parent (`near`) with the one that the tree has cached: see
+    /// [`Tree::swap_near`].
     pub(crate) fn swap_near(&mut self, tree: &mut Tree) {
         tree.swap_near(&mut self.near);
     }
@@ -182,7 +185,8 @@ impl Changes {
 
     /// Each changed path with its future state; `None` for a znode that will be deleted.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, Option<&Pending>)> {
-        // In transaction order, each path at its latest change. Never in hash table order.
+        // Iterate in transaction order, yielding each path at its latest change. The order of the
+        // hash table must not be used.
         (self.first..).zip(&self.entries).filter_map(|(number, entry)| {
             let path = self.path(entry);
             let is_latest = self.number_of(entry.before.hash, path) == Some(number);
@@ -226,7 +230,7 @@ impl Changes {
         self.digest.unwrap_or_else(|| tree.digest())
     }
 
-    /// The effect on each znode of the next transaction to be applied, at `zxid`.
+    /// How the transaction at `zxid`, which is the next one to be applied, changes each znode.
     pub(crate) fn foreseen(&self, zxid: Zxid) -> impl Iterator<Item = Foreseen> {
         self.entries.iter().take_while(move |entry| entry.zxid == zxid).map(|entry| {
             let node = entry.node.as_ref();
@@ -269,7 +273,8 @@ impl Changes {
         self.first += self.entries.len() as u64;
         self.entries.clear();
         if !self.latest.is_empty() {
-            // Clearing takes time proportional to capacity, so drop the capacity of a large multi.
+            // Clearing the index takes time proportional to its capacity, so replace an index that
+            // a large multi has grown.
             if self.latest.capacity() > INDEX_CLEARED_MAX {
                 self.latest = HashTable::new();
             }
@@ -355,7 +360,8 @@ fn canonical(path: &str) -> &str {
     if path == "/" { "" } else { path }
 }
 
-/// How many bytes the paths of applied changes may take before they are removed.
+/// How many bytes the paths of applied changes may occupy in `paths` before those bytes are
+/// removed.
 const PATHS_KEPT_BYTES: usize = 64 << 10;
 /// An index with a larger capacity is dropped instead of cleared.
 const INDEX_CLEARED_MAX: usize = 256;

@@ -72,9 +72,10 @@ impl Preparation<'_> {
 
     /// Rejects a sequential znode because its parent's sequence numbers are exhausted.
     ///
-    /// Transactions can only increase the parent's counter, and it is at its maximum. If the last
+    /// The parent's counter is at its maximum, and transactions can never decrease it. If the last
     /// number were reused after its znode was deleted, two clients could hold the same lock.
-    /// ZooKeeper does reuse it, and returns this error only while the znode exists.
+    /// ZooKeeper does reuse the last number, and returns this error only while the znode with that
+    /// number exists.
     #[cold]
     fn refuse_number(&mut self, parent: &str) -> ErrorCode {
         let path = if parent.is_empty() { "/" } else { parent }.to_owned();
@@ -99,7 +100,8 @@ impl Preparation<'_> {
         }
         // The operation and the flags can contradict each other. ZooKeeper then logs a record that
         // its own apply step cannot handle, or creates a different kind of znode than it reported.
-        // Here either of them makes a container, and a TTL znode needs both.
+        // Here a container is created if either the operation or the flags request one, and a TTL
+        // znode only if both request it.
         if op == OpCode::CreateTtl && !mode.ttl {
             return Err(ErrorCode::BadArguments);
         }

@@ -97,15 +97,16 @@ impl Preparation<'_> {
         validate_path(path).map_err(|_| ErrorCode::BadArguments)
     }
 
-    /// The znode after all pending changes, and its path's position in their index.
+    /// Returns the znode as it will be after all pending changes, and the position of its path in
+    /// the index of those changes.
     #[inline]
     fn node(&mut self, path: &str) -> Outcome<(Pending, IndexSlot)> {
         self.changes.get(self.tree, path, self.config)
     }
 
-    /// Like `node`, for a path that was not validated. An existing znode has a valid path, since
-    /// creates validate theirs. Only the empty path must be rejected, because it would resolve to
-    /// the root.
+    /// Like `node`, for a path that was not validated. If the znode exists, its path is valid,
+    /// because every create validates its path. Only the empty path must still be rejected, because
+    /// it would resolve to the root.
     #[inline]
     fn named(&mut self, path: &str) -> Outcome<(Pending, IndexSlot)> {
         let found = self.node(path);
@@ -188,7 +189,8 @@ fn size(data: Option<&[u8]>) -> i64 {
     data.map_or(0, |data| i64::try_from(data.len()).unwrap_or(i64::MAX))
 }
 
-/// The text before the last slash, which is required; empty for children of the root.
+/// The parent path: the text before the last slash, which is empty for children of the root. A path
+/// without a slash is an error.
 fn parent_of(path: &str) -> Outcome<&str> {
     match wire::parent_and_name(path) {
         Some((parent, _)) if !path.contains('\0') => Ok(parent),

@@ -132,7 +132,8 @@ pub(crate) fn makes_ephemeral(op: OpCode, body: &[u8], length_max: usize) -> boo
     is_create(op) && CreateRequest::decode(&mut r).is_ok_and(|request| is_ephemeral(&request))
 }
 
-/// Decodes all operations. One that is not allowed in a multi makes the whole request malformed.
+/// Decodes all operations. An operation that is not allowed in a multi makes the whole request
+/// malformed.
 fn read_multi(request: Reader<'_>) -> Result<Vec<SubRequest<'_>>, Error> {
     let mut ops = MultiIter::new(request);
     let mut requests = Vec::with_capacity(REQUESTS_EXPECTED);
@@ -169,7 +170,7 @@ pub(crate) fn decode_set_data_in_multi<'a>(
     Ok(SetDataRequest { path, data: r.buffer()?, version: r.int()? })
 }
 
-/// The number of operations that most multis do not exceed.
+/// The expected number of operations in a multi. Most multis have no more than this.
 const REQUESTS_EXPECTED: usize = 16;
 
 fn read<T>(read: Result<T, Error>) -> Outcome<T> {

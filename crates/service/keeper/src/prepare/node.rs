@@ -33,7 +33,7 @@ impl Preparation<'_> {
     }
 
     /// Prepares the server's own delete of an empty container or an expired znode. The znode may
-    /// have gained a child, or been replaced, since it was found.
+    /// have gained a child, or been replaced, since the reaper found it.
     pub(crate) fn reap(&mut self, path: &str, out: &mut Vec<u8>) -> Outcome<OpCode> {
         let parent_path = deletable(path)?;
         let parent = self.node(parent_path)?;

@@ -5,9 +5,10 @@
 //! sessions    7, 9        -       3           12
 //!             ^ due: 7 was recently active and moves to tick 13; 9 was not, and expires
 //! ```
-//! Client activity moves nothing; the connection only records the time. When a bucket is due, the
-//! member looks up that time for each session in it, so a request costs the member nothing.
-//! Replicas report their clients' activity to the primary.
+//! Client activity does not move a session to another bucket; the connection only records the time
+//! of the activity. When a bucket is due, the member looks up that time for each session in the
+//! bucket, so individual requests cause no expiry work for the member. Replicas report their
+//! clients' activity to the primary.
 //! Invariant: every open session that is not closing is in exactly one bucket.
 
 use base::{ConnectionId, SessionId, Time};
@@ -17,8 +18,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use wire::ErrorCode;
 
-/// The member that a session's requests must arrive from. Other requests are rejected: the client
-/// has moved, and they could be reordered with its requests on the new member.
+/// The member that a session's requests must arrive from. Requests from any other member are
+/// rejected: the client has moved, and those old requests could be reordered with the requests that
+/// it sends through its new member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owner {
     /// A connection of this member.
@@ -220,8 +222,8 @@ impl Expiry {
     }
 
     /// Takes the sessions that have expired by `now`. `last_heard` returns when a connection last
-    /// received data from its client, or `None` if the connection has closed; [`Expiry::detach`]
-    /// will then report that time.
+    /// received data from its client, or `None` if the connection has closed; in that case the
+    /// caller reports the time later, with [`Expiry::detach`].
     pub fn expired(
         &mut self,
         now: Time,
@@ -238,8 +240,9 @@ impl Expiry {
                 if let Some(Some(heard)) = heard {
                     liveness.last_heard = liveness.last_heard.max(heard);
                 }
-                // A closed connection is about to report its last activity, so wait one tick. If no
-                // report arrives, it was made before the session was tracked on that connection.
+                // A closed connection is about to report its last activity, so wait one tick. Wait
+                // only once: the connection may have sent its report before the session was tracked
+                // on it, and then no report will arrive.
                 let awaits_word = heard == Some(None) && !liveness.awaits_word;
                 liveness.awaits_word = awaits_word;
                 let bucket = if awaits_word {

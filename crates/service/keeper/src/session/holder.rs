@@ -1,9 +1,9 @@
 //! Tracks which member holds a session, with an engine that orders requests.
 //!
 //! All members must agree on the holder, including a member that starts from a snapshot or a state
-//! transfer. Both use ZooKeeper's format, in which a session is only an id and a timeout. The
-//! timeout therefore encodes the holder: its low bits contain the member and a move counter. This
-//! makes it up to about a second longer than the client requested.
+//! transfer. Snapshots and state transfers use ZooKeeper's format, in which a session is only an id
+//! and a timeout. The timeout therefore encodes the holder: its low bits contain the member and a
+//! move counter. As a result, the timeout can be about a second longer than the client requested.
 
 /// The encoded timeout of a session that `member` now holds. `before` is the session's previous
 /// timeout, if it already existed.
@@ -23,8 +23,8 @@ pub(crate) fn holder(timeout_ms: i32) -> u8 {
 }
 
 const MEMBER_BITS: u32 = 8;
-/// The move counter wraps at four. It distinguishes a session close that was proposed before a move
-/// from one proposed after it.
+/// The move counter wraps at four. It shows whether a request to close the session was proposed
+/// before or after the session moved.
 const TURNS: i32 = 0b11;
 /// The number of distinct combinations of member and move counter.
 const MARKS: i32 = (TURNS + 1) << MEMBER_BITS;

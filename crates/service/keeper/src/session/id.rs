@@ -11,13 +11,14 @@ pub struct SessionIds {
 }
 
 impl SessionIds {
-    /// Starts at `started`. This is wall time, which does not reset on a reboot as ZooKeeper's
-    /// monotonic clock may.
+    /// Creates a generator whose ids contain the start time `started`. This is wall time, because a
+    /// monotonic clock, which ZooKeeper uses, may reset on a reboot.
     #[must_use]
     pub fn new(server_id: u8, started: WallTime) -> SessionIds {
         let time = ((started.0 as u64) << 24) >> 8;
         let next = (time | u64::from(server_id) << 56) as i64;
-        // The first id of server 128 at time 0 would be the owner value that marks containers.
+        // Skip the `ephemeralOwner` value that marks containers. It would be the first id of server
+        // 128 at time 0.
         SessionIds { next: if next == CONTAINER_OWNER { next + 1 } else { next } }
     }
 

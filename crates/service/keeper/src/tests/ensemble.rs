@@ -113,7 +113,7 @@ impl Ensemble {
         self.collect();
     }
 
-    /// Delivers the messages that were held for a sync to the primary.
+    /// Passes the primary the messages that it had held back until a `sync` was answered.
     fn carry_freed(&mut self) {
         let primary = self.primary;
         let freed = self.members[primary].keeper.freed();
@@ -161,7 +161,7 @@ impl Ensemble {
         self.collect();
     }
 
-    /// Delivers the next queued item to a replica.
+    /// Passes a replica its next queued delivery or message.
     pub(super) fn receive(&mut self, of: usize) {
         match self.mail[of].pop_front() {
             Some(Downstream::Delivery(at, item)) => self.members[of].apply(at, &item),

@@ -18,7 +18,7 @@ pub(super) struct Fixture {
     pub(super) keeper: Keeper,
     pub(super) now: Time,
     pub(super) wall: WallTime,
-    /// Whether submissions stay in the inbox.
+    /// If true, submissions stay in the inbox instead of being prepared.
     pub(super) hold: bool,
     /// Whether clients stop reading their output.
     pub(super) keep_output: bool,

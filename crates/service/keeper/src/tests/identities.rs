@@ -69,8 +69,8 @@ fn token(fixture: &mut Fixture, slot: usize, token: &[u8]) -> (i32, Option<Vec<u
     (got.err(), answer.map(<[u8]>::to_vec))
 }
 
-/// Authenticates as bob. Returns the error of the reply to the proof, and whether the exchange
-/// completed.
+/// Authenticates as bob. Returns the error code in the server's reply to the password proof, and
+/// whether the exchange completed.
 fn log_in(fixture: &mut Fixture, slot: usize, password: &str) -> (i32, bool) {
     let mut client = Client::new(CLIENTS, "bob", Password::new(password), [1; 16]);
     let (err, challenge) = token(fixture, slot, &client.first_token());

@@ -28,8 +28,8 @@ fn session(ensemble: &mut Ensemble, of: usize, reads: &str) -> Client {
     client
 }
 
-/// An ensemble in which all members have a znode, and only the primary has its acknowledged second
-/// version.
+/// An ensemble in which all members have a znode, but only the primary has applied an acknowledged
+/// update to it.
 fn lagging() -> Ensemble {
     let mut ensemble = Ensemble::new();
     let writer = ensemble.session(0);
@@ -409,7 +409,7 @@ fn strongest_requested_read_level_wins() {
         (true, &[], true),
         (true, &["local"], false),
         (false, &["linearizable"], true),
-        // Clients repeat both after a reconnect, in any order.
+        // After a reconnect, clients repeat both `addAuth` requests, in any order.
         (false, &["linearizable", "local"], true),
         (true, &["local", "linearizable"], true),
     ] {

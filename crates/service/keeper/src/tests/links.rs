@@ -1,4 +1,5 @@
-//! Tests of messages between members: invalid messages, messages held for a sync, and lost links.
+//! Tests of messages between members: invalid messages, messages that are held until a `sync` is
+//! answered, and lost links.
 
 use super::ensemble::{Downstream, Ensemble};
 use super::harness::{create, request};

@@ -144,7 +144,8 @@ fn writes_around_an_upgrade_keep_their_order() {
     }
 }
 
-/// The error of the single create in a multi, which must be the client's only reply.
+/// Returns the error of the single create in a multi. The reply to the multi must be the client's
+/// only reply.
 fn part_error(ensemble: &mut Ensemble, client: Client) -> i32 {
     let got = ensemble[client.of].got(client.slot);
     assert_eq!((got.len(), got[0].err()), (1, 0));
@@ -166,7 +167,8 @@ fn without_upgrades_a_local_session_has_no_ephemeral_nodes() {
         assert_eq!(ensemble.got(client), [(1, 0), (2, EPHEMERAL_ON_LOCAL), (3, 0)]);
         ensemble.send(client, request(4, OpCode::Multi, harness::multi(&[("/m", 1)])));
         ensemble.run();
-        // As in ZooKeeper, the leader knows the real reason only for its own clients.
+        // As in ZooKeeper, the leader knows the real reason for the failure only for its own
+        // clients.
         let expected = if of == 0 { EPHEMERAL_ON_LOCAL } else { EXPIRED };
         assert_eq!(part_error(&mut ensemble, client), expected);
         assert!(!is_known(&ensemble, of, client.id) && !ensemble.is_closed(client));

@@ -22,7 +22,7 @@ fn parted() -> Ensemble {
     ensemble
 }
 
-/// Member 1 of such an ensemble in read-only mode.
+/// The ensemble from `parted`, after member 1 has entered read-only mode.
 fn read_only() -> Ensemble {
     let mut ensemble = parted();
     assert_eq!(ensemble[1].keeper.deadline(), Some(Time::ZERO + AFTER));

@@ -476,7 +476,7 @@ fn concurrent_reconfigurations_both_take_effect() {
 }
 
 /// A client that has the reply may stop the removed member, so the reply must not be sent before
-/// the engine has switched. No later reply may overtake it.
+/// the engine has switched to the new membership. No later reply may overtake it.
 #[test]
 fn reconfiguration_is_answered_when_it_completes() {
     let mut ring = changing();
@@ -548,7 +548,8 @@ fn deliveries_continue_while_a_member_has_no_role() {
     assert!(ring.houses[1].is_renewed(again.slot));
 }
 
-/// Only one member has a client, so the other members send their digests only in reports.
+/// Only one member has a client, so the other members send their digests only in digest reports,
+/// not with client requests.
 #[test]
 fn only_the_diverged_member_stops_whichever_member_writes() {
     (0..3).for_each(only_member_1_stops);

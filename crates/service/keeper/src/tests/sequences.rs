@@ -49,7 +49,7 @@ fn exhausted_sequence_numbers_are_never_reused() {
     let mut fixture = fixture_at(i32::MAX - 1);
     let a = fixture.session();
     let exists = ErrorCode::NodeExists.number();
-    // The second is prepared while the first is pending.
+    // The second create is prepared while the first is pending.
     fixture.send(a, request(1, OpCode::Create, create("/q/n-", b"", 2)));
     fixture.send(a, request(2, OpCode::Create, create("/q/n-", b"", 2)));
     fixture.deliver_all();

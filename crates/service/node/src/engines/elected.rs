@@ -4,12 +4,13 @@
 //!
 //! The engine tracks the voters itself. The service shows the last delivered membership and
 //! validates changes against it. A reconfiguration entry is ZooKeeper's reconfig transaction, so
-//! both use the same text. Quorums are majorities: groups and weights are refused.
+//! the engine and the service read the membership from the same text. Quorums are majorities:
+//! groups and weights are refused.
 //!
-//! Only the engine's log determines the voters; without `reconfigEnabled` the engine makes the log
-//! follow the configuration files. Addresses are in both the log and the file, and the file's are
-//! used until the log has newer ones. Members that all moved to new addresses thus find each other
-//! through their files, as with ZAB.
+//! Only the engine's log determines the voters. Without `reconfigEnabled`, the engine changes the
+//! voters in the log to match the configuration files. Member addresses are stored in both the log
+//! and the file, and the addresses in the file are used until the log has newer ones. So even if
+//! all members move to new addresses, they find each other through their files, as with ZAB.
 
 use super::in_force::{committed, is_later, of_engine};
 use super::{Beginning, MemberEngine, shown};
@@ -30,13 +31,13 @@ pub(super) trait JournalEngine:
     /// Whether the engine orders transactions or requests.
     const ORDER: Order = Order::Transactions;
 
-    /// The service has applied a reconfiguration. Only for engines that cannot detect it in an
-    /// entry.
+    /// Notifies the engine that the service has applied a reconfiguration. Only needed by engines
+    /// that cannot recognize a reconfiguration in a log entry.
     fn reconfigure(&mut self, target: Configuration) {
         let _ = target;
     }
 
-    /// The service has applied everything up to `at`.
+    /// Notifies the engine that the service has applied everything up to `at`.
     fn applied(&mut self, now: Time, at: Zxid, out: &mut Vec<Output>) {
         let _ = (now, at, out);
     }
@@ -72,7 +73,8 @@ pub(super) trait JournalEngine:
     /// The last zxid that the member knows to be decided.
     fn committed_at(&self) -> Zxid;
 
-    /// The follower on this connection, and the last zxid of this leader's log that it has.
+    /// The follower on this connection, and the last zxid that the follower has of this leader's
+    /// log.
     fn learner(&self, link: LinkId) -> Option<(NodeId, Zxid)>;
 
     /// The configuration that the engine uses for quorums.
@@ -128,7 +130,7 @@ pub(super) struct Elected<E> {
     /// are then never used.
     is_static: bool,
     committed: Membership,
-    /// A membership that was delivered, until [`MemberEngine::take_changed`] returns it.
+    /// A newly delivered membership. It is kept until [`MemberEngine::take_changed`] returns it.
     changed: Option<Membership>,
     /// Whether the engine has changed its membership to match the files since the last
     /// [`MemberEngine::take_followed`].
@@ -136,8 +138,8 @@ pub(super) struct Elected<E> {
 }
 
 impl<E: JournalEngine> Elected<E> {
-    /// Starts an engine for the member `me`. `recover` builds it from the log and from addresses
-    /// that override those in the log.
+    /// Starts an engine for the member `me`. `recover` builds the engine. It receives the log, and
+    /// addresses that override the ones in the log.
     pub(super) fn start<X>(
         me: NodeId,
         initial: Membership,
@@ -177,12 +179,13 @@ impl<E: JournalEngine> Elected<E> {
         };
         elected.want();
         elected.show_engines_members();
-        // Recovery may immediately deliver decided entries after the tree's state.
+        // Recovery may immediately deliver decided entries that the tree does not contain yet.
         elected.delivered(&out[before..known]);
         Ok(elected)
     }
 
-    /// With static configuration the engine changes its members itself, without a transaction.
+    /// Adopts the engine's membership if the configuration is static. In that mode the engine
+    /// changes its members itself, without a transaction.
     fn show_engines_members(&mut self) {
         if self.is_static
             && let Some(now) =
@@ -216,7 +219,8 @@ impl<E: JournalEngine> Elected<E> {
         }
     }
 
-    /// Adopts the membership that the tree shows; `None` means that the file's still applies.
+    /// Adopts the membership that the tree shows. `None` means that the membership in the
+    /// configuration file still applies.
     fn take(&mut self, shown: Option<Membership>) {
         let is_later = shown.as_ref().is_some_and(|shown| is_later(shown, &self.initial));
         if is_later && !self.is_static {
@@ -291,7 +295,7 @@ impl<E: JournalEngine> MemberEngine for Elected<E> {
             return None;
         }
         let committed = self.committed.version();
-        // A reconfiguration in progress has a later version.
+        // If a reconfiguration is in progress, signal that by giving `last_seen` a later version.
         let last_seen = if self.engine.may_reconfigure() {
             self.committed.clone()
         } else {
@@ -358,7 +362,7 @@ impl<E: JournalEngine> MemberEngine for Elected<E> {
         self.engine.learner(link)
     }
 
-    /// The in-sync voter with the most entries.
+    /// The successor is the in-sync voter with the most entries.
     fn successor(&self) -> Option<NodeId> {
         let standing = self.engine.standing();
         let votes = |node: &NodeId| standing.configuration.is_voter(*node);
@@ -392,8 +396,8 @@ fn addresses_of(configuration: &Configuration) -> BTreeMap<NodeId, Addresses> {
     configuration.members().filter_map(of).collect()
 }
 
-/// Reports a member whose address in the file differs from that in the journal. The file's is used
-/// unless there was a `later` change.
+/// Reports a member whose address in the file differs from its address in the journal. The address
+/// in the file is used, unless `later` gives the version of a newer reconfiguration.
 fn differs(peer: NodeId, journal: &Addresses, file: &Addresses, later: Option<i64>) -> Output {
     let (journal, file) = (journal.join(", "), file.join(", "));
     Output::Trace(Event::Ensemble(match later {

@@ -5,14 +5,15 @@ use base::NodeId;
 use replication::Configuration;
 use wire::quorum::{Membership, PeerType};
 
-/// Whether an entry has set a newer membership than the file has. The member may have been down
-/// during the reconfiguration.
+/// Whether a log entry has set a newer membership than the one in the file. This can happen if the
+/// member was down during the reconfiguration.
 pub(super) fn is_later(shown: &Membership, file: &Membership) -> bool {
     shown.version() > file.version()
 }
 
-/// The membership in effect: the one in the tree, with the file's addresses if those apply and the
-/// file lists the same members.
+/// The membership in effect, which is normally the one in the tree. The addresses in the file are
+/// used instead if the file lists the same members, and either the configuration is static or the
+/// tree's membership is not newer.
 pub(super) fn committed(
     shown: Option<Membership>,
     file: &Membership,
@@ -26,9 +27,10 @@ pub(super) fn committed(
     shown
 }
 
-/// The membership of an ensemble that follows its files, if the engine's members differ from
-/// `last`. Server lines are taken from the file, or else from `last`. The log has no election
-/// ports, so a member listed in neither gets port 0.
+/// For an ensemble with static configuration files: converts the engine's members to a membership.
+/// Returns `None` if they are the same as in `last`, or if a reconfiguration is still in its joint
+/// phase. Server lines are taken from the file, or else from `last`. A member that is listed in
+/// neither gets election port 0, because the log stores no election ports.
 pub(super) fn of_engine(
     members: &Configuration,
     file: &Membership,

@@ -106,8 +106,9 @@ impl JournalEngine for Paxos {
     }
 }
 
-/// Offline access to a Paxos log. All votes are treated as chosen, so members may each migrate
-/// their own data only if all have the same votes: see `docs/operating/migration.md`.
+/// Offline access to a Paxos log. Every value that the member voted for is treated as chosen.
+/// Members may therefore migrate their own data separately only if they all have the same votes:
+/// see `docs/operating/migration.md`.
 pub(super) struct Stopped;
 
 impl StoppedLog for Stopped {

@@ -16,9 +16,10 @@ use wire::quorum::{Membership, Server};
 pub struct RaftConfig {
     /// The configuration of the engine.
     pub engine: Config,
-    /// The members in the configuration file, which apply until an entry replaces them. The file's
-    /// addresses apply until an entry with a later version sets new ones, and always if dynamic
-    /// reconfiguration is disabled ([`keeper::Config::reconfig_enabled`]).
+    /// The members in the configuration file, which apply until a log entry replaces them. The
+    /// addresses in the file apply until an entry with a later version sets new ones. If dynamic
+    /// reconfiguration is disabled ([`keeper::Config::reconfig_enabled`]), the addresses in the
+    /// file always apply.
     pub membership: Membership,
 }
 

@@ -136,8 +136,9 @@ impl StoppedLog for Stopped {
         let (addresses, rng, now) = (BTreeMap::new(), Rng::new(0), Time::ZERO);
         Replica::recover(config, log.clone().into(), addresses, rng, now, &mut Vec::new())?;
         let (epoch, index) = last_entry(log);
-        // Other engines increment their periods by one, and some have only 31 bits for them. A log
-        // that was migrated to Totem begins with such a period.
+        // Convert Totem's epoch to a small period number: other engines increment their periods by
+        // one, and some have only 31 bits for them. A log that was migrated to Totem begins with
+        // such a small number, which is returned unchanged.
         let period = epoch >> EPOCH_SHIFT;
         Ok((if period == 0 { epoch } else { period }, index))
     }
@@ -149,6 +150,7 @@ impl StoppedLog for Stopped {
     }
 }
 
-/// An epoch has the ring's number above 16 bits, and rings are numbered in steps of 4.
+/// An epoch holds the ring's number in the bits above the low 16, and rings are numbered in steps
+/// of 4.
 const EPOCH_SHIFT: u32 = 16 + RING_SHIFT;
 const RING_SHIFT: u32 = 2;

@@ -1,8 +1,9 @@
 //! The adapter for ZAB, which handles ZooKeeper's configurations and writes their files itself.
 //!
-//! A host enables the safeguards against operator mistakes with two registers in
-//! [`Beginning::log`]: `zab::ENSEMBLE_ID` with the number in the file of that name (0 without the
-//! file), and `storage::INITIALIZE` if that file existed before recovery.
+//! To enable the safeguards against operator mistakes, a host sets two registers in
+//! [`Beginning::log`]:
+//! - `zab::ENSEMBLE_ID` holds the number in the file of that name, or 0 if the file does not exist.
+//! - `storage::INITIALIZE` is set if the file of that name existed before recovery.
 
 use super::{Beginning, MemberEngine, StartEngine, shown};
 use crate::recovery::RecoverError;
@@ -25,7 +26,8 @@ impl StartEngine for Config {
             configuration: shown(tree).map_or(0, |shown| shown.version()),
         };
         let mut safeguards = Safeguards::default().with_shown_configuration(shown(tree));
-        // A host that does not read the register would forget the identity at each start.
+        // Enable the safeguards only if the host provides the register. Any other host would forget
+        // the ensemble's identity at each start.
         let registers = &beginning.log.registers;
         if let Some(stored) = registers.get(zab::ENSEMBLE_ID) {
             safeguards = safeguards.with_identity(*stored, beginning.rng.next_u64());

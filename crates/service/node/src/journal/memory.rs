@@ -1,7 +1,7 @@
 //! Accepts the records of an observer that keeps no log, and writes only its configurations.
 //!
-//! A configuration lists the members and says whether this server votes, which the next start must
-//! know. Such an observer fetches everything else from the ensemble again.
+//! The next start needs the configuration, which lists the members and says whether this server
+//! votes. Such an observer fetches everything else from the ensemble again.
 
 use super::{JournalFiles, Performed};
 use crate::Output;
@@ -24,7 +24,8 @@ impl<D: Disk> Memory<D> {
     /// If a configuration cannot be written.
     ///
     /// # Panics
-    /// If the engine keeps slots, because its leader may rely on an observer's log.
+    /// If the engine keeps slots. The leader of such an engine may rely on an observer's log, so
+    /// this store cannot be used with it.
     #[allow(clippy::wildcard_enum_match_arm)] // everything else is returned
     pub(super) fn perform(&mut self, output: Output) -> Result<Performed, Error> {
         match output {

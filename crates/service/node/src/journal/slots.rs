@@ -2,10 +2,10 @@
 //! slots.
 //!
 //! A slot is an entry in the `storage` journal, keyed by its index. The start of the log, its base,
-//! is a checkpoint in that journal. When another member's tree arrives, its base is first announced
-//! as a text record, and takes effect only when the tree is installed. A crash therefore leaves the
-//! old log or the new state, never a mix. Guarantee: a base never takes effect before a durable
-//! snapshot of its position exists.
+//! is a checkpoint in that journal. When a tree arrives from another member, the new base is first
+//! written as a text record (the announcement). That base takes effect only when the tree is
+//! installed. A crash therefore leaves the old log or the new state, never a mix. Guarantee: a base
+//! never takes effect before a durable snapshot of its position exists.
 
 #[cfg(test)]
 mod tests;
@@ -84,7 +84,7 @@ impl<D: Disk> Slots<D> {
             }
             Output::Roll => return Ok(Performed::Done), // segments roll over by themselves
             Output::BeginInstall { .. } => {
-                // The announcement must be durable before the tree is.
+                // The announced base must be durable before the snapshot of the received tree is.
                 self.journal.flush()?;
                 return Ok(Performed::Done);
             }
@@ -108,8 +108,8 @@ impl<D: Disk> Slots<D> {
         self.journal.append(next(&mut self.lsn), record)
     }
 
-    /// Durably stores a text outside the journal, after all earlier records. If that fails, the
-    /// journal is marked as failed too.
+    /// Durably stores a text outside the journal, after all earlier records. If the write fails,
+    /// the journal is marked as failed too.
     fn keep_text(&mut self, name: &'static str, text: Option<&str>) -> Result<(), Error> {
         self.journal.flush()?;
         let kept = self.files.keep_text(name, text);
@@ -154,7 +154,8 @@ pub(crate) struct FoundSlots<D: Disk> {
 }
 
 impl<D: Disk> FoundSlots<D> {
-    /// Whether no start has ever succeeded with this journal.
+    /// True if the journal has no base, slots or registers, which means that no start has succeeded
+    /// with it yet.
     pub(crate) fn is_blank(&self) -> bool {
         self.base.is_none() && self.slots.is_empty() && self.registers.is_empty()
     }
@@ -213,8 +214,8 @@ fn holds<D: Disk>(journal: &mut Journal<D>, base: &Base) -> Result<bool, Error> 
     Ok(slot.is_some_and(|slot| (slot.index, slot.period) == (base.index, base.period)))
 }
 
-/// Makes the log begin at this base. Later slots are kept only if the log `holds` the base's own
-/// slot; otherwise they belong to another history.
+/// Makes the log begin at this base. `holds` says whether the log contains the base's own slot. If
+/// it does, later slots are kept; otherwise they belong to another history and are dropped.
 fn put_base<D: Disk>(
     journal: &mut Journal<D>,
     lsn: &mut Lsn,

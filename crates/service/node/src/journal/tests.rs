@@ -50,7 +50,7 @@ fn a_register_is_durable_after_all_before_it() {
     assert!(journal.is_dirty(), "the host asks, and is told");
     assert_eq!(journal.commit().unwrap(), Progress::Durable(Lsn(2)));
     assert_eq!(journal.commit().unwrap(), Progress::Idle);
-    // The same, while a sync is in progress.
+    // Write a register again, this time while an fsync is in progress.
     journal.perform(append(3, 2, entry(2, "a"))).unwrap();
     let job = journal.begin_sync().unwrap().expect("an entry");
     let register = Output::Register { lsn: Lsn(4), name: "currentEpoch", value: 7 };
@@ -241,8 +241,8 @@ impl TxnsFixture {
             Err(RecoverError::Restore(RestoreError::Storage(storage::Error::Io { .. }))) => {
                 return Err(possible);
             }
-            // A start may have completed an install, because a snapshot of that position existed
-            // before.
+            // An earlier restart may have completed an interrupted install, because a snapshot at
+            // the install's position already existed.
             Err(_) if self.is_installing => return Ok(()),
             Err(error) => panic!("it was there: {error}"),
         };

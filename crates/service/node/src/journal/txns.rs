@@ -34,7 +34,8 @@ impl<D: Disk> Txns<D> {
                 Ok(Performed::Appended(lsn))
             }
             Output::Roll => match self.log.roll() {
-                // Records that are waiting for a file start a new one anyway.
+                // A transient error is ignored: the records that are waiting for a file will start
+                // a new file anyway.
                 Err(error) if !error.may_pass() => Err(error),
                 Ok(()) | Err(_) => Ok(Performed::Done),
             },
@@ -69,8 +70,8 @@ impl<D: Disk> Txns<D> {
         }
     }
 
-    /// Performs a record that is durable, along with all earlier records, as soon as `step`
-    /// returns.
+    /// Writes one of the rare records by running `step`. When `step` returns, that record and all
+    /// earlier records are durable.
     fn rarely(
         &mut self,
         lsn: Lsn,

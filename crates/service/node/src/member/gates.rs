@@ -1,5 +1,5 @@
-//! The queue that waits for this server's disk: deliveries, and the engine outputs that follow
-//! them.
+//! The queue of deliveries that wait until their records are durable on this server's disk, and of
+//! the engine outputs that follow those deliveries.
 
 use super::{Member, settings};
 use crate::engines::{MemberEngine, shown};
@@ -19,7 +19,7 @@ use tree::{CONFIG_PATH, Tree};
 pub(super) enum Gated {
     Delivery {
         at: Zxid,
-        /// The context with which this member's service proposed the item, if it did.
+        /// The context of the proposal, if this member's service proposed this entry.
         context: Option<Context>,
         item: Item,
         after: Lsn,
@@ -34,9 +34,9 @@ pub(super) enum Gated {
         last: Zxid,
     },
     BecomeReplica,
-    /// The current configuration, which the tree exposes to clients. This is for a configuration
-    /// that did not arrive in a delivered entry: it was set before the log began, or came with
-    /// another member's state.
+    /// The current configuration, which the tree exposes to clients. This variant is for a
+    /// configuration that did not arrive in a delivered entry, because it was set before the log
+    /// began or arrived in a state transfer.
     Configuration {
         version: Zxid,
         text: String,
@@ -57,8 +57,8 @@ impl Gated {
 }
 
 impl<S: Shared> Member<S> {
-    /// Passes the service every queued output whose record is durable. It applies a limited number
-    /// each time it locks the tree, so that readers are not starved.
+    /// Passes the service every queued output whose record is durable. Only a limited number of
+    /// transactions is applied per acquisition of the tree lock, so that readers are not starved.
     pub(super) fn pass_gates(&mut self, now: Time) {
         while self.gated.front().is_some_and(|gated| gated.after() <= self.durable) {
             if self.keeper.diverged_at().is_some() {
@@ -84,8 +84,8 @@ impl<S: Shared> Member<S> {
         self.leave_diverged(now, zxid);
     }
 
-    /// Removes a member whose tree has diverged from the ensemble, as after a disk failure. It must
-    /// neither lead nor send its tree to other members.
+    /// Takes this member out of the ensemble because its tree has diverged, in the same way as
+    /// after a disk failure. The member must neither lead nor send its tree to other members.
     fn leave_diverged(&mut self, now: Time, zxid: Zxid) {
         self.events.push(Event::Ensemble(Ensemble::Notice(Notice::Diverged { zxid })));
         self.settled = false;
@@ -167,7 +167,8 @@ impl<S: Shared> Member<S> {
     }
 }
 
-/// Whether the voters whose ids have their low 8 bits in `ids` form a quorum.
+/// Whether the voters in `ids` form a quorum. `ids` identifies each voter by the low 8 bits of its
+/// id.
 fn is_quorum(engine: &dyn MemberEngine, ids: &BTreeSet<u8>) -> bool {
     let is_named = |voter: &i64| ids.contains(&voter.to_le_bytes()[0]);
     engine.configuration().is_some_and(|all| all.is_quorum(all.voters().filter(is_named)))

@@ -125,8 +125,8 @@ impl<S: Shared> Member<S> {
             // Earlier deliveries are applied first, because the service continues from that state.
             View::Primary { last } => {
                 if self.order == Order::Requests {
-                    // This view arrives with every ring change. Only the last one counts, and all
-                    // earlier proposals are now void.
+                    // The engine reports `View::Primary` with every ring change. Only the latest
+                    // view counts, and all earlier proposals are now void.
                     self.gated.retain(|gated| !matches!(gated, Gated::BecomePrimary { .. }));
                     self.keeper.await_view(&mut self.outgoing);
                 }
@@ -137,11 +137,11 @@ impl<S: Shared> Member<S> {
                 self.gated.extend(self.configuration());
                 self.gated.push_back(Gated::BecomeReplica);
             }
-            // Handled immediately, so that the service proposes nothing more. Earlier deliveries
-            // are still applied.
+            // The loss of the quorum is handled immediately instead of being queued, so that the
+            // service proposes nothing more. Earlier deliveries are still applied.
             View::WithoutQuorum => {
-                // Clients whose writes are committed get their replies first: a reconfiguration may
-                // end the very role that committed it.
+                // First reply to the clients whose writes are committed, because a reconfiguration
+                // may end the role of the member that committed it.
                 self.pass_gates(now);
                 self.members_changed();
                 self.messages.clear();
@@ -228,9 +228,9 @@ impl<S: Shared> Member<S> {
     }
 
     /// Asks the host to persist a configuration from a log entry, for operators and for the next
-    /// start. This waits until the engine has completed the reconfiguration: a server does not
-    /// start with a file that omits it, and until then the engine may need the members that are
-    /// being removed.
+    /// start. This waits until the engine has completed the reconfiguration. Until then the engine
+    /// may need the members that are being removed, and such a member would refuse to restart with
+    /// a file that no longer lists it.
     pub(super) fn keep_configuration(&mut self, out: &mut Vec<Output>) {
         if let Some(changed) = self.engine.take_changed() {
             self.unwritten = Some(changed);
@@ -241,8 +241,9 @@ impl<S: Shared> Member<S> {
         }
     }
 
-    /// Asks the host to persist a marker that the tree has diverged, so that no later start serves
-    /// it. The engine is silent by now, so this is the last record.
+    /// Asks the host to persist a marker that the tree has diverged, so that the member does not
+    /// serve the tree after a restart. The engine writes nothing more by now, so this is the last
+    /// record.
     fn mark_if_diverged(&self, out: &mut Vec<Output>) {
         if let Some(zxid) = self.keeper.diverged_at() {
             let text = Some(storage::diverged_text(zxid));

@@ -2,9 +2,9 @@
 //! requests.
 //!
 //! The service knows which settings are recorded in the log and the tree. Totem knows the settings
-//! in the other members' configuration files, and agrees with them on the settings for requests
-//! before the first record. With any other engine that orders requests, the file of the member that
-//! expires sessions is authoritative.
+//! in the other members' configuration files, and agrees with those members on the initial settings
+//! (the origin), which apply to requests before the first settings record. With any other engine
+//! that orders requests, the file of the member that expires sessions is authoritative.
 
 use super::Member;
 use crate::engines::MemberEngine;
@@ -17,8 +17,8 @@ use trace::Level;
 use tree::Tree;
 
 impl<S: Shared> Member<S> {
-    /// Returns the next message for the operator that has no [`trace::Event`], if any. Such
-    /// messages report which settings are in effect, or a slow member. Hosts call this
+    /// Returns the next operator message that has no corresponding [`trace::Event`], if any. Such
+    /// messages report which settings are in effect, or that a member is slow. Hosts call this
     /// periodically.
     pub fn take_notice(&mut self) -> Option<(Level, String)> {
         let slow = self.engine.replica_mut().and_then(|replica| replica.take_warning());
@@ -28,8 +28,8 @@ impl<S: Shared> Member<S> {
     /// Applies the settings at startup. `logged` is the last settings record in the log.
     pub(super) fn start_settings(&mut self, now: Time, logged: Option<Recorded>) {
         if self.order == Order::Transactions {
-            // Otherwise a tree from an ensemble that executed requests would keep its settings
-            // record indefinitely.
+            // Clear the settings record. A tree that was migrated from an engine that orders
+            // requests would otherwise keep the record indefinitely.
             return self.shared.write(|tree, _, _| tree.set_settings(Vec::new()));
         }
         let file = self.keeper.config().rules();
@@ -61,7 +61,8 @@ impl<S: Shared> Member<S> {
     #[cold]
     pub(super) fn review_settings(&mut self, now: Time) {
         let Member { shared, keeper, engine, engine_out, outgoing, wall, .. } = self;
-        // A role that has just begun does not know yet whether it proposes changes.
+        // Only the member that expires sessions proposes changes, and a role that has just begun
+        // does not know yet whether this is that member.
         keeper.keep_time(engine.keeps_time(), now);
         let (is_changing, recorded) = shared.read(|tree| {
             let is_changing = keeper.review_settings(tree, now, *wall, outgoing);
@@ -78,8 +79,8 @@ impl<S: Shared> Member<S> {
         if let Some(recorded) = &recorded {
             replica.set_origin(now, &recorded.origin, Evidence::State, engine_out);
         }
-        // Every member of the view does this before it stores the change, so no quorum can pass the
-        // change to a member that would ignore it.
+        // Refuse legacy members, which would ignore a settings change. Every member of the view
+        // does this before it stores the change, so no quorum can pass the change to such a member.
         if is_changing || recorded.is_some_and(|recorded| recorded.changed.is_some()) {
             replica.refuse_legacy_members(now, engine_out);
         }

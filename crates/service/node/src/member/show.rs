@@ -14,8 +14,8 @@ impl<S: Shared> Member<S> {
         self.engine.status()
     }
 
-    /// The member's ensemble identity, and the settings that differ from other members'. `None` on
-    /// a standalone server.
+    /// The member's ensemble identity, and the settings in which it differs from other members.
+    /// `None` on a standalone server.
     #[must_use]
     pub fn relations(&self) -> Option<replication::Relations> {
         self.engine.relations()

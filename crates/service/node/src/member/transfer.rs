@@ -1,9 +1,10 @@
 //! Sends the tree to other members, installs a received tree, and rolls this member back to an
 //! earlier state.
 //!
-//! A received tree replaces ours as soon as it is complete. A snapshot of it is then written. Once
-//! the snapshot is complete, the engine resumes on the link, and the old log is no longer valid.
-//! After a crash the disk holds either the old state or the new state.
+//! A received tree replaces this member's tree as soon as the transfer is complete. The host then
+//! writes a snapshot of the new tree. Once the snapshot is complete, the engine resumes on the
+//! link, and the old log is no longer valid. After a crash the disk holds either the old state or
+//! the new state.
 
 use super::gates::Gated;
 use super::{Member, settings};
@@ -53,15 +54,15 @@ struct Fetching {
     receiver: SnapshotReceiver,
 }
 
-/// A tree that has replaced ours, but whose snapshot is not complete yet.
+/// A received tree that has replaced this member's tree, but whose snapshot is not complete yet.
 #[derive(Debug)]
 struct Installing {
     link: LinkId,
     at: Zxid,
     /// Bytes for the engine that arrived after the tree.
     rest: Vec<Bytes>,
-    /// Whether its snapshot has begun. It must wait while a snapshot of the old tree is still being
-    /// written.
+    /// Whether the snapshot of the received tree has begun. It cannot begin while a snapshot of the
+    /// old tree is still being written.
     begun: bool,
 }
 
@@ -149,8 +150,8 @@ impl<S: Shared> Member<S> {
             Ok(SnapshotProgress::Done { tree, rest }) => {
                 let at = fetching.at;
                 self.transfer.fetching = None;
-                // Drop pending deliveries only now: the engine would not deliver them again if the
-                // transfer failed.
+                // Drop pending deliveries only now that the tree is complete. If they were dropped
+                // earlier and the transfer failed, the engine would not deliver them again.
                 self.gated.clear();
                 self.replace_tree(*tree);
                 let rest = vec![rest];
@@ -188,8 +189,8 @@ impl<S: Shared> Member<S> {
     }
 
     /// Abandons a transfer after the journal has failed. The journal's records about the incoming
-    /// state are not on disk, so that state must not reach the disk either: the next start would
-    /// find a log that does not lead to it.
+    /// tree are not on disk, so the tree must not reach the disk either. Otherwise the next start
+    /// would find a snapshot that does not match the log.
     pub(super) fn abandon_transfer(&mut self) {
         self.transfer.fetching = None;
         if self.transfer.installing.take_if(|installing| !installing.begun).is_some() {
@@ -270,9 +271,9 @@ impl<S: Shared> Member<S> {
         }
     }
 
-    /// Continues with another tree, which the host has made durable in place of everything on disk.
-    /// Clients reconnect and find the sessions of that tree. Only for a standalone server, because
-    /// the other members of an ensemble would keep the old tree.
+    /// Switches to another tree. The host must already have replaced everything on disk with that
+    /// tree. Clients reconnect and find the sessions of that tree. Only for a standalone server,
+    /// because the other members of an ensemble would keep the old tree.
     ///
     /// # Panics
     /// In an ensemble, or if any request is in flight.
@@ -288,7 +289,7 @@ impl<S: Shared> Member<S> {
         self.take_events(out);
     }
 
-    /// Closes a link for the engine, or for the service.
+    /// Closes a link at the request of the engine or the service.
     pub(super) fn close(&mut self, link: LinkId, out: &mut Vec<Output>) {
         self.forget(link);
         self.keeper.link_lost(link);
@@ -310,7 +311,8 @@ impl<S: Shared> Member<S> {
     fn forget(&mut self, link: LinkId) {
         self.sends.forget(link);
         self.transfer.fetching.take_if(|fetching| fetching.link == link);
-        // A tree that has replaced ours stays, and its snapshot is still taken.
+        // `installing` is left unchanged: a received tree that has already replaced this member's
+        // tree stays, and its snapshot is still taken.
     }
 
     fn engine_handle(&mut self, now: Time, input: broadcast::Input) {

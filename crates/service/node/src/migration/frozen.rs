@@ -1,7 +1,7 @@
 //! A view of a disk that ignores writes and reports them as successful.
 //!
-//! It lets recovery, which repairs the effects of a crash, run on data that must not change. Reads
-//! return the original contents, never the ignored writes.
+//! Recovery writes to the disk to repair the effects of a crash. This view lets it run on data that
+//! must not change. Reads return the original contents, never the ignored writes.
 
 use base::Zxid;
 use std::io;

@@ -53,12 +53,13 @@ impl<D: Disk> History<'_, D> {
     }
 
     /// The state before the first entry that is later than this time; `None` if the journal begins
-    /// after it.
+    /// after that time.
     ///
     /// # Errors
     /// As for [`History::latest`].
     pub fn at(&self, time: WallTime) -> Result<Option<Tree>, MigrateError> {
-        // A snapshot has no timestamp. It is early enough if the entry after it is.
+        // A snapshot has no timestamp, so it counts as early enough if the first entry after it is
+        // not later than `time`.
         for snapshot in self.snapshots()? {
             let (tree, mut items) = self.after_snapshot(snapshot)?;
             let is_later = |(_, item): &(Zxid, Item)| self.time_of(item) > Some(time.0);
@@ -98,7 +99,7 @@ impl<D: Disk> History<'_, D> {
         if log.is_lost {
             return Err(incomplete());
         }
-        // The membership matters only for elections.
+        // Any membership will do here, because it matters only for elections.
         let alone = format!("server.{}=localhost:1:2", member.0);
         let members = shown(&tree).or_else(|| Membership::of_text(alone.as_bytes(), true));
         let items = rules.items(member, &members.ok_or_else(incomplete)?, &log)?;

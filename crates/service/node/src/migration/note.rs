@@ -2,8 +2,8 @@
 //! data is valid.
 //!
 //! The note is written before any new data, and removed after the old data has been moved aside.
-//! While it exists, the old data is valid until the new data's snapshot exists, and the new data
-//! from then on. Without a note, only one engine has data.
+//! While the note exists, the new data is valid if its snapshot exists, and otherwise the old data
+//! is valid. Without a note, only one engine has data.
 
 use super::MigrateError;
 use broadcast::EngineKind;
@@ -154,16 +154,17 @@ impl Note {
     }
 }
 
-/// The directory next to `version-2` to which its files are moved aside. Servers ignore it.
+/// The directory next to `version-2` into which the old files of `version-2` are moved. Servers
+/// ignore it.
 pub(super) fn aside(root: &Path, number: u32) -> PathBuf {
     let mut name = ASIDE.to_owned();
     let _ = write!(name, "{number}"); // writing to a String cannot fail
     root.join(name)
 }
 
-/// The directory inside `version-2` to which its files are moved aside if `version-2` is on a
-/// different file system than its parent, or is a link to one. Files can only be renamed within a
-/// file system. Servers ignore subdirectories there.
+/// The directory inside `version-2` into which the old files are moved if `version-2` is on a
+/// different file system than its parent, or is a link to a different file system. Files can only
+/// be renamed within a file system. Servers ignore subdirectories of `version-2`.
 pub(super) fn aside_inside(dir: &Path, number: u32) -> PathBuf {
     dir.join(format!("{INSIDE}{number}"))
 }

@@ -110,7 +110,8 @@ impl Migration {
         let is_zab = stopped_log(engine).is_none();
         if is_zab {
             storage::mark_lost(disk, dirs, false)?;
-            // Positive, which marks the identity as confirmed.
+            // The number must be positive, because a positive number marks the identity as
+            // confirmed.
             let identity = (random >> 2 | 1).cast_signed();
             storage::write_number(disk, &dirs.snapshots().join(zab::ENSEMBLE_ID), identity)?;
         }
@@ -153,5 +154,6 @@ fn advance(source: &mut Source, is_dynamic: bool, wall: WallTime) -> Result<(), 
 
 /// The name of the directory for the copy, in `dataDir`.
 const COPY: &str = "quorate.recovery";
-/// More leader changes than the old ensemble has plausibly had without this member.
+/// The number of epochs to skip. It exceeds the number of leader changes that the old ensemble can
+/// plausibly have had without this member.
 const EPOCHS_SKIPPED: u64 = 1000;

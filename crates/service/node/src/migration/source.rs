@@ -17,8 +17,8 @@ use tree::Tree;
 use wire::TxnRecord;
 use wire::quorum::Membership;
 
-/// A summary of a member's data: its position and contents. Members may each migrate their own data
-/// only if all their summaries are equal, which the operator must check.
+/// A summary of a member's data: its position and contents. Members may migrate their own data
+/// separately only if all their summaries are equal. The operator must check this.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Standing {
     /// The engine whose data it is.
@@ -37,7 +37,7 @@ pub struct Standing {
     pub voters: Vec<i64>,
 }
 
-/// The end of a log, in the form in which its engine compares logs at an election.
+/// The end of a log, as the values that the engine compares in an election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
     /// A transaction log: the epoch of the last leader is compared first, then the zxid.
@@ -81,12 +81,13 @@ pub(super) enum Reading {
     /// The data must hold everything that its member acknowledged, and its membership must suit
     /// every engine.
     Whole,
-    /// The data is the last remaining copy, so those requirements do not apply.
+    /// The data is the last remaining copy, so the requirements of `Whole` do not apply.
     Anyhow,
 }
 
 impl Migration {
-    /// Reads the data of an engine in these directories, or in this member's own.
+    /// Reads the data of `engine` from the directories `from`, or by default from this member's own
+    /// directories.
     pub(super) fn source<D: Disk>(
         &self,
         disk: &D,

@@ -63,7 +63,7 @@ pub(super) fn write_epochs<D: Disk>(
         End::Entry { term, .. } => term,
     };
     let epoch = term.max(of_zxid);
-    // The next leader adds one, which must still fit.
+    // The next leader increments the epoch, and the result must still fit in an `i32`.
     let Some(number) = i32::try_from(epoch).ok().filter(|epoch| *epoch < i32::MAX) else {
         return Err(MigrateError::Term(epoch));
     };
@@ -110,7 +110,8 @@ pub(super) fn write_tree<D: Disk>(
     storage::mark_database(disk, dirs)
 }
 
-/// Moves the files in the directories to directories that servers ignore, and returns those.
+/// Moves the files in `dirs` to directories that servers ignore. Returns the destination
+/// directories.
 pub(super) fn set_aside<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -134,9 +135,9 @@ pub(super) fn set_aside<D: Disk>(
     Ok(places)
 }
 
-/// Moves the files of `dir` to `place`. If the first rename shows that this crosses a file system
-/// boundary, such as a subvolume or a project quota, they go to `inside` instead, which is in `dir`
-/// itself. Unfinished files are removed.
+/// Moves the files of `dir` to `place`, and removes unfinished files. If the first rename shows
+/// that `place` is across a file system boundary, such as a subvolume or a project quota, the files
+/// are moved to `inside` instead, which is a subdirectory of `dir`.
 fn move_files<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -167,21 +168,21 @@ fn move_files<D: Disk>(
 
 fn make_place<D: Disk>(disk: &D, place: &Path) -> Result<(), Error> {
     make_dir(disk, place)?;
-    // Sync even if the directory exists: an earlier call may have created it and stopped before it
-    // was durable.
+    // Fsync the parent even if the directory exists: an earlier call may have created it and
+    // stopped before it was durable.
     place.parent().map_or(Ok(()), |above| sync_dir(disk, above))
 }
 
-/// The destination for the files of `dir`, which is the `version-2` of `root`: next to `dir` if
-/// files can be renamed there, otherwise inside it.
+/// Chooses the destination for the files of `dir`, which is the `version-2` directory in `root`.
+/// The destination is next to `dir` if files can be renamed there, and otherwise inside `dir`.
 fn place<D: Disk>(disk: &D, root: &Path, dir: &Path, number: u32) -> Result<PathBuf, Error> {
     let inside = aside_inside(dir, number);
     let failed = |source| Error::Io { path: inside.clone(), source };
     if disk.exists(&inside).map_err(failed)? {
         return Ok(inside);
     }
-    // The file does not exist, but the kernel compares the file systems first, so the error shows
-    // whether they differ.
+    // Probe by renaming a file that does not exist. The kernel compares the file systems before it
+    // looks for the file, so the error shows whether they differ.
     match disk.rename(&dir.join(NO_FILE), &root.join(NO_FILE)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(aside(root, number)),
         renamed if is_elsewhere(&renamed) => Ok(inside),
@@ -193,8 +194,8 @@ fn is_elsewhere(renamed: &io::Result<()>) -> bool {
     renamed.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::CrossesDevices)
 }
 
-/// An FNV-1a hash that identifies members whose log begins with this state and these voters. Its
-/// highest bit is set, so it never equals one of the small reserved numbers.
+/// An FNV-1a hash of the state and the voters with which the log begins. Members with the same hash
+/// share a history. Its highest bit is set, so it never equals one of the small reserved numbers.
 fn history(source: &Source, period: u64) -> u64 {
     let (standing, first) = (&source.standing, 0xcbf2_9ce4_8422_2325_u64);
     let voters: BTreeSet<i64> = standing.voters.iter().copied().collect();

@@ -152,7 +152,8 @@ fn to_raft(disk: &SimulatedDisk) -> Moved {
     migration(1).run(disk, EngineKind::Raft, None).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// Continues a member over Raft: appends an entry from a leader of term 5 that may be committed.
+/// Simulates a member that runs with Raft after the migration: appends an entry from a leader of
+/// term 5. The entry may or may not be committed.
 fn append_over_raft(disk: &SimulatedDisk) -> Bytes {
     let item = entry(LAST.0 + 1, "raft");
     let slots =
@@ -161,8 +162,9 @@ fn append_over_raft(disk: &SimulatedDisk) -> Bytes {
     item
 }
 
-/// Continues a member over Paxos: votes for an entry from a proposer of round 5 that may be chosen,
-/// and for one that is void because it does not follow the first.
+/// Simulates a member that runs with Paxos after the migration. It votes for two entries from a
+/// proposer of round 5. The first may have been chosen. The second is void, because it does not
+/// follow the first.
 fn vote_over_paxos(disk: &SimulatedDisk) -> Bytes {
     let item = entry(LAST.0 + 1, "paxos");
     let run = |first: u64, values: &[(u8, Zxid, &Bytes)]| {
@@ -184,7 +186,7 @@ fn vote_over_paxos(disk: &SimulatedDisk) -> Bytes {
     item
 }
 
-/// Writes what a member of this engine writes in period 5.
+/// Writes the records that a member with this engine would write in period 5.
 fn write_on(
     disk: &SimulatedDisk,
     (engine, period): (EngineKind, &'static str),
@@ -452,7 +454,7 @@ fn bad_data_is_refused_and_nothing_is_changed() {
     let lost = raft.fork();
     lost.remove(Path::new("/data/raft/version-2/journal.0000000000000001")).unwrap();
     is_refused(&lost, &migration(1), to_zab_of, "once lost its data");
-    // A start records the loss permanently.
+    // Starting the member records the data loss permanently.
     assert!(recover_raft(&lost, 1).log.is_lost);
     is_refused(&lost, &migration(1), to_zab_of, "once lost its data");
     raft.install(Path::new("/data/quorate.migration"), b"elsewhere 1");

@@ -77,7 +77,8 @@ fn a_fuzzy_state_at_zxid_zero_is_still_fuzzy_after_a_restart() {
     journal(&disk).install(&received, SNAPSHOT).unwrap();
 
     let mut tree = recover(&disk, RecoveryOptions::default()).ok().unwrap().tree;
-    // The state may hold later changes, so the next digest need not be the tree's.
+    // The snapshot may hold later changes, so the digest in the next transaction need not match the
+    // tree.
     let (next, digest) = (entry(1, "a"), Some(TxnDigest { version: TxnDigest::VERSION, tree: 1 }));
     let next = TxnRecord { digest, ..TxnRecord::decode(&next).unwrap() };
     assert!(tree.find("/n0").is_some() && tree.last_zxid() == Zxid::ZERO);
@@ -98,7 +99,8 @@ fn a_member_that_lost_its_database_is_not_a_new_one() {
         assert_eq!(durable(&disk), (Outcome::Unknown, unknown));
         assert!(!names(&disk).contains("snapshot"), "it would be a state at the next start");
     }
-    // A leader's state, followed by the leader's epoch, makes it a full member again.
+    // The member becomes a full member again once it has stored a leader's tree, and then the
+    // leader's epoch.
     let mut tree = Tree::new(CONFIG);
     apply(&mut tree, &entry(0x1_0000_0003, "leader"));
     let mut journal = journal(&disk);

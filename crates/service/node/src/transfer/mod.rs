@@ -1,11 +1,12 @@
 //! State transfer: sends a whole tree to another member, as the byte stream that follows
 //! ZooKeeper's SNAP packet.
 //!
-//! The stream equals the part of a snapshot file between its header and its first checksum:
-//! sessions, ACLs, nodes with each parent before its children, and "/". A signature ends it. If
-//! members replay requests, the tree's position follows the signature. [`SnapshotSender`] walks a
-//! tree that may change concurrently, and [`SnapshotReceiver`] builds a tree from bytes that may be
-//! split anywhere. Neither holds a second copy of the tree, and neither does any I/O.
+//! The stream equals the part of a snapshot file between its header and its first checksum: the
+//! sessions, the ACLs, the nodes (each parent before its children), and the end marker "/". A
+//! signature follows. If the engine orders requests, the tree's zxid follows the signature.
+//! [`SnapshotSender`] walks a tree that may change concurrently, and [`SnapshotReceiver`] builds a
+//! tree from bytes that may be split anywhere. Neither holds a second copy of the tree, and neither
+//! does any I/O.
 
 mod receiver;
 mod sender;

@@ -113,8 +113,8 @@ impl SnapshotReceiver {
         }
     }
 
-    /// Expects a tree at exactly the position that the stream states, from a member that [walks
-    /// exactly](Tree::walk_exactly).
+    /// Makes the receiver expect an exact tree, which has no changes later than the position stated
+    /// in the stream. Use it if the sender [walks exactly](Tree::walk_exactly).
     #[must_use]
     pub fn exactly(self) -> SnapshotReceiver {
         SnapshotReceiver { is_exact: true, ..self }
@@ -166,9 +166,10 @@ impl SnapshotReceiver {
         let tree = builder.finish(self.at);
         let mut tree =
             tree.map_err(|error| SnapshotError { position: self.position, fault: error.into() })?;
-        // Sessions and nodes later than `at` arrive again as transactions, which recreate them. An
-        // exact tree has no orphans: an apparent orphan is a TTL node that this member's
-        // configuration does not recognize, and the other members keep it.
+        // Remove orphans (ephemeral nodes without a session). Sessions and nodes later than `at`
+        // arrive again as transactions, which recreate them. An exact tree has no orphans: an
+        // apparent orphan there is a TTL node that this member's configuration does not recognize,
+        // and the other members keep it.
         if !self.is_exact {
             kill_orphans(&mut tree);
         }
@@ -307,8 +308,8 @@ fn acl_entry(
     Ok(Some(size))
 }
 
-/// The end of the string or buffer whose length is `at` bytes from the start; null counts as empty.
-/// `None` if it is not complete.
+/// The end offset of the string or buffer whose length field is at offset `at`. Null counts as
+/// empty. Returns `None` if the field is not complete.
 fn field_end(input: &[u8], at: usize, max: usize) -> Result<Option<usize>, SnapshotFault> {
     let Some(len) = input.get(at..at + COUNT_SIZE) else { return Ok(None) };
     let len = i32::from_be_bytes(len.try_into().expect("four bytes"));

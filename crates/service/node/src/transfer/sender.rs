@@ -7,8 +7,9 @@ use jute::{Encode, Writer, put_int, put_long, put_string};
 use tree::{Tree, Walk};
 
 /// Sends a tree while it changes. Writes continue between chunks, so the stream holds everything
-/// that was applied when it began, and possibly some later changes. The receiver gets those again
-/// as transactions and reapplies them. Dropping the sender releases its cursor in the tree.
+/// that was applied when it began, and possibly some later changes. The receiver gets the later
+/// changes again as transactions and reapplies them. Dropping the sender releases its cursor in the
+/// tree.
 #[derive(Debug)]
 pub struct SnapshotSender {
     walk: Walk,

@@ -103,7 +103,8 @@ impl ConnectionTask {
         tracing::debug!("Processing {} command from {}", word.name(), self.remote);
         {
             // A four-letter word and its response count as packets of both the connection and the
-            // server. Input after the word is not read, which `cons` and `stat` also show.
+            // server. Close the connection now, so that input after the word is not read and `cons`
+            // and `stat` show the connection as closing.
             let connection = &mut self.entry.lock().connection;
             connection.stats.received += 1;
             connection.close();
@@ -256,8 +257,8 @@ fn word(
 }
 
 /// The watch table and the worker's counters. The table is locked only when a request needs it,
-/// because all workers share it. The counters are locked up front, because only the merging of
-/// metrics contends for them.
+/// because all workers share it. The counters are locked up front, because their lock is contended
+/// only while metrics are being merged.
 struct LazyWatches<'a> {
     hub: &'a Hub,
     guard: Option<MutexGuard<'a, Watches>>,

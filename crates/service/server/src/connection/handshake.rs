@@ -4,8 +4,9 @@
 //! trigger one. Handshakes therefore run on dedicated threads, and a worker receives a connection
 //! only once it is encrypted.
 //!
-//! Guarantee: a client that stalls, sends garbage or presents no valid certificate costs one of the
-//! connections allowed for its address and a few kilobytes, for at most [`HANDSHAKE_TIMEOUT`].
+//! Guarantee: a client that stalls, sends garbage or presents no valid certificate occupies only a
+//! few kilobytes and one of the connections allowed for its address, and does so for at most
+//! [`HANDSHAKE_TIMEOUT`].
 
 use super::ConnectionTask;
 use super::stream::Stream;
@@ -152,7 +153,8 @@ pub(crate) async fn detect(
     let patience = service.handshakes.as_ref().map_or(Duration::ZERO, |all| all.detection_timeout);
     match timeout(patience, tls::detect(&stream)).await {
         Ok(Ok(true)) => begin(&service, seat, stream, remote),
-        // A silent client is left to the timeout for connections without a session.
+        // A client that sends nothing is treated as plaintext. The timeout for connections without
+        // a session will close it.
         Ok(Ok(false) | Err(_)) | Err(_) => {
             let waiting =
                 PendingConnection { service, remote, seat: Some(seat), is_in_handshake: false };
@@ -163,8 +165,8 @@ pub(crate) async fn detect(
     }
 }
 
-/// Starts a connection's handshake. Must be called on the connection's worker, which receives the
-/// connection afterwards.
+/// Starts a connection's handshake. Must be called on the connection's worker, which gets the
+/// connection back after the handshake.
 pub(crate) fn begin(service: &Arc<Service>, seat: Seat, stream: TcpStream, remote: SocketAddr) {
     let (service, worker) = (Arc::clone(service), Handle::current());
     let mut waiting = PendingConnection {

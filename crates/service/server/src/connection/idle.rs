@@ -12,8 +12,8 @@ use std::time::Duration;
 use tokio::io::Interest;
 use tokio::time::{Instant, Sleep, sleep_until};
 
-/// The idle timer, which may fire early. Each frame moves the deadline, and resetting the timer for
-/// each frame would cost more than resetting it after it fires.
+/// The idle timer, which may fire early. Each frame moves the deadline, but the timer is reset only
+/// after it fires, which is cheaper than resetting it for each frame.
 #[derive(Debug, Default)]
 pub(super) struct Idle {
     timer: Option<Timer>,
@@ -79,9 +79,9 @@ pub(super) struct Stall {
 /// Delays a client's output after a failed authentication, so that passwords cannot be guessed at
 /// network speed.
 ///
-/// kazoo also depends on this delay. Its `start` waits for the session, which is established before
-/// authentication. If the rejection arrives before that wait has ended, `start` reports a timeout
-/// instead of the authentication failure.
+/// kazoo also depends on this delay. Its `start` method waits for the session, which is established
+/// before authentication. If the rejection arrives before that wait has ended, `start` reports a
+/// timeout instead of the authentication failure.
 #[derive(Debug, Default)]
 pub(super) struct Penalty(Option<Pin<Box<Sleep>>>);
 
@@ -117,8 +117,8 @@ pub(super) enum Hold {
 
 impl ConnectionTask {
     /// Decides whether the connection may be read, based on the number of requests in flight on the
-    /// server. If some belong to this connection, their responses wake the task. Otherwise the task
-    /// checks again after the stall time.
+    /// server. If the connection must wait and has requests in flight itself, their responses wake
+    /// the task. Otherwise the task checks again after the stall time.
     pub(super) fn hold(&mut self, cx: &mut Context<'_>, outstanding: usize) -> Hold {
         let limits = &self.service.settings.config.limits;
         let total = self.service.inbox.outstanding();
@@ -145,8 +145,8 @@ impl ConnectionTask {
         Hold::Wait
     }
 
-    /// Whether waiting requests are dropped because their client has disconnected. They were never
-    /// read, so their number is unknown and they count as one.
+    /// Returns true if the waiting requests must be dropped because their client has disconnected.
+    /// They were never read, so their number is unknown, and the metrics count them as one request.
     fn is_stale(&mut self, cx: &mut Context<'_>) -> bool {
         let throttle = &self.service.settings.config.limits.requests;
         if !throttle.stale_without_connection || !self.is_client_gone(cx) {

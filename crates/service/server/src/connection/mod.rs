@@ -2,7 +2,7 @@
 //! ([`keeper::Connection`]), and sends the replies.
 //!
 //! The task is a hand-written future. Each turn sends pending output, feeds buffered input, or
-//! reads. If it can do none of these, the task waits for its socket, for its timer, or for the
+//! reads. If a turn can do none of these, the task waits for its socket, for its timer, or for the
 //! member, which wakes the task after adding output to the connection. Memory is allocated for
 //! bytes that have arrived, never for a length that a client claims, and an idle connection keeps
 //! almost no buffers.
@@ -202,8 +202,8 @@ impl ConnectionTask {
     }
 
     /// Removes a closed connection from the table, the watches and the limits. This happens before
-    /// the client can see the end of its stream, so that, as with ZooKeeper, a later query no
-    /// longer lists the connection.
+    /// the client can see the end of its stream, so that, as with ZooKeeper, a four-letter word
+    /// that the client sends afterwards no longer lists the connection.
     fn leave(&mut self) {
         if std::mem::replace(&mut self.has_left, true) {
             return;

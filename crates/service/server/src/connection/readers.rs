@@ -28,8 +28,8 @@ use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Runtime};
 use wire::{Acls, ConnectRequest, CreateRequest, OpCode, PathWatchRequest, RequestHeader};
 
-/// A store to the first mark signals that no reader is running; a store to any other, that its
-/// reader is running.
+/// A store to the first mark signals that no reader is running. A store to any other mark signals
+/// that the corresponding reader is running.
 static MARKS: [Mark; READERS + 1] = [const { Mark(AtomicU64::new(0)) }; READERS + 1];
 
 #[repr(align(128))]
@@ -100,8 +100,8 @@ impl Reader {
         self.take()
     }
 
-    /// Runs reads through the sockets between two marks, after a warm-up pass that covers one-time
-    /// setup.
+    /// Runs reads through the sockets, with a store to a mark before and after them. A warm-up pass
+    /// runs first, so that one-time setup is not traced.
     fn take_turn(&mut self, mark: usize) {
         let windows = [1, 16].map(gets);
         let sizes = windows.each_ref().map(|window| self.feed_and_take(window));
@@ -241,8 +241,8 @@ fn one_after_the_other() {
                     let mut reader = Reader::new(service, number - 1);
                     reader.take_turn(number);
                     done.send(()).unwrap();
-                    // Stay alive, so that the next reader reuses neither this thread's memory nor
-                    // its number.
+                    // Keep this thread alive, so that the next reader reuses neither its memory nor
+                    // its thread number.
                     let _ = is_over.recv();
                 });
                 is_done.recv().unwrap();
@@ -260,8 +260,9 @@ fn begin_of(program: &str) -> u64 {
     u64::from_str_radix(first.split('-').next().unwrap(), 16).unwrap()
 }
 
-/// Two readers must be clearly faster than one. This is checked with one request per acquisition of
-/// the tree lock, where a shared cache line costs the most, and with many.
+/// Two readers must be clearly faster than one. This is checked twice: with one request per
+/// acquisition of the tree lock, where a shared cache line costs the most, and with many requests
+/// per acquisition.
 fn scale() {
     let cores = std::thread::available_parallelism().unwrap().get();
     assert!(cores >= 2, "there is nothing to scale to");
@@ -363,13 +364,13 @@ const PATH: &str = "/hot";
 const READERS: usize = 2;
 const EXCHANGES: usize = 20;
 const BRIEFLY: Duration = Duration::from_millis(20);
-/// Many short runs: the best of them is one that no other load disturbed.
+/// The test makes many short runs, so that the best run is one that no other load disturbed.
 const A_WHILE: Duration = Duration::from_millis(50);
 const REPETITIONS: usize = 50;
 /// If two readers got fewer cores than this, the machine had other load and the result is
 /// inconclusive.
 const CORES_MIN: f64 = 1.8;
 /// The minimum speedup of two readers over one. Two cores give nearly 2. With one shared cache line
-/// that both readers increment and decrement on each turn, it was 1.4 to 1.5. Two hardware threads
-/// of one core give less.
+/// that both readers increment and decrement on each turn, the measured speedup was 1.4 to 1.5. Two
+/// hardware threads of one core give a lower speedup than two cores.
 const RATIO_MIN: f64 = 1.6;

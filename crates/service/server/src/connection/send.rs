@@ -44,8 +44,9 @@ impl Outgoing {
 
 impl ConnectionTask {
     /// Sends all output, and returns the connection's state at the moment when no output was left;
-    /// `None` if the socket would block. Output and state are read under one lock, so a later reply
-    /// is not missed: the caller compares the state before it waits.
+    /// `None` if the socket would block. The output and the state are read under one lock. Before
+    /// the caller waits, it compares this state with the current one, so it does not miss a later
+    /// reply.
     pub(super) fn send(&mut self, cx: &mut Context<'_>) -> io::Result<Option<ConnectionStatus>> {
         loop {
             let Outgoing { bytes, sent, resume_due } = &mut self.outgoing;
@@ -81,8 +82,9 @@ impl ConnectionTask {
         }
     }
 
-    /// Sends the connection's last bytes in one segment with the end of the stream, if the socket
-    /// accepts them now. This saves a packet, and wakes the client once instead of twice.
+    /// Sends the connection's last bytes in the same TCP segment as the end of the stream (FIN), if
+    /// the socket accepts them now. This saves a packet, and wakes the client once instead of
+    /// twice.
     fn send_last(&mut self) {
         // With TLS, the bytes are sent normally and the end of the stream follows separately.
         let Stream::Plain(socket) = &self.stream else { return };

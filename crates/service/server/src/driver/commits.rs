@@ -57,8 +57,8 @@ impl Driver {
         });
         journal.perform(output)?;
         if needs_disk {
-            // After a restart, the server finds the new configuration and persists what it
-            // acknowledges.
+            // This observer has no log but has become a voter, so it must stop. After a restart it
+            // finds the new configuration, and persists the records that it acknowledges.
             self.end(NEEDS_DISK.to_owned());
         }
         Ok(())
@@ -95,7 +95,7 @@ impl Driver {
     }
 
     /// Finishes the commit that [`Driver::begin_commit`] started. Returns the last durable record;
-    /// `None` if the sync is still running and `waits` is `No`, or if the disk failed.
+    /// `None` if the fsync is still running and `waits` is `No`, or if the disk failed.
     pub(super) fn end_commit(&mut self, waits: Waits) -> Option<Lsn> {
         let journal = self.journal.as_mut().filter(|journal| journal.is_syncing())?;
         let result = journal.end_commit(waits);

@@ -13,8 +13,8 @@ use node::{PeerState, RingFigures};
 use std::time::Duration;
 
 impl Driver {
-    /// Records the metrics of the learners' send queues. A leader's timer fires twice per tick,
-    /// which is often enough.
+    /// Records the metrics of the learners' send queues. This runs on the leader's timer, which
+    /// fires twice per tick; that is frequent enough.
     pub(super) fn count_queued(&mut self) {
         let member = &self.member;
         let queued = self.peers.take_queued(|link| member.learner(link).map(|(node, _)| node));
@@ -74,8 +74,8 @@ fn gauges(figures: RingFigures, udp: datagrams::PortCounters) -> RingGauges {
 }
 
 /// Records a commit: its number of records, its duration, and the time since its first record was
-/// appended. Records go to the journal as soon as they are prepared and never queue before it, so
-/// ZooKeeper's metric for that queue time is always 0.
+/// appended. Records go to the journal as soon as they are prepared and never wait in a queue
+/// first, so ZooKeeper's metric for that queue time is always 0.
 pub(super) fn count_commit(
     metrics: &mut Metrics,
     batch: u64,

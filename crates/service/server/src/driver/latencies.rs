@@ -1,8 +1,8 @@
 //! The latency of transactions from proposal to commit, on leaders and learners.
 //!
 //! The transactions of a batch are appended together, so each batch is measured by its first
-//! transaction. A learner measures from the leader's timestamp, so, as in ZooKeeper, clock skew
-//! between the two affects the result.
+//! transaction. A learner measures from the leader's timestamp, so clock skew between the leader
+//! and the learner affects the result, as in ZooKeeper.
 
 use base::{WallTime, Zxid};
 use metrics::Distributions;

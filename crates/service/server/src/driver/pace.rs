@@ -12,14 +12,14 @@ use std::time::Duration;
 pub(crate) enum Pace {
     /// The thread waits until everything that the round prepared is durable, applied and answered.
     Whole,
-    /// The disk syncs one batch while the member prepares the next. Small batches are handled as
-    /// with `Whole`, because waking another thread for the sync would take longer.
+    /// One batch is fsynced while the member prepares the next. Small batches are handled as with
+    /// `Whole`, because waking another thread for the fsync would take longer.
     Overlapped,
 }
 
 impl Driver {
-    /// Makes everything durable, and has the member apply it and reply. Any records that this
-    /// appends are committed too.
+    /// Makes everything durable, and has the member apply it and reply. Any records that the member
+    /// appends in the process are committed too.
     pub(super) fn commit_all(&mut self) {
         self.peers.flush();
         self.apply_deferred();
@@ -31,9 +31,9 @@ impl Driver {
         }
     }
 
-    /// Pipelines the disk and the member: while the disk syncs one batch, the member prepares the
-    /// next. Once the first batch is durable, the next sync is started, and only then is the first
-    /// batch applied and answered.
+    /// Pipelines the disk and the member: while one batch is fsynced, the member prepares the next.
+    /// Once the first batch is durable, the fsync of the next batch is started, and only then is
+    /// the first batch applied and answered.
     pub(super) fn overlap(&mut self, inbox: &Inbox) {
         self.peers.flush();
         if !self.is_syncing() {
@@ -52,11 +52,12 @@ impl Driver {
             if inbox.is_pending() || !self.is_syncing() {
                 return;
             }
-            // A finished sync or new work unparks this thread. The timeout covers a sync thread
-            // that has panicked.
+            // A finished fsync or new work unparks this thread. The timeout is needed in case the
+            // `log-sync` thread has panicked.
             std::thread::park_timeout(SYNC_POLL_INTERVAL);
         };
-        // If the next commit has already finished, it covers this one too.
+        // If the next commit has already finished, report its LSN instead, which covers the current
+        // commit too.
         let next = if self.has_large_batch() { self.begin_commit() } else { None };
         self.durable(next.unwrap_or(upto));
     }
@@ -92,8 +93,8 @@ impl Driver {
 /// The smallest batch that is synced on another thread. Applying fewer records takes less time than
 /// the handoff between two threads.
 const OVERLAPPED_MIN: u64 = 64;
-/// The same threshold for a token ring, where all other members wait for the token while one waits
-/// for its disk.
+/// The equivalent of `OVERLAPPED_MIN` for a token ring. It is lower because all other members wait
+/// for the token while its holder waits for the disk.
 const OVERLAPPED_MIN_WITH_TOKEN: u64 = 8;
-/// How often to check for a sync that ended without a wakeup.
+/// How often to check for an fsync that ended without waking this thread.
 const SYNC_POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -1,9 +1,9 @@
 //! How long voters take to acknowledge proposals, for the `ack_latency` metric.
 //!
 //! A leader samples the proposals whose zxid is a multiple of `leader.ackLoggingFrequency`, and
-//! tracks each until it is decided. As in ZooKeeper, later acknowledgements are not counted, and
-//! the leader counts as a voter. While no sampled proposal is in flight, the only cost is one
-//! division per proposal.
+//! tracks each until it is decided. As in ZooKeeper, acknowledgements that arrive after the
+//! decision are not counted, and the leader counts as a voter. While no sampled proposal is in
+//! flight, the only cost is one division per proposal.
 
 use super::latencies::{since, stamp};
 use base::{NodeId, WallTime, Zxid};
@@ -117,10 +117,10 @@ mod tests {
         ack(&mut samples, 1, 5, 4, 101); // before 6, the first sampled proposal
         ack(&mut samples, 1, 8, 4, 104);
         ack(&mut samples, 1, 8, 4, 120);
-        ack(&mut samples, 2, 10, 4, 107); // 6 and 9
+        ack(&mut samples, 2, 10, 4, 107); // covers the samples 6 and 9
         samples.decided(Zxid(8));
         ack(&mut samples, 3, 10, 8, 110);
-        ack(&mut samples, 1, 10, 10, 111); // too late
+        ack(&mut samples, 1, 10, 10, 111); // too late: already decided
         samples.decided(Zxid(10));
         assert!(samples.is_empty());
         let expected = [("1", 1, 4), ("2", 2, 14), ("3", 1, 10)];

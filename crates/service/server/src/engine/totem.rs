@@ -15,8 +15,8 @@ pub(super) fn config(settings: &Settings, ensemble: &Ensemble) -> Result<TotemCo
         config.engine.listen = listen;
     }
     config.engine.limits = elected::limits(settings, ensemble);
-    // A killed process is detected through its closed connections. These timeouts detect host and
-    // network failures.
+    // These timeouts are only needed to detect host and network failures. A killed process is
+    // detected through its closed connections.
     config.engine.timing = Timing::of(config.engine.limits.election_timeout / 2);
     if let Some(udp) = &ensemble.engine.udp {
         config.engine.use_udp(udp.group.map(|group| group.to_string()));

@@ -25,7 +25,8 @@ impl Facts {
         self.standing.as_ref().map(|standing| &standing.status)
     }
 
-    /// As in ZooKeeper, a read-only server does not show its ensemble.
+    /// The member's state in its ensemble. `None` on a read-only server, which does not show its
+    /// ensemble, as in ZooKeeper.
     pub(super) fn peer_state(&self) -> Option<String> {
         self.standing_among_others().map(Standing::peer_state)
     }

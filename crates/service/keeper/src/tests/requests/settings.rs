@@ -111,7 +111,7 @@ fn a_change_that_a_view_voids_is_not_proposed_to_members_that_do_not_want_it() {
 
 #[test]
 fn a_replay_gives_the_same_tree_whatever_the_file_says() {
-    // The first requests precede the record, like those of an older release.
+    // The first requests precede the settings record, as in a log that an older release wrote.
     let mut ring = Ring::with(|config| config.owners.extended_types = true);
     assert_eq!(ring.create_ttl(0, "/before"), OK);
     (0..3).for_each(|of| ring.restart(of, true));

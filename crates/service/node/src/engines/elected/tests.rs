@@ -111,8 +111,8 @@ impl Started {
         self.addresses()
     }
 
-    /// For each member whose address in the file differs: its id, both addresses, and whether the
-    /// file's is used.
+    /// For each member whose address differs between the file and the journal: its id, both
+    /// addresses, and whether the address in the file is used.
     fn told(&self) -> Vec<(NodeId, String, String, bool)> {
         let told = |output: &Output| {
             let Output::Trace(Event::Ensemble(event)) = output else { return None };
@@ -166,7 +166,7 @@ fn a_dynamic_change_applies_from_its_delivery_unless_files_are_static() {
         started.engine.replaced(&tree);
         let changed = started.engine.take_changed();
         assert_eq!(changed, (!is_static).then(|| members("later", 7)), "static files stay");
-        // The log itself is still the old one here.
+        // Only the tree was replaced, so the log still has the old addresses.
         let dialled = started.dialled_again();
         assert_eq!(dialled == ["old2:1", "old3:1"], !is_static);
         assert_eq!(dialled == then, is_static);

@@ -56,7 +56,7 @@ impl Log {
         self.base = Some(base);
     }
 
-    /// The log after a start whose newest snapshot is at this position.
+    /// The log that a restart produces if the newest snapshot is at `applied`.
     fn settled(&self, applied: Zxid) -> Log {
         let mut log = self.clone();
         if let Some(base) = log.announced.take()
@@ -90,10 +90,10 @@ fn state(tree: &Tree) -> State {
 /// The states that a disk may hold.
 #[derive(Clone, Debug)]
 struct Possible {
-    /// The journal holds exactly one of these, and nothing in between.
+    /// The possible logs. The journal must equal one of them exactly, and never be a mix.
     logs: Vec<Log>,
     trees: Vec<State>,
-    /// A state that must not reach the disk before its base is announced.
+    /// A received tree. It must not reach the disk before its base is announced.
     coming: Option<State>,
 }
 
@@ -145,7 +145,7 @@ enum Step {
     Chores,
     /// A leader that is this many slots ahead sends its state.
     Ahead(u64),
-    /// A leader sends the state of a slot that the log holds, this many before the last.
+    /// A leader sends its state at a slot that this log contains, this many slots before the last.
     Held(u64),
     /// A leader with a different history sends its state at a position this many slots before the
     /// last.
@@ -346,7 +346,7 @@ impl SlotsFixture {
         Ok(())
     }
 
-    /// Receives the state of another history.
+    /// Receives a tree from a leader with a different history.
     fn receive(&mut self, index: u64, period: u64) -> Result<(), Error> {
         let at = Zxid(self.tree.last_zxid().0 + 1000);
         self.tree = Tree::new(CONFIG);
@@ -357,7 +357,7 @@ impl SlotsFixture {
         self.announce(Base { index, period, at, configuration })
     }
 
-    /// Receives the state of a slot that the log holds.
+    /// Receives a tree whose position is a slot that the log contains.
     fn install(&mut self, index: u64) -> Result<(), Error> {
         self.announce(self.base_of(index))
     }

@@ -14,8 +14,8 @@ use tree::Tree;
 
 const MODES: [MetadataMode; 2] = [MetadataMode::Ordered, MetadataMode::Strict];
 
-/// A scenario with appends, truncations, both kinds of sync, bases, compactions, and all kinds of
-/// received states.
+/// A scenario with appends, truncations, fsyncs on this thread and on another, bases, compactions,
+/// and all kinds of received states.
 const SCENARIO: &[Step] = &[
     Step::Cut(0),
     Step::Slots(4, 300),
@@ -70,8 +70,8 @@ fn of_kind(counters: Counters, operation: Operation) -> u64 {
     }
 }
 
-/// After an error the journal accepts nothing and reports nothing more as durable. The next start
-/// recovers all durable records and continues.
+/// After an error the journal accepts no more records and reports no more as durable. The next
+/// start recovers all durable records and continues.
 fn check_failure_and_recovery(mut life: SlotsFixture, error: &Error, seed: u64) {
     assert!(matches!(error, Error::Io { .. }), "{error}");
     let (durable, writes) = (life.journal.durable(), life.disk.counters().writes);
@@ -149,8 +149,8 @@ fn every_operation_may_fail() {
                 let mut life = match SlotsFixture::begin(disk.clone()) {
                     Ok(life) => life,
                     Err(_) => {
-                        // The first start failed; the next start must still be that of a new
-                        // member.
+                        // The first start failed. The next start must still treat the member as
+                        // new.
                         disk.crash(&mut Rng::new(skipped));
                         SlotsFixture::begin(disk).unwrap_or_else(|error| panic!("{error}"));
                         continue;
@@ -182,8 +182,8 @@ fn a_full_disk_ends_the_journal_and_loses_nothing() {
     assert!(failures > 10, "{failures}");
 }
 
-/// A member whose power failed after the snapshot of a received state was complete, and before the
-/// log had its base.
+/// A member that lost power while installing a received tree: the snapshot was complete, but the
+/// new base was not in the log yet.
 fn half_installed(step: Step, seed: u64) -> SlotsFixture {
     let mut life = begin(MetadataMode::Strict);
     let before = [Step::Cut(0), Step::Slots(9, 200), Step::Commit, Step::Slots(2, 600)];
@@ -193,7 +193,7 @@ fn half_installed(step: Step, seed: u64) -> SlotsFixture {
     let mut trial = begin(MetadataMode::Strict);
     before.iter().for_each(|step| trial.step(*step).unwrap());
     trial.step(step).unwrap();
-    // The last sync is the one for the base.
+    // The last fsync is the one that makes the base durable.
     life.disk.fail_after(Operation::Sync, syncs(&trial.disk) - whole - 1);
     life.step(step).unwrap_err();
     life.disk.crash(&mut Rng::new(seed));
@@ -239,7 +239,8 @@ fn an_announced_state_that_never_arrived_is_discarded() {
     life.disk.crash(&mut Rng::new(3));
     life.restart();
     assert_eq!(life.log(), &before);
-    // A later snapshot of the member's own history does not revive the announced base either.
+    // A later snapshot of the member's own history does not make the announced base take effect
+    // either.
     let mut tree = Tree::new(CONFIG);
     apply(&mut tree, &entry(5000, "later"));
     SnapshotTask::take(life.disk.clone(), &dirs().snapshots(), &tree, SNAPSHOT).unwrap();

@@ -1,4 +1,5 @@
-//! Journals that are damaged after they were synced, and undamaged ones with impossible contents.
+//! Tests of journals that were damaged after an fsync, and of undamaged journals with impossible
+//! contents.
 
 use super::{IDENTITY, OPTIONS, SlotsFixture, Step, in_logs, new_disk, recover, segments};
 use crate::RecoverError;
