@@ -10,7 +10,7 @@ pub enum Error {
     /// The znode does not exist or, for a create, its parent does not.
     #[error("the node does not exist")]
     NoNode,
-    /// The node exists already.
+    /// The znode already exists.
     #[error("the node already exists")]
     NodeExists,
     /// The znode's version does not match: it has changed since it was read.

@@ -93,7 +93,7 @@ pub enum Refused {
     /// The check has no ID.
     #[error("a check needs an id")]
     Nameless,
-    /// The operator has not allowed scripts.
+    /// The operator has not enabled script checks.
     #[error("script checks are disabled in this agent's configuration")]
     ScriptsOff,
     /// API callers may never define script checks.

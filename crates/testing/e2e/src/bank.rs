@@ -12,6 +12,7 @@ use crate::servers::{Kind, free_port};
 use crate::signals::signal;
 use anyhow::{Context, Result, bail, ensure};
 use base::Rng;
+use databases::{Kind as Software, Server};
 use front::Front;
 use quorate_client::Client;
 use quorate_tx::{Coordinator, Error, MariaDb, Postgres};
@@ -24,7 +25,6 @@ use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
-use test_env::databases::{Kind as Software, Server};
 use tokio::runtime::Runtime;
 
 /// The totals of a run.

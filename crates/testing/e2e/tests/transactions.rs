@@ -1,13 +1,13 @@
 //! Transactions over real databases: the bank workload, Python clients, and operator commands.
 
 use anyhow::{Context, Result, ensure};
+use databases::{Kind as Software, Server as Database};
 use e2e::bank::{self, Tellers};
 use e2e::servers::{Config, Kind, Server, cache, free_port, number_from, ours};
 use e2e::tx_server::{TxServer, python};
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
-use test_env::databases::{Kind as Software, Server as Database};
 
 fn run_bank(tellers: Tellers<'_>, seconds: u64) -> Result<()> {
     let time = Duration::from_secs(number_from("E2E_BANK_SECONDS", seconds));

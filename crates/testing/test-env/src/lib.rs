@@ -1,7 +1,6 @@
 //! Finds the programs that tests start: the `quorate` binary, ZooKeeper, and the tools that
-//! `.ci/install` installs. [`databases`] runs real database servers.
+//! `.ci/install` installs.
 
-pub mod databases;
 use anyhow::{Context, Result, ensure};
 use std::env;
 use std::path::{Path, PathBuf};

@@ -53,7 +53,9 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("counts", "base jute wire broadcast raft totem zab tree keeper storage node"),
     ("sim-kit", "base trace broadcast replication checker"),
     ("test-env", ""),
-    ("e2e", "base jute wire broadcast storage quorate-client quorate-tx checker sim-kit test-env"),
+    ("databases", "test-env"),
+    ("e2e", "base jute wire broadcast storage quorate-client quorate-tx checker sim-kit test-env \
+        databases"),
     ("protocol-sim", "base jute wire broadcast replication paxos raft totem zab swim \
         atomic-commit sim-kit"),
     ("sim", "base jute trace wire broadcast replication paxos raft totem zab auth \

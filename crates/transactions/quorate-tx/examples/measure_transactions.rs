@@ -9,13 +9,13 @@
 //! `apart` the databases get half of the cores and everything else the other half, so that, as in
 //! production, clients take no CPU time from the databases.
 
+use databases::{Kind, Server};
 use mysql_async::prelude::Queryable;
 use quorate_client::{Mode, Transaction};
 use quorate_tx::{Committed, Coordinator, MariaDb, Postgres, Resource};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
-use test_env::databases::{Kind, Server};
 use tokio::task::JoinSet;
 use tokio_postgres::NoTls;
 
@@ -48,7 +48,7 @@ async fn main() -> Outcome {
         let theirs = format!("0-{}", cores / 2 - 1);
         postgres.keep_to(&theirs)?;
         mariadb.keep_to(&theirs)?;
-        test_env::databases::keep_to(std::process::id(), &format!("{}-{}", cores / 2, cores - 1))?;
+        databases::keep_to(std::process::id(), &format!("{}-{}", cores / 2, cores - 1))?;
     }
     let table = "CREATE TABLE accounts (id INT PRIMARY KEY, balance INT NOT NULL)";
     postgres.run(table)?;

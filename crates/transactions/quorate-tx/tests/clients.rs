@@ -1,11 +1,11 @@
 //! Branches that clients prepare on their own connections, in MariaDB and MySQL.
 
 use crate::fixture::{Fixture, TIME, soon, transfer};
+use databases::Kind;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use quorate_tx::{Committed, Coordinator, Lent, MariaDb, Outcome, Owner, Resource, Statements};
 use quorate_tx::{Transaction, parse_id};
-use test_env::databases::Kind;
 use tokio::task::JoinSet;
 
 async fn lend(transaction: &mut Transaction, shop: &MariaDb) -> Statements {

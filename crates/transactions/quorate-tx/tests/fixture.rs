@@ -1,10 +1,10 @@
 //! The test fixture: a bank in PostgreSQL, a shop in MariaDB, and an ensemble.
 
+use databases::{Kind, Server};
 use mysql_async::prelude::Queryable;
 use quorate_client::Client;
 use quorate_tx::{Coordinator, Error, MariaDb, Postgres, Setup, Transaction};
 use std::time::{Duration, Instant};
-use test_env::databases::{Kind, Server};
 
 pub(crate) struct Fixture {
     pub(crate) ensemble: quorate_test::Server,

@@ -2,9 +2,9 @@
 
 use crate::fixture::{Fixture, TIME, children, soon, transfer};
 use crate::witness::Witness;
+use databases::{Kind, Server};
 use mysql_async::prelude::Queryable;
 use quorate_tx::{Abort, Committed, Error, Failure, MariaDb, Postgres};
-use test_env::databases::{Kind, Server};
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]

@@ -45,7 +45,7 @@ pub enum OpeningError {
     /// One of the addresses is not `host:port`.
     #[error("{0:?} is not an address")]
     BadAddress(String),
-    /// The bytes end early.
+    /// The message is truncated.
     #[error("the handshake is truncated")]
     Truncated,
 }

@@ -6,11 +6,11 @@ use crate::signals::signal;
 use crate::tx_server::{TxServer, python};
 use anyhow::{Result, ensure};
 use base::Rng;
+use databases::{Bouncer, Server};
 use rustix::process::Signal;
 use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
-use test_env::databases::{Bouncer, Server};
 
 pub(super) struct Front {
     servers: [TxServer; 2],

@@ -1,12 +1,12 @@
 //! Fencing tokens: a store that checks the token is safe from a lock holder that was paused.
 
 use anyhow::{Result, ensure};
+use databases::{Kind as Software, Server as Database};
 use e2e::partner::Partner;
 use e2e::servers::{Config, Kind, Server, ours};
 use e2e::signals::signal;
 use rustix::process::Signal;
 use std::process::Stdio;
-use test_env::databases::{Kind as Software, Server as Database};
 
 /// The SQL statement from docs/libraries/recipes.md.
 fn update(text: &str) -> String {

@@ -40,10 +40,10 @@ mod tests {
     use super::run;
     use crate::tx::{Command, Tx};
     use clap::{Args, FromArgMatches};
+    use databases::{Kind, Server};
     use quorate_client::Client;
     use std::io::{Result, Write};
     use std::time::Duration;
-    use test_env::databases::{Kind, Server};
     use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
     /// Forwards each list once it is complete.

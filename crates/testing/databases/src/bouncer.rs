@@ -1,6 +1,6 @@
 //! PgBouncer in transaction mode, in front of a PostgreSQL server.
 
-use crate::databases::{POSTGRES_USER, START_TIME_MAX, Server, as_its_user, directory};
+use crate::{POSTGRES_USER, START_TIME_MAX, Server, as_its_user, directory};
 use anyhow::{Context, Result, ensure};
 use std::fs;
 use std::net::TcpStream;
@@ -24,7 +24,7 @@ impl Bouncer {
         let directory = directory()?;
         let (program, file) = (directory.path().join("pgbouncer"), directory.path().join("ini"));
         // PgBouncer refuses to run as root, and the `postgres` user cannot read root's cache.
-        let installed = crate::cache()?.join("pgbouncer/usr/sbin/pgbouncer");
+        let installed = test_env::cache()?.join("pgbouncer/usr/sbin/pgbouncer");
         fs::copy(installed, &program).context("PgBouncer is not installed")?;
         let settings = format!(
             "[databases]\npostgres = host=127.0.0.1 port={} user={POSTGRES_USER}\n[pgbouncer]\n\

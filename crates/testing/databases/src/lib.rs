@@ -330,7 +330,11 @@ fn directory() -> Result<TempDir> {
 }
 
 fn mysqld(kind: Kind) -> Result<PathBuf> {
-    Ok(if kind == Kind::MySql { crate::cache()?.join("mysql/bin/mysqld") } else { MARIADB.into() })
+    Ok(if kind == Kind::MySql {
+        test_env::cache()?.join("mysql/bin/mysqld")
+    } else {
+        MARIADB.into()
+    })
 }
 
 /// The directory in which Debian installs the programs of the newest PostgreSQL release.

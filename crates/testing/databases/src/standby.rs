@@ -1,7 +1,7 @@
 //! PostgreSQL standbys, and their promotion.
 
-use crate::databases::{Kind, POSTGRES_PORT, POSTGRES_USER, Server, as_its_user, directory};
-use crate::databases::{postgres_programs, postgres_user};
+use crate::{Kind, POSTGRES_PORT, POSTGRES_USER, Server, as_its_user, directory};
+use crate::{postgres_programs, postgres_user};
 use anyhow::{Result, ensure};
 use std::os::unix::fs::chown;
 
