@@ -13,6 +13,8 @@
 //! cover the gap between them, a client that works on its own connection holds a named lock until
 //! the statement has returned, and no other connection finishes a branch while the lock is held.
 
+mod dialect;
+
 use crate::error::{SetupError, resource_name};
 use crate::pool::{Driver, Fault, Lease, Pool, Rows, first};
 use crate::resource::LastSeen;
@@ -20,6 +22,10 @@ use crate::slot::Boxed;
 use crate::trust;
 use crate::{Advice, BranchName, Failure, Found, Listing, Prepared, Resource, Statements};
 use atomic_commit::Outcome;
+use dialect::{
+    DETACHED, DUPLICATE_XID, DURABILITY, ENDS, FORMAT, IDLE_LIMIT, LIST, OLDEST, PREPARE,
+    RESOURCE_MANAGER_ERROR, ROLLED_BACK, UNKNOWN_CONNECTION, UNKNOWN_XID, VARIABLES, WAITING,
+};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error, Opts, OptsBuilder, Row, Value};
 use std::fmt;
@@ -468,37 +474,5 @@ impl fmt::Debug for MariaDb {
     }
 }
 
-/// The format id of Quorate's XIDs: "Qtx" in ASCII.
-const FORMAT: &str = "5338232";
-/// The first MariaDB release in which prepared transactions survive their connection.
-const OLDEST: (u16, u16, u16) = (10, 5, 0);
-/// Only MariaDB executes text in `/*M! */`, and only MySQL executes text in `/*!80000 */`.
-const PREPARE: &str = "/*M! SET STATEMENT pseudo_slave_mode = 1 FOR */ XA PREPARE";
-const IDLE_LIMIT: &str = "/*M! idle_transaction_timeout */ /*!80000 wait_timeout */";
-const VARIABLES: &str = "SHOW VARIABLES WHERE Variable_name IN \
-    ('server_uid', 'server_uuid', 'hostname', 'port', 'xa_detach_on_prepare')";
-const LIST: &str = "SELECT 'read_only', @@read_only; XA RECOVER";
-const DURABILITY: &str = "SELECT @@innodb_flush_log_at_trx_commit";
-/// Lists blocked statements. The database does not report which branch an InnoDB transaction
-/// belongs to.
-const WAITING: &str = "SELECT CONCAT('InnoDB transaction ', b.trx_id), \
-    LEFT(COALESCE(r.trx_query, ''), 200) FROM /*M! information_schema.innodb_lock_waits */ \
-    /*!80000 (SELECT requesting_engine_transaction_id requesting_trx_id, \
-    blocking_engine_transaction_id blocking_trx_id FROM performance_schema.data_lock_waits) */ w \
-    JOIN information_schema.innodb_trx r ON r.trx_id = w.requesting_trx_id \
-    JOIN information_schema.innodb_trx b ON b.trx_id = w.blocking_trx_id \
-    WHERE b.trx_mysql_thread_id = 0";
-/// Counts detached transactions. Recent transactions are excluded, because `innodb_trx` is a cache
-/// and may be stale.
-const DETACHED: &str = "SELECT COUNT(*) FROM information_schema.innodb_trx WHERE \
-    trx_mysql_thread_id = 0 AND trx_state = 'RUNNING' AND trx_started < NOW() - INTERVAL 1 MINUTE";
 /// The default limit on open branches. The databases accept 151 connections in total by default.
 const CONNECTIONS_MAX: usize = 50;
-const UNKNOWN_CONNECTION: &str = "1094";
-const UNKNOWN_XID: &str = "1397";
-const RESOURCE_MANAGER_ERROR: u16 = 1401;
-const ROLLED_BACK: &str = "1402";
-const DUPLICATE_XID: &str = "1440";
-/// Error codes for: the server is shutting down, has too many connections, has closed this
-/// connection, or has interrupted the statement.
-const ENDS: [u16; 8] = [1040, 1053, 1152, 1180, 1317, 1927, 2013, 4031];

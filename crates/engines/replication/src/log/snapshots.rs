@@ -1,0 +1,61 @@
+//! What snapshots do to the log: a local snapshot moves its base, and a received one replaces it.
+
+use super::{
+    Arc, Configuration, Log, Mark, Output, Persisted, Record, Zxid, base_of, persist_base,
+};
+
+impl Log {
+    /// The service has checkpointed its state up to this zxid, so the log on disk may start at the
+    /// last mark that the checkpoint covers.
+    pub fn checkpointed(&mut self, at: Zxid, journal: &mut Persisted, out: &mut Vec<Output>) {
+        let Some(mark) = self.marks.take_reached(|mark| mark.at <= at) else { return };
+        let configuration = Arc::clone(self.configuration_at(mark.index));
+        self.disk_base = mark.index;
+        persist_base(mark, &configuration, journal, out);
+        while self.configurations.get(1).is_some_and(|(index, _)| *index <= mark.index) {
+            self.configurations.pop_front();
+        }
+    }
+
+    /// The log base for a snapshot that is sent now. It is the last entry that is both delivered
+    /// and durable, because the service might not have applied later entries yet.
+    pub fn sendable(&self, journal: &Persisted) -> (u64, u64, Zxid, Arc<Configuration>) {
+        let index = self.delivered.min(self.durable_index(journal));
+        let term =
+            self.term(index).expect("delivered entries stay in memory until they are durable");
+        (index, term, self.at(index), Arc::clone(self.configuration_at(index)))
+    }
+
+    /// Records the log base of an incoming snapshot. The old log stays valid until the snapshot is
+    /// durable, so a crash leaves either the old log and state or the new ones.
+    pub fn announce(
+        (index, term, at): (u64, u64, Zxid),
+        configuration: &Configuration,
+        journal: &mut Persisted,
+        out: &mut Vec<Output>,
+    ) {
+        journal.persist(Record::Announced(base_of(Mark { index, term, at }, configuration)), out);
+    }
+
+    /// Restarts with an empty log after the leader's snapshot is installed.
+    pub fn restart(
+        &mut self,
+        (index, term, at): (u64, u64, Zxid),
+        configuration: Arc<Configuration>,
+        journal: &mut Persisted,
+        out: &mut Vec<Output>,
+    ) {
+        assert!(index >= self.committed, "a snapshot never moves the log backwards");
+        if self.last_index() > index {
+            // The journal would keep the entries after the snapshot, but the leader will retransmit
+            // them.
+            journal.persist(Record::Cut { from: index + 1 }, out);
+        }
+        self.base = Mark { index, term, at };
+        self.entries.clear();
+        self.marks.clear();
+        (self.committed, self.delivered, self.disk_base) = (index, index, index);
+        (self.delivered_bytes, self.delivered_weight, self.uncommitted_bytes) = (0, 0, 0);
+        self.configurations = [(index, configuration)].into();
+    }
+}
