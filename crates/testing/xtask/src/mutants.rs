@@ -167,7 +167,13 @@ fn copy_tree() -> Result<(PathBuf, File)> {
 fn mirror(from: &Path, names: &BTreeSet<&Path>, to: &Path) -> Result<()> {
     for path in tree::files(to, "")? {
         if !names.contains(path.strip_prefix(to)?) {
-            fs::remove_file(path)?;
+            fs::remove_file(&path)?;
+            // Cargo would take the empty directory of a removed crate for a workspace member.
+            for directory in path.ancestors().skip(1).take_while(|directory| *directory != to) {
+                if fs::remove_dir(directory).is_err() {
+                    break;
+                }
+            }
         }
     }
     for name in names {
@@ -262,12 +268,13 @@ mod tests {
             write_old(&from.join(name), "real");
             write_old(&to.join(name), copied);
         }
-        write_old(&to.join("deleted.rs"), "real");
+        fs::create_dir_all(to.join("deleted/src")).unwrap();
+        write_old(&to.join("deleted/src/lib.rs"), "real");
         mirror(from, &["same.rs", "mutated.rs"].map(Path::new).into(), to).unwrap();
         let modified = |name| to.join(name).metadata().unwrap().modified().unwrap();
         assert_eq!(modified("same.rs"), UNIX_EPOCH);
         assert!(modified("mutated.rs") > UNIX_EPOCH);
         assert_eq!(fs::read_to_string(to.join("mutated.rs")).unwrap(), "real");
-        assert!(!to.join("deleted.rs").exists());
+        assert!(!to.join("deleted").exists());
     }
 }
