@@ -383,6 +383,10 @@ fn removed_member_ignores_an_outdated_configuration() {
     cluster.restart_with_file(2, &text, shown);
     cluster.run(ms(60_000));
     assert_eq!(cluster.leader(), None, "they are no quorum of what is in force");
+    // An election under the old configuration would also end without a leader, because the winner
+    // activates the newer one from its log. So check that no such election took place.
+    assert_eq!(cluster.version(2), 0, "member 2 keeps the configuration from its file");
+    assert!(cluster.version(1) < shown, "member 1 was not synchronized");
     cluster.restart(3);
     cluster.restart(4);
     cluster.elect_among(&[3, 4]);
