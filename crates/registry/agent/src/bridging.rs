@@ -8,6 +8,7 @@ mod imports;
 
 use crate::bridge::{Plan, Target, Write, plan};
 use crate::clock::wall_time;
+use crate::ensemble::servers_and_root;
 use crate::host::Host;
 use crate::options::Options;
 use crate::start::StartError;
@@ -35,12 +36,12 @@ pub(crate) fn start(host: &Host, options: &Options) -> Result<JoinSet<()>, Start
         ensemble.parse::<ConnectString>().map_err(failed)?;
         // The path in the connect string applies only to the agents' own znodes. The target's path
         // is absolute.
-        let (servers, root) = servers_and_root(ensemble);
+        let (servers, root) = servers_and_root(ensemble, FOLDER);
         let bridge = Bridge {
             host: host.clone(),
             target: target.clone(),
             servers: servers.to_owned(),
-            lock: format!("/{root}/bridges/{}", target.to_string().replace('/', "%2F")),
+            lock: format!("{root}/bridges/{}", target.to_string().replace('/', "%2F")),
             name: options.name.clone(),
             trouble: None,
             told: BTreeSet::new(),
@@ -48,12 +49,6 @@ pub(crate) fn start(host: &Host, options: &Options) -> Result<JoinSet<()>, Start
         bridges.spawn(bridge.run());
     }
     Ok(bridges)
-}
-
-/// Splits a connect string. As in ZooKeeper, the path `/` is the same as no path.
-fn servers_and_root(ensemble: &str) -> (&str, &str) {
-    let (servers, root) = ensemble.split_once('/').unwrap_or((ensemble, ""));
-    (servers, if root.is_empty() { FOLDER } else { root })
 }
 
 /// One bridge of this agent.
@@ -251,7 +246,7 @@ async fn send(guard: &Guard, writes: &[Write]) -> Result<(), Error> {
 }
 
 /// The parent of the agents' own znodes if the connect string has no path.
-const FOLDER: &str = "quorate";
+const FOLDER: &str = "/quorate";
 /// The session timeout. If the bridging agent is silent for this long, another agent takes over.
 const SESSION: Duration = Duration::from_secs(15);
 const PAUSE: Duration = Duration::from_secs(5);
@@ -265,12 +260,12 @@ const TOGETHER_MAX: usize = 100;
 
 #[cfg(test)]
 mod tests {
-    use super::servers_and_root;
+    use super::{FOLDER, servers_and_root};
 
     #[test]
     fn a_lone_slash_is_no_path() {
-        assert_eq!(servers_and_root("a:1,b:1/"), ("a:1,b:1", "quorate"));
-        assert_eq!(servers_and_root("a:1"), ("a:1", "quorate"));
-        assert_eq!(servers_and_root("a:1/x/y"), ("a:1", "x/y"));
+        assert_eq!(servers_and_root("a:1,b:1/", FOLDER), ("a:1,b:1", "/quorate"));
+        assert_eq!(servers_and_root("a:1", FOLDER), ("a:1", "/quorate"));
+        assert_eq!(servers_and_root("a:1/x/y", FOLDER), ("a:1", "/x/y"));
     }
 }

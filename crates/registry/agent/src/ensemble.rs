@@ -50,11 +50,10 @@ impl Ensemble {
     pub(crate) fn start(name: &str, host: Host) -> Result<Ensemble, StartError> {
         let failed = |error| StartError::Ensemble(name.to_owned(), error);
         name.parse::<ConnectString>().map_err(failed)?;
-        let (servers, folder) = name.split_at(name.find('/').unwrap_or(name.len()));
-        let folder = if folder.trim_end().len() > 1 { folder.trim_end() } else { FOLDER };
+        let (servers, root) = servers_and_root(name, FOLDER);
         let ensemble = Ensemble(Arc::new(Shared {
             servers: servers.to_owned(),
-            layout: Layout::new(folder),
+            layout: Layout::new(root.trim_end()),
             host,
             link: Mutex::new(Link::None),
             large: Semaphore::new(LARGE_ANSWERS_MAX),
@@ -145,6 +144,13 @@ impl Ensemble {
         }
         Ok(client)
     }
+}
+
+/// Splits a connect string into its servers and its path, which is `default` if there is none. As in
+/// ZooKeeper, the path `/` is the same as no path.
+pub(crate) fn servers_and_root<'a>(connect: &'a str, default: &'a str) -> (&'a str, &'a str) {
+    let (servers, root) = connect.split_at(connect.find('/').unwrap_or(connect.len()));
+    (servers, if root.trim_end().len() > 1 { root } else { default })
 }
 
 /// The parent of all znodes if the connect string has no path.
