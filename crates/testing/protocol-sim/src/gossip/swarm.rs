@@ -194,7 +194,9 @@ impl Swarm {
     /// Runs the next event. If there is none by `until`, advances the time to `until` and returns
     /// false.
     pub fn step(&mut self, until: Time) -> bool {
-        let number = self.events.iter().next().map_or(0, |(_, number, _)| number);
+        // Only the trace needs the event's number.
+        let next = self.trace.is_on().then(|| self.events.iter().next()).flatten();
+        let number = next.map_or(0, |(_, number, _)| number);
         let Some((at, event)) = self.events.pop(until) else {
             self.now = until;
             return false;
