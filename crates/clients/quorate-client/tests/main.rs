@@ -204,8 +204,7 @@ fn quorate_conforms() {
 
 #[tokio::test]
 async fn a_client_without_a_server_queues_then_says_that_it_is_closed() {
-    // A port that was free a moment ago, and has no listener.
-    let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+    let port = test_env::free_port();
     let client = Client::builder(&format!("127.0.0.1:{port}")).outstanding_max(2).start().unwrap();
     let first = client.get("/a");
     let second = client.create("/b", "").mode(Mode::Ephemeral).send();

@@ -1,6 +1,6 @@
 //! TLS connections, and the error messages for those that fail.
 
-use crate::servers::{Server, free_port, quorate_serve};
+use crate::servers::{Server, quorate_serve};
 use crate::{Fixture, conform_with, run_test};
 use quorate_client::tls::{Options, Store};
 use quorate_client::{Client, Error};
@@ -8,6 +8,7 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use test_env::free_port;
 
 /// A CA, and the server and client key stores that it has signed.
 pub struct Keys {

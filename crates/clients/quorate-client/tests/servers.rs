@@ -1,10 +1,10 @@
 //! The servers to test against: named by the environment, or started in temporary directories.
 
 use quorate_client::Client;
-use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 use std::{env, fs};
+use test_env::free_port;
 use test_env::zookeeper;
 
 /// How long a server may take to start. A JVM on a busy machine needs many seconds.
@@ -108,10 +108,6 @@ impl Drop for Server {
             let _ = child.wait();
         }
     }
-}
-
-pub fn free_port() -> u16 {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
 }
 
 /// A member's peer address, with its quorum and election ports.

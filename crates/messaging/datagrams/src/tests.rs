@@ -8,6 +8,7 @@ use keyring::Keyring;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, UdpSocket};
 use std::time::{Duration, Instant};
+use test_env::free_port;
 
 const ANY: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 /// A test fails if it has to wait this long.
@@ -163,11 +164,6 @@ fn foreign_datagrams_are_counted_and_dropped() {
     assert_eq!(texts(&receive_until(&mut two, is("hello"))), ["1: hello"]);
     let refused = two.figures().refused;
     assert_eq!((refused.foreign, refused.strangers), (3, 1));
-}
-
-/// A port number that is currently unused, for a group address.
-fn free_port() -> u16 {
-    UdpSocket::bind(ANY).unwrap().local_addr().unwrap().port()
 }
 
 fn check_shared(reach: &Reach) {

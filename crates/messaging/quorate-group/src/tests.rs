@@ -9,6 +9,7 @@ use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, UdpSocket};
 use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
+use test_env::free_port;
 
 /// A test fails if it has to wait this long.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -310,10 +311,6 @@ fn members_with_the_same_key_communicate_by_multicast() {
     let group = SocketAddr::from(([239, 255, 77, 2], free_port()));
     let reach = Reach::Multicast { group, interface: Some("lo".to_owned()), hops: 1 };
     check_shared(&reach);
-}
-
-fn free_port() -> u16 {
-    UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap().port()
 }
 
 /// Runs a group on one multicast or broadcast address. A member with the wrong encryption key also

@@ -68,9 +68,8 @@ where
 }
 
 /// An address with no listener.
-async fn closed() -> SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("there is a free port");
-    listener.local_addr().expect("it is bound")
+fn closed() -> SocketAddr {
+    SocketAddr::from(([127, 0, 0, 1], test_env::free_port()))
 }
 
 /// A TLS server configuration with a certificate for `localhost`, and a `Trust` that accepts it.

@@ -8,7 +8,7 @@ mod front;
 
 use crate::ensemble::Ensemble;
 use crate::partitions::config;
-use crate::servers::{Kind, free_port};
+use crate::servers::Kind;
 use crate::signals::signal;
 use anyhow::{Context, Result, bail, ensure};
 use base::Rng;
@@ -25,6 +25,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
+use test_env::free_port;
 use tokio::runtime::Runtime;
 
 /// The totals of a run.
@@ -110,7 +111,7 @@ pub fn run(tellers: Tellers<'_>, time: Duration, seed: u64) -> Result<Report> {
 impl Bank {
     fn open(kind: Tellers<'_>, told: Sender<TransferStatus>) -> Result<Bank> {
         let mut postgres = Server::new(Software::Postgres, &[])?;
-        postgres.listen_at(free_port()?);
+        postgres.listen_at(free_port());
         postgres.start_again()?;
         let mariadb = Server::start(Software::MariaDb, &[])?;
         let accounts = "CREATE TABLE accounts (id INT PRIMARY KEY, balance INT NOT NULL)";

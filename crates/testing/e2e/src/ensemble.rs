@@ -15,7 +15,6 @@ mod logs;
 
 use crate::listening::{listening_ports, serves};
 use crate::network::Space;
-use crate::ports::lasting_port;
 use crate::raw;
 use crate::servers::{Config, Kind};
 use crate::signals::{signal, terminate, wait_until_stopped};
@@ -28,6 +27,7 @@ use std::path::PathBuf;
 use std::process::{Child, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
+use test_env::free_port;
 use wire::quorum::PeerType;
 
 /// The state of a member's process.
@@ -119,9 +119,9 @@ impl Ensemble {
                 space: spaces.get(n).cloned(),
                 lines: Vec::new(),
                 variables: Vec::new(),
-                client_port: lasting_port()?,
-                quorum_port: lasting_port()?,
-                election_port: lasting_port()?,
+                client_port: free_port(),
+                quorum_port: free_port(),
+                election_port: free_port(),
                 process: Process::Down,
                 listed: None,
                 binary: None,

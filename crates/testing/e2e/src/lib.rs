@@ -40,7 +40,6 @@ pub mod outages;
 pub mod partitions;
 pub mod partner;
 pub mod play;
-mod ports;
 pub mod program;
 pub mod raw;
 pub mod recovery;

@@ -12,11 +12,12 @@ use crate::signals::terminate;
 use anyhow::{Context, Result, bail};
 use broadcast::EngineKind;
 use std::fs::{self, File};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use std::{env, fmt, thread};
+use test_env::free_port;
 
 pub use test_env::{cache, repository};
 
@@ -180,7 +181,7 @@ impl Server {
     /// As for [`Server::start`].
     pub fn start_in(parent: &Path, kind: Kind, config: Config) -> Result<Server> {
         let directory = tempfile::Builder::new().prefix("quorate-e2e-").tempdir_in(parent)?;
-        let mut server = Server { kind, config, directory, port: free_port()?, child: None };
+        let mut server = Server { kind, config, directory, port: free_port(), child: None };
         server.spawn()?;
         Ok(server)
     }
@@ -192,7 +193,7 @@ impl Server {
     pub fn start_on_copy(kind: Kind, original: &Server) -> Result<Server> {
         let directory = tempfile::Builder::new().prefix("quorate-e2e-").tempdir()?;
         let config = original.config.clone();
-        let mut server = Server { kind, config, directory, port: free_port()?, child: None };
+        let mut server = Server { kind, config, directory, port: free_port(), child: None };
         let (from, to) = (original.data_directory(), server.data_directory());
         fs::create_dir_all(to.join("version-2"))?;
         for entry in fs::read_dir(from.join("version-2"))? {
@@ -346,12 +347,4 @@ impl Drop for Server {
             let _ = child.wait();
         }
     }
-}
-
-/// A port on which no process listened a moment ago.
-///
-/// # Errors
-/// If the system cannot assign a port.
-pub fn free_port() -> Result<u16> {
-    Ok(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port())
 }

@@ -1,11 +1,12 @@
 //! A `quorate tx serve` process and the related commands.
 
-use crate::servers::{cache, free_port, ours, repository};
+use crate::servers::{cache, ours, repository};
 use anyhow::{Context, Result, ensure};
 use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use tempfile::NamedTempFile;
+use test_env::free_port;
 
 /// A server that is killed on drop.
 #[derive(Debug)]
@@ -31,7 +32,7 @@ impl TxServer {
         databases: &str,
         flags: &[&str],
     ) -> Result<TxServer> {
-        let (file, address) = (NamedTempFile::new()?, format!("127.0.0.1:{}", free_port()?));
+        let (file, address) = (NamedTempFile::new()?, format!("127.0.0.1:{}", free_port()));
         std::fs::write(&file, databases)?;
         tx.args([
             "serve",

@@ -3,11 +3,12 @@
 use anyhow::{Context, Result, ensure};
 use databases::{Kind as Software, Server as Database};
 use e2e::bank::{self, Tellers};
-use e2e::servers::{Config, Kind, Server, cache, free_port, number_from, ours};
+use e2e::servers::{Config, Kind, Server, cache, number_from, ours};
 use e2e::tx_server::{TxServer, python};
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
+use test_env::free_port;
 
 fn run_bank(tellers: Tellers<'_>, seconds: u64) -> Result<()> {
     let time = Duration::from_secs(number_from("E2E_BANK_SECONDS", seconds));
@@ -53,7 +54,7 @@ impl Setting {
         postgres.run(&format!("{table}; {rows}"))?;
         shop.run(&format!("CREATE DATABASE shop; USE shop; {table}; {rows}"))?;
         let ensemble = Server::start(Kind::QUORATE, Config::default())?;
-        Ok(Setting { postgres, shop, ensemble, service: free_port()? })
+        Ok(Setting { postgres, shop, ensemble, service: free_port() })
     }
 
     fn serve(&self, tx: Command) -> Result<TxServer> {

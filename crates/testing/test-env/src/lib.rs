@@ -1,5 +1,9 @@
 //! Finds the programs that tests start: the `quorate` binary, ZooKeeper, and the tools that
-//! `.ci/install` installs.
+//! `.ci/install` installs. Also reserves ports for them.
+
+mod ports;
+
+pub use ports::free_port;
 
 use anyhow::{Context, Result, ensure};
 use std::env;

@@ -214,9 +214,9 @@ mod tests {
 
     #[test]
     fn reachable_address_of_a_host_is_preferred() {
-        let [open, closed] = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-        let [answers, refuses] = [&open, &closed].map(|one| one.local_addr().unwrap());
-        drop(closed);
+        let open = TcpListener::bind("127.0.0.1:0").unwrap();
+        let answers = open.local_addr().unwrap();
+        let refuses = std::net::SocketAddr::new(answers.ip(), test_env::free_port());
         assert_eq!(answering(&[refuses, answers]), Some(answers));
         assert_eq!(answering(&[refuses, refuses]), Some(refuses));
         assert_eq!(answering(&[]), None);

@@ -245,7 +245,7 @@ fn a_rate_is_kept() {
 
 #[test]
 fn unreachable_server_is_an_error() {
-    let unused = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let unused = std::net::SocketAddr::from(([127, 0, 0, 1], test_env::free_port()));
     let target = Target::parse("", &unused.to_string()).unwrap();
     let error = measure("get", &SHORT, &target).expect_err("no server is listening");
     assert!(format!("{error:#}").contains("cannot connect"), "{error:#}");

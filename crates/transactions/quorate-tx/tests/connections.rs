@@ -1,11 +1,12 @@
 //! Tests of connection pools, of external poolers, and of which server a connection reaches.
 
-use crate::fixture::{Fixture, TIME, free_port, transfer};
+use crate::fixture::{Fixture, TIME, transfer};
 use databases::{Bouncer, Kind, Server};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use quorate_tx::{BranchName, Committed, Coordinator, Found, MariaDb, Outcome, Postgres, Resource};
 use std::time::Duration;
+use test_env::free_port;
 use tokio::task::JoinSet;
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,8 +1,9 @@
 //! Tests which database responses allow a sweep to delete the record of a commit.
 
-use crate::fixture::{Fixture, TIME, children, free_port, soon, transfer};
+use crate::fixture::{Fixture, TIME, children, soon, transfer};
 use quorate_client::{Client, Mode};
 use quorate_tx::{Coordinator, Outcome, Owner, Postgres, Resource, parse_id};
+use test_env::free_port;
 
 /// Creates the state of a process that crashed after its decision: a record, and a prepared branch
 /// in each database.

@@ -5,6 +5,7 @@ use mysql_async::prelude::Queryable;
 use quorate_client::Client;
 use quorate_tx::{Coordinator, Error, MariaDb, Postgres, Setup, Transaction};
 use std::time::{Duration, Instant};
+use test_env::free_port;
 
 pub(crate) struct Fixture {
     pub(crate) ensemble: quorate_test::Server,
@@ -91,8 +92,4 @@ pub(crate) async fn children(house: &Fixture, path: &str) -> Vec<String> {
     let children = client.children(path).await.unwrap_or_default();
     client.close().await;
     children
-}
-
-pub(crate) fn free_port() -> u16 {
-    std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
 }

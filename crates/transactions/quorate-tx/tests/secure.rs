@@ -1,11 +1,11 @@
 //! TLS connections to both databases.
 
-use crate::fixture::free_port;
 use databases::{Kind, Server};
 use mysql_async::prelude::Queryable;
 use quorate_tx::{Committed, Coordinator, MariaDb, Postgres};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use std::time::Duration;
+use test_env::free_port;
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]

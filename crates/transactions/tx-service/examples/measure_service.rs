@@ -9,11 +9,11 @@
 //! only.
 
 use std::error::Error;
-use std::net::TcpListener as StdListener;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
+use test_env::free_port;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -58,7 +58,7 @@ async fn main() -> Result<()> {
     let has_keys = arguments.get(2).is_some_and(|word| word == "keys");
 
     let (directory, port, api) =
-        (tempfile::tempdir()?, free_port()?, format!("127.0.0.1:{}", free_port()?));
+        (tempfile::tempdir()?, free_port(), format!("127.0.0.1:{}", free_port()));
     let (config, servers) = (directory.path().join("zoo.cfg"), format!("127.0.0.1:{port}"));
     let data = directory.path().display();
     std::fs::write(
@@ -149,10 +149,6 @@ async fn read_message(stream: &mut BufReader<TcpStream>) -> Result<(String, Stri
     let mut body = vec![0; length.unwrap_or("0").parse()?];
     stream.read_exact(&mut body).await?;
     Ok((head, String::from_utf8(body)?))
-}
-
-fn free_port() -> Result<u16> {
-    Ok(StdListener::bind("127.0.0.1:0")?.local_addr()?.port())
 }
 
 const CLIENTS: usize = 128;

@@ -209,7 +209,7 @@ async fn damaged_answers_are_critical() {
 
 #[tokio::test]
 async fn failed_request_reports_the_cause() {
-    let address = closed().await;
+    let address = closed();
     let finding = check(get(format!("http://{address}/"))).await;
     let start = format!("HTTP GET http://{address}/: cannot connect: Connection refused");
     assert!(finding.output.starts_with(&start), "{}", finding.output);

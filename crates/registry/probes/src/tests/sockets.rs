@@ -18,7 +18,7 @@ async fn a_port_is_open_or_not() {
     let finding = check(tcp(address, None)).await;
     assert_eq!(finding.status, Status::Passing);
     assert_eq!(finding.output, format!("TCP connect {address}: success"));
-    let finding = check(tcp(closed().await, None)).await;
+    let finding = check(tcp(closed(), None)).await;
     assert_eq!(finding.status, Status::Critical);
     assert!(finding.output.contains("cannot connect: Connection refused"), "{}", finding.output);
     let finding = check(tcp("localhost", None)).await;
@@ -80,8 +80,7 @@ async fn a_datagram_must_be_answered() {
     let silent = check_briefly(udp(datagrams(false).await)).await;
     assert_eq!(silent.status, Status::Critical);
     assert!(silent.output.ends_with(": timed out after 300ms"), "{}", silent.output);
-    let gone = UdpSocket::bind("127.0.0.1:0").await.and_then(|socket| socket.local_addr());
-    let refused = check(udp(gone.expect("there is a free port"))).await;
+    let refused = check(udp(closed())).await;
     assert_eq!(refused.status, Status::Critical);
     assert!(refused.output.contains("refused"), "{}", refused.output);
 }

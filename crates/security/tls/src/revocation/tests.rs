@@ -325,7 +325,7 @@ async fn a_certificate_is_refused_with_the_cause() {
     let authority = TestCa::new("authority");
     let revoked = responder(&authority, revoked);
     let foreign = responder(&TestCa::new("authority"), || State::Good(Null));
-    let nobody = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap();
+    let nobody = std::net::SocketAddr::from(([127, 0, 0, 1], test_env::free_port()));
     let nobody = format!("http://{nobody}/");
     for (responder, expected) in [
         (Some(&revoked.address), "CN=signed was revoked at 2023-11-14T22:13:20Z (KeyCompromise)"),

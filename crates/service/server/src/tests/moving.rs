@@ -2,10 +2,10 @@
 
 use super::client::{Client, word};
 use super::options;
-use super::reconfiguration::free_ports;
 use crate::Server;
 use config::Sources;
 use std::time::{Duration, Instant};
+use test_env::free_port;
 
 /// Three members, initially stopped. Each keeps its directory across restarts.
 struct Members {
@@ -20,7 +20,7 @@ impl Members {
 
     /// Starts all members on `host`, on unused ports.
     fn start(&mut self, host: &str, options: &[(&str, &str)]) {
-        let ports = free_ports(2 * 3);
+        let ports = [(); 2 * 3].map(|()| free_port());
         let servers: Vec<(String, String)> = (1..)
             .zip(ports.chunks(2))
             .map(|(id, ports)| {

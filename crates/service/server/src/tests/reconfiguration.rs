@@ -7,9 +7,10 @@ use config::Sources;
 use jute::{Decode, Reader};
 use std::cell::Cell;
 use std::fs;
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+use test_env::free_port;
 use wire::{ErrorCode, OpCode, Stat};
 
 /// An ensemble on loopback. Each server has its own configuration file.
@@ -24,7 +25,7 @@ impl Ensemble {
     /// Starts servers 1 to 3.
     fn start(keys: &str) -> Ensemble {
         let dir = tempfile::tempdir().unwrap();
-        let ports = free_ports(4 * 3);
+        let ports = [(); 4 * 3].map(|()| free_port());
         let line = |(n, ports): (usize, &[u16])| {
             let (quorum, election, client) = (ports[0], ports[1], ports[2]);
             format!("server.{}=127.0.0.1:{quorum}:{election}:participant;127.0.0.1:{client}", n + 1)
@@ -129,13 +130,6 @@ impl Drop for Ensemble {
     fn drop(&mut self) {
         (1..=4).for_each(|id| self.stop(id));
     }
-}
-
-/// Ports that are currently unused.
-pub(super) fn free_ports(count: usize) -> Vec<u16> {
-    let listeners: Vec<TcpListener> =
-        (0..count).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-    listeners.iter().map(|listener| listener.local_addr().unwrap().port()).collect()
 }
 
 fn change(
@@ -281,7 +275,7 @@ fn leave_move_and_restart(ensemble: &mut Ensemble, leader: usize, next: usize) {
 
     // One member changes its client port. Existing connections stay open.
     let moves = rest.iter().copied().find(|id| *id != next).unwrap();
-    let port = free_ports(1)[0];
+    let port = free_port();
     let (line, _) = ensemble.lines[moves - 1].rsplit_once(':').unwrap();
     let line = format!("{line}:{port}");
     let mut stays = ensemble.client(moves);

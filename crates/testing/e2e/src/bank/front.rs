@@ -1,7 +1,7 @@
 //! The components between Python tellers and the databases: two API servers, PgBouncer, and a
 //! synchronous standby that is promoted from time to time.
 
-use crate::servers::{free_port, ours};
+use crate::servers::ours;
 use crate::signals::signal;
 use crate::tx_server::{TxServer, python};
 use anyhow::{Result, ensure};
@@ -11,6 +11,7 @@ use rustix::process::Signal;
 use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
+use test_env::free_port;
 
 pub(super) struct Front {
     servers: [TxServer; 2],
@@ -21,7 +22,7 @@ pub(super) struct Front {
 
 impl Front {
     pub(super) fn start(ensemble: &str, postgres: &Server, mariadb: &Server) -> Result<Front> {
-        let (standby, bouncer_port) = (postgres.standby(free_port()?, &[])?, free_port()?);
+        let (standby, bouncer_port) = (postgres.standby(free_port(), &[])?, free_port());
         postgres.run("ALTER SYSTEM SET synchronous_standby_names = '*'")?;
         standby.run("ALTER SYSTEM SET synchronous_standby_names = '*'")?;
         [postgres, &standby]

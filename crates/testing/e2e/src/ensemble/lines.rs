@@ -1,10 +1,10 @@
 //! Per-member `zoo.cfg` lines, and the ports and files that they name.
 
 use super::Ensemble;
-use crate::ports::lasting_port;
 use anyhow::Result;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
+use test_env::free_port;
 
 impl Ensemble {
     /// Gives these members a port on which they serve observers. They all share one address and
@@ -13,7 +13,7 @@ impl Ensemble {
     /// # Errors
     /// If no port is free.
     pub fn with_observer_master_port(mut self, members: &[usize]) -> Result<Ensemble> {
-        let line = format!("observerMasterPort={}", lasting_port()?);
+        let line = format!("observerMasterPort={}", free_port());
         members.iter().for_each(|n| self.members[*n].lines.push(line.clone()));
         Ok(self)
     }
@@ -36,7 +36,7 @@ impl Ensemble {
     /// If no port is free.
     pub fn prevent_dialling(&mut self, n: usize, other: usize) -> Result<()> {
         let (id, host) = (other + 1, self.members[other].host());
-        self.configure(n, &format!("server.{id}={host}:{}:{}", lasting_port()?, lasting_port()?));
+        self.configure(n, &format!("server.{id}={host}:{}:{}", free_port(), free_port()));
         Ok(())
     }
 
@@ -47,7 +47,7 @@ impl Ensemble {
     pub fn with_admin_servers(mut self) -> Result<(Ensemble, Vec<SocketAddr>)> {
         let mut addresses = Vec::new();
         for member in &mut self.members {
-            let port = lasting_port()?;
+            let port = free_port();
             let lines = ["enableServer=true", "serverAddress=127.0.0.1"];
             member.lines.extend(lines.map(|line| format!("admin.{line}")));
             member.lines.push(format!("admin.serverPort={port}"));

@@ -1,8 +1,9 @@
 //! ZooKeeper's C client, built with TLS and SASL support.
 
 use anyhow::{Context, Result, ensure};
-use e2e::servers::{Config, Kind, Server, cache, free_port, repository};
+use e2e::servers::{Config, Kind, Server, cache, repository};
 use std::process::{Command, Output};
+use test_env::free_port;
 
 const JAAS: &str = r#"
 Server {
@@ -26,7 +27,7 @@ fn run(address: &str, options: &[&str], command: &str) -> Result<String> {
 fn c_client_connects_over_tls() -> Result<()> {
     let folder = repository().join("crates/security/tls/testdata");
     let file = |name: &str| folder.join(name).display().to_string();
-    let port = free_port()?;
+    let port = free_port();
     let lines = vec![
         format!("secureClientPort={port}"),
         format!("ssl.keyStore.location={}", file("ec.jks")),

@@ -4,13 +4,14 @@ use crate::operating::admin::ask;
 use anyhow::{Context, Result, ensure};
 use base::Zxid;
 use e2e::ensemble::{Ensemble, SERVE_TIME_MAX};
-use e2e::servers::{Kind, free_port};
+use e2e::servers::Kind;
 use e2e::{faults, raw};
 use quorate_client::Client;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use storage::{Compression, SnapshotItem, SnapshotReader, SnapshotWriter, StdDisk};
+use test_env::free_port;
 use wire::NodeRecord;
 
 /// Adds the znode `/ghost` to the first snapshot of a stopped member. All checksums stay valid.
@@ -60,7 +61,7 @@ fn the_member_that_differs_stops_and_recovers(kind: &Kind) -> Result<()> {
     let mut config = faults::patient_config_of(kind);
     config.lines.retain(|line| !line.starts_with("snapCount="));
     let mut ensemble = Ensemble::new(&vec![kind.clone(); 3], config)?;
-    let metrics = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()?));
+    let metrics = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()));
     for line in [
         "className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider",
         "httpHost=127.0.0.1",

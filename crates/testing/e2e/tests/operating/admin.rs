@@ -5,7 +5,7 @@ use anyhow::{Context, Result, bail, ensure};
 use e2e::ensemble::Ensemble;
 use e2e::play::Client;
 use e2e::program::{Hello, Request, Value};
-use e2e::servers::{Config, Kind, Server, free_port, reference};
+use e2e::servers::{Config, Kind, Server, reference};
 use e2e::tree;
 use serde_json::Value as Json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,6 +13,7 @@ use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::thread;
 use std::time::{Duration, Instant};
+use test_env::free_port;
 use wire::OpCode;
 use wire::quorum::PeerType;
 
@@ -65,7 +66,7 @@ fn get(address: SocketAddr, command: &str) -> Result<Answer> {
 
 /// Starts a server with an admin server. Also returns the admin address.
 fn start(kind: Kind) -> Result<(Server, SocketAddr)> {
-    let port = free_port()?;
+    let port = free_port();
     let lines = [
         "admin.enableServer=true".to_owned(),
         "admin.serverAddress=127.0.0.1".to_owned(),

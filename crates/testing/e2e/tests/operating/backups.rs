@@ -11,7 +11,7 @@ use e2e::servers::{Config, Kind, Server, ours, reference};
 use e2e::tree::{self, Tree};
 use std::ffi::OsStr;
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Output, Stdio};
 
@@ -217,7 +217,7 @@ fn a_backup_goes_through_a_pipe() -> Result<()> {
 }
 
 fn with_admin_server(kind: Kind) -> Result<(Server, SocketAddr)> {
-    let admin = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+    let admin = std::net::SocketAddr::from(([127, 0, 0, 1], test_env::free_port()));
     let lines = [
         "admin.enableServer=true".to_owned(),
         "admin.serverAddress=127.0.0.1".to_owned(),

@@ -6,10 +6,11 @@ mod chains;
 use anyhow::{Context, Result, ensure};
 use chains::{CHAINS, Certificate, Verdict};
 use e2e::operator::wait_until;
-use e2e::servers::{Config, Kind, Server, free_port, reference};
+use e2e::servers::{Config, Kind, Server, reference};
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
+use test_env::free_port;
 
 fn shell(dir: &Path, line: &str) -> Result<Output> {
     Ok(Command::new("sh").args(["-ec", line]).current_dir(dir).output()?)
@@ -52,7 +53,7 @@ fn make_chain(dir: &Path, name: &str, chain: &[Certificate]) -> Result<String> {
 
 /// A server with a secure port, whose stores are in `dir`.
 fn start(kind: Kind, dir: &Path, key_store: &str, lines: &[&str]) -> Result<(Server, u16)> {
-    let (port, in_dir) = (free_port()?, |file: &str| dir.join(file).display().to_string());
+    let (port, in_dir) = (free_port(), |file: &str| dir.join(file).display().to_string());
     let key_store: Vec<String> = key_store.split(',').map(in_dir).collect();
     let mut lines: Vec<String> = lines.iter().map(ToString::to_string).collect();
     lines.extend([

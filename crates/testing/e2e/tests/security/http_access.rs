@@ -3,7 +3,7 @@
 use crate::operating::admin::ask;
 use anyhow::{Context, Result, ensure};
 use e2e::operator::{create, wait_until};
-use e2e::servers::{Config, Kind, Server, free_port, ours};
+use e2e::servers::{Config, Kind, Server, ours};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -11,6 +11,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::process::{Child, Stdio};
 use tempfile::TempDir;
+use test_env::free_port;
 
 /// A directory with `ca.crt`, `tls.crt` and `tls.key` for 127.0.0.1, and `tokens`.
 pub(crate) fn secrets() -> Result<TempDir> {
@@ -46,7 +47,7 @@ struct Daemon(Child, SocketAddr);
 impl Daemon {
     fn start(dir: &Path, line: &str) -> Result<Daemon> {
         let (command, words) = line.split_once(' ').context("a command with arguments")?;
-        let address = SocketAddr::from(([127, 0, 0, 1], free_port()?));
+        let address = SocketAddr::from(([127, 0, 0, 1], free_port()));
         let mut command = ours(command)?;
         command.args(words.split_whitespace()).args(["--http", &address.to_string()]);
         let daemon = Daemon(command.current_dir(dir).stdout(Stdio::null()).spawn()?, address);
@@ -74,7 +75,7 @@ fn status(address: SocketAddr, path: &str, headers: &str) -> Result<u16> {
 }
 
 fn server_with_ports(lines: &[String]) -> Result<(Server, [SocketAddr; 2])> {
-    let (admin, metrics) = (free_port()?, free_port()?);
+    let (admin, metrics) = (free_port(), free_port());
     let mut lines = lines.to_vec();
     lines.extend([
         format!("admin.enableServer=true\nadmin.serverAddress=127.0.0.1\nadmin.serverPort={admin}"),

@@ -8,10 +8,11 @@ use e2e::faults;
 use e2e::load::create;
 use e2e::play::Client;
 use e2e::program::Hello;
-use e2e::servers::{Config, Kind, Server, free_port, reference};
+use e2e::servers::{Config, Kind, Server, reference};
 use std::path::Path;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
+use test_env::free_port;
 
 /// The settings of a server that uses this key store and checks all peer certificates with OCSP.
 fn settings(prefix: &str, key_store: &Path) -> Vec<String> {
@@ -28,7 +29,7 @@ const REFUSED: &str = "refused a client at the TLS port";
 /// Starts a server and sends it `srvr` over TLS with this client certificate. Returns the response
 /// and the server's log.
 fn ask(server: &Path, client: &Path) -> Result<(String, String)> {
-    let port = free_port()?;
+    let port = free_port();
     let mut lines = settings("ssl", server);
     lines.push(format!("secureClientPort={port}"));
     let server = Server::start(Kind::QUORATE, Config { lines, properties: Vec::new() })?;
@@ -64,7 +65,7 @@ fn a_client_is_served_if_the_responder_calls_its_certificate_good() {
     );
     check(&responder.sign(3, "/").unwrap(), Some("it does not know the certificate"));
     check(&responder.sign(5, "/expired").unwrap(), Some("expired at 2026-01-02T04:04:05Z"));
-    let gone = responder.sign_for(1, &format!("http://127.0.0.1:{}/", free_port().unwrap()));
+    let gone = responder.sign_for(1, &format!("http://127.0.0.1:{}/", free_port()));
     check(&gone.unwrap(), Some("does not respond: Connection refused"));
 }
 

@@ -11,7 +11,6 @@ use e2e::load::create;
 use e2e::play::Client;
 use e2e::program::Hello;
 use e2e::servers::{Config, Kind, Server, ours, reference, repository};
-use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 use std::process::Command;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -105,7 +104,7 @@ fn shell(port: u16, command: &[&str]) -> Result<String> {
 #[test]
 #[ignore = "needs ZooKeeper"]
 fn zookeeper_client_authenticates_with_its_tls_certificate() {
-    let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap().port();
+    let port = test_env::free_port();
     let mut lines = stores("ssl");
     lines.push(format!("secureClientPort={port}"));
     let config = Config { lines, properties: Vec::new() };
@@ -122,7 +121,7 @@ fn the_admin_server_authenticates_a_client_by_its_certificate() -> Result<()> {
         let path = repository().join("crates/security/tls/testdata").join(name);
         tls::Store { password: tls::Password::Text("quorate".to_owned()), ..tls::Store::at(path) }
     };
-    let admin = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?;
+    let admin = std::net::SocketAddr::from(([127, 0, 0, 1], test_env::free_port()));
     let mut lines = stores("ssl.quorum");
     lines.extend([
         format!("admin.serverPort={}", admin.port()),

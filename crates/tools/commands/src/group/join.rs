@@ -152,14 +152,13 @@ mod tests {
     use super::{member, talk};
     use quorate_group::{Guarantee, NodeId, Options};
     use std::io::{BufReader, Cursor};
-    use std::net::UdpSocket;
     use std::thread;
     use std::time::Duration;
 
     #[test]
     fn two_shells_talk() {
-        let ports = [1, 2].map(|_| UdpSocket::bind("127.0.0.1:0").unwrap());
-        let members = ports.map(|port| port.local_addr().unwrap());
+        let members =
+            [1, 2].map(|_| std::net::SocketAddr::from(([127, 0, 0, 1], test_env::free_port())));
         let shells = [1, 2].map(|id| {
             let members = [1, 2].map(NodeId).into_iter().zip(members);
             // Each member waits this long for the other.

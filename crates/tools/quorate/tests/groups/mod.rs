@@ -3,7 +3,6 @@
 
 use super::{command, run};
 use std::io::{BufRead, BufReader, Lines, Write};
-use std::net::UdpSocket;
 use std::process::{Child, ChildStdout, Stdio};
 
 struct RingProcess {
@@ -30,12 +29,8 @@ impl RingProcess {
 fn members_exchange_messages_and_report_ring_status() {
     let dir = tempfile::tempdir().unwrap();
     let folder = dir.path().to_str().unwrap();
-    let ports = [1, 2, 3].map(|_| UdpSocket::bind("127.0.0.1:0").unwrap());
-    let members: Vec<String> = (1..)
-        .zip(&ports)
-        .map(|(id, port)| format!("{id}={}", port.local_addr().unwrap()))
-        .collect();
-    drop(ports);
+    let members: Vec<String> =
+        (1..=3).map(|id| format!("{id}=127.0.0.1:{}", test_env::free_port())).collect();
     let all: Vec<&str> = members.iter().flat_map(|member| ["--member", member]).collect();
     let status = |more: &[&str]| run(&[&["ring", "status", folder], more].concat());
     let nobody = status(&[]);

@@ -5,7 +5,7 @@ use super::{Client, Served, command};
 use rustix::process::Signal;
 use std::fs::File;
 use std::io::{BufRead, Read};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
@@ -24,7 +24,7 @@ fn full_log_disk_does_not_stop_the_server() {
     let dir = tempfile::tempdir().unwrap();
     // Choose the port in advance: the test does not read the log, so it cannot learn a
     // system-assigned port from it.
-    let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+    let port = test_env::free_port();
     let text = port.to_string();
     let mut command = command(&["serve", "--port", &text, "--log-level", "debug", "--data-dir"]);
     let full = File::options().write(true).open("/dev/full").unwrap();

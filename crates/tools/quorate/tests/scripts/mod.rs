@@ -16,7 +16,7 @@ struct Home {
 impl Home {
     fn new() -> Home {
         let dir = tempfile::tempdir().unwrap();
-        let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        let port = test_env::free_port();
         let home = Home { dir, port };
         for name in ["bin", "conf", "logs"] {
             fs::create_dir(home.path(name)).unwrap();

@@ -124,7 +124,7 @@ fn a_pipe_gets_no_prompt_no_colours_and_the_last_exit_code() {
 
 #[test]
 fn unreachable_server_fails_within_the_timeout() {
-    let nobody = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let nobody = std::net::SocketAddr::from(([127, 0, 0, 1], test_env::free_port()));
     for more in [&["-waitforconnection"][..], &[]] {
         let hosts = nobody.to_string();
         let first = ["shell", "-server", hosts.as_str(), "-timeout", "300"];

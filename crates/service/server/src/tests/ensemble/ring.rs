@@ -40,7 +40,7 @@ fn over_totem_every_member_reports_ring_metrics() {
 
 #[test]
 fn writes_travel_by_unicast_multicast_and_broadcast() {
-    let port = UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+    let port = test_env::free_port();
     let group = |address| ("quorate.totem.group", &*format!("{address}:{port}").leak());
     let multicast = [TOTEM, UDP, group("239.192.0.1"), ("quorate.totem.interface", "lo")];
     let broadcast = [TOTEM, UDP, group("127.255.255.255")];
