@@ -227,6 +227,8 @@ fn an_import_overwrites_only_on_request() {
     assert_eq!(shelled.out(&["get", "/t"]), "changed\n");
     shelled.out(&["import", "-f", text(&file)]);
     assert_eq!(shelled.out(&["get", "/t"]), "top\n");
+    assert_eq!(shelled.out(&["get", "/t/null"]), "null\n");
+    assert_eq!(shelled.out(&["get", "/t/empty"]), "\n");
 
     fs::write(&file, "{}").unwrap();
     assert_eq!(shelled.run(&["import", text(&file)]).code, 1);

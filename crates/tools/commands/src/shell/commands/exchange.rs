@@ -12,7 +12,7 @@ use crate::shell::state::Shell;
 use crate::shell::subtree::{self, BATCH};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use quorate_client::{Acl, Client, Error, Id};
+use quorate_client::{Acl, Client, Error, Id, Transaction};
 use serde::{Deserialize, Serialize};
 use std::io::Write;
 
@@ -172,7 +172,7 @@ pub(crate) async fn import(shell: &mut Shell, parsed: &Parsed) -> Result<(), Fai
         match created {
             Ok(()) => made += 1,
             Err(Error::NodeExists) if overwrite => {
-                client.set(&path, data.unwrap_or_default(), None).await.about(&path)?;
+                set_data(&client, &path, data).await.about(&path)?;
                 client.set_acl(&path, node.acl(), None).await.about(&path)?;
                 changed += 1;
             }
@@ -185,6 +185,14 @@ pub(crate) async fn import(shell: &mut Shell, parsed: &Parsed) -> Result<(), Fai
         tell(&format!("{left_out} ephemeral nodes were left out: they belong to a session"));
     }
     Ok(())
+}
+
+/// Replaces a node's data. The client can write null data only in a transaction.
+async fn set_data(client: &Client, path: &str, data: Option<Vec<u8>>) -> Result<(), Error> {
+    match data {
+        Some(data) => client.set(path, data, None).await.map(drop),
+        None => client.multi(Transaction::new().set(path, "", None).null_data()).await.map(drop),
+    }
 }
 
 fn place(root: &str, below: &str) -> String {
