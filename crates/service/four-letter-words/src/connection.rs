@@ -24,6 +24,9 @@ pub enum Interest {
 pub struct Connection {
     /// The client's address.
     pub remote: SocketAddr,
+    /// Whether the client has connected to `secureClientPort`. As in ZooKeeper, this is false for a
+    /// TLS connection to a port that also accepts plaintext.
+    pub is_at_secure_port: bool,
     /// Whether the server waits to read requests, to write replies, or both.
     pub interest: Interest,
     /// The number of outstanding requests.

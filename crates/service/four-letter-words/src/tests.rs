@@ -63,6 +63,7 @@ impl Captured {
         let (received, sent) = if self.is_reset { (0, 0) } else { packets };
         Connection {
             remote: local(port),
+            is_at_secure_port: false,
             interest: Interest::Read,
             queued: 0,
             received,
@@ -75,6 +76,7 @@ impl Captured {
 fn asking(port: u16) -> Connection {
     Connection {
         remote: local(port),
+        is_at_secure_port: false,
         interest: Interest::None,
         queued: 0,
         received: 1,

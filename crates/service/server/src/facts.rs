@@ -213,6 +213,7 @@ impl Facts {
         let session = Some(connection.session()).filter(|id| *id != SessionId::NONE);
         Connection {
             remote: connection.remote(),
+            is_at_secure_port: state.is_at_secure_port,
             interest,
             queued: connection.outstanding() as u64,
             received: stats.received,

@@ -32,6 +32,8 @@ pub(crate) struct State {
     pub(crate) touched: bool,
     /// Whether the task still holds output because the client is not reading.
     pub(crate) is_sending: bool,
+    /// Whether the client has connected to the port that accepts only TLS.
+    pub(crate) is_at_secure_port: bool,
 }
 
 impl Entry {
@@ -98,7 +100,13 @@ impl Table {
         let slot = &mut slots.slots[index as usize];
         slot.generation = slot.generation.wrapping_add(1);
         let connection = make(ConnectionId { slot: index, generation: slot.generation });
-        let state = State { connection, waker: None, touched: false, is_sending: false };
+        let state = State {
+            connection,
+            waker: None,
+            touched: false,
+            is_sending: false,
+            is_at_secure_port: false,
+        };
         let entry = Arc::new(Entry { state: Mutex::new(state), worker: Arc::clone(worker) });
         slot.entry = Some(Arc::clone(&entry));
         entry

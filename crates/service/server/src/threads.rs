@@ -141,7 +141,7 @@ pub(crate) fn take_in(
         Speaks::Plain => {
             tokio::spawn(ConnectionTask::new(shared, seat, Stream::Plain(stream), remote));
         }
-        Speaks::Tls => connection::begin(service, seat, stream, remote),
+        Speaks::Tls => connection::begin(service, seat, stream, remote, speaks),
         Speaks::Both => {
             tokio::spawn(connection::detect(shared, seat, stream, remote));
         }

@@ -1,7 +1,7 @@
 //! Commands about client connections.
 
 use super::server::statistics as server_statistics;
-use crate::json::{Json, Object};
+use crate::json::Object;
 use four_letter_words::{Connection, Interest, Source, java_address};
 use server::Facts;
 
@@ -21,8 +21,9 @@ pub(super) fn reset(facts: &mut Facts) -> Object {
 }
 
 fn listed(answer: Object, all: &[Connection], show: fn(&Connection) -> Object) -> Object {
-    let plain: Vec<Object> = all.iter().map(show).collect();
-    answer.with("connections", plain).with("secure_connections", Vec::<Json>::new())
+    let (secure, others) = all.iter().partition(|connection| connection.is_at_secure_port);
+    let shown = |some: Vec<&Connection>| some.into_iter().map(show).collect::<Vec<Object>>();
+    answer.with("connections", shown(others)).with("secure_connections", shown(secure))
 }
 
 fn brief(connection: &Connection) -> Object {
@@ -56,4 +57,27 @@ fn one(connection: &Connection) -> Object {
         .with("min_latency", session.latency.min())
         .with("avg_latency", session.latency.whole_average())
         .with("max_latency", session.latency.max())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Connection, Interest, Object, listed};
+
+    #[test]
+    fn connections_to_the_secure_port_are_listed_separately() {
+        let all = [(1, true), (2, false)].map(|(port, is_at_secure_port)| Connection {
+            remote: ([127, 0, 0, 1], port).into(),
+            is_at_secure_port,
+            interest: Interest::Read,
+            queued: 0,
+            received: 0,
+            sent: 0,
+            session: None,
+        });
+        let show = |it: &Connection| Object::default().with("port", u64::from(it.remote.port()));
+        let expected = Object::default()
+            .with("connections", vec![show(&all[1])])
+            .with("secure_connections", vec![show(&all[0])]);
+        assert_eq!(listed(Object::default(), &all, show), expected);
+    }
 }

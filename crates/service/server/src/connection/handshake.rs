@@ -13,7 +13,7 @@ use super::stream::Stream;
 use crate::listener::LogLimiter;
 use crate::service::{Seat, Service};
 use crate::sync::lock;
-use config::Config;
+use config::{Config, Speaks};
 use four_letter_words::Word;
 use std::io;
 use std::net::SocketAddr;
@@ -152,7 +152,7 @@ pub(crate) async fn detect(
 ) {
     let patience = service.handshakes.as_ref().map_or(Duration::ZERO, |all| all.detection_timeout);
     match timeout(patience, tls::detect(&stream)).await {
-        Ok(Ok(true)) => begin(&service, seat, stream, remote),
+        Ok(Ok(true)) => begin(&service, seat, stream, remote, Speaks::Both),
         // A client that sends nothing is treated as plaintext. The timeout for connections without
         // a session will close it.
         Ok(Ok(false) | Err(_)) | Err(_) => {
@@ -166,8 +166,14 @@ pub(crate) async fn detect(
 }
 
 /// Starts a connection's handshake. Must be called on the connection's worker, which gets the
-/// connection back after the handshake.
-pub(crate) fn begin(service: &Arc<Service>, seat: Seat, stream: TcpStream, remote: SocketAddr) {
+/// connection back after the handshake. `speaks` describes the port that accepted the connection.
+pub(crate) fn begin(
+    service: &Arc<Service>,
+    seat: Seat,
+    stream: TcpStream,
+    remote: SocketAddr,
+    speaks: Speaks,
+) {
     let (service, worker) = (Arc::clone(service), Handle::current());
     let mut waiting = PendingConnection {
         service: Arc::clone(&service),
@@ -178,11 +184,16 @@ pub(crate) fn begin(service: &Arc<Service>, seat: Seat, stream: TcpStream, remot
     if waiting.begin()
         && let Some(handshakes) = &service.handshakes
     {
-        handshakes.spawn(shake_hands(waiting, stream, worker));
+        handshakes.spawn(shake_hands(waiting, stream, worker, speaks));
     }
 }
 
-async fn shake_hands(waiting: PendingConnection, stream: TcpStream, worker: Handle) {
+async fn shake_hands(
+    waiting: PendingConnection,
+    stream: TcpStream,
+    worker: Handle,
+    speaks: Speaks,
+) {
     let Some(handshakes) = waiting.handshakes() else { return };
     let shaken = timeout(HANDSHAKE_TIMEOUT, accept(&handshakes.tls, stream, waiting.remote)).await;
     match shaken.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
@@ -191,6 +202,7 @@ async fn shake_hands(waiting: PendingConnection, stream: TcpStream, worker: Hand
             worker.spawn(async move {
                 let subject = subject(&stream);
                 if let Some(task) = waiting.task(stream) {
+                    task.entry.lock().is_at_secure_port = speaks == Speaks::Tls;
                     task.identified(subject).await;
                 }
             });

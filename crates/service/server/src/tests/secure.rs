@@ -4,6 +4,7 @@ use super::certificates::TestCa;
 use super::client::{Client, word};
 use super::{Running, config, options};
 use crate::Server;
+use four_letter_words::Source;
 use jute::Encode;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConnection, StreamOwned};
@@ -93,6 +94,18 @@ fn unified_port_accepts_plaintext_and_tls() {
     assert_eq!(Client::open(running.address).create("/plain", b""), 0);
     assert_eq!(open(running.address, authority.options("client")).create("/secure", b""), 0);
     assert_eq!(word(running.address, b"ruok"), "imok");
+}
+
+#[test]
+fn only_connections_to_the_tls_port_are_listed_as_secure() {
+    let authority = TestCa::new();
+    let running = start(&authority, &[SECOND_PORT, ("client.portUnification", "true")]);
+    let _plain = Client::open(running.address);
+    let _unified = open(running.address, authority.options("client"));
+    let secure = open(secure_address(&running), authority.options("client"));
+    let all = running.server.as_ref().unwrap().handle().facts().unwrap().connections();
+    let listed: Vec<_> = all.iter().filter(|it| it.is_at_secure_port).map(|it| it.remote).collect();
+    assert_eq!((all.len(), listed), (3, vec![secure.stream.sock.local_addr().unwrap()]));
 }
 
 #[test]
