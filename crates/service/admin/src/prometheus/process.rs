@@ -6,12 +6,11 @@ use std::fs;
 pub(super) fn process_metrics() -> String {
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
     let stat = read("/proc/self/stat");
-    let boot =
-        read("/proc/stat").lines().find_map(|line| line.strip_prefix("btime ")?.parse().ok());
+    let boot = number_after(&read("/proc/stat"), "btime ");
     let limits = read("/proc/self/limits");
     let (open, _) = server::file_descriptors();
     let open = (open >= 0).then_some(open as f64);
-    let process_metrics = ProcessStats::parse(&stat, boot, &limits);
+    let process_metrics = ProcessStats::parse(&stat, &read("/proc/self/status"), boot, &limits);
     [
         ("process_cpu_seconds_total", "counter", "CPU time.", process_metrics.cpu_seconds),
         (
@@ -60,30 +59,33 @@ struct ProcessStats {
 }
 
 impl ProcessStats {
-    /// Parses `/proc/self/stat` (see proc(5)) and `/proc/self/limits`. `boot` is the system's boot
-    /// time, in seconds since 1970.
-    fn parse(stat: &str, boot: Option<f64>, limits: &str) -> ProcessStats {
+    /// Parses `stat`, `status` and `limits` of `/proc/self` (see proc(5)). `boot` is the system's
+    /// boot time, in seconds since 1970.
+    fn parse(stat: &str, status: &str, boot: Option<f64>, limits: &str) -> ProcessStats {
         // The second field is the program name, which may contain spaces and parentheses.
         let fields = stat.rsplit_once(')').map(|(_, rest)| rest).unwrap_or_default();
         let fields: Vec<&str> = fields.split_whitespace().collect();
         let field = |number: usize| fields.get(number - 3)?.parse::<f64>().ok();
         let cpu = field(14).zip(field(15)).map(|(user, system)| (user + system) / TICKS);
-        let files = limits.lines().find_map(|line| line.strip_prefix("Max open files"));
         ProcessStats {
             cpu_seconds: cpu,
             started: boot.zip(field(22)).map(|(boot, since)| boot + since / TICKS),
             threads: field(20),
             virtual_bytes: field(23),
-            resident_bytes: field(24).map(|pages| pages * PAGE_BYTES),
-            files_max: files.and_then(|rest| rest.split_whitespace().next()?.parse().ok()),
+            // `stat` counts resident memory in pages, whose size differs between machines.
+            resident_bytes: number_after(status, "VmRSS:").map(|kib| kib * 1024.0),
+            files_max: number_after(limits, "Max open files"),
         }
     }
 }
 
+/// The first number in the line that begins with `label`.
+fn number_after(text: &str, label: &str) -> Option<f64> {
+    text.lines().find_map(|line| line.strip_prefix(label)?.split_whitespace().next()?.parse().ok())
+}
+
 /// Linux reports times in hundredths of a second on every machine.
 const TICKS: f64 = 100.0;
-/// The page size on the platforms for which releases are built.
-const PAGE_BYTES: f64 = 4096.0;
 
 #[cfg(test)]
 mod tests {
@@ -94,16 +96,17 @@ mod tests {
         let stat =
             "7 (a (b) c) S 1 7 7 0 -1 4194304 9 0 0 0 250 50 0 0 20 0 3 0 1000 8192 2 18446 0";
         let limits = "Limit  Soft Limit  Hard Limit Units\nMax open files   1024   4096  files\n";
+        let status = "VmHWM:\t     192 kB\nVmRSS:\t     128 kB\n"; // two pages of 64 KiB
         let expected = ProcessStats {
             cpu_seconds: Some(3.0),
             started: Some(110.0),
             threads: Some(3.0),
             virtual_bytes: Some(8192.0),
-            resident_bytes: Some(8192.0),
+            resident_bytes: Some(131_072.0),
             files_max: Some(1024.0),
         };
-        assert_eq!(ProcessStats::parse(stat, Some(100.0), limits), expected);
-        assert_eq!(ProcessStats::parse("", None, ""), ProcessStats::default());
+        assert_eq!(ProcessStats::parse(stat, status, Some(100.0), limits), expected);
+        assert_eq!(ProcessStats::parse("", "", None, ""), ProcessStats::default());
         assert!(process_metrics().contains("\nprocess_resident_memory_bytes "));
     }
 }
