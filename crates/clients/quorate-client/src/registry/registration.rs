@@ -8,6 +8,7 @@ use crate::clock;
 use base::Rng;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::{oneshot, watch};
 
 /// An instance that stays registered for as long as this value lives.
@@ -17,9 +18,12 @@ use tokio::sync::{oneshot, watch};
 #[derive(Debug)]
 pub struct Registration {
     /// Sending on this channel, or dropping it, deregisters the instance.
-    leaves: oneshot::Sender<oneshot::Sender<Result<(), Error>>>,
+    leaves: oneshot::Sender<Caller>,
     state: watch::Receiver<State>,
 }
+
+/// A caller that waits for the result of the deregistration.
+type Caller = oneshot::Sender<Result<(), Error>>;
 
 /// The latest result of the registration.
 #[derive(Clone, Debug, Default)]
@@ -33,16 +37,13 @@ enum State {
 impl Registration {
     pub(super) fn start(settings: Arc<Settings>, offer: Offer, seed: u64) -> Registration {
         let (sender, state) = watch::channel(State::default());
-        let (leaves, leaving) = oneshot::channel::<oneshot::Sender<_>>();
+        let (leaves, leaving) = oneshot::channel();
         tokio::spawn(async move {
             let agents = settings.agents.len();
             let mut tenure = Registrar::new(agents, offer.ttl, Rng::new(seed));
-            let caller = tokio::select! {
-                () = keep(&settings, &offer, &mut tenure, &sender) => return,
-                caller = leaving => caller,
-            };
+            let caller = keep(&settings, &offer, &mut tenure, &sender, leaving).await;
             let left = leave(&settings, &offer, &tenure).await;
-            if let Ok(caller) = caller {
+            if let Some(caller) = caller {
                 // The caller may have stopped waiting.
                 let _ = caller.send(left);
             }
@@ -75,7 +76,8 @@ impl Registration {
         }
     }
 
-    /// Deregisters the instance, and waits until that is complete.
+    /// Deregisters the instance, and waits until that is complete. If a registration is in flight,
+    /// its response is awaited first.
     ///
     /// # Errors
     /// The instance's agent does not respond. Callers then still discover the instance until its
@@ -88,23 +90,28 @@ impl Registration {
     }
 }
 
-/// Keeps the instance registered. Never returns.
+/// Keeps the instance registered until it must leave. Returns the caller that waits for that, if any.
 async fn keep(
     settings: &Settings,
     offer: &Offer,
     tenure: &mut Registrar,
     state: &watch::Sender<State>,
-) {
+    mut leaving: oneshot::Receiver<Caller>,
+) -> Option<Caller> {
     // Keep the last rejection: it is a more informative error than a later agent's lack of
     // response.
     let mut refusal = None;
     loop {
+        match leaving.try_recv() {
+            Err(TryRecvError::Empty) => {}
+            caller => return caller.ok(),
+        }
         let step = tenure.step(clock::now());
         let (agent, target, body) = match step {
-            Step::Wait(until) => {
-                tokio::time::sleep_until(clock::instant(until)).await;
-                continue;
-            }
+            Step::Wait(until) => tokio::select! {
+                () = tokio::time::sleep_until(clock::instant(until)) => continue,
+                caller = &mut leaving => return caller.ok(),
+            },
             Step::Register(agent) => {
                 (agent, "/v1/agent/service/register".to_owned(), offer.to_json())
             }
@@ -113,7 +120,12 @@ async fn keep(
                 (agent, format!("/v1/agent/check/pass/{check}"), String::new())
             }
         };
-        let answer = http::ask(settings, agent, "PUT", &target, body, Duration::ZERO).await;
+        // A registration is never cancelled. The deregistration uses another connection, so the
+        // agent could execute it first, and would then keep the instance.
+        let answer = tokio::select! {
+            answer = http::ask(settings, agent, "PUT", &target, body, Duration::ZERO) => answer,
+            caller = &mut leaving, if matches!(step, Step::Report(_)) => return caller.ok(),
+        };
         let outcome = match &answer {
             Ok(_) => Outcome::Done,
             Err(Error::Refused { .. }) => Outcome::Refused,
@@ -138,13 +150,58 @@ async fn keep(
 }
 
 async fn leave(settings: &Settings, offer: &Offer, tenure: &Registrar) -> Result<(), Error> {
-    // If no agent is known to hold the instance, a registration may still have been in flight.
-    // Assume that it went to the first agent.
-    let agent = tenure.holder().unwrap_or(0);
+    let agent = tenure.offered_to();
     let target = format!("/v1/agent/service/deregister/{}", encode(&offer.own_id()));
     match http::ask(settings, agent, "PUT", &target, String::new(), Duration::ZERO).await {
         // The agent does not know the instance.
         Ok(_) | Err(Error::Refused { status: 404, .. }) => Ok(()),
         Err(error) => Err(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::registry::{Offer, Registry};
+    use std::time::Duration;
+    use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+    use tokio::net::{TcpListener, TcpStream};
+    use tokio::time::timeout;
+
+    /// Accepts the next request, which must have this path below `/v1/agent/service/`.
+    async fn receive(agent: &TcpListener, path: &str) -> BufReader<TcpStream> {
+        let accepted = timeout(Duration::from_secs(10), agent.accept()).await;
+        let (mut stream, mut line) =
+            (BufReader::new(accepted.expect(path).unwrap().0), String::new());
+        stream.read_line(&mut line).await.unwrap();
+        assert_eq!(line, format!("PUT /v1/agent/service/{path} HTTP/1.1\r\n"));
+        stream
+    }
+
+    async fn respond(mut stream: BufReader<TcpStream>, status: u16) {
+        let response = format!("HTTP/1.1 {status} X\r\nContent-Length: 0\r\n\r\n");
+        stream.write_all(response.as_bytes()).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn deregistration_follows_a_registration_in_flight_to_its_agent() {
+        for is_response_lost in [false, true] {
+            let bind = async || TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let agents = [bind().await, bind().await];
+            let addresses = agents.iter().map(|agent| agent.local_addr().unwrap().to_string());
+            let registration = Registry::new(addresses).unwrap().register(Offer::new("shop", 80));
+            respond(receive(&agents[0], "register").await, 500).await;
+            let in_flight = receive(&agents[1], "register").await;
+
+            let left = tokio::spawn(registration.deregister());
+            let early = timeout(Duration::from_millis(50), agents[1].accept()).await;
+            assert!(early.is_err(), "the deregistration could overtake the registration");
+            if is_response_lost {
+                drop(in_flight);
+            } else {
+                respond(in_flight, 200).await;
+            }
+            respond(receive(&agents[1], "deregister/shop-80").await, 200).await;
+            left.await.unwrap().unwrap();
+        }
     }
 }

@@ -17,6 +17,8 @@ pub(super) struct Registrar {
     ttl: Duration,
     /// The agent with which the instance is registered, and when it last responded.
     holder: Option<(usize, Time)>,
+    /// The agent that received the last registration.
+    offered_to: usize,
     /// The earliest time for the next step.
     next: Time,
 }
@@ -43,7 +45,8 @@ pub(super) enum Outcome {
 
 impl Registrar {
     pub(super) fn new(agents: usize, ttl: Duration, rng: Rng) -> Registrar {
-        Registrar { agents: Agents::new(agents, rng), ttl, holder: None, next: Time::ZERO }
+        let agents = Agents::new(agents, rng);
+        Registrar { agents, ttl, holder: None, offered_to: 0, next: Time::ZERO }
     }
 
     pub(super) fn step(&mut self, now: Time) -> Step {
@@ -58,6 +61,9 @@ impl Registrar {
 
     /// Applies the outcome of the last step.
     pub(super) fn take(&mut self, now: Time, step: Step, outcome: Outcome) {
+        if let Step::Register(agent) = step {
+            self.offered_to = agent;
+        }
         match (step, outcome) {
             (Step::Register(agent), Outcome::Done) => {
                 self.agents.answered();
@@ -85,9 +91,10 @@ impl Registrar {
         }
     }
 
-    /// The agent with which the instance is registered.
-    pub(super) fn holder(&self) -> Option<usize> {
-        self.holder.map(|(agent, _)| agent)
+    /// The agent that received the last registration, or the first agent if there was none. It may
+    /// hold the instance even if its response was lost.
+    pub(super) fn offered_to(&self) -> usize {
+        self.offered_to
     }
 
     /// Whether every agent has been tried without success.
@@ -132,7 +139,7 @@ mod tests {
         let (mut tenure, mut now) = (Registrar::new(2, TTL, Rng::new(1)), Time::ZERO);
         let steps = run(&mut tenure, &mut now, &[(Done, Done), (Done, Done)]);
         assert_eq!(steps[..2], [Step::Register(0), Step::Report(0)]);
-        assert_eq!((steps.len(), tenure.holder()), (13, Some(0)));
+        assert_eq!((steps.len(), tenure.holder.map(|(agent, _)| agent)), (13, Some(0)));
 
         let steps = run(&mut tenure, &mut now, &[(Silent, Silent), (Done, Done)]);
         let registered = steps.iter().position(|step| *step == Step::Register(1)).unwrap();
@@ -140,7 +147,7 @@ mod tests {
         assert!(steps[registered + 1..].iter().all(|step| *step == Step::Report(1)), "{steps:?}");
 
         run(&mut tenure, &mut now, &[(Silent, Silent), (Refused, Refused)]);
-        assert!(tenure.is_alone() && tenure.holder().is_none());
+        assert!(tenure.is_alone() && tenure.holder.is_none());
     }
 
     #[test]
