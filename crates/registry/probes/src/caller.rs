@@ -23,6 +23,8 @@ pub struct Call<'a> {
     pub method: &'a str,
     /// Header names and values.
     pub headers: &'a [(String, String)],
+    /// Strings that are redacted from every response.
+    pub secrets: &'a [String],
     /// The request body.
     pub body: &'a str,
     /// The timeout.
@@ -48,6 +50,10 @@ impl Caller {
 
     /// Sends a request, and returns the status code and the first 4 KiB of the body. Redirects are
     /// not followed.
+    ///
+    /// A service may echo the request. [`Call::secrets`] are therefore redacted from the body. If
+    /// the status is not 2xx, so are the values in the URL and the headers that may be credentials,
+    /// because callers log and store errors. A successful response may repeat such values as data.
     ///
     /// # Errors
     /// If there is no response. The error text gives the reason, with credentials redacted.
@@ -76,9 +82,9 @@ impl Caller {
             Ok((sender, response))
         };
         let sent = limit.within(send).await;
-        let (sender, response) =
-            sent.map_err(|error| Secrets::new(&target, call.headers).hide(error))?;
-        let status = response.status().as_u16();
+        let hide_all = |text| Secrets::new(&target, call.headers).with(call.secrets).hide(text);
+        let (sender, response) = sent.map_err(hide_all)?;
+        let status = response.status();
         let body = http::read(response.into_body(), limit.end).await;
         if body.len() < OUTPUT_MAX && tokio::time::Instant::now() < limit.end {
             let mut idle = self.idle();
@@ -87,7 +93,11 @@ impl Caller {
                 senders.push((sender, Instant::now()));
             }
         }
-        Ok((status, body))
+        let body = match status.is_success() {
+            true => Secrets::default().with(call.secrets).hide(body),
+            false => hide_all(body),
+        };
+        Ok((status.as_u16(), body))
     }
 
     async fn open(&self, target: &Target) -> Result<SendRequest<String>, String> {

@@ -28,9 +28,15 @@ impl Secrets {
             secrets.push(value.clone());
         }
         secrets.retain(|secret| secret.len() >= LENGTH_MIN);
-        secrets.sort_unstable_by_key(|secret| std::cmp::Reverse(secret.len()));
-        secrets.dedup();
-        Secrets(secrets)
+        Secrets::default().with(&secrets)
+    }
+
+    /// Adds strings that are known to be secret, however short they are.
+    pub(crate) fn with(mut self, secrets: &[String]) -> Secrets {
+        self.0.extend(secrets.iter().filter(|secret| !secret.is_empty()).cloned());
+        self.0.sort_unstable_by_key(|secret| std::cmp::Reverse(secret.len()));
+        self.0.dedup();
+        self
     }
 
     /// Redacts the secrets from `text`. A prefix of a secret at the very end is redacted too,

@@ -160,29 +160,27 @@ impl Calls {
             ("Action", action.to_owned()),
         ];
         headers.extend(own.map(|(name, value)| (format!("Quorate-{name}"), value)));
-        let call = Call {
-            url: &request.url,
-            method: "POST",
-            headers: &headers,
-            body: request.body(),
-            time,
-        };
-        let (status, mut text) = match self.shared.caller.call(&call).await {
-            Ok(answer) => answer,
-            Err(text) => return Ok(Tried::Unclear(text)),
-        };
         // Redact secrets: services echo requests in their errors, which reach clients, logs and the
         // ensemble.
         let named = step.headers.iter().chain(&request.headers).filter(|(name, value)| {
             is_credential(name) || matches!(value, crate::step::Header::Secret { .. })
         });
-        for (name, _) in named {
-            let values = headers.iter().filter(|(other, _)| other.eq_ignore_ascii_case(name));
-            for secret in values.filter_map(|(_, value)| value.split_whitespace().next_back()) {
-                text = text.replace(secret, "[hidden]");
-            }
-        }
-        Ok(Tried::Answered(status, text))
+        let secrets: Vec<String> = named
+            .filter_map(|(name, _)| headers.iter().find(|(it, _)| it.eq_ignore_ascii_case(name)))
+            .filter_map(|(_, value)| Some(value.split_whitespace().next_back()?.to_owned()))
+            .collect();
+        let call = Call {
+            url: &request.url,
+            method: "POST",
+            headers: &headers,
+            secrets: &secrets,
+            body: request.body(),
+            time,
+        };
+        Ok(match self.shared.caller.call(&call).await {
+            Ok((status, text)) => Tried::Answered(status, text),
+            Err(text) => Tried::Unclear(text),
+        })
     }
 
     pub(crate) async fn client(&self) -> Result<Client, quorate_tx::Error> {

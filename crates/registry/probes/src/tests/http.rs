@@ -1,14 +1,16 @@
 //! Tests of HTTP checks: status codes, redirects, and broken servers.
 
 use super::{check, check_briefly, check_within, closed, secure, serve, tls};
+use crate::{Call, Caller, Trust};
 use health::{Finding, Kind, Tls};
-use registry::model::Status;
+use registry::model::{OUTPUT_MAX, Status};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::RootCertStore;
 
 pub(super) fn get(url: impl ToString) -> Kind {
     Kind::Http {
@@ -65,6 +67,27 @@ async fn the_status_decides() {
     let Finding { output, .. } = check(get(format!("http://{address}/503"))).await;
     let expected = "503 Service Unavailable Output: how it is";
     assert_eq!(output, format!("HTTP GET http://{address}/503: {expected}"));
+}
+
+#[tokio::test]
+async fn a_call_redacts_the_secrets_that_a_service_echoes() {
+    let headers = [("Cookie".to_owned(), "a=crumb; b=2".to_owned())];
+    let secrets = ["6f1d0c".to_owned(), "xy".to_owned()];
+    let padding = ".".repeat(OUTPUT_MAX - 5);
+    let (long, truncated) = (format!("{padding}6f1d0c"), format!("{padding}[hidden]"));
+    for (code, echo, expected) in [
+        ("500 No", "hunter2 abcdef a=crumb 6f1d0c", "[hidden] [hidden] [hidden] [hidden]"),
+        ("200 OK", "abcdef 6f1d0c xy", "abcdef [hidden] [hidden]"),
+        ("200 OK", &long, &truncated),
+    ] {
+        let response = status(code, echo);
+        let address = answers(move |_| response.clone()).await;
+        let url = format!("http://me:hunter2@{address}/?id=abcdef");
+        let (headers, secrets, time) = (&headers, &secrets, Duration::from_secs(20));
+        let call = Call { url: &url, method: "POST", headers, secrets, body: "", time };
+        let caller = Caller::new(Trust::roots(RootCertStore::empty()));
+        assert_eq!(caller.call(&call).await.expect("the server responds").1, expected);
+    }
 }
 
 #[tokio::test]

@@ -158,7 +158,7 @@ impl Server {
     /// route.
     pub(super) async fn ask(&self, method: &str, path: &str, body: &str) -> (u16, Value) {
         let (url, time) = (format!("http://{}{path}", self.address), Duration::from_secs(40));
-        let call = Call { url: &url, method, headers: &[], body, time };
+        let call = Call { url: &url, method, headers: &[], secrets: &[], body, time };
         let (status, text) = self.caller.call(&call).await.unwrap();
         let mut route: Vec<&str> = path.split('?').next().unwrap().split('/').collect();
         for (at, name) in [(3, "{id}"), (5, "{name}")] {
