@@ -16,7 +16,8 @@ mod requests;
 mod roles;
 mod sequences;
 
-use base::{SessionId, Time, WallTime};
+use crate::OUTBOX_MAX_BYTES;
+use base::{ConnectionId, SessionId, Time, WallTime, Zxid};
 use harness::{Fixture, Got, create, request};
 use std::time::Duration;
 use wire::{ErrorCode, EventType, OpCode, perms};
@@ -328,6 +329,26 @@ fn client_that_reads_no_replies_is_paused() {
     assert!(!fixture.wants_more(a), "no more requests are read while replies pile up");
     fixture.send(b, request(1, OpCode::Exists, get("/big", false)));
     assert!(!fixture.closed(a) && fixture.wants_more(b));
+}
+
+#[test]
+fn client_that_does_not_read_its_events_is_disconnected() {
+    // With the 32 other bytes of its frame, each event takes 1 MiB.
+    let path = "/".repeat((1 << 20) - 32);
+    let fitting = OUTBOX_MAX_BYTES >> 20;
+    for (sent, is_closed, received) in [(fitting, false, fitting), (fitting + 1, true, 0)] {
+        let mut fixture = Fixture::new();
+        let (a, config) = (fixture.session(), fixture.config.clone());
+        let id = ConnectionId { slot: u32::try_from(a).unwrap(), generation: 0 };
+        fixture.in_section(|_, section| {
+            section.clients.with(id, &mut |connection| {
+                for _ in 0..sent {
+                    connection.notify(&config, Zxid(1), EventType::NodeDeleted, &path, None);
+                }
+            });
+        });
+        assert_eq!((fixture.closed(a), fixture.frames(a).len()), (is_closed, received));
+    }
 }
 
 #[test]

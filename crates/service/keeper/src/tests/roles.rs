@@ -4,7 +4,7 @@ use super::ensemble::{Client, Ensemble};
 use super::harness::{Got, create, request};
 use super::{get, path, set};
 use base::{SessionId, Time};
-use wire::{ErrorCode, OpCode};
+use wire::{ErrorCode, OpCode, Txn, TxnRecord};
 
 #[test]
 fn moved_session_works_only_on_its_new_member() {
@@ -289,9 +289,10 @@ fn late_request_of_an_expiring_session_fails() {
     ensemble.send(client, request(1, OpCode::Create, create("/x", b"", 0)));
     ensemble.carry_from(1);
     assert_eq!(ensemble[0].pending(), 2);
+    let late = TxnRecord::decode(&ensemble[0].order[1].item).unwrap().txn;
+    assert_eq!(late, Txn::Error(ErrorCode::SessionExpired.number()));
     ensemble.run();
     assert!(ensemble.is_closed(client) && ensemble[1].tree.find("/x").is_none());
     let again = ensemble.reconnect(client, 0);
     assert!(ensemble[0].is_refused(again.slot));
-    assert_eq!(ErrorCode::SessionExpired.number(), -112);
 }
