@@ -3,7 +3,7 @@
 
 use super::{Cluster, Harness, Protocol, members_item, ms};
 use crate::hash::hash_bytes;
-use crate::{Campaign, Counts, Report, Run, Violation, add_fields};
+use crate::{Campaign, Counts, Report, Run, Violation, add_fields, seeds};
 use base::{NodeId, Rng, Time};
 use broadcast::{Input, ReadLevel};
 use std::fmt;
@@ -35,25 +35,25 @@ impl fmt::Display for Reached {
     }
 }
 
-/// Runs the first `seeds` seeds, and returns their total activity.
+/// Runs the first `count` seeds, and returns their total activity.
 ///
-/// The environment variable `NAME_SEED` selects a single seed; the function then returns `None`.
-/// `NAME_SEEDS` overrides the number of seeds.
+/// The environment variables `NAME_SEED` and `NAME_SEEDS` select other seeds: see
+/// [`seeds::from_env`]. If they select fewer than `count`, the function returns `None`, because the
+/// caller cannot expect the usual activity.
 ///
 /// # Panics
 /// If an invariant is violated, or the members do not converge.
 #[must_use]
-pub fn run<P: Protocol>(name: &str, seeds: u64) -> Option<Reached> {
-    let env = |what: &str| std::env::var(format!("{name}_{what}")).ok()?.parse::<u64>().ok();
-    let one = env("SEED");
-    let (from, seeds) = one.map_or((0, env("SEEDS").unwrap_or(seeds)), |seed| (seed, 1));
+pub fn run<P: Protocol>(name: &str, count: u64) -> Option<Reached> {
+    let selected = seeds::from_env(name, count);
+    let (from, seeds) = (selected.start, selected.end - selected.start);
     let campaign = Campaign { from, seeds, threads: 1, twice: 100, failures_max: 1 };
     let (all, failed) = campaign.run(simulate::<P>);
     if let Some(report) = failed.first() {
         panic!("{}; replay with {name}_SEED={}", report.verdict(), report.seed);
     }
     println!("{all}");
-    one.is_none().then_some(all)
+    (seeds >= count).then_some(all)
 }
 
 fn simulate<P: Protocol>(seed: u64) -> Report<Reached> {
