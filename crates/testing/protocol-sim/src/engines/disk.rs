@@ -226,7 +226,12 @@ impl Durable {
     #[must_use]
     pub fn last(&self) -> Zxid {
         let logged = self.entries.last().map_or(Zxid::ZERO, |(at, _)| *at);
-        logged.max(self.snapshot.map_or(Zxid::ZERO, |(at, _)| at))
+        logged.max(self.snapshot_at())
+    }
+
+    /// The zxid in the name of the newest snapshot; zero if there is none.
+    pub(crate) fn snapshot_at(&self) -> Zxid {
+        self.snapshot.map_or(Zxid::ZERO, |(at, _)| at)
     }
 }
 

@@ -1,5 +1,6 @@
 //! What the simulator must know about an engine beyond the contract in `broadcast`.
 
+mod journal;
 pub(crate) mod paxos;
 pub(crate) mod raft;
 pub(crate) mod totem;

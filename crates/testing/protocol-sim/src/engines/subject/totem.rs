@@ -3,23 +3,21 @@
 //! The membership is fixed here. The checker assumes that new quorums apply from the entry that
 //! contains a membership change, but Totem applies the change only several entries later.
 
-use super::raft::{configuration, named, usual_limits};
+use super::journal::Settings;
 use crate::engines::disk::Durable;
 use crate::engines::subject::{Registers, Setup, Subject};
 use base::{NodeId, Rng, Time, Zxid};
 use broadcast::{Order, Output};
-use raft::{Configuration, Limits, PEERS};
+use raft::{Limits, PEERS};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use totem::Timing;
-use totem::replica::{self, Config, EPOCH, HISTORY, RING, Replica};
+use totem::replica::{self, Config, EPOCH, Replica};
 
 /// The Totem engine with the parameters drawn from a seed.
 #[derive(Clone, Debug)]
 pub struct TotemSubject {
-    stores_identity: bool,
-    initial: Configuration,
-    limits: Limits,
+    settings: Settings,
     /// The maximum packet size and the window, in bytes.
     sizes: (usize, usize),
 }
@@ -46,25 +44,15 @@ impl Subject for TotemSubject {
             ..Limits::default()
         };
         let sizes = *rng.pick(&[(400, 4000), (1344, 128 << 10), USUAL_SIZES]);
-        TotemSubject {
-            stores_identity: !rng.one_in(3),
-            initial: configuration(setup),
-            limits,
-            sizes,
-        }
+        TotemSubject { settings: Settings::draw(setup, limits, None, rng), sizes }
     }
 
     fn stores_identity(&self) -> bool {
-        self.stores_identity
+        self.settings.stores_identity
     }
 
     fn usual(setup: &Setup) -> TotemSubject {
-        TotemSubject {
-            stores_identity: true,
-            initial: configuration(setup),
-            limits: usual_limits(),
-            sizes: USUAL_SIZES,
-        }
+        TotemSubject { settings: Settings::usual(setup), sizes: USUAL_SIZES }
     }
 
     fn recover(
@@ -75,31 +63,19 @@ impl Subject for TotemSubject {
         rng: &mut Rng,
         out: &mut Vec<Output>,
     ) -> Replica {
-        let mut config = Config::new(
-            node,
-            1,
-            durable.listed.as_ref().map_or_else(|| self.initial.clone(), named),
-        );
-        (config.limits, config.timing) = (self.limits, Timing::of(self.patience()));
+        let mut config = Config::new(node, 1, self.settings.listed(durable));
+        (config.limits, config.timing) = (self.settings.limits, Timing::of(self.patience()));
         (config.sizes.datagram, config.sizes.window) = self.sizes;
         config.listen = [Setup::address(node, PEERS)].into();
-        if self.stores_identity {
-            let log = durable.journal(self.replayed(durable));
-            return Replica::open(config, log, BTreeMap::new(), rng.fork(), now, out)
-                .expect("the simulated disk does not damage data");
-        }
-        let register = |name| durable.registers.get(name).copied().unwrap_or(0);
-        let found = replica::Durable {
-            ring: register(RING),
-            epoch: register(EPOCH),
-            history: register(HISTORY).cast_unsigned(),
-            bases: durable.bases.clone(),
-            slots: durable.slots.clone(),
-            applied: self.replayed(durable),
-            is_lost: durable.lost,
+        let log = durable.journal(self.replayed(durable));
+        let engine = if self.settings.stores_identity {
+            Replica::open(config, log, BTreeMap::new(), rng.fork(), now, out)
+        } else {
+            let (bases, slots) = (durable.bases.clone(), durable.slots.clone());
+            let found = replica::Durable { bases, slots, is_lost: durable.lost, ..log.into() };
+            Replica::recover(config, found, BTreeMap::new(), rng.fork(), now, out)
         };
-        Replica::recover(config, found, BTreeMap::new(), rng.fork(), now, out)
-            .expect("the simulated disk does not damage data")
+        engine.expect("the simulated disk does not damage data")
     }
 
     fn has_withdrawn(engine: &mut Replica) -> bool {
@@ -108,14 +84,14 @@ impl Subject for TotemSubject {
 
     /// The token timeout, derived as in a server.
     fn patience(&self) -> Duration {
-        self.limits.election_timeout / 2
+        self.settings.limits.election_timeout / 2
     }
 
     fn frames_per_unit(&self, members: u64) -> u64 {
         // With each heartbeat, a member reports its live sessions to the ring. Like any message,
         // the report goes to all members, and each member notifies all others once it has stored
         // the report.
-        let reports = self.patience().div_duration_f64(self.limits.heartbeat).ceil();
+        let reports = self.patience().div_duration_f64(self.settings.limits.heartbeat).ceil();
         super::QUIET_FRAMES + reports as u64 * members * members
     }
 
@@ -126,7 +102,7 @@ impl Subject for TotemSubject {
 
     /// The log does not record which entries are decided, so the state starts from the snapshot.
     fn replayed(&self, durable: &Durable) -> Zxid {
-        durable.snapshot.map_or(Zxid::ZERO, |(at, _)| at)
+        durable.snapshot_at()
     }
 
     /// A ring adopts the longest history of the latest epoch.
@@ -139,8 +115,8 @@ impl Subject for TotemSubject {
     }
 
     fn describe(&self) -> String {
-        let identity = self.stores_identity;
-        format!("{:?} packet and window {:?} identity {identity}", self.limits, self.sizes)
+        let identity = self.settings.stores_identity;
+        format!("{:?} packet and window {:?} identity {identity}", self.settings.limits, self.sizes)
     }
 }
 

@@ -27,7 +27,8 @@ fn options() -> Options {
 fn followers_get_time_to_drain_a_backlog() {
     let options = options();
     let mut subject = PaxosSubject { accept: 1, ..PaxosSubject::small(&options.setup) };
-    (subject.limits.inflight_max, subject.limits.recent_entries) = (1, 100_000);
+    let limits = &mut subject.settings.limits;
+    (limits.inflight_max, limits.recent_entries) = (1, 100_000);
     let (bound, duration) = (subject.settles_within(), options.duration);
     let report = World::new(subject, options, Rng::new(0), Run::new(0)).run();
     assert!(report.violation.is_none(), "{:?}", report.violation);

@@ -1,0 +1,145 @@
+//! What the subjects of the engines with their own log share: Raft, Paxos and Totem.
+
+use crate::engines::change::Members;
+use crate::engines::disk::Durable;
+use crate::engines::payload;
+use crate::engines::subject::Setup;
+use base::{NodeId, Rng};
+use broadcast::Addresses;
+use raft::{Configuration, Lease, Limits, PEERS};
+use std::time::Duration;
+
+/// The parameters that these engines have in common.
+#[derive(Clone, Debug)]
+pub(super) struct Settings {
+    pub(super) stores_identity: bool,
+    /// The initial configuration of all members.
+    pub(super) initial: Configuration,
+    pub(super) limits: Limits,
+    /// Always `None` with Totem, which has no leases.
+    pub(super) lease: Option<Lease>,
+}
+
+impl Settings {
+    /// Draws the parameters other than these limits and this lease.
+    pub(super) fn draw(
+        setup: &Setup,
+        limits: Limits,
+        lease: Option<Lease>,
+        rng: &mut Rng,
+    ) -> Settings {
+        Settings { stores_identity: !rng.one_in(3), limits, lease, ..Settings::usual(setup) }
+    }
+
+    /// A server's default settings.
+    pub(super) fn usual(setup: &Setup) -> Settings {
+        let initial = named(&Members {
+            voters: setup.voters.iter().copied().collect(),
+            observers: setup.observers.iter().copied().collect(),
+        });
+        Settings { stores_identity: true, initial, limits: usual_limits(), lease: None }
+    }
+
+    /// The settings for explorations. Each entry gets its own frame, which gives more orders to try.
+    pub(super) fn small(setup: &Setup) -> Settings {
+        let limits = Limits { append_size_max: 1, ..Limits::default() };
+        Settings { stores_identity: false, limits, ..Settings::usual(setup) }
+    }
+
+    /// The members in the configuration file on this disk.
+    pub(super) fn listed(&self, durable: &Durable) -> Configuration {
+        durable.listed.as_ref().map_or_else(|| self.initial.clone(), named)
+    }
+}
+
+/// The items of `Subject` that are the same for Raft and Paxos. The subject has a field `settings`.
+macro_rules! elected_subject {
+    () => {
+        /// An entry that was never decided can be replaced by another one with the same zxid.
+        const UNIQUE_ZXIDS: bool = false;
+        const READMITS: bool = true;
+        const CHANGES: super::Changes = super::Changes::Always;
+        const REFUSES_CHANGES: bool = true;
+        const READS_AT_REPLICAS: bool = true;
+
+        fn stores_identity(&self) -> bool {
+            self.settings.stores_identity
+        }
+
+        /// A lease is not safe if a clock jumps.
+        fn tolerates(&self, fault: sim_kit::Fault) -> bool {
+            self.settings.lease.is_none() || fault != sim_kit::Fault::ClockJump
+        }
+
+        fn may_reconfigure(&self, engine: &Self::Engine, _target: &super::Members) -> bool {
+            engine.may_reconfigure()
+        }
+
+        fn patience(&self) -> std::time::Duration {
+            self.settings.limits.election_timeout * 2
+        }
+
+        fn settles_within(&self) -> std::time::Duration {
+            self.settings.limits.election_timeout * 100
+        }
+
+        /// The state starts from the snapshot. Raft's log does not record which entries are
+        /// committed, and Paxos itself delivers the entries that it knows to be chosen.
+        fn replayed(&self, durable: &super::Durable) -> base::Zxid {
+            durable.snapshot_at()
+        }
+
+        fn reset_rng(&self, node: base::NodeId, engine: &mut Self::Engine) {
+            engine.reseed(base::Rng::new(node.0));
+        }
+    };
+}
+pub(super) use elected_subject;
+
+/// The new configuration, if the entry is a membership change.
+pub(super) fn named_by(item: &[u8]) -> Option<Configuration> {
+    payload::change(item).map(|members| named(&members))
+}
+
+fn named(members: &Members) -> Configuration {
+    let member = |node: &NodeId| {
+        let addresses: Addresses = [Setup::address(*node, PEERS)].into();
+        (*node, addresses)
+    };
+    let (voters, learners) = (members.voters.iter(), members.observers.iter());
+    Configuration::new(voters.map(member), learners.map(member)).expect("every ensemble has voters")
+}
+
+/// The timeouts of a server whose tick is two seconds.
+fn usual_limits() -> Limits {
+    let tick = Duration::from_secs(2);
+    Limits {
+        election_timeout: tick,
+        heartbeat: tick / 20,
+        connect_retry: Duration::from_millis(100),
+        opening: Duration::from_secs(5),
+        snapshot_patience: tick * 10,
+        ..Limits::default()
+    }
+}
+
+/// Draws the timeouts, sizes and lease that Raft and Paxos share.
+pub(super) fn draw_limits(rng: &mut Rng) -> (Limits, Option<Lease>) {
+    let election_timeout = Duration::from_millis(*rng.pick(&[100, 400, 1000, 4000]));
+    let limits = Limits {
+        election_timeout,
+        heartbeat: election_timeout / *rng.pick(&[4, 10]),
+        connect_retry: election_timeout / 10,
+        opening: election_timeout * 4,
+        snapshot_patience: election_timeout * 10,
+        append_size_max: *rng.pick(&[1, 300, 1 << 20]),
+        inflight_max: *rng.pick(&[1, 3, 256]),
+        inflight_bytes_max: *rng.pick(&[100, 64 << 20]),
+        uncommitted_bytes_max: *rng.pick(&[300, 5000, usize::MAX]),
+        recent_entries: *rng.pick(&[1, 3, 20, 500]),
+        ..Limits::default()
+    };
+    // Simulated clocks run at half to double speed.
+    let lease = rng.one_in(4).then_some(Lease { drift_percent: 300 });
+    (limits, lease)
+}
