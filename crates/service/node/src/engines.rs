@@ -6,6 +6,7 @@
 //! [`MemberEngine`]. To add an engine, write a module that implements [`StartEngine`] for its
 //! configuration, and add an arm to [`EngineConfig::start`].
 
+mod adapter;
 mod elected;
 mod in_force;
 mod paxos;

@@ -1,15 +1,16 @@
 //! The adapter for Paxos.
 
+use super::adapter::{delegate, start_engine};
 use super::elected::{
     Activity, Elected, EngineStatus, JournalEngine, addresses, configuration, named,
 };
 use super::{Beginning, MemberEngine, StartEngine, StoppedLog};
 use crate::recovery::RecoverError;
 use base::{NodeId, Rng, Time, Zxid};
-use broadcast::{Item, LinkId, Log, Output, Slot};
+use broadcast::{Item, Log, Output, Slot};
 use bytes::Bytes;
 use paxos::{Config, Paxos, Role};
-use replication::{Configuration, ConfigurationError, Profile, Relations};
+use replication::ConfigurationError;
 use wire::quorum::{Membership, Server};
 
 /// The configuration of a Paxos member.
@@ -38,18 +39,11 @@ impl PaxosConfig {
     }
 }
 
-impl StartEngine for PaxosConfig {
-    fn start(&self, beginning: Beginning<'_>) -> Result<Box<dyn MemberEngine>, RecoverError> {
-        let PaxosConfig { engine, membership } = self.clone();
-        let started =
-            Elected::start(engine.me, membership, beginning, |log, addresses, rng, now, out| {
-                Paxos::open(engine, log, addresses, rng, now, out)
-            })?;
-        Ok(Box::new(started))
-    }
-}
+start_engine!(PaxosConfig, Paxos);
 
 impl JournalEngine for Paxos {
+    delegate!(leader);
+
     fn standing(&self) -> EngineStatus {
         let status = self.status();
         let activity = match status.role {
@@ -69,36 +63,8 @@ impl JournalEngine for Paxos {
         }
     }
 
-    fn leader(&self) -> Option<NodeId> {
-        Paxos::leader(self)
-    }
-
     fn committed_at(&self) -> Zxid {
         self.chosen_at()
-    }
-
-    fn learner(&self, link: LinkId) -> Option<(NodeId, Zxid)> {
-        Paxos::learner(self, link)
-    }
-
-    fn may_reconfigure(&self) -> bool {
-        Paxos::may_reconfigure(self)
-    }
-
-    fn members_in_force(&self) -> &Configuration {
-        Paxos::members_in_force(self)
-    }
-
-    fn relations(&self) -> Relations {
-        Paxos::relations(self)
-    }
-
-    fn set_profile(&mut self, profile: Profile, out: &mut Vec<Output>) {
-        Paxos::set_profile(self, profile, out);
-    }
-
-    fn follow_addresses_of_log(&mut self) {
-        Paxos::follow_addresses_of_log(self);
     }
 
     fn each_item(record: &Slot, take: &mut dyn FnMut(Zxid, &[u8])) {

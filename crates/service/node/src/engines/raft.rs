@@ -1,14 +1,14 @@
 //! The adapter for Raft.
 
+use super::adapter::{delegate, start_engine};
 use super::elected::{
     Activity, Elected, EngineStatus, JournalEngine, addresses, configuration, named,
 };
 use super::{Beginning, MemberEngine, StartEngine, StoppedLog, last_entry};
 use crate::recovery::RecoverError;
 use base::{NodeId, Rng, Time, Zxid};
-use broadcast::{LinkId, Log, Output};
+use broadcast::Log;
 use raft::{Config, ConfigurationError, Raft, Role};
-use replication::{Configuration, Profile, Relations};
 use wire::quorum::{Membership, Server};
 
 /// The configuration of a Raft member.
@@ -40,18 +40,11 @@ impl RaftConfig {
     }
 }
 
-impl StartEngine for RaftConfig {
-    fn start(&self, beginning: Beginning<'_>) -> Result<Box<dyn MemberEngine>, RecoverError> {
-        let RaftConfig { engine, membership } = self.clone();
-        let started =
-            Elected::start(engine.me, membership, beginning, |log, addresses, rng, now, out| {
-                Raft::open(engine, log, addresses, rng, now, out)
-            })?;
-        Ok(Box::new(started))
-    }
-}
+start_engine!(RaftConfig, Raft);
 
 impl JournalEngine for Raft {
+    delegate!(leader);
+
     fn standing(&self) -> EngineStatus {
         let status = self.status();
         let activity = match status.role {
@@ -71,36 +64,8 @@ impl JournalEngine for Raft {
         }
     }
 
-    fn leader(&self) -> Option<NodeId> {
-        Raft::leader(self)
-    }
-
     fn committed_at(&self) -> Zxid {
         Raft::committed_at(self)
-    }
-
-    fn learner(&self, link: LinkId) -> Option<(NodeId, Zxid)> {
-        Raft::learner(self, link)
-    }
-
-    fn may_reconfigure(&self) -> bool {
-        Raft::may_reconfigure(self)
-    }
-
-    fn members_in_force(&self) -> &Configuration {
-        Raft::members_in_force(self)
-    }
-
-    fn relations(&self) -> Relations {
-        Raft::relations(self)
-    }
-
-    fn set_profile(&mut self, profile: Profile, out: &mut Vec<Output>) {
-        Raft::set_profile(self, profile, out);
-    }
-
-    fn follow_addresses_of_log(&mut self) {
-        Raft::follow_addresses_of_log(self);
     }
 }
 

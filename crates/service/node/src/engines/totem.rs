@@ -1,11 +1,12 @@
 //! The adapter for Totem, in which every member orders its own clients' requests.
 
+use super::adapter::{delegate, start_engine};
 use super::elected::{Activity, Elected, EngineStatus, JournalEngine, addresses, configuration};
 use super::{Beginning, MemberEngine, StartEngine, StoppedLog, last_entry};
 use crate::recovery::RecoverError;
 use base::{NodeId, Rng, Time, Zxid};
 use broadcast::{LinkId, Log, Order, Output};
-use replication::{Configuration, ConfigurationError, Profile, Relations};
+use replication::{Configuration, ConfigurationError};
 use std::collections::BTreeMap;
 use totem::replica::{Config, EPOCH, HISTORY, RING, Replica, Role};
 use wire::quorum::{Membership, Server};
@@ -36,19 +37,12 @@ impl TotemConfig {
     }
 }
 
-impl StartEngine for TotemConfig {
-    fn start(&self, beginning: Beginning<'_>) -> Result<Box<dyn MemberEngine>, RecoverError> {
-        let TotemConfig { engine, membership } = self.clone();
-        let started =
-            Elected::start(engine.me, membership, beginning, |log, addresses, rng, now, out| {
-                Replica::open(engine, log, addresses, rng, now, out)
-            })?;
-        Ok(Box::new(started))
-    }
-}
+start_engine!(TotemConfig, Replica);
 
 impl JournalEngine for Replica {
     const ORDER: Order = Order::Requests;
+
+    delegate!();
 
     fn reconfigure(&mut self, target: Configuration) {
         Replica::reconfigure(self, target);
@@ -108,22 +102,6 @@ impl JournalEngine for Replica {
     /// Always true: the service validates a reconfiguration when it is delivered.
     fn may_reconfigure(&self) -> bool {
         true
-    }
-
-    fn members_in_force(&self) -> &Configuration {
-        Replica::members_in_force(self)
-    }
-
-    fn relations(&self) -> Relations {
-        Replica::relations(self)
-    }
-
-    fn set_profile(&mut self, profile: Profile, out: &mut Vec<Output>) {
-        Replica::set_profile(self, profile, out);
-    }
-
-    fn follow_addresses_of_log(&mut self) {
-        Replica::follow_addresses_of_log(self);
     }
 }
 
