@@ -34,8 +34,9 @@
 //! A test can also act as a member and send arbitrary messages ([`Cluster::play`]). The same adapter
 //! runs seeded random tests ([`chaos::run`]), transcripts ([`scripts::check`]) and [`scenarios`].
 //!
-//! An engine with another log format and other connections, such as ZAB, implements [`Harness`]
-//! instead. It supplies the disk and the network, and shares [`Node`], [`Transcript`] and [`scripts`].
+//! An engine with another log format and several ports, such as ZAB, implements [`Harness`] instead.
+//! It supplies the log and the order of steps, and shares [`Net`], [`Node`], [`Transcript`] and
+//! [`scripts`].
 #![expect(clippy::wildcard_enum_match_arm, reason = "only a few kinds of output matter each time")]
 
 pub mod chaos;
@@ -58,7 +59,7 @@ pub use harness::Harness;
 pub use host::HostState;
 pub use item::{address, configuration, item, members_item, ms, named, named_configuration};
 pub use lifecycle::Cluster;
-pub use net::Net;
+pub use net::{End, Net, Packet};
 pub use node::Node;
 pub use protocol::{CLUSTER, Protocol, random_limits};
 pub use transcript::{Transcript, quoted};

@@ -1,9 +1,10 @@
 //! ZAB's implementation of `sim_kit::cluster::Harness`.
 //!
-//! ZAB has its own disk and network model: its log holds entries instead of slots, it listens on
-//! three ports, and it streams snapshots as bytes. All events run in one FIFO order, unless a test
-//! delays one direction of a link, or a disk. The harness checks that all members apply the same
-//! order, and that no packet is sent until the records that it acknowledges are durable.
+//! ZAB uses the kit's connections and write buffer, but not its `Cluster`: ZAB's log holds entries
+//! instead of slots, it listens on three ports, and it streams snapshots as bytes. All events run in
+//! one FIFO order, unless a test delays one direction of a link, or a disk. The harness checks that
+//! all members apply the same order, and that no packet is sent until the records that it
+//! acknowledges are durable.
 
 mod control;
 mod decode;
@@ -20,9 +21,9 @@ use crate::{Config, Limits, Marks, Zab};
 use base::{Lsn, Machine, NodeId, Time, Zxid};
 use broadcast::{Channel, Context, Input, Item, LinkId, Output};
 use disk::Disk;
-use net::Net;
+use net::Ports;
 use peer::Peer;
-use sim_kit::cluster::Node;
+use sim_kit::cluster::{Net, Node};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use transcript::Transcript;
@@ -50,6 +51,7 @@ pub(super) struct Cluster {
     /// The queued inputs of each paused member.
     paused: BTreeMap<u64, Vec<Input>>,
     net: Net,
+    ports: Ports,
     /// All entries that any member has applied, in order.
     order: Vec<(Zxid, Item)>,
     contexts: u64,
@@ -115,6 +117,7 @@ impl Cluster {
             events: VecDeque::new(),
             paused: BTreeMap::new(),
             net: Net::default(),
+            ports: Ports::default(),
             order: Vec::new(),
             contexts: 0,
         }

@@ -27,8 +27,7 @@ impl<P: Protocol> Cluster<P> {
     /// Sends the greeting of a fake peer that was dialled.
     pub(super) fn welcome(&mut self, conn: u64, id: u64) {
         let welcome = P::Message::welcome(Self::greeting(id));
-        let dialler = &mut self.net.conns.get_mut(&conn).expect("the connection exists")[0];
-        dialler.queue.push_back(Packet::Bytes(welcome.to_frame()));
+        self.net.send(conn, 1, Packet::Bytes(welcome.to_frame()));
     }
 
     /// Connects a fake peer to a real member, and exchanges greetings.

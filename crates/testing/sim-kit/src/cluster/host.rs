@@ -194,16 +194,13 @@ impl<P: Protocol> Cluster<P> {
 
     pub(super) fn transmit(&mut self, id: u64, link: LinkId, what: Packet) {
         let Some((conn, side)) = self.net.find(id, link) else { return };
-        let sides = self.net.conns.get_mut(&conn).expect("the connection exists");
-        let way = (id, sides[1 - side].node);
+        let way = (id, self.net.conns[&conn][1 - side].node);
         match &what {
             Packet::Bytes(bytes) => self.transcript.sent::<P>(self.now, way, bytes),
             Packet::State(state) => self.transcript.state_sent(self.now, way, state.len()),
             Packet::Up | Packet::Down(_) => {}
         }
-        if !sides[1 - side].gone {
-            sides[1 - side].queue.push_back(what);
-        }
+        self.net.send(conn, side, what);
     }
 
     fn deliver(&mut self, id: u64, at: Zxid, context: Option<Context>, item: Item) {

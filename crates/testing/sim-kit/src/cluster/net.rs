@@ -7,12 +7,19 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// An item in a connection's queue.
 #[derive(Clone, Debug)]
-pub(super) enum Packet {
+pub enum Packet {
+    /// The connection is established.
     Up,
+    /// Bytes that the other side has sent.
     Bytes(Bytes),
+    /// A whole snapshot.
     State(Vec<(Zxid, Item)>),
+    /// The connection has ended, for this reason.
     Down(&'static str),
 }
+
+/// One side of a connection, as its member names it.
+pub type End = (u64, LinkId);
 
 /// One side of a connection.
 #[derive(Clone, Debug)]
@@ -36,7 +43,8 @@ pub struct Net {
 }
 
 impl Net {
-    pub(super) fn dial(&mut self, from: (u64, LinkId), to: Option<u64>) -> u64 {
+    /// Opens a connection to a member, or one that is refused. Returns its number.
+    pub fn dial(&mut self, from: End, to: Option<u64>) -> u64 {
         self.numbers += 1;
         let side = |(node, link), first| Side { node, link, queue: [first].into(), gone: false };
         let accepted = LinkId::accepted(self.numbers);
@@ -59,6 +67,34 @@ impl Net {
         })
     }
 
+    /// The connection and side of an end that its member has not closed.
+    pub fn find_open(&self, end: End) -> Option<(u64, usize)> {
+        self.conns.iter().find_map(|(conn, sides)| {
+            Some((*conn, sides.iter().position(|it| (it.node, it.link) == end && !it.gone)?))
+        })
+    }
+
+    /// The other end of a connection, unless `end` is closed.
+    pub fn peer(&self, end: End) -> Option<End> {
+        let (conn, side) = self.find_open(end)?;
+        let other = &self.conns[&conn][1 - side];
+        Some((other.node, other.link))
+    }
+
+    /// Queues a packet from one side of a connection, unless the other side is closed.
+    pub fn send(&mut self, conn: u64, side: usize, packet: Packet) {
+        let other = self.conns.get_mut(&conn).map(|sides| &mut sides[1 - side]);
+        if let Some(other) = other.filter(|other| !other.gone) {
+            other.queue.push_back(packet);
+        }
+    }
+
+    /// Takes the next packet in flight to an open end, even if its direction is blocked.
+    pub fn receive(&mut self, end: End) -> Option<Packet> {
+        let (conn, side) = self.find_open(end)?;
+        self.conns.get_mut(&conn)?[side].queue.pop_front()
+    }
+
     /// The connections and sides to which a packet can be delivered now.
     pub fn deliverable(&self) -> Vec<(u64, usize)> {
         let both =
@@ -72,7 +108,7 @@ impl Net {
     }
 
     /// Closes one side. The other side learns of it after all packets in flight.
-    pub(super) fn leave(&mut self, conn: u64, side: usize) {
+    pub fn leave(&mut self, conn: u64, side: usize) {
         let Some(sides) = self.conns.get_mut(&conn) else { return };
         sides[side].gone = true;
         sides[1 - side].queue.push_back(Packet::Down("the other side has closed"));
@@ -127,7 +163,8 @@ impl Net {
         self.undialable.insert((from, to));
     }
 
-    pub(super) fn can_dial(&self, from: u64, to: u64) -> bool {
+    /// Whether a new connection from one member reaches the other.
+    pub fn can_dial(&self, from: u64, to: u64) -> bool {
         !self.blocked.contains(&(from, to)) && !self.undialable.contains(&(from, to))
     }
 

@@ -3,68 +3,41 @@
 
 use super::{Cluster, Harness, decode};
 use crate::ELECTION;
-use broadcast::{Channel, Input, LinkId};
+use broadcast::{Channel, Input};
 use bytes::Bytes;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use sim_kit::cluster::{End, Packet};
+use std::collections::{BTreeMap, BTreeSet};
 
-/// One side of a link.
-pub(super) type End = (u64, LinkId);
-
+/// What ZAB's three ports add to the kit's connections.
 #[derive(Default)]
-pub(super) struct Net {
-    links: BTreeMap<End, Link>,
-    accepted: u64,
+pub(super) struct Ports {
+    /// The channel of each end that was ever connected.
+    channels: BTreeMap<End, Channel>,
     /// Directions in which nothing arrives.
     held: BTreeSet<(u64, u64, Channel)>,
-    /// Pairs that cannot connect.
-    parted: BTreeSet<(u64, u64)>,
     /// The size of the chunks in which bytes are delivered.
-    pub(super) chunk: Option<usize>,
-}
-
-struct Link {
-    other: End,
-    channel: Channel,
-    /// Whether the other side has closed it.
-    closing: bool,
-    /// The packets from this end that are held back; `None` closes the link.
-    held: VecDeque<Option<Bytes>>,
-}
-
-fn pair(a: u64, b: u64) -> (u64, u64) {
-    (a.min(b), a.max(b))
+    chunk: Option<usize>,
 }
 
 impl Cluster {
     /// Holds back all further packets in this direction until they are released.
     pub(in crate::tests) fn hold(&mut self, from: u64, to: u64, channel: Channel) {
         self.transcript.note(self.now, &format!("what {from} sends to {to} is held"));
-        self.net.held.insert((from, to, channel));
+        self.ports.held.insert((from, to, channel));
     }
 
     /// Delivers the held packets, and stops holding this direction.
     pub(in crate::tests) fn release(&mut self, from: u64, to: u64, channel: Channel) {
         self.transcript.note(self.now, &format!("what {from} sent to {to} arrives"));
-        self.net.held.remove(&(from, to, channel));
+        self.ports.held.remove(&(from, to, channel));
         self.release_some(from, to, usize::MAX);
     }
 
     /// Delivers the next `count` held packets.
     pub(in crate::tests) fn release_some(&mut self, from: u64, to: u64, count: usize) {
-        let of_them = |end: &End, link: &Link| end.0 == from && link.other.0 == to;
-        let ends = self.net.links.iter().filter(|(end, link)| of_them(end, link));
-        for end in ends.map(|(end, _)| *end).collect::<Vec<_>>() {
-            let Some(link) = self.net.links.get_mut(&end) else { continue };
-            if count == usize::MAX && self.net.held.contains(&(from, to, link.channel)) {
-                continue;
-            }
-            let other = link.other;
-            let count = count.min(link.held.len());
-            for piece in link.held.drain(..count).collect::<Vec<_>>() {
-                match piece {
-                    Some(bytes) => self.push_bytes(other, bytes),
-                    None => self.push_down(other, "closed by the peer"),
-                }
+        for (end, sender) in self.links(|receiver, sender| (sender, receiver) == (from, to)) {
+            if count < usize::MAX || !self.is_held(sender, end) {
+                self.forward(end, count);
             }
         }
         self.flow();
@@ -73,8 +46,9 @@ impl Cluster {
     /// Breaks all links between two members; they cannot connect.
     pub(in crate::tests) fn part(&mut self, a: u64, b: u64) {
         self.transcript.note(self.now, &format!("{a} and {b} are parted"));
-        self.net.parted.insert(pair(a, b));
-        self.break_links(|from, to| pair(from, to) == pair(a, b));
+        self.net.refuse_dials(a, b);
+        self.net.refuse_dials(b, a);
+        self.break_links(|from, to| (from, to) == (a, b) || (from, to) == (b, a));
     }
 
     /// Partitions one member from all others.
@@ -85,8 +59,8 @@ impl Cluster {
     /// Heals all partitions and releases all held packets.
     pub(in crate::tests) fn heal(&mut self) {
         self.transcript.note(self.now, "all links are good");
-        self.net.parted.clear();
-        for (from, to, _) in std::mem::take(&mut self.net.held) {
+        self.net.unblock_all();
+        for (from, to, _) in std::mem::take(&mut self.ports.held) {
             self.release_some(from, to, usize::MAX);
         }
     }
@@ -96,32 +70,40 @@ impl Cluster {
         all.filter(|other| *other != id).collect()
     }
 
+    /// The open ends and their peers, for the pairs of members that `which` selects.
+    fn links(&self, which: impl Fn(u64, u64) -> bool) -> Vec<(End, End)> {
+        let links = self.ports.channels.keys().filter_map(|end| Some((*end, self.net.peer(*end)?)));
+        links.filter(|(end, other)| which(end.0, other.0)).collect()
+    }
+
+    fn is_held(&self, from: End, to: End) -> bool {
+        self.ports.held.contains(&(from.0, to.0, self.ports.channels[&from]))
+    }
+
     pub(super) fn break_links(&mut self, which: impl Fn(u64, u64) -> bool) {
-        let links = self.net.links.iter();
-        let broken = links.filter(|(end, link)| which(end.0, link.other.0)).map(|(end, _)| *end);
-        for end in broken.collect::<Vec<_>>() {
-            if let Some(link) = self.net.links.remove(&end) {
-                self.push_down(link.other, "connection reset");
-                self.push_down(end, "connection reset");
-            }
+        for (end, other) in self.links(which) {
+            let Some((conn, side)) = self.net.find_open(end) else { continue };
+            self.net.reset(conn);
+            self.net.leave(conn, side);
+            self.events.extend([other, end].map(|end| (end.0, down(end, "connection reset"))));
         }
         self.flow();
     }
 
-    pub(super) fn push_down(&mut self, end: End, reason: &str) {
-        if let Some(link) = self.net.links.get_mut(&end) {
-            link.closing = true;
-        }
-        let down = Input::LinkDown { link: end.1, reason: reason.to_owned() };
-        self.events.push_back((end.0, down));
-    }
-
-    fn push_bytes(&mut self, end: End, bytes: Bytes) {
-        let size = self.net.chunk.unwrap_or(usize::MAX);
-        let mut rest = bytes;
-        while !rest.is_empty() {
-            let bytes = rest.split_to(size.min(rest.len()));
-            self.events.push_back((end.0, Input::Received { link: end.1, bytes }));
+    /// Moves up to `count` packets that are in flight to an end into the queue of events.
+    fn forward(&mut self, end: End, count: usize) {
+        let (node, link) = end;
+        for packet in std::iter::from_fn(|| self.net.receive(end)).take(count) {
+            let inputs = match packet {
+                Packet::Up => vec![Input::LinkUp { link, channel: self.ports.channels[&end] }],
+                Packet::Bytes(bytes) => {
+                    let chunks = bytes.chunks(self.ports.chunk.unwrap_or(usize::MAX));
+                    chunks.map(|it| Input::Received { link, bytes: bytes.slice_ref(it) }).collect()
+                }
+                Packet::Down(_) => vec![down(end, "closed by the peer")],
+                Packet::State(_) => unreachable!("ZAB streams snapshots as bytes"),
+            };
+            self.events.extend(inputs.into_iter().map(|input| (node, input)));
         }
     }
 
@@ -129,7 +111,7 @@ impl Cluster {
     pub(super) fn arrive(&mut self, node: u64, input: Input) -> Option<Input> {
         match &input {
             Input::Received { link, bytes } => {
-                if !self.net.links.contains_key(&(node, *link)) {
+                if !self.is_open((node, *link)) {
                     return None; // closed on this side
                 }
                 let fetches = self.members.get(&node).and_then(|m| m.host.fetching.as_ref());
@@ -142,7 +124,9 @@ impl Cluster {
                 }
             }
             Input::LinkDown { link, .. } => {
-                self.net.links.remove(&(node, *link));
+                if let Some((conn, side)) = self.net.find_open((node, *link)) {
+                    self.net.leave(conn, side);
+                }
                 if let Some(member) = self.members.get_mut(&node) {
                     member.host.fetching.take_if(|fetching| fetching.link == *link);
                 }
@@ -163,26 +147,22 @@ impl Cluster {
         let to: u64 = host.and_then(|id| id.parse().ok()).expect("an address of the cluster");
         let member = self.members.get(&to).is_some_and(|m| m.host.listening.contains(&channel));
         let listens = member || self.peers.contains_key(&to);
-        if !listens || self.net.parted.contains(&pair(from.0, to)) {
+        if !listens || !self.net.can_dial(from.0, to) {
             self.transcript.refused(self.now, from.0, to, channel);
-            return self.push_down(from, "refused");
+            return self.events.push_back((from.0, down(from, "refused")));
         }
-        self.net.accepted += 1;
-        let there = (to, LinkId::accepted(self.net.accepted));
-        for (end, other) in [(from, there), (there, from)] {
-            let link = Link { other, channel, closing: false, held: VecDeque::new() };
-            self.net.links.insert(end, link);
-        }
+        self.net.dial(from, Some(to));
         self.transcript.connected(self.now, from.0, to, channel);
-        for (node, link) in [there, from] {
-            self.events.push_back((node, Input::LinkUp { link, channel }));
+        for end in [self.net.peer(from).expect("the link is open"), from] {
+            self.ports.channels.insert(end, channel);
+            self.forward(end, 1);
         }
     }
 
     /// Sends a frame; on the quorum port, packet by packet.
     pub(super) fn send_frame(&mut self, from: End, frame: &Bytes) {
-        let Some(link) = self.net.links.get(&from) else { return };
-        let (channel, to) = (link.channel, link.other.0);
+        let Some((to, _)) = self.net.peer(from) else { return };
+        let channel = self.ports.channels[&from];
         for piece in decode::pieces(channel, frame) {
             if channel != ELECTION {
                 self.check_claim(from.0, &piece);
@@ -193,35 +173,37 @@ impl Cluster {
     }
 
     pub(super) fn transmit(&mut self, from: End, bytes: Bytes) {
-        let Some(link) = self.net.links.get_mut(&from) else { return };
-        let other = link.other;
-        if self.net.held.contains(&(from.0, other.0, link.channel)) || !link.held.is_empty() {
-            return link.held.push_back(Some(bytes));
+        let Some(((conn, side), to)) = self.net.find_open(from).zip(self.net.peer(from)) else {
+            return;
+        };
+        self.net.send(conn, side, Packet::Bytes(bytes));
+        if !self.is_held(from, to) {
+            self.forward(to, usize::MAX);
         }
-        self.push_bytes(other, bytes);
     }
 
     /// Closes one side. The other side learns of it after all packets in flight.
     pub(super) fn close(&mut self, from: End) {
-        let Some(link) = self.net.links.get_mut(&from) else { return };
-        let other = link.other;
-        if self.net.held.contains(&(from.0, other.0, link.channel)) && !link.closing {
-            return link.held.push_back(None);
-        }
-        self.net.links.remove(&from);
-        let is_open = self.net.links.get(&other).is_some_and(|link| !link.closing);
-        if is_open {
-            self.transcript.closed(self.now, from.0, other.0);
-            self.push_down(other, "closed by the peer");
+        let Some(((conn, side), to)) = self.net.find_open(from).zip(self.net.peer(from)) else {
+            return;
+        };
+        self.net.leave(conn, side);
+        if self.is_open(to) && !self.is_held(from, to) {
+            self.transcript.closed(self.now, from.0, to.0);
+            self.forward(to, usize::MAX);
         }
     }
 
     pub(super) fn is_open(&self, end: End) -> bool {
-        self.net.links.get(&end).is_some_and(|link| !link.closing)
+        self.net.find_open(end).is_some()
     }
 
     /// Delivers all further bytes in chunks of this size.
     pub(in crate::tests) fn cut_into(&mut self, bytes: usize) {
-        self.net.chunk = Some(bytes);
+        self.ports.chunk = Some(bytes);
     }
+}
+
+fn down((_, link): End, reason: &str) -> Input {
+    Input::LinkDown { link, reason: reason.to_owned() }
 }
