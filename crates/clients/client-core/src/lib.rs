@@ -40,10 +40,14 @@ pub use names::Names;
 pub use op::{Mode, Op, ReadOp};
 pub use recipe::{
     Barrier, Cache, CachedNode, Change, Confirmation, Decision, Depth, DoubleBarrier, Fact,
-    LEASES_MAX, Layout, Line, Loss, MEMBERS_MAX, News, Nodes, Place, Presence, Queue, Recipe,
+    LEASES_MAX, Layout, Line, LockAttempt, Loss, MEMBERS_MAX, News, Nodes, Presence, Queue, Recipe,
     RecipeId, Recipes, Role, Semaphore, Step, Value, Watching, decode_items, share,
 };
 pub use reply::{OpResult, ReadResult, Reply};
 pub use request::{ANY_VERSION, CONFIG_PATH, Request};
 pub use session::{Ctx, Input, LINEARIZABLE_READS, LinkId, Output, READS_SCHEME, Session, State};
 pub use watches::{Event, EventKind, WatcherId};
+
+/// The former name of [`LockAttempt`].
+#[deprecated(note = "renamed to `LockAttempt`")]
+pub type Place = LockAttempt;

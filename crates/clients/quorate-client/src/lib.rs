@@ -93,7 +93,7 @@ pub use recipe::cache::{Cache, Changes, OpenCache};
 pub use recipe::contender::Contender;
 pub use recipe::counter::Counter;
 pub use recipe::discovery::{Instances, Service, Services};
-pub use recipe::group::{Group, GroupLayout, Member, Members, Move, Moves};
+pub use recipe::group::{Group, GroupLayout, GroupMember, Members, Move, Moves};
 pub use recipe::guard::Guard;
 pub use recipe::instance::{Instance, ServiceType, UriPart, UriSpec};
 pub use recipe::lock::Lock;
@@ -107,3 +107,7 @@ pub use status::Status;
 pub use transaction::Transaction;
 pub use watch::{Event, EventKind, Watch};
 pub use wire::{Acl, ErrorCode, Id, Stat, WatcherType, perms};
+
+/// The former name of [`GroupMember`].
+#[deprecated(note = "renamed to `GroupMember`")]
+pub type Member = GroupMember;

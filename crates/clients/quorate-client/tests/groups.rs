@@ -2,10 +2,10 @@
 
 use crate::Fixture;
 use crate::proxy::Proxy;
-use quorate_client::{Error, GroupLayout, Member, Move, Transaction};
+use quorate_client::{Error, GroupLayout, GroupMember, Move, Transaction};
 use std::time::Duration;
 
-fn names(members: &[Member]) -> Vec<&str> {
+fn names(members: &[GroupMember]) -> Vec<&str> {
     members.iter().map(|member| member.name.as_str()).collect()
 }
 

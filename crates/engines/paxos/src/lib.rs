@@ -86,7 +86,7 @@ pub use config::{CHOSEN, Config, Durable, HISTORY, NODE, ROUND};
 pub use engine::Paxos;
 pub use frames::{Claim, claims, show};
 pub use leader::Replication;
-pub use log::{Mark, Place, beginning};
+pub use log::{DeliveryPosition, Mark, beginning};
 pub use members::{Members, QuorumError};
 pub use replication::Corrupt;
 pub use replication::{Configuration, ConfigurationError, Lease, Limits, MEMBERS_MAX, PEERS};
@@ -94,3 +94,7 @@ pub use replication::{Difference, Profile, Relations};
 pub use run::{Run, each_item};
 pub use status::{Role, Status};
 pub use value::{Payload, Value};
+
+/// The former name of [`DeliveryPosition`].
+#[deprecated(note = "renamed to `DeliveryPosition`")]
+pub type Place = DeliveryPosition;

@@ -32,7 +32,7 @@ mod mark;
 mod records;
 mod votes;
 
-pub use mark::{Mark, Place, beginning};
+pub use mark::{DeliveryPosition, Mark, beginning};
 pub(crate) use votes::Vote;
 
 use crate::ballot::Ballot;
@@ -73,7 +73,7 @@ pub(crate) struct Log {
     /// The last slot that is known to be chosen, as are all before it.
     chosen: u64,
     /// The position in the delivery order at the slot `chosen`.
-    place: Place,
+    place: DeliveryPosition,
     /// A chosen reconfiguration item whose delivery waits until the next slot is chosen too.
     /// Choosing that slot takes a quorum of the new members, which shows that the old members are
     /// no longer needed.
@@ -172,7 +172,7 @@ impl Log {
     }
 
     /// The position in the order at the last chosen slot.
-    pub(crate) fn place(&self) -> Place {
+    pub(crate) fn place(&self) -> DeliveryPosition {
         self.place
     }
 
@@ -247,7 +247,8 @@ impl Log {
         let run = if known == 0 { run } else { run.part(self.chosen + 1..run.last() + 1) };
         contexts.drain(..contexts.len().min(known as usize));
         self.open_bytes += run.item_bytes;
-        self.open_bytes -= self.votes.put(Part { run, lsn, contexts, end: Place::default() });
+        self.open_bytes -=
+            self.votes.put(Part { run, lsn, contexts, end: DeliveryPosition::default() });
     }
 
     /// Marks everything up to this slot as chosen, and delivers the new items. The log must hold

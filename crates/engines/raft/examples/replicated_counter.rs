@@ -12,7 +12,7 @@ use raft::{Config, Configuration, Durable, Raft};
 use std::collections::{BTreeMap, VecDeque};
 
 /// A member: its engine, and the counter that its service keeps.
-struct Member {
+struct CounterServer {
     engine: Raft,
     counter: i64,
     /// While it is primary: the zxid of the last item that it has proposed.
@@ -28,7 +28,7 @@ struct Member {
 #[derive(Default)]
 struct World {
     now: Time,
-    members: BTreeMap<u64, Member>,
+    members: BTreeMap<u64, CounterServer>,
     /// Maps each end of a connection to the other end: a member and its link id.
     links: BTreeMap<(u64, LinkId), (u64, LinkId)>,
     /// Inputs that are still to be given to a member.
@@ -42,7 +42,7 @@ impl World {
         let engine = Raft::recover(config, Durable::default(), Rng::new(id), self.now, &mut out)
             .expect("an empty disk is valid");
         let (written, durable, gated) = Default::default();
-        let member = Member { engine, counter: 0, primary: None, written, durable, gated };
+        let member = CounterServer { engine, counter: 0, primary: None, written, durable, gated };
         self.members.insert(id, member);
         self.perform(id, out);
     }

@@ -60,5 +60,9 @@ pub use events::{End, Event, Events};
 pub use group::{Group, JoinError, MESSAGE_MAX, SendError};
 pub use keyring::Keyring;
 pub use options::Options;
-pub use status::{Member, Status};
+pub use status::{MemberStatus, Status};
 pub use totem::{Guarantee, RingId};
+
+/// The former name of [`MemberStatus`].
+#[deprecated(note = "renamed to `MemberStatus`")]
+pub type Member = MemberStatus;

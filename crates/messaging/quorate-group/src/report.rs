@@ -3,7 +3,7 @@
 use crate::group::JoinError;
 use crate::options::Options;
 use crate::shared::Shared;
-use crate::status::{Member, Status, StatusSocket};
+use crate::status::{MemberStatus, Status, StatusSocket};
 use base::NodeId;
 use datagrams::Port;
 use std::collections::{BTreeMap, VecDeque};
@@ -150,7 +150,7 @@ impl Reporter {
             self.rotation = rotation;
         }
         let refused = counted.refused;
-        let member = |(id, known): (&NodeId, &Known)| Member {
+        let member = |(id, known): (&NodeId, &Known)| MemberStatus {
             id: id.0,
             address: known.address.to_string(),
             is_there: known.is_there,

@@ -22,7 +22,7 @@ pub struct Status {
     /// Whether the ring is operational. If not, the members are forming a new one.
     pub is_operational: bool,
     /// All configured members.
-    pub members: Vec<Member>,
+    pub members: Vec<MemberStatus>,
     /// Recent average duration of a token rotation. The token pauses while the group is idle.
     pub rotation: Duration,
     /// Number of token rotations.
@@ -59,7 +59,7 @@ pub struct Status {
 
 /// The status of a configured member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Member {
+pub struct MemberStatus {
     /// Its ID.
     pub id: u64,
     /// Its listen address.
@@ -105,7 +105,7 @@ impl fmt::Display for Status {
         }
         writeln!(f, "ring             {}, {state}", self.ring)?;
         writeln!(f, "members          {there} of {}", self.members.len())?;
-        for Member { id, address, is_there, trouble } in &self.members {
+        for MemberStatus { id, address, is_there, trouble } in &self.members {
             let state = if *is_there { "in the ring" } else { "absent" };
             let own = if *id == self.me { ", this member" } else { "" };
             let trouble = trouble.as_ref().map_or(String::new(), |why| format!(": {why}"));

@@ -7,7 +7,7 @@ use libgssapi::context::{SecurityContext, ServerCtx};
 use libgssapi::credential::Cred;
 use libgssapi::error::Error;
 use sasl::members::Hosts;
-use sasl::{Accepted, Acceptor, Answer, Login, Place, Refused};
+use sasl::{Accepted, Acceptor, Answer, Krb5Location, Login, Refused};
 use std::fmt;
 use std::sync::Arc;
 
@@ -51,7 +51,11 @@ impl Tickets {
     ///
     /// # Errors
     /// If the keytab has no such keys.
-    pub fn new(guests: Guests, keytab: &Place, principal: Option<&str>) -> Result<Tickets, String> {
+    pub fn new(
+        guests: Guests,
+        keytab: &Krb5Location,
+        principal: Option<&str>,
+    ) -> Result<Tickets, String> {
         Ok(Tickets { keys: keys(keytab, principal)?, guests: Arc::new(guests) })
     }
 }

@@ -8,7 +8,7 @@ use libgssapi::credential::Cred;
 use libgssapi::error::{Error, MajorFlags};
 use libgssapi::oid::{GSS_MECH_KRB5, GSS_NT_KRB5_PRINCIPAL, Oid};
 use libgssapi_sys as sys;
-use sasl::Place;
+use sasl::Krb5Location;
 use std::ffi::{CStr, CString};
 use std::ptr;
 
@@ -23,7 +23,7 @@ pub(crate) enum Use {
 ///
 /// # Errors
 /// If the keytab has no such keys.
-pub(crate) fn keys(keytab: &Place, principal: Option<&str>) -> Result<Cred, String> {
+pub(crate) fn keys(keytab: &Krb5Location, principal: Option<&str>) -> Result<Cred, String> {
     acquire(principal, Use::Accept, &[(c"keytab", keytab)]).map_err(|why| at(keytab, why))
 }
 
@@ -31,7 +31,7 @@ pub(crate) fn keys(keytab: &Place, principal: Option<&str>) -> Result<Cred, Stri
 ///
 /// # Errors
 /// If there are no tickets, or they have expired.
-pub(crate) fn cached(cache: &Place, principal: Option<&str>) -> Result<Cred, String> {
+pub(crate) fn cached(cache: &Krb5Location, principal: Option<&str>) -> Result<Cred, String> {
     acquire(principal, Use::Initiate, &[(c"ccache", cache)]).map_err(|why| at(cache, why))
 }
 
@@ -40,15 +40,23 @@ pub(crate) fn cached(cache: &Place, principal: Option<&str>) -> Result<Cred, Str
 ///
 /// # Errors
 /// If there is no such key, or the KDC does not issue a ticket.
-pub(crate) fn obtain_tickets(keytab: &Place, principal: &str, cache: &Place) -> Result<(), String> {
+pub(crate) fn obtain_tickets(
+    keytab: &Krb5Location,
+    principal: &str,
+    cache: &Krb5Location,
+) -> Result<(), String> {
     let files = [(c"client_keytab", keytab), (c"ccache", cache)];
     acquire(Some(principal), Use::Initiate, &files).map(drop)
 }
 
-fn acquire(principal: Option<&str>, usage: Use, files: &[(&CStr, &Place)]) -> Result<Cred, String> {
+fn acquire(
+    principal: Option<&str>,
+    usage: Use,
+    files: &[(&CStr, &Krb5Location)],
+) -> Result<Cred, String> {
     let named = files.iter().filter_map(|(key, place)| match place {
-        Place::System => None,
-        Place::At(path) => Some((*key, CString::new(path.as_str()).ok()?)),
+        Krb5Location::System => None,
+        Krb5Location::At(path) => Some((*key, CString::new(path.as_str()).ok()?)),
     });
     let named: Vec<(&CStr, CString)> = named.collect();
     acquire_from(principal, usage, &named).map_err(|error| text(&error))
@@ -145,9 +153,9 @@ pub(crate) fn text(error: &Error) -> String {
 }
 
 /// Prefixes an error message with the file that it concerns.
-fn at(place: &Place, why: String) -> String {
+fn at(place: &Krb5Location, why: String) -> String {
     match place {
-        Place::System => why,
-        Place::At(path) => format!("{path}: {why}"),
+        Krb5Location::System => why,
+        Krb5Location::At(path) => format!("{path}: {why}"),
     }
 }

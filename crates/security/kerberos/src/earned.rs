@@ -8,7 +8,7 @@
 
 use crate::credentials::{cached, obtain_tickets};
 use libgssapi::credential::Cred;
-use sasl::Place;
+use sasl::Krb5Location;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 /// The tickets of one principal, shared by all authentication exchanges of the process.
 #[derive(Debug)]
 pub(crate) struct KeytabTickets {
-    keytab: Place,
+    keytab: Krb5Location,
     principal: String,
     state: Mutex<State>,
     /// Held by the thread that contacts the KDC.
@@ -43,7 +43,7 @@ struct CachedTickets {
 
 impl KeytabTickets {
     /// The shared tickets for the key of `principal` in `keytab`. Does not request any tickets yet.
-    pub(crate) fn of(keytab: &Place, principal: &str) -> Arc<KeytabTickets> {
+    pub(crate) fn of(keytab: &Krb5Location, principal: &str) -> Arc<KeytabTickets> {
         static ALL: Mutex<BTreeMap<String, Arc<KeytabTickets>>> = Mutex::new(BTreeMap::new());
         let (keytab, principal) = (keytab.clone(), principal.to_owned());
         let mut all = lock(&ALL);
@@ -101,7 +101,8 @@ impl KeytabTickets {
 
     fn ask(&self, is_second: bool) -> Result<CachedTickets, String> {
         let number = u8::from(is_second);
-        let cache = Place::At(format!("MEMORY:{} {:?} {number}", self.principal, self.keytab));
+        let cache =
+            Krb5Location::At(format!("MEMORY:{} {:?} {number}", self.principal, self.keytab));
         obtain_tickets(&self.keytab, &self.principal, &cache)?;
         // Load the tickets from the cache without naming the keytab, so that the library does not
         // also try to renew them.

@@ -6,7 +6,7 @@ use crate::initiator::TicketLogin;
 use crate::renewal::Renewal;
 use crate::target::Target;
 use libgssapi::credential::Cred;
-use sasl::{ClientError, Credentials, Initiator, Krb5, Place};
+use sasl::{ClientError, Credentials, Initiator, Krb5, Krb5Location};
 use std::sync::Arc;
 
 /// A callback that receives ticket renewal errors, for logging.
@@ -30,7 +30,7 @@ impl Holder {
     /// If the keytab cannot be read or has no key for the principal. The KDC is not contacted yet,
     /// and a cache may still be empty.
     pub fn new(krb5: Krb5, target: Target, kinit: &str, report: Report) -> Result<Holder, String> {
-        if let (Some(keytab @ Place::At(_)), None) = (&krb5.keytab, &krb5.cache) {
+        if let (Some(keytab @ Krb5Location::At(_)), None) = (&krb5.keytab, &krb5.cache) {
             keys(keytab, krb5.principal.as_deref())?;
         }
         let earned = match (&krb5.keytab, &krb5.principal) {

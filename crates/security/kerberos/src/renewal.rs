@@ -6,7 +6,7 @@
 
 use crate::credentials::cached;
 use crate::holder::Report;
-use sasl::Place;
+use sasl::Krb5Location;
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread;
@@ -19,7 +19,7 @@ pub(crate) struct Renewal {
 }
 
 impl Renewal {
-    pub(crate) fn start(cache: &Place, kinit: &str, report: Report) -> Renewal {
+    pub(crate) fn start(cache: &Krb5Location, kinit: &str, report: Report) -> Renewal {
         let (life, end) = channel();
         let (cache, kinit) = (cache.clone(), kinit.to_owned());
         let thread = thread::Builder::new().name("kinit".to_owned());
@@ -30,7 +30,7 @@ impl Renewal {
     }
 }
 
-fn renew(cache: &Place, kinit: &str, report: &Report, end: &Receiver<()>) {
+fn renew(cache: &Krb5Location, kinit: &str, report: &Report, end: &Receiver<()>) {
     let mut failure = None;
     loop {
         let left = time_left(cache);
@@ -57,15 +57,15 @@ fn pause(left: Option<Duration>, has_failed: bool) -> Duration {
     if has_failed { pause.min(RETRY) } else { pause }
 }
 
-fn time_left(cache: &Place) -> Option<Duration> {
+fn time_left(cache: &Krb5Location) -> Option<Duration> {
     let left = cached(cache, None).ok()?.lifetime().ok()?;
     Some(left).filter(|left| !left.is_zero())
 }
 
-fn run(cache: &Place, kinit: &str) -> Result<(), String> {
+fn run(cache: &Krb5Location, kinit: &str) -> Result<(), String> {
     let mut command = Command::new(kinit);
     command.arg("-R").stdin(Stdio::null());
-    if let Place::At(cache) = cache {
+    if let Krb5Location::At(cache) = cache {
         command.args(["-c", cache]);
     }
     let output = command.output().map_err(|error| format!("{kinit}: {error}"))?;

@@ -12,14 +12,14 @@ pub struct Krb5 {
     /// of the ticket cache.
     pub principal: Option<String>,
     /// A ticket cache that another program fills (`useTicketCache`). It is tried first.
-    pub cache: Option<Place>,
+    pub cache: Option<Krb5Location>,
     /// The keytab with which tickets can be obtained (`useKeyTab`).
-    pub keytab: Option<Place>,
+    pub keytab: Option<Krb5Location>,
 }
 
 /// The location of a keytab or ticket cache.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum Krb5Location {
     /// The default from the system configuration or the environment.
     System,
     /// An explicit path, or a name with its type, such as `FILE:/tmp/krb5cc_0`.
@@ -47,7 +47,7 @@ impl Krb5 {
         let text = |name| section.option(name).map(|value| value.reveal().to_owned());
         let place = |uses, name| {
             let is_used = text(uses).is_some_and(|value| value.eq_ignore_ascii_case("true"));
-            is_used.then(|| text(name).map_or(Place::System, Place::At))
+            is_used.then(|| text(name).map_or(Krb5Location::System, Krb5Location::At))
         };
         let krb5 = Krb5 {
             principal: text("principal"),
@@ -64,7 +64,7 @@ impl Krb5 {
 
 #[cfg(test)]
 mod tests {
-    use super::{Krb5, NoTickets, Place};
+    use super::{Krb5, Krb5Location, NoTickets};
     use crate::Jaas;
 
     fn read(options: &str) -> Result<Krb5, NoTickets> {
@@ -76,10 +76,10 @@ mod tests {
     fn ticket_sources_are_read_as_by_the_jdk() {
         let keytab = read("useKeyTab=True keyTab=\"/k\" principal=\"a/b@C\" ticketCache=\"/t\"");
         let principal = Some("a/b@C".to_owned());
-        let (cache, at) = (None, |path: &str| Some(Place::At(path.to_owned())));
+        let (cache, at) = (None, |path: &str| Some(Krb5Location::At(path.to_owned())));
         assert_eq!(keytab, Ok(Krb5 { principal, cache, keytab: at("/k") }));
         let both = read("useTicketCache=true ticketCache=\"/t\" useKeyTab=true").unwrap();
-        assert_eq!((both.cache, both.keytab), (at("/t"), Some(Place::System)));
+        assert_eq!((both.cache, both.keytab), (at("/t"), Some(Krb5Location::System)));
     }
 
     #[test]

@@ -34,6 +34,10 @@ mod server;
 pub use client::{Account, Client, ClientError, Credentials, Initiator, Reply};
 pub use digest::{BETWEEN_SERVERS, CLIENTS, Service};
 pub use jaas::{Jaas, JaasError, Mechanism, Section};
-pub use krb5::{Krb5, NoTickets, Place};
+pub use krb5::{Krb5, Krb5Location, NoTickets};
 pub use password::Password;
 pub use server::{Accepted, Acceptor, Accounts, Answer, Login, Refused};
+
+/// The former name of [`Krb5Location`].
+#[deprecated(note = "renamed to `Krb5Location`")]
+pub type Place = Krb5Location;

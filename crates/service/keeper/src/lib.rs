@@ -46,8 +46,12 @@ pub use connection::{
 pub use frames::{Frame, FrameError, Frames};
 pub use keeper::{Files, Keeper, Message, Outgoing, Refused, Section, replay};
 pub use members::{AskMembers, Members};
-pub use session::{Expiry, Liveness, Owner, Place, SessionIds, password};
+pub use session::{Expiry, Liveness, Owner, SessionIds, SessionLocation, password};
 pub use settings::Recorded;
 pub use submission::{Ask, Ids, Origin, Submission, Submissions};
 pub use throttle::{ConnectThrottle, ThrottleConfig};
 pub use watches::Watches;
+
+/// The former name of [`SessionLocation`].
+#[deprecated(note = "renamed to `SessionLocation`")]
+pub type Place = SessionLocation;

@@ -4,7 +4,7 @@ use crate::server::StartError;
 use crate::settings::Settings;
 use kerberos::{Guests, Holder, Target, Tickets};
 use sasl::members::Hosts;
-use sasl::{Acceptor, Credentials, Krb5, Place};
+use sasl::{Acceptor, Credentials, Krb5, Krb5Location};
 use std::sync::Arc;
 
 /// Makes the service verify the Kerberos tickets of clients, if that is configured.
@@ -20,8 +20,8 @@ pub(crate) fn open(settings: &mut Settings) -> Result<(), StartError> {
     let names = names.map_err(|kerberos::BadRules(rest)| {
         StartError::Kerberos(format!("cannot parse security.auth_to_local from here on: {rest}"))
     })?;
-    let keytab = keytab.as_ref().map(|path| Place::At(path.display().to_string()));
-    let tickets = accept(Guests::Users(names), &keytab.unwrap_or(Place::System), None)?;
+    let keytab = keytab.as_ref().map(|path| Krb5Location::At(path.display().to_string()));
+    let tickets = accept(Guests::Users(names), &keytab.unwrap_or(Krb5Location::System), None)?;
     Arc::make_mut(&mut settings.keeper).logins = Some(tickets);
     Ok(())
 }
@@ -32,7 +32,7 @@ pub(crate) fn open(settings: &mut Settings) -> Result<(), StartError> {
 /// If this server has no key for `principal`.
 pub(crate) fn members(
     hosts: &Hosts,
-    keytab: &Place,
+    keytab: &Krb5Location,
     principal: Option<&str>,
 ) -> Result<Arc<dyn Acceptor>, StartError> {
     accept(Guests::Members(hosts.clone()), keytab, principal)
@@ -40,7 +40,7 @@ pub(crate) fn members(
 
 fn accept(
     guests: Guests,
-    keytab: &Place,
+    keytab: &Krb5Location,
     principal: Option<&str>,
 ) -> Result<Arc<dyn Acceptor>, StartError> {
     let tickets = Tickets::new(guests, keytab, principal).map_err(StartError::Kerberos)?;

@@ -4,7 +4,7 @@
 use crate::server::StartError;
 use crate::settings::Settings;
 use sasl::members::Hosts;
-use sasl::{Acceptor, Credentials, Krb5, Place};
+use sasl::{Acceptor, Credentials, Krb5, Krb5Location};
 use std::sync::Arc;
 
 pub(crate) fn open(settings: &mut Settings) -> Result<(), StartError> {
@@ -13,7 +13,7 @@ pub(crate) fn open(settings: &mut Settings) -> Result<(), StartError> {
 
 pub(crate) fn members(
     _: &Hosts,
-    _: &Place,
+    _: &Krb5Location,
     _: Option<&str>,
 ) -> Result<Arc<dyn Acceptor>, StartError> {
     absent()

@@ -9,10 +9,10 @@
 //! - When the session ends, the caller is notified that the recipe's resource (such as a lock) is
 //!   lost, or could not be acquired.
 //! - When the session may have expired, the caller is notified that a held resource is lost.
-//! - A flow can wait in a lock queue: a [`Place`] runs inside it, with its own range of request
-//!   ids.
+//! - A flow can wait in a lock queue: a [`LockAttempt`] runs inside it, with its own range of
+//!   request ids.
 
-use super::{Fact, Loss, News, Place, Recipe, Step};
+use super::{Fact, LockAttempt, Loss, News, Recipe, Step};
 use crate::{Error, Op, Reply, Request, WatcherId};
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
@@ -59,12 +59,12 @@ struct State {
 /// An entry in a lock queue, and the updates that it has produced.
 #[derive(Debug)]
 struct Inner {
-    place: Place,
+    place: LockAttempt,
     news: VecDeque<News>,
     is_over: bool,
 }
 
-/// The size of the range of request ids that the function and each `Place` get.
+/// The size of the range of request ids that the function and each `LockAttempt` get.
 const NUMBERS: u32 = 1 << 16;
 /// Ids below this are for watches. A watch replaces the previous watch with the same id.
 pub(super) const WATCHES: u32 = 1 << 12;
@@ -158,7 +158,7 @@ impl State {
         self.steps.push(Step::Over);
     }
 
-    /// Passes a fact to the flow's `n`th `Place`, counting from 1.
+    /// Passes a fact to the flow's `n`th `LockAttempt`, counting from 1.
     fn tell_place(&mut self, n: u32, fact: Fact) {
         let Some(inner) = self.turns.get_mut(n as usize - 1).filter(|inner| !inner.is_over) else {
             return;
@@ -292,7 +292,7 @@ impl Link {
     }
 
     /// Joins a lock queue.
-    pub(super) fn enter(&self, place: Place) -> Turn {
+    pub(super) fn enter(&self, place: LockAttempt) -> Turn {
         let mut state = self.state();
         let is_doubtful = state.is_doubtful;
         state.turns.push(Inner { place, news: VecDeque::new(), is_over: false });

@@ -34,7 +34,7 @@ pub use double_barrier::{DoubleBarrier, MEMBERS_MAX};
 pub use host::{RecipeId, Recipes};
 pub use line::{Layout, Line, Role};
 pub use nodes::{CachedNode, Change, Nodes};
-pub use place::Place;
+pub use place::LockAttempt;
 pub use presence::Presence;
 pub use queue::{Confirmation, Queue, decode as decode_items};
 pub use semaphore::{LEASES_MAX, Semaphore};

@@ -26,7 +26,7 @@ use wire::{Acl, ErrorCode};
 
 /// One attempt to reach the front of a lock queue.
 #[derive(Debug)]
-pub struct Place {
+pub struct LockAttempt {
     line: Line,
     /// The znode's data, which identifies this contender to other waiters.
     data: Bytes,
@@ -89,11 +89,11 @@ mod ask {
     pub(super) const FOLDER: u32 = 6;
 }
 
-impl Place {
+impl LockAttempt {
     /// An entry in this lock queue. Its znode gets this data and this ACL.
     #[must_use]
-    pub fn new(line: Line, data: Bytes, acl: Vec<Acl>) -> Place {
-        Place {
+    pub fn new(line: Line, data: Bytes, acl: Vec<Acl>) -> LockAttempt {
+        LockAttempt {
             line,
             data,
             acl,
@@ -360,7 +360,7 @@ impl Place {
     }
 }
 
-impl Recipe for Place {
+impl Recipe for LockAttempt {
     fn handle(&mut self, fact: Fact, out: &mut Vec<Step>) {
         match fact {
             Fact::Begun => self.enter(out),

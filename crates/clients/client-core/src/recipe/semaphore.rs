@@ -13,7 +13,7 @@
 
 use super::flow::{Flow, Link, WATCHES};
 use super::keep::PATH_RETRIES_MAX;
-use super::{Layout, Line, Loss, News, Place, Recipe, Role};
+use super::{Layout, Line, LockAttempt, Loss, News, Recipe, Role};
 use crate::{ANY_VERSION, Error, Mode, Op, OpResult, Reply, Request};
 use bytes::Bytes;
 use wire::{Acl, ErrorCode};
@@ -72,7 +72,7 @@ impl Semaphore {
     }
 
     async fn run(self, link: Link) -> News {
-        let turn = link.enter(Place::new(self.line(), self.data.clone(), self.acl.clone()));
+        let turn = link.enter(LockAttempt::new(self.line(), self.data.clone(), self.acl.clone()));
         let taken = match link.front(turn).await {
             Ok(lock) => self.take(&link, &lock).await,
             Err(news) => Err(news),

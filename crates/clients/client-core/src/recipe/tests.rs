@@ -1,7 +1,7 @@
 //! Contenders in one lock queue: at most one holds the lock, and no waiter starves.
 
 use super::harness::{Harness, Scenario, open, run};
-use super::{Fact, Layout, Line, Loss, News, Place, Recipe, Role, Step};
+use super::{Fact, Layout, Line, LockAttempt, Loss, News, Recipe, Role, Step};
 use crate::{Error, Op, Reply, Request};
 use bytes::Bytes;
 use wire::Stat;
@@ -15,7 +15,7 @@ struct Alone(i64);
 impl Scenario for Alone {
     fn begin(harness: &mut Harness<Alone>, _: usize) -> Box<dyn Recipe> {
         let line = Line::new(FOLDER, Layout::Curator, Role::Lock, harness.random());
-        Box::new(Place::new(line, Bytes::new(), open()))
+        Box::new(LockAttempt::new(line, Bytes::new(), open()))
     }
 
     fn told(harness: &mut Harness<Alone>, _: usize, news: &News) {
@@ -45,9 +45,9 @@ impl Scenario for Alone {
 }
 
 /// A lock attempt, and its first requests.
-fn begun() -> (Place, Vec<Step>) {
+fn begun() -> (LockAttempt, Vec<Step>) {
     let line = Line::new("/l", Layout::Curator, Role::Lock, 7);
-    let mut place = Place::new(line, Bytes::new(), open());
+    let mut place = LockAttempt::new(line, Bytes::new(), open());
     let mut steps = Vec::new();
     place.handle(Fact::Begun, &mut steps);
     (place, steps)

@@ -10,7 +10,7 @@
 use super::flow::{Flow, Link, Turn};
 use super::keep::PATH_RETRIES_MAX;
 use super::once::{Marks, alone};
-use super::{Layout, Line, Loss, News, Place, Recipe, Role};
+use super::{Layout, Line, LockAttempt, Loss, News, Recipe, Role};
 use crate::{Error, Mode, Op, Reply, Request};
 use bytes::Bytes;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -107,7 +107,7 @@ impl Value {
             if tries == TRIES_MAX {
                 let line = format!("{}-line", self.path);
                 let line = Line::new(&line, Layout::Curator, Role::Lock, random);
-                let place = Place::new(line, Bytes::new(), self.acl.clone());
+                let place = LockAttempt::new(line, Bytes::new(), self.acl.clone());
                 link.front(*turn.insert(link.enter(place))).await?;
             }
         }

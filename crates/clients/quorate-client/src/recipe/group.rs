@@ -55,7 +55,7 @@ pub enum GroupLayout {
 /// A member of a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Member {
+pub struct GroupMember {
     /// The name that it has joined with.
     pub name: String,
     /// The data that it has published.
@@ -82,11 +82,11 @@ pub struct Members {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Move {
     /// A member has joined.
-    Joined(Member),
+    Joined(GroupMember),
     /// A member's data has changed.
-    Changed(Member),
+    Changed(GroupMember),
     /// A member has left.
-    Left(Member),
+    Left(GroupMember),
 }
 
 /// A stream of a group's membership events.
@@ -161,7 +161,7 @@ impl Group {
 impl Members {
     /// The current members, sorted by znode name.
     #[must_use]
-    pub fn now(&self) -> Vec<Member> {
+    pub fn now(&self) -> Vec<GroupMember> {
         let nodes = self.cache.nodes();
         let members = nodes.children(&self.path);
         members.filter_map(|(name, node)| member(&self.path, name, node, self.layout)).collect()
@@ -215,7 +215,7 @@ impl Moves {
 const PARTY: &str = "__party__";
 
 /// The member that a znode represents; `None` if the znode does not match this layout.
-fn member(folder: &str, node: &str, seen: &CachedNode, layout: GroupLayout) -> Option<Member> {
+fn member(folder: &str, node: &str, seen: &CachedNode, layout: GroupLayout) -> Option<GroupMember> {
     let CachedNode { data, stat } = seen;
     let text = || String::from_utf8_lossy(data).into_owned();
     let (name, data) = match layout {
@@ -223,7 +223,7 @@ fn member(folder: &str, node: &str, seen: &CachedNode, layout: GroupLayout) -> O
         GroupLayout::Party => (node.contains(PARTY).then(text)?, Bytes::new()),
         GroupLayout::ShallowParty => (node.split_once('-')?.1.to_owned(), Bytes::new()),
     };
-    Some(Member {
+    Some(GroupMember {
         name,
         data,
         path: format!("{}/{node}", folder.trim_end_matches('/')),

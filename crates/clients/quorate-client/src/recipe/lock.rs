@@ -3,7 +3,7 @@
 use crate::recipe::contender::names;
 use crate::recipe::guard::Turn;
 use crate::{Acl, Bytes, Client, Contender, Error, Guard, Layout};
-use client_core::{Line, Place, Role};
+use client_core::{Line, LockAttempt, Role};
 use std::time::Duration;
 
 /// A distributed lock at a znode path. Clients acquire it in the order of their requests.
@@ -176,7 +176,7 @@ impl Lock {
 
     fn enter(&self) -> Result<Turn, Error> {
         let random = u128::from_le_bytes(crate::builder::random()?);
-        let place = Place::new(self.line(random), self.owner.clone(), self.acl.clone());
+        let place = LockAttempt::new(self.line(random), self.owner.clone(), self.acl.clone());
         Turn::enter(&self.client, place)
     }
 }

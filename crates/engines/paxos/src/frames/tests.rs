@@ -3,7 +3,7 @@
 use super::accept_frame;
 use crate::Ballot;
 use crate::election::Reach;
-use crate::log::{Mark, Place};
+use crate::log::{DeliveryPosition, Mark};
 use crate::members::Members;
 use crate::message::{Begin, Message};
 use crate::run::{Run, Writer};
@@ -30,7 +30,7 @@ fn values() -> Vec<Value> {
 fn begin() -> Begin {
     let member = |id: u64| (NodeId(id), [format!("m{id}:1")].into());
     let configuration = Configuration::new([1, 2, 3].map(member), [member(4)]).expect("good");
-    let mark = Mark { slot: 8, place: Place { at: Zxid(6), origin: Some(BALLOT) } };
+    let mark = Mark { slot: 8, place: DeliveryPosition { at: Zxid(6), origin: Some(BALLOT) } };
     Begin { history: 5, mark, members: Members { configuration, accept: 2 } }
 }
 
@@ -39,7 +39,7 @@ fn all() -> Vec<Message> {
     let receives_from = vec![NodeId(1), NodeId(2)];
     let reach = Reach { round: 9, chosen: 8, priority: 7, is_free: true, receives_from };
     let letter = Bytes::from_static(b"a letter");
-    let void = Mark { slot: 8, place: Place { at: Zxid(6), origin: None } };
+    let void = Mark { slot: 8, place: DeliveryPosition { at: Zxid(6), origin: None } };
     vec![
         Message::Greeting(
             Greeting { version: 1, cluster: 7, history: 6, from: NodeId(1) },

@@ -12,14 +12,14 @@ use replication::frames::byte;
 /// A position in the delivery order, with enough information to decide whether the next value is
 /// void.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Place {
+pub struct DeliveryPosition {
     /// The zxid of the last item that is not void.
     pub at: Zxid,
     /// The ballot that first proposed the value at this position; `None` if the value is void.
     pub origin: Option<Ballot>,
 }
 
-impl Place {
+impl DeliveryPosition {
     /// Advances over the next slot's value. Returns false if the value is void.
     pub(crate) fn take<I>(&mut self, value: &Value<I>) -> bool {
         let follows = self.origin == Some(value.origin);
@@ -52,7 +52,7 @@ pub struct Mark {
     /// The log continues after this slot.
     pub slot: u64,
     /// The position in the order at this slot.
-    pub place: Place,
+    pub place: DeliveryPosition,
 }
 
 impl Mark {
@@ -97,6 +97,6 @@ impl Mark {
         let [slot] = numbers(bytes)?;
         let ballot = read_ballot(bytes)?;
         let origin = counts.then_some(ballot);
-        Ok(Mark { slot, place: Place { at, origin } })
+        Ok(Mark { slot, place: DeliveryPosition { at, origin } })
     }
 }

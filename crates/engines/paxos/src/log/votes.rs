@@ -1,6 +1,6 @@
 //! The votes in memory, by slot. They are stored in the runs in which they arrived.
 
-use super::Place;
+use super::DeliveryPosition;
 use crate::ballot::Ballot;
 use crate::run::Run;
 use crate::value::Seen;
@@ -27,7 +27,7 @@ pub(super) struct Part {
     pub(super) contexts: Vec<Option<Context>>,
     /// The position in the delivery order after the run's last value. Valid once that value is
     /// chosen.
-    pub(super) end: Place,
+    pub(super) end: DeliveryPosition,
 }
 
 impl Part {
@@ -143,7 +143,7 @@ impl Hash for Votes {
 
 #[cfg(test)]
 mod tests {
-    use super::{Part, Place, Run, Votes};
+    use super::{DeliveryPosition, Part, Run, Votes};
     use crate::ballot::Ballot;
     use crate::value::Value;
     use base::{Lsn, NodeId, Rng, Zxid};
@@ -168,7 +168,7 @@ mod tests {
                     run: Run::of(ballot, first, slots.clone().map(value)),
                     lsn: Lsn(round),
                     contexts: contexts.collect(),
-                    end: Place::default(),
+                    end: DeliveryPosition::default(),
                 });
                 expected.extend(slots.map(|slot| (slot, round)));
                 last = last.max(first + count - 1);

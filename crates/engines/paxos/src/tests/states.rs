@@ -3,7 +3,7 @@
 use super::harness::{Cluster, Harness, item, members, ms};
 use super::{accept, alone, ballot, no_op, value};
 use crate::Replication;
-use crate::log::{Mark, Place};
+use crate::log::{DeliveryPosition, Mark};
 use crate::members::Members;
 use crate::message::{Begin, Message};
 use crate::status::Role;
@@ -82,7 +82,7 @@ fn scenarios_27_68_a_crash_during_a_transfer_leaves_the_old_log_or_the_snapshot(
 fn state(ballot: crate::Ballot, slot: u64) -> Message {
     let (accept, configuration) = (0, members(&[1, 2, 3], &[]));
     let at = Zxid(slot.cast_signed() - 1);
-    let mark = Mark { slot, place: Place { at, origin: Some(ballot) } };
+    let mark = Mark { slot, place: DeliveryPosition { at, origin: Some(ballot) } };
     let begin = Begin { history: 1, mark, members: Members { configuration, accept } };
     Message::State { ballot, begin: Box::new(begin) }
 }

@@ -38,7 +38,7 @@ impl fmt::Debug for Name {
 
 /// The packet that completes a message, and the message's index among those that the packet
 /// completes.
-type Place = (u64, usize);
+type MessagePosition = (u64, usize);
 
 /// A member's transitional configuration when it leaves a ring.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -62,7 +62,7 @@ struct Life {
     /// The messages delivered in all rings.
     all: BTreeSet<Name>,
     sent: Vec<Name>,
-    place: Option<Place>,
+    place: Option<MessagePosition>,
     safe: u64,
 }
 
@@ -73,9 +73,9 @@ pub(super) struct Checker {
     newest: Vec<RingId>,
     members: BTreeMap<RingId, Vec<NodeId>>,
     /// The message at each position of each ring, as delivered by any member.
-    places: BTreeMap<RingId, BTreeMap<Place, Name>>,
+    places: BTreeMap<RingId, BTreeMap<MessagePosition, Name>>,
     /// The messages that each ring delivered before it broke. This sequence has no gaps.
-    order: BTreeMap<RingId, Vec<(Place, Name)>>,
+    order: BTreeMap<RingId, Vec<(MessagePosition, Name)>>,
     /// For each pair of successive rings, the messages that a member which installed both rings
     /// delivered in between.
     between: BTreeMap<(RingId, RingId), (Vec<Name>, Farewell)>,

@@ -11,7 +11,7 @@ use crate::ensemble::Environment;
 use crate::error::{At, Error};
 use crate::model::{Kerberos, Logins, MemberGuests, MemberLogins, OwnLogin, Users};
 use crate::settings::{Setting, Settings};
-use sasl::{Jaas, Krb5, Mechanism, Password, Place, Section};
+use sasl::{Jaas, Krb5, Krb5Location, Mechanism, Password, Section};
 
 /// The parsed JAAS file, and its name for use in messages.
 struct File {
@@ -186,7 +186,7 @@ fn guests(
         return users(settings, file, section, name).map(MemberGuests::Users);
     }
     let option = |name: &str| section.option(name).map(|value| value.reveal().to_owned());
-    let keytab = option("keyTab").map_or(Place::System, Place::At);
+    let keytab = option("keyTab").map_or(Krb5Location::System, Krb5Location::At);
     // In the JDK, `*` means all keys in the keytab.
     let principal = option("principal").filter(|principal| principal != "*");
     Some(MemberGuests::Tickets { keytab, principal })

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use sasl::{Krb5, Password, Place};
+use sasl::{Krb5, Krb5Location, Password};
 
 /// The settings of SASL authentication, for clients and between servers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -58,7 +58,7 @@ pub enum MemberGuests {
     /// With Kerberos tickets, which are verified against a keytab.
     Tickets {
         /// The keytab.
-        keytab: Place,
+        keytab: Krb5Location,
         /// The service principal that tickets must be for; `None` for any principal in the keytab.
         principal: Option<String>,
     },

@@ -110,7 +110,7 @@ fn members_authenticate_with_kerberos() {
     let lines = "quorum.auth.learnerRequireSasl=true\nserver.realm=D\nkinit=/k/kinit\n\
                  quorum.auth.kerberos.servicePrincipal=zk/_HOST";
     let members = load(&jaas, lines).unwrap().config.logins.members.unwrap();
-    let (keytab, principal) = (sasl::Place::At("/k".to_owned()), Some("a/b@C".to_owned()));
+    let (keytab, principal) = (sasl::Krb5Location::At("/k".to_owned()), Some("a/b@C".to_owned()));
     let krb5 =
         sasl::Krb5 { principal: principal.clone(), cache: None, keytab: Some(keytab.clone()) };
     let (others, kinit) = ("zk/_HOST".to_owned(), "/k/kinit".to_owned());

@@ -4,7 +4,7 @@
 use super::results::{put_multi_results, put_result, put_synced, read_sync};
 use super::{Keeper, LocalSessions, Outgoing, Ready, ReplyTarget, Service, Serving, millis};
 use crate::connection::{Access, Connection, Desk, Reply, Then};
-use crate::session::Place;
+use crate::session::SessionLocation;
 use crate::{Clients, Submissions, Watches, audit, namespaces};
 use base::{ConnectionId, SessionId, Time, Zxid};
 use broadcast::Context;
@@ -206,7 +206,9 @@ impl Keeper {
         if sessions.get(session).is_none() {
             // The session is not tracked yet if it was opened through a replica, or before this
             // member became primary.
-            let place = origin.map_or(Place::default(), |origin| Place::on(origin.connection));
+            let place = origin.map_or(SessionLocation::default(), |origin| {
+                SessionLocation::on(origin.connection)
+            });
             sessions.track(session, millis(timeout_ms), place, now);
         }
         self.service.events.push(Event::SessionOpened { session, timeout_ms });

@@ -10,7 +10,7 @@
 use super::{LocalSessions, Ready, Service, millis};
 use crate::Clients;
 use crate::prepare::makes_ephemeral;
-use crate::session::{Owner, Place};
+use crate::session::{Owner, SessionLocation};
 use base::{ConnectionId, SessionId, Time};
 use rustc_hash::FxHashSet;
 use std::collections::VecDeque;
@@ -71,7 +71,7 @@ impl Service {
         now: Time,
     ) {
         let session = self.fresh_session(tree);
-        self.locals.track(session, millis(timeout_ms), Place::on(connection), now);
+        self.locals.track(session, millis(timeout_ms), SessionLocation::on(connection), now);
         self.events.push(Event::SessionOpened { session, timeout_ms });
         self.ready.push(Ready::Established { connection, session, timeout_ms });
     }
@@ -98,7 +98,7 @@ impl Service {
             return Some(Local::Refused);
         }
         let liveness = self.locals.remove(session)?;
-        let place = Place { connection: liveness.connection, owner: Some(Owner::Here) };
+        let place = SessionLocation { connection: liveness.connection, owner: Some(Owner::Here) };
         self.sessions.track(session, liveness.timeout, place, now);
         self.events.push(Event::SessionUpgraded { session });
         Some(Local::Upgrade { timeout_ms: super::timeout_ms(liveness.timeout) })

@@ -12,7 +12,7 @@ use super::outgoing::{InvalidMessage, Outgoing};
 use super::primary::{Head, Primary};
 use super::reads::ReadIndexRequest;
 use super::{Keeper, Moment, Section, Service, Serving, millis};
-use crate::session::{Owner, Place};
+use crate::session::{Owner, SessionLocation};
 use crate::{AskMembers, Ids};
 use base::{NodeId, SessionId, Time, WallTime, Zxid};
 use broadcast::{Context, LinkId, ReadLevel};
@@ -277,5 +277,5 @@ fn revalidate(service: &mut Service, from: LinkId, question: Revalidate, now: Ti
 fn move_away(service: &mut Service, session: SessionId, to: LinkId, timeout_ms: i32, now: Time) {
     let before = service.sessions.get(session).and_then(|liveness| liveness.connection);
     service.ready.extend(before.map(|connection| super::Ready::Close { connection }));
-    service.sessions.track(session, millis(timeout_ms), Place::behind(to), now);
+    service.sessions.track(session, millis(timeout_ms), SessionLocation::behind(to), now);
 }

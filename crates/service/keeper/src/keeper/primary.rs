@@ -13,7 +13,7 @@ use super::reports::Reports;
 use super::{Moment, ReplyTarget, Service, millis};
 use crate::prepare::{Changes, Preparation};
 use crate::reaper::Reaper;
-use crate::session::{Owner, Place};
+use crate::session::{Owner, SessionLocation};
 use crate::submission::{Ask, Submission, Submissions};
 use crate::{Clients, Config, Ids};
 use base::{ConnectionId, SessionId, Time, Zxid};
@@ -246,7 +246,7 @@ impl Primary {
             return;
         }
         let session = service.fresh_session(moment.tree);
-        let place = Place::on(connection);
+        let place = SessionLocation::on(connection);
         service.sessions.track(session, millis(timeout_ms), place, moment.now);
         let op = OpCode::CreateSession;
         let head = Head { connection, session, xid: 0, op, owner: Owner::Here };

@@ -9,7 +9,7 @@
 
 use super::{Access, Keeper, Ready, ReplyTarget, Section, Serving, millis};
 use crate::prepare::{Changes, Preparation};
-use crate::session::{Place, held, holder};
+use crate::session::{SessionLocation, held, holder};
 use crate::{Config, Ids, Members};
 use base::{ConnectionId, SessionId, WallTime, Zxid};
 use broadcast::{Context, Item};
@@ -187,7 +187,9 @@ impl Keeper {
         let before = service.sessions.get(session).and_then(|liveness| liveness.connection);
         // A local session that is upgraded to a global one keeps its connection.
         let stays = asked.is_some() && connection.is_none();
-        let place = connection.or(before.filter(|_| stays)).map_or(Place::default(), Place::on);
+        let place = connection
+            .or(before.filter(|_| stays))
+            .map_or(SessionLocation::default(), SessionLocation::on);
         let left = before.filter(|before| place.connection != Some(*before));
         service.ready.extend(left.map(|connection| Ready::Close { connection }));
         service.sessions.track(session, millis(timeout_ms), place, section.now);

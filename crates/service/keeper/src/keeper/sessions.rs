@@ -1,7 +1,7 @@
 //! Handling of sessions and their connections that is common to all roles.
 
 use super::{Ready, ReplyTarget, Service, millis};
-use crate::session::{Expiry, Liveness, Place, password};
+use crate::session::{Expiry, Liveness, SessionLocation, password};
 use crate::submission::{Ask, Submission};
 use base::{ConnectionId, SessionId, Time};
 use trace::Event;
@@ -14,7 +14,7 @@ impl Service {
     pub(super) fn track_all(&mut self, tree: &Tree, now: Time) {
         self.sessions = Expiry::new(self.config.tick);
         for (session, timeout_ms) in tree.sessions() {
-            self.sessions.track(session, millis(timeout_ms), Place::default(), now);
+            self.sessions.track(session, millis(timeout_ms), SessionLocation::default(), now);
         }
     }
 
@@ -58,7 +58,7 @@ impl Service {
     ) {
         self.leave_before(session, connection, now);
         let sessions = if self.is_local(session) { &mut self.locals } else { &mut self.sessions };
-        sessions.track(session, millis(timeout_ms), Place::on(connection), now);
+        sessions.track(session, millis(timeout_ms), SessionLocation::on(connection), now);
         self.events.push(Event::SessionRenewed { session });
         self.ready.push(Ready::Established { connection, session, timeout_ms });
     }

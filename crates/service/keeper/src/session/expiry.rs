@@ -51,24 +51,24 @@ pub struct Liveness {
 
 /// Where a session is connected, as this member sees it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Place {
+pub struct SessionLocation {
     /// The session's connection on this member, if any.
     pub connection: Option<ConnectionId>,
     /// The source of the session's requests, if known.
     pub owner: Option<Owner>,
 }
 
-impl Place {
+impl SessionLocation {
     /// On a connection of this member.
     #[must_use]
-    pub fn on(connection: ConnectionId) -> Place {
-        Place { connection: Some(connection), owner: Some(Owner::Here) }
+    pub fn on(connection: ConnectionId) -> SessionLocation {
+        SessionLocation { connection: Some(connection), owner: Some(Owner::Here) }
     }
 
     /// On a connection of a replica.
     #[must_use]
-    pub fn behind(link: LinkId) -> Place {
-        Place { connection: None, owner: Some(Owner::Link(link)) }
+    pub fn behind(link: LinkId) -> SessionLocation {
+        SessionLocation { connection: None, owner: Some(Owner::Link(link)) }
     }
 }
 
@@ -132,10 +132,16 @@ impl Expiry {
     }
 
     /// Adds a session, or moves it to `place`. Its client counts as active at `now`.
-    pub fn track(&mut self, session: SessionId, timeout: Duration, place: Place, now: Time) {
+    pub fn track(
+        &mut self,
+        session: SessionId,
+        timeout: Duration,
+        place: SessionLocation,
+        now: Time,
+    ) {
         self.remove(session);
         let bucket = bucket_of(now, timeout, self.tick_ms);
-        let Place { connection, owner } = place;
+        let SessionLocation { connection, owner } = place;
         let closing = false;
         let (last_heard, awaits_word) = (now, false);
         let liveness =
@@ -284,7 +290,7 @@ fn bucket_of(heard: Time, timeout: Duration, tick_ms: u64) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use super::{Expiry, Owner, Place};
+    use super::{Expiry, Owner, SessionLocation};
     use base::{ConnectionId, SessionId, Time};
     use broadcast::LinkId;
     use std::time::Duration;
@@ -297,7 +303,7 @@ mod tests {
     #[test]
     fn a_session_expires_at_the_first_tick_after_its_timeout() {
         let mut expiry = Expiry::new(TICK);
-        expiry.track(SessionId(7), TIMEOUT, Place::default(), Time::from_millis(600));
+        expiry.track(SessionId(7), TIMEOUT, SessionLocation::default(), Time::from_millis(600));
         assert_eq!(expiry.deadline(), Some(Time::from_millis(4000)));
         assert_eq!(expiry.expired(Time::from_millis(3999), |_| None), []);
         let expired = expiry.expired(Time::from_millis(4000), |_| None);
@@ -309,7 +315,7 @@ mod tests {
     #[test]
     fn client_activity_restarts_the_timeout() {
         let mut expiry = Expiry::new(TICK);
-        expiry.track(SessionId(7), TIMEOUT, Place::on(ON), Time::from_millis(600));
+        expiry.track(SessionId(7), TIMEOUT, SessionLocation::on(ON), Time::from_millis(600));
         let heard = Time::from_millis(3900);
         assert_eq!(expiry.expired(Time::from_millis(4000), |_| Some(heard)), []);
         assert_eq!(expiry.deadline(), Some(Time::from_millis(7000)));
@@ -322,7 +328,7 @@ mod tests {
     #[test]
     fn expiry_waits_for_the_last_activity_of_a_closed_connection() {
         let mut expiry = Expiry::new(TICK);
-        expiry.track(SessionId(7), TIMEOUT, Place::on(ON), Time::from_millis(600));
+        expiry.track(SessionId(7), TIMEOUT, SessionLocation::on(ON), Time::from_millis(600));
         assert_eq!(expiry.expired(Time::from_millis(4000), |_| None), [], "the word is on its way");
         assert_eq!(expiry.deadline(), Some(Time::from_millis(5000)));
         expiry.detach(SessionId(7), ON, Time::from_millis(3900));
@@ -330,7 +336,7 @@ mod tests {
         let expired = expiry.expired(Time::from_millis(7000), |_| None);
         assert_eq!(expired, [(SessionId(7), TIMEOUT)]);
         // The connection closed before the session was tracked on it.
-        expiry.track(SessionId(8), TIMEOUT, Place::on(ON), Time::from_millis(600));
+        expiry.track(SessionId(8), TIMEOUT, SessionLocation::on(ON), Time::from_millis(600));
         assert_eq!(expiry.expired(Time::from_millis(4000), |_| None), []);
         let expired = expiry.expired(Time::from_millis(5000), |_| None);
         assert_eq!(expired, [(SessionId(8), TIMEOUT)]);
@@ -339,7 +345,7 @@ mod tests {
     #[test]
     fn a_closing_session_neither_expires_nor_takes_requests() {
         let mut expiry = Expiry::new(TICK);
-        expiry.track(SessionId(7), TIMEOUT, Place::default(), Time::ZERO);
+        expiry.track(SessionId(7), TIMEOUT, SessionLocation::default(), Time::ZERO);
         assert!(expiry.set_closing(SessionId(7)));
         assert!(!expiry.set_closing(SessionId(7)));
         assert!(!expiry.is_open(SessionId(7)));
@@ -352,11 +358,11 @@ mod tests {
         let mut expiry = Expiry::new(TICK);
         let (here, there) = (Owner::Here, Owner::Link(LinkId(3)));
         assert_eq!(expiry.check(SessionId(7), here), Err(ErrorCode::SessionExpired));
-        expiry.track(SessionId(7), TIMEOUT, Place::default(), Time::ZERO);
+        expiry.track(SessionId(7), TIMEOUT, SessionLocation::default(), Time::ZERO);
         assert_eq!(expiry.check(SessionId(7), there), Ok(()), "the session had no owner");
         assert_eq!(expiry.check(SessionId(7), there), Ok(()));
         assert_eq!(expiry.check(SessionId(7), here), Err(ErrorCode::SessionMoved));
-        expiry.track(SessionId(7), TIMEOUT, Place::on(ON), Time::ZERO);
+        expiry.track(SessionId(7), TIMEOUT, SessionLocation::on(ON), Time::ZERO);
         assert_eq!(expiry.check(SessionId(7), here), Ok(()));
         expiry.set_closing(SessionId(7));
         assert_eq!(expiry.check(SessionId(7), here), Err(ErrorCode::SessionExpired));
@@ -365,7 +371,7 @@ mod tests {
     #[test]
     fn touch_applies_its_timeout() {
         let mut expiry = Expiry::new(TICK);
-        expiry.track(SessionId(7), TIMEOUT, Place::behind(LinkId(3)), Time::ZERO);
+        expiry.track(SessionId(7), TIMEOUT, SessionLocation::behind(LinkId(3)), Time::ZERO);
         expiry.touch(SessionId(7), TIMEOUT, Time::from_millis(2000));
         assert_eq!(expiry.expired(Time::from_millis(3000), |_| None), []);
         assert_eq!(expiry.deadline(), Some(Time::from_millis(5000)));

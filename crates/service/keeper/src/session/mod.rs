@@ -13,7 +13,7 @@ mod holder;
 mod id;
 mod password;
 
-pub use expiry::{Expiry, Liveness, Owner, Place};
+pub use expiry::{Expiry, Liveness, Owner, SessionLocation};
 pub(crate) use holder::{held, holder};
 pub use id::SessionIds;
 pub use password::password;

@@ -18,7 +18,8 @@ use base::Rng;
 use bytes::Bytes;
 use checker::Violation;
 use client_core::{
-    ANY_VERSION, Error, Layout, Line, Loss, Mode, News, Op, Place, RecipeId, Reply, Request, Role,
+    ANY_VERSION, Error, Layout, Line, LockAttempt, Loss, Mode, News, Op, RecipeId, Reply, Request,
+    Role,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use wire::Acl;
@@ -94,7 +95,7 @@ impl Locks {
         let lock = cx.rng.below(self.locks);
         let random = u128::from(cx.rng.next_u64()) << 64 | u128::from(cx.rng.next_u64());
         let line = Line::new(&parent_path(lock), layout, role, random);
-        let place = Place::new(line, Bytes::from(format!("client {at}")), Acl::open());
+        let place = LockAttempt::new(line, Bytes::from(format!("client {at}")), Acl::open());
         let is_guarded = cx.rng.one_in(2);
         self.turns.take(at, place, LockRequest { lock, role, is_guarded, held: None }, cx);
     }

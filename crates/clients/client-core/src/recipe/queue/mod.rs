@@ -20,7 +20,7 @@ use self::backlog::Backlog;
 use super::flow::{Flow, Link, Turn};
 use super::keep::PATH_RETRIES_MAX;
 use super::once::{Marks, alone};
-use super::{Layout, Line, Loss, News, Place, Recipe, Role};
+use super::{Layout, Line, LockAttempt, Loss, News, Recipe, Role};
 use crate::{ANY_VERSION, Error, Mode, Op, Reply, Request};
 use base::Rng;
 use bytes::Bytes;
@@ -176,7 +176,7 @@ impl Queue {
             } else {
                 let line = format!("{}-line", self.taken);
                 let line = Line::new(&line, Layout::Curator, Role::Lock, random);
-                let place = Place::new(line, Bytes::new(), self.acl.clone());
+                let place = LockAttempt::new(line, Bytes::new(), self.acl.clone());
                 link.front(*turn.insert(link.enter(place))).await?;
             }
         }
