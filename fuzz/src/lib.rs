@@ -10,6 +10,7 @@ mod access;
 mod bridges;
 mod config;
 mod consul;
+mod consul_config;
 mod datagrams;
 mod dns;
 mod files;
@@ -115,6 +116,7 @@ pub const TARGETS: &[Target] = &[
     heavy("gossip_member", gossip::member, 1 << 20, 4096),
     heavy("membership_text", peers::membership, 1 << 20, 2048),
     heavy("quota_text", trees::quota_text, 2 << 20, 1024),
+    heavy("consul_config", consul_config::file, 4 << 20, 4096),
     heavy("consul_filter", consul::filter, 16 << 20, 1024),
     heavy("consul_request", consul::request, 16 << 20, 1024),
 ];

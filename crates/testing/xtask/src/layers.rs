@@ -43,6 +43,7 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("registry", "base swim"),
     ("health", "base registry"),
     ("consul", "base registry health"),
+    ("consul-config", ""),
     ("dns", "base registry"),
     ("probes", "tls registry health"),
     ("agent", "base keyring web quorate-client swim registry health consul dns probes"),

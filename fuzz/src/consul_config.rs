@@ -1,0 +1,25 @@
+//! Consul's configuration files.
+
+use ::consul_config::{Format, Host, Interface, Network, load_text};
+
+/// A file in HCL or JSON. Every message must name a line of the file, and an unchanged
+/// configuration must need no restart.
+pub(crate) fn file(data: &[u8]) {
+    let Ok(text) = std::str::from_utf8(data) else { return };
+    let addresses = Network::parse("10.0.0.5/24").into_iter().collect();
+    let flags = vec!["up".to_owned()];
+    let interface =
+        Interface { name: "eth0".to_owned(), addresses, flags, has_default_route: true };
+    let host = Host { interfaces: vec![interface], has_gossip_key: false };
+    let messages = match load_text("file", text, Format::Hcl, &host) {
+        Ok(loaded) => {
+            assert!(loaded.config.needs_restart(&loaded.config).is_empty());
+            loaded.warnings
+        }
+        Err(error) => error.messages,
+    };
+    let lines = 1..=text.split('\n').count();
+    for message in messages {
+        assert!(message.origin.line.is_some_and(|line| lines.contains(&line)), "{message}");
+    }
+}
