@@ -1,7 +1,7 @@
 //! Consul's API: the input that any client can send to an agent.
 
 use base::{Rng, Time, WallTime};
-use consul::{Allowed, Api, Cache, Filter, Reply, Request, Site};
+use consul::{Api, Cache, Filter, Reply, Request, Site};
 use registry::model::{Key, Node, Service, Value};
 use registry::{Config, Registry};
 use std::collections::BTreeMap;
@@ -44,7 +44,7 @@ pub(crate) fn request(data: &[u8]) {
         address: "10.0.0.1".into(),
         port: 8301,
         version: "0.1.0".into(),
-        allowed: Allowed::default(),
+        acl: std::sync::Arc::default(),
         members: Vec::new(),
     };
     out.clear();

@@ -8,7 +8,7 @@
 //! milliseconds since 2020 rather than since 1970.
 
 use crate::group::JoinError;
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -63,8 +63,6 @@ impl Numbers {
         if let Some(file) = &self.file {
             let text = format!("ring {last_ring}\nstart {}\n", self.incarnation);
             keyring::replace_file(file, text.as_bytes())?;
-            // Fsync the directory, or a power failure could restore the old file.
-            File::open(file.parent().unwrap_or(Path::new(".")))?.sync_all()?;
         }
         self.last_ring = last_ring;
         Ok(())

@@ -1,59 +1,74 @@
-//! A complete agent: gossip, registry, health checks, bridges, the HTTP API and DNS.
+//! A complete agent: gossip, registry, health checks, bridges, watches, the HTTP API and DNS.
 
-use crate::bridging;
 use crate::centres::{Datacenters, WIDE};
-use crate::checking::Checker;
-use crate::definitions;
 use crate::dispatcher::Dispatcher;
 use crate::ensemble::Ensemble;
 use crate::host::Host;
 use crate::http_api::HttpApi;
 use crate::naming::DnsServer;
 use crate::options::Options;
-use crate::start::{StartError, node_id, rng};
-use consul::{Allowed, Site};
-use dns::NameServer;
-use probes::Trust;
+use crate::settings::Settings;
+use crate::start::StartError;
+use crate::watches::Watches;
+use crate::{bridging, consul_bridge};
+use registry::model::{Key, Value};
 use rustix::process::{Resource, getrlimit};
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::num::NonZero;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Notify;
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
-use web::{Port, Web};
+use web::{Port, Speaks, Web};
 
-/// A running agent. It runs until [`Agent::leave`] is called.
+/// A running agent. It runs until [`Agent::leave`] or [`Agent::stop`] is called.
 #[derive(Debug)]
 pub struct Agent {
     host: Host,
     /// This agent's member of the WAN pool, if it joins that pool.
     wide: Option<Host>,
     web: Web,
-    leaves: Arc<Notify>,
+    face: HttpApi,
+    naming: DnsServer,
+    wishes: mpsc::UnboundedReceiver<Wish>,
     bridges: JoinSet<()>,
+    watches: Watches,
     ensemble: Option<Ensemble>,
-    /// The address of the HTTP API, if it is enabled.
-    pub http: Option<SocketAddr>,
-    /// The address of the DNS server, if it is enabled.
-    pub dns: Option<SocketAddr>,
+    /// The options at the start.
+    options: Options,
+    /// The addresses of the HTTP API, followed by those for HTTPS.
+    pub http: Vec<SocketAddr>,
+    /// The addresses of the DNS server.
+    pub dns: Vec<SocketAddr>,
+}
+
+/// What an agent needs from the program that runs it.
+#[derive(Debug)]
+pub enum Wish {
+    /// A client has asked the agent to leave: call [`Agent::leave`].
+    Leave,
+    /// A client has asked for a reload: call [`Agent::reload`], and send the result.
+    Reload(oneshot::Sender<Result<(), String>>),
+    /// The agent at this address keeps this agent's name, so gossip has stopped: call
+    /// [`Agent::stop`].
+    Refused(SocketAddr),
 }
 
 impl Agent {
     /// Starts all components. Call it inside the runtime that will run them.
     ///
     /// # Errors
-    /// If a port, an address, a name or a directory cannot be used.
+    /// If a setting, a port, an address, a name or a directory cannot be used.
     pub async fn start(mut options: Options) -> Result<Agent, StartError> {
-        let settings = dns::Settings {
-            domain: options.domain.clone(),
-            ..dns::Settings::new(&options.datacenter)
-        };
-        let names = NameServer::new(settings, rng())?;
-        let (speaks, access) = options.protection.open()?;
+        options.validate()?;
+        let Settings { core, names, recursors } = options.settings()?;
         let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
         let web = Web::with_threads(cores.min(HTTP_THREADS_MAX)).map_err(StartError::Threads)?;
+        let consul = consul_bridge::client(&options.config.quorate.consul_bridge)?;
+        options
+            .tags
+            .extend(consul.as_ref().map(|_| (consul_bridge::TAG.to_owned(), String::new())));
         let wide = match &options.wide {
             Some(wide) => {
                 options.tags.insert(WIDE.to_owned(), String::new());
@@ -61,61 +76,91 @@ impl Agent {
             }
             None => None,
         };
-        let host = Host::start(&options).await?;
-        let checker = Checker::start(host.clone(), Trust::system(), rng(), options.runs_programs);
-        let me = host.with_members(|swim| swim.me().clone());
-        let site = Site {
-            datacenter: options.datacenter.clone(),
-            name: options.name.clone(),
-            id: node_id(&options.name),
-            address: me.address.ip().to_string(),
-            port: me.address.port(),
-            version: env!("CARGO_PKG_VERSION").to_owned(),
-            allowed: Allowed::default(),
-            members: Vec::new(),
-            wide: Vec::new(),
-            others: Vec::new(),
-            distances: BTreeMap::new(),
-        };
-        let leaves = Arc::new(Notify::new());
+        let host = Host::start_with(&options, &core).await?;
+        release_external_records(&host);
         let centres = Datacenters::new(&options.datacenter, host.clone(), wide.clone());
-        let naming = DnsServer::new(host.clone(), centres.clone(), names);
+        let naming = DnsServer::new(centres.clone(), names, recursors);
         let ensemble = options.ensemble.as_deref();
-        let ensemble = ensemble.map(|name| Ensemble::start(name, host.clone())).transpose()?;
-        let face = HttpApi::new(
-            (host.clone(), checker.clone(), centres.clone()),
-            ensemble.clone(),
-            site,
-            Arc::clone(&leaves),
-        );
+        let ensemble = ensemble.map(|name| Ensemble::start(name, &options, host.clone()));
+        let (sender, wishes) = mpsc::unbounded_channel();
+        let face = HttpApi::new(centres.clone(), ensemble.clone(), sender, &options);
+        face.configure(&options.config.http);
         Dispatcher { centres, face: face.clone(), naming: naming.clone() }.open();
-        for path in &options.services {
-            for registration in definitions::read(path)? {
-                let refused = face.register(&registration).await.err();
-                if let Some(why) = refused {
-                    return Err(StartError::Definition(path.display().to_string(), why));
-                }
-            }
+        let mut bridges = bridging::start(&host, &options);
+        if let Some(client) = consul {
+            bridges.spawn(consul_bridge::run(host.clone(), client));
         }
-        checker.resume();
-        let bridges = bridging::start(&host, &options)?;
-        let mut agent = Agent { host, wide, web, leaves, bridges, ensemble, http: None, dns: None };
-        if let Some(address) = options.http {
+        let watches = Watches::new(face.clone(), host.clone(), &options);
+        let (http, dns) = (Vec::new(), Vec::new());
+        let mut agent = Agent {
+            host,
+            wide,
+            web,
+            face,
+            naming,
+            wishes,
+            bridges,
+            watches,
+            ensemble,
+            options,
+            http,
+            dns,
+        };
+        agent.open_ports(core.acl.is_on()).await?;
+        agent.watches.set(&agent.options.config.watches);
+        Ok(agent)
+    }
+
+    async fn open_ports(&mut self, has_acl: bool) -> Result<(), StartError> {
+        let options = &self.options;
+        let (speaks, mut access) = options.protection.open()?;
+        access.hosts.extend(options.config.quorate.allow_hosts.iter().cloned());
+        (access.hosts_setting, access.has_acl) = ("--allow-host or quorate.allow_hosts", has_acl);
+        let secure = options.https_server()?.map(|server| Speaks::Tls(Arc::new(server)));
+        let https = options.https.iter().zip(secure.iter().cycle());
+        for (address, speaks) in options.http.iter().map(|address| (address, &speaks)).chain(https)
+        {
             let port = Port {
                 name: "HTTP API",
                 address: address.ip().to_string(),
                 port: address.port(),
                 idle_max: IDLE_MAX,
                 connections_max: connections_max(),
-                speaks,
-                access,
+                speaks: speaks.clone(),
+                access: access.clone(),
             };
-            agent.http = Some(agent.web.open_with(port, face.routes(), Arc::new(face.clone()))?);
+            self.http.push(self.web.open_with(
+                port,
+                self.face.routes(),
+                Arc::new(self.face.clone()),
+            )?);
         }
-        if let Some(address) = options.dns {
-            agent.dns = Some(naming.open(address).await?);
+        for address in &options.dns {
+            self.dns.push(self.naming.open(*address).await?);
         }
-        Ok(agent)
+        Ok(())
+    }
+
+    /// Applies the services, checks, watches, metadata, tokens and DNS settings of new options,
+    /// without a gap in answers or check statuses. The other options need a restart.
+    ///
+    /// # Errors
+    /// If the options are invalid. The agent then keeps all of its old settings.
+    pub async fn reload(&mut self, options: Options) -> Result<(), StartError> {
+        let Options { meta, services, runs_programs, config, .. } = options;
+        let options = Options { meta, services, runs_programs, config, ..self.options.clone() };
+        let Settings { core, names, recursors } = options.settings()?;
+        options
+            .config
+            .watches
+            .iter()
+            .try_for_each(crate::watches::validate)
+            .map_err(StartError::Invalid)?;
+        self.host.configure(&core).await?;
+        self.naming.configure(names, recursors);
+        self.face.configure(&options.config.http);
+        self.watches.set(&options.config.watches);
+        Ok(())
     }
 
     /// The component that talks to the other agents of this datacenter.
@@ -130,15 +175,37 @@ impl Agent {
         self.wide.as_ref()
     }
 
-    /// Completes when an API client has asked the agent to leave.
-    pub async fn is_dismissed(&self) {
-        self.leaves.notified().await;
+    /// Completes when the agent needs something from the program that runs it.
+    pub async fn wish(&mut self) -> Wish {
+        let refused = async |pool: Option<&Host>| {
+            if let Some(pool) = pool {
+                pool.gone().await;
+                if let Some(winner) = pool.with_members(swim::Swim::refused_by) {
+                    return Wish::Refused(winner);
+                }
+            }
+            std::future::pending().await
+        };
+        tokio::select! {
+            Some(wish) = self.wishes.recv() => wish,
+            wish = refused(Some(&self.host)) => wish,
+            wish = refused(self.wide.as_ref()) => wish,
+        }
+    }
+
+    /// Saves the agent's state and closes its HTTP ports, without leaving. The other agents see a
+    /// failure once the process has exited, and sessions survive as after a crash.
+    pub async fn stop(self) {
+        self.host.stop().await;
+        // Stopping the web thread can take a second, which must not block the runtime.
+        let _ = tokio::task::spawn_blocking(|| self.web.stop()).await;
     }
 
     /// Leaves the cluster gracefully and closes all ports.
     pub async fn leave(mut self) {
         // Stop the bridges first, so that another agent can take them over at once.
         self.bridges.shutdown().await;
+        self.watches.set(&[]);
         if let Some(wide) = &self.wide {
             wide.leave().await;
         }
@@ -146,9 +213,22 @@ impl Agent {
         if let Some(ensemble) = &self.ensemble {
             ensemble.close().await;
         }
-        // Stopping the web thread can take a second, which must not block the runtime.
-        let _ = tokio::task::spawn_blocking(|| self.web.stop()).await;
+        self.stop().await;
     }
+}
+
+/// In the previous release, an external record belonged to the agent at which it was registered. Turns
+/// such records from the saved state into records that outlive this agent.
+fn release_external_records(host: &Host) {
+    host.with_registry(|registry, now, out| {
+        let own: Vec<(Key, Value)> = registry.all_own().collect();
+        let bridged = own.iter().filter(|(_, value)| bridging::is_target(value));
+        let kept: BTreeSet<&str> =
+            bridged.map(|(key, _)| key.node()).chain([registry.name()]).collect();
+        let keys = own.iter().map(|(key, _)| key).filter(|key| !kept.contains(key.node()));
+        let keys: Vec<Key> = keys.cloned().collect();
+        registry.make_external(now, &keys, out);
+    });
 }
 
 /// The limit on HTTP connections: the file descriptor limit minus the agent's own needs, and at

@@ -6,14 +6,15 @@
 
 mod imports;
 
+pub(crate) use imports::is_target;
+
 use crate::bridge::{Plan, Target, Write, plan};
 use crate::clock::wall_time;
 use crate::ensemble::servers_and_root;
 use crate::host::Host;
 use crate::options::Options;
-use crate::start::StartError;
 use base::mix;
-use quorate_client::{Cache, Client, ConnectString, Error, Guard, Mode, Nodes, Transaction};
+use quorate_client::{Builder, Cache, Error, Guard, Mode, Nodes, Transaction};
 use registry::view::Instance;
 use registry::{Registry, Topic};
 use std::collections::BTreeSet;
@@ -23,24 +24,19 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
 /// Starts the bridges of an agent. Dropping the result stops them.
-pub(crate) fn start(host: &Host, options: &Options) -> Result<JoinSet<()>, StartError> {
+pub(crate) fn start(host: &Host, options: &Options) -> JoinSet<()> {
     host.with_registry(|registry, now, out| {
         imports::forget_all_but(registry, now, out, &options.bridges);
     });
     let mut bridges = JoinSet::new();
-    for target in &options.bridges {
-        let Some(ensemble) = &options.ensemble else {
-            return Err(StartError::Bridge(target.clone()));
-        };
-        let failed = |error| StartError::Ensemble(ensemble.clone(), error);
-        ensemble.parse::<ConnectString>().map_err(failed)?;
+    for (target, ensemble) in options.bridges.iter().zip(options.ensemble.iter().cycle()) {
         // The path in the connect string applies only to the agents' own znodes. The target's path
         // is absolute.
         let (servers, root) = servers_and_root(ensemble, FOLDER);
         let bridge = Bridge {
             host: host.clone(),
             target: target.clone(),
-            servers: servers.to_owned(),
+            client: options.login.builder(servers).session_timeout(SESSION),
             lock: format!("{root}/bridges/{}", target.to_string().replace('/', "%2F")),
             name: options.name.clone(),
             trouble: None,
@@ -48,7 +44,7 @@ pub(crate) fn start(host: &Host, options: &Options) -> Result<JoinSet<()>, Start
         };
         bridges.spawn(bridge.run());
     }
-    Ok(bridges)
+    bridges
 }
 
 /// One bridge of this agent.
@@ -56,7 +52,7 @@ pub(crate) fn start(host: &Host, options: &Options) -> Result<JoinSet<()>, Start
 struct Bridge {
     host: Host,
     target: Target,
-    servers: String,
+    client: Builder,
     /// The path of the lock.
     lock: String,
     /// This agent's name.
@@ -93,7 +89,7 @@ impl Bridge {
 
     /// Waits for the lock, and runs the bridge while the lock is held.
     async fn serve(&mut self) -> Result<Infallible, Error> {
-        let client = Client::builder(&self.servers).session_timeout(SESSION).connect().await?;
+        let client = self.client.clone().connect().await?;
         let lock = client.leadership(&self.lock).owner(self.name.clone());
         let guard = tokio::select! {
             guard = lock.take() => guard?,
@@ -193,7 +189,7 @@ fn registered(registry: &mut Registry) -> Registered {
     for name in names.keys() {
         let view = registry.service(name);
         registered.digest = mix(registered.digest ^ view.index);
-        let listed = view.instances.iter();
+        let listed = view.instances.iter().filter(|one| one.instance.service.name == *name);
         let listed = listed.map(|one| (Arc::clone(&one.instance), one.standing.is_offered()));
         registered.instances.extend(listed);
     }

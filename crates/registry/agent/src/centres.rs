@@ -6,11 +6,12 @@
 
 use crate::host::Host;
 use crate::peer_requests::{Letter, PeerRequest, Query, Request};
+use agent_core::tags;
 use consul::Answer;
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -141,17 +142,12 @@ impl ForwardedResponse {
     }
 }
 
-/// The tags that a member advertises.
-pub(crate) fn tags(seen: &Seen) -> BTreeMap<String, String> {
-    minicbor::decode(&seen.record.meta).unwrap_or_default()
-}
-
 /// The tag that holds the datacenter of a WAN pool member.
 pub(crate) const DATACENTER: &str = "dc";
 /// The tag by which a gateway announces to its own datacenter that it is in the WAN pool.
 pub(crate) const WIDE: &str = "wan";
 /// The response headers that are preserved between datacenters.
-const HEADERS: [&str; 14] = [
+const HEADERS: [&str; 15] = [
     "Content-Type",
     "Allow",
     "Age",
@@ -163,6 +159,7 @@ const HEADERS: [&str; 14] = [
     "X-Consul-Default-ACL-Policy",
     "X-Consul-Query-Backend",
     "X-Consul-ContentHash",
+    "X-Consul-Results-Filtered-By-ACLs",
     "X-Quorate-Guard",
     "X-Quorate-Partial",
     "X-Quorate-Age",

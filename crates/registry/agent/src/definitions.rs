@@ -1,44 +1,38 @@
-//! Services and checks that an operator defines in files, in Consul's format:
+//! Services and checks in the files of `--service`, which have Consul's JSON format:
 //!
 //! ```json
 //! {"service": {"name": "shop", "port": 8080, "check": {"http": "http://localhost:8080/ok", "interval": "10s"}}}
 //! ```
-//! Each definition becomes the request that a client would send to register it, so files and the
-//! API accept the same fields.
 
 use crate::start::StartError;
+use agent_core::Registration;
 use serde_json::{Map, Value};
 use std::path::Path;
-
-/// A request to the agent's own API.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Registration {
-    /// The endpoint.
-    pub(crate) target: &'static str,
-    /// The JSON body of the request.
-    pub(crate) body: String,
-}
 
 /// Reads a definition file.
 pub(crate) fn read(path: &Path) -> Result<Vec<Registration>, StartError> {
     let failed = |text: String| StartError::Definition(path.display().to_string(), text);
     let text = std::fs::read_to_string(path).map_err(|error| failed(error.to_string()))?;
-    parse(&text).map_err(failed)
+    parse(&text, &path.display().to_string()).map_err(failed)
 }
 
-fn parse(text: &str) -> Result<Vec<Registration>, String> {
+fn parse(text: &str, origin: &str) -> Result<Vec<Registration>, String> {
     // Windows editors start files with a byte order mark, which is not valid JSON.
     let text = text.trim_start_matches('\u{feff}');
     let all: Map<String, Value> = serde_json::from_str(text).map_err(|error| error.to_string())?;
     let mut found = Vec::new();
     for (name, value) in all {
-        let target = match name.to_lowercase().trim_end_matches('s') {
-            "service" => SERVICE,
-            "check" => CHECK,
+        let is_service = match name.to_lowercase().trim_end_matches('s') {
+            "service" => true,
+            "check" => false,
             _ => return Err(format!("{name:?} is not one of service, services, check or checks")),
         };
         let values = if let Value::Array(values) = value { values } else { vec![value] };
-        let registration = |value: Value| Registration { target, body: value.to_string() };
+        let registration = |value: Value| Registration {
+            origin: origin.to_owned(),
+            is_service,
+            body: value.to_string(),
+        };
         found.extend(values.into_iter().map(registration));
     }
     if found.is_empty() {
@@ -48,15 +42,19 @@ fn parse(text: &str) -> Result<Vec<Registration>, String> {
     }
 }
 
-const SERVICE: &str = "/v1/agent/service/register";
-const CHECK: &str = "/v1/agent/check/register";
-
 #[cfg(test)]
 mod tests {
-    use super::{CHECK, Registration, SERVICE, parse};
+    use super::Registration;
 
-    fn of(target: &'static str, body: &str) -> Registration {
-        Registration { target, body: body.to_owned() }
+    const SERVICE: bool = true;
+    const CHECK: bool = false;
+
+    fn parse(text: &str) -> Result<Vec<Registration>, String> {
+        super::parse(text, "")
+    }
+
+    fn of(is_service: bool, body: &str) -> Registration {
+        Registration { origin: String::new(), is_service, body: body.to_owned() }
     }
 
     #[test]

@@ -1,22 +1,24 @@
 //! Stores Consul's keys, sessions and locks in an ensemble. [`consul::kv`] defines how they map to
 //! znodes.
 //!
-//! The agent has one ZooKeeper session with the ensemble. When that session ends, so do all Consul
-//! sessions of the agent's clients.
+//! The agent has one ZooKeeper session with the ensemble, which shows that the agent is present.
+//! The Consul sessions of its clients outlive that session: see [`agent_core::SessionKeeper`].
 
 mod janitor;
+mod keeping;
 mod operations;
 mod sessions;
 mod trouble;
 
 use crate::host::Host;
-use crate::start::StartError;
-use consul::kv::{Layout, Operation};
+use crate::options::Options;
+use agent_core::SessionKeeper;
+use consul::kv::{Layout, Operation, Session};
 use consul::{Answer, Stored, Task};
-use quorate_client::{Client, ConnectString, Error};
+use quorate_client::{Builder, Client, Error};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore};
 use trouble::EnsembleError;
 
 /// An agent's connection to the ensemble.
@@ -27,7 +29,13 @@ pub(crate) struct Ensemble(Arc<Shared>);
 struct Shared {
     /// The servers, as `HOST:PORT,…`.
     servers: String,
+    builder: Builder,
     layout: Layout,
+    /// This agent's [id](Session::agent_id).
+    me: String,
+    keeper: Mutex<SessionKeeper>,
+    /// Signals that the keeper has new sessions.
+    has_sessions: Notify,
     /// Provides the health checks that sessions depend on.
     host: Host,
     link: Mutex<Link>,
@@ -47,29 +55,44 @@ enum Link {
 impl Ensemble {
     /// Connects to the ensemble with the connect string `HOST:PORT,…/PATH`, for as long as the
     /// agent runs. Call it inside the runtime that will drive the connection.
-    pub(crate) fn start(name: &str, host: Host) -> Result<Ensemble, StartError> {
-        let failed = |error| StartError::Ensemble(name.to_owned(), error);
-        name.parse::<ConnectString>().map_err(failed)?;
+    pub(crate) fn start(name: &str, options: &Options, host: Host) -> Ensemble {
         let (servers, root) = servers_and_root(name, FOLDER);
+        let grace = options.config.quorate.session_grace.unwrap_or(SESSION_TIMEOUT);
+        let builder = options.login.builder(servers).session_timeout(grace);
+        let me = Session::agent_id(&options.name, &options.datacenter);
         let ensemble = Ensemble(Arc::new(Shared {
             servers: servers.to_owned(),
+            builder: builder.request_timeout(REQUEST_MAX).frame_size_max(ANSWER_MAX_BYTES),
             layout: Layout::new(root.trim_end()),
+            keeper: Mutex::new(SessionKeeper::new(me.clone())),
+            me,
+            has_sessions: Notify::new(),
             host,
             link: Mutex::new(Link::None),
             large: Semaphore::new(LARGE_ANSWERS_MAX),
         }));
         tokio::spawn(ensemble.clone().clean());
-        Ok(ensemble)
+        tokio::spawn(ensemble.clone().keep_sessions());
+        tokio::spawn(ensemble.clone().attend_and_reap());
+        ensemble
     }
 
     /// Ends the sessions of this agent's clients at once, since other clients may be waiting for
     /// their locks.
     pub(crate) async fn close(&self) {
+        if !self.0.host.with_members(swim::Swim::is_name_taken) {
+            self.end_all(&self.0.me).await;
+        }
         let link = std::mem::replace(&mut *self.link(), Link::Closed);
         if let Link::Open(client) = link {
             // If no server is reachable, the sessions expire by timeout instead.
             let _ = tokio::time::timeout(CONNECT_MAX, client.close()).await;
         }
+    }
+
+    /// Ends the sessions of a failed agent that an operator has removed.
+    pub(crate) async fn end_sessions_of(&self, node: &str, datacenter: &str) {
+        self.end_all(&Session::agent_id(node, datacenter)).await;
     }
 
     /// Executes a client's request.
@@ -90,17 +113,20 @@ impl Ensemble {
                     true => self.0.large.acquire().await.ok(),
                     false => None,
                 };
-                stored.outcome(&self.run(operations, stored.is_stale).await?)
+                stored.outcome(self.run(operations, stored.is_stale).await?)
             }
             Task::CreateSession(session) => {
                 stored.created(&self.create_session(&client, session).await?)
             }
             Task::EndSession(id) => {
-                self.end_session(&client, id).await?;
+                if let Some((session, _)) = self.session(&client, id).await? {
+                    stored.may_change(&session).map_err(EnsembleError::Denied)?;
+                }
+                self.end_session(&client, id, None).await?;
                 stored.ended()
             }
             Task::RenewSession(id) => {
-                let renewed = self.renew_session(&client, id).await?;
+                let renewed = self.renew_session(&client, id, stored).await?;
                 stored.sessions(0, renewed.as_slice())
             }
             Task::Sessions(which) => {
@@ -122,9 +148,7 @@ impl Ensemble {
             Link::Closed => return Err(Error::Closed.into()),
             Link::Open(_) | Link::None => {}
         }
-        let builder = Client::builder(&self.0.servers).session_timeout(SESSION_TIMEOUT);
-        let builder = builder.request_timeout(REQUEST_MAX).frame_size_max(ANSWER_MAX_BYTES);
-        let client = builder.start()?;
+        let client = self.0.builder.clone().start()?;
         *link = Link::Open(client.clone());
         Ok(client)
     }
@@ -155,8 +179,8 @@ pub(crate) fn servers_and_root<'a>(connect: &'a str, default: &'a str) -> (&'a s
 
 /// The parent of all znodes if the connect string has no path.
 const FOLDER: &str = "/consul";
-/// The ZooKeeper session timeout: how long the clients' Consul sessions survive while the agent is
-/// disconnected from the ensemble. It is longer than a leader election takes.
+/// The default ZooKeeper session timeout: how long sessions that depend on `serfHealth` survive while
+/// the agent is down or disconnected. It is longer than a restart or a leader election takes.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(20);
 /// The delay before a failed background operation is retried.
 const PAUSE: Duration = Duration::from_secs(1);

@@ -3,32 +3,37 @@
 //! One lock guards the state machine, and is never held while waiting. The task that feeds an input
 //! to the state machine performs the resulting commands right after it releases the lock.
 
+mod joining;
 mod saving;
 
+pub(crate) use saving::Urgency;
+
 use crate::call::{self, Asked, Kind};
-use crate::clock::Clock;
-use crate::member::{AgentCore, Output};
+use crate::clock::{Clock, wall_time};
 use crate::options::{Options, Pool};
 use crate::peer_requests::{Delivery, Letter, Mail};
 use crate::ports;
-use crate::start::{StartError, machine, node_id, own_address};
+use crate::start::{StartError, machine, own_address};
 use crate::store::Store;
 use crate::waiters::{Waiter, Waiters};
+use agent_core::{AgentCore, Configuration, Output, Versions};
 use base::{Machine, Time};
 use bytes::Bytes;
+use health::RunId;
 use keyring::{Keyring, Order, Purpose};
-use registry::model::{Key, Node, Value};
+use probes::Trust;
 use registry::{Registry, Topic};
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use swim::{Call, CallId, Event, Input, Swim};
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
+use tokio::task::AbortHandle;
 
 /// A running member of a gossip pool, with its registry. It runs until it is asked to leave.
 #[derive(Clone, Debug)]
@@ -50,10 +55,16 @@ struct Shared {
     /// Counts the messages received. `foreign` counts those that no key could decrypt.
     messages: AtomicU64,
     foreign: AtomicU64,
-    gone: Notify,
+    /// Becomes true when the member has stopped.
+    gone: watch::Sender<bool>,
+    /// The checks that are running.
+    runs: Mutex<BTreeMap<RunId, AbortHandle>>,
+    trust: LazyLock<Trust>,
     store: Option<Store>,
-    /// The version up to which this agent's own registrations have been saved.
-    own_saved: tokio::sync::Mutex<u64>,
+    /// The versions up to which this agent's own state has been saved.
+    own_saved: tokio::sync::Mutex<Versions>,
+    /// Signals that this state has changed.
+    unsaved: Notify,
 }
 
 /// Requests from other agents that this agent has not responded to yet.
@@ -70,6 +81,16 @@ impl Host {
     /// # Errors
     /// If a port, an address or a directory cannot be used.
     pub async fn start(options: &Options) -> Result<Host, StartError> {
+        let configuration =
+            Configuration { meta: options.meta.clone(), ..Configuration::default() };
+        Host::start_with(options, &configuration).await
+    }
+
+    /// Like [`Host::start`], with services and checks.
+    pub(crate) async fn start_with(
+        options: &Options,
+        configuration: &Configuration,
+    ) -> Result<Host, StartError> {
         let bind = options.bind;
         let failed = |error| StartError::Bind(bind, error);
         let (datagrams, streams) = ports::open(bind).await.map_err(failed)?;
@@ -94,13 +115,16 @@ impl Host {
             changes: AtomicU64::new(0),
             messages: AtomicU64::new(0),
             foreign: AtomicU64::new(0),
-            gone: Notify::new(),
+            gone: watch::Sender::new(false),
+            runs: Mutex::default(),
+            trust: LazyLock::new(Trust::system),
             store,
-            own_saved: tokio::sync::Mutex::new(0),
+            own_saved: tokio::sync::Mutex::default(),
+            unsaved: Notify::new(),
         });
         let host = Host(shared);
         if options.pool == Pool::Site {
-            host.describe(options, address)?;
+            host.configure(configuration).await?;
         }
         tracing::info!(name = options.name, %address, "listening for gossip");
         tokio::spawn(host.clone().keep_time());
@@ -111,21 +135,15 @@ impl Host {
         }));
         tokio::spawn(host.clone().join(options.join.clone()));
         tokio::spawn(host.clone().keep());
+        tokio::spawn(host.clone().keep_own());
         Ok(host)
     }
 
-    /// Registers this host itself.
-    fn describe(&self, options: &Options, address: SocketAddr) -> Result<(), StartError> {
-        let key = Key::Node(options.name.clone());
-        let (id, meta) = (node_id(&options.name), options.meta.clone());
-        // Clients of Consul look for any of these tags.
-        let family = if address.is_ipv4() { "ipv4" } else { "ipv6" };
-        let tags = ["lan", "wan"].map(|area| [area.to_owned(), format!("{area}_{family}")]);
-        let address = address.ip().to_string();
-        let tagged = tags.into_iter().flatten().map(|tag| (tag, address.clone()));
-        let node = Node { id, tagged_addresses: tagged.collect(), address, meta };
-        let record = [(key, Value::Node(node))];
-        self.with_registry(|registry, now, out| registry.register(now, &record, out))?;
+    /// Registers this host with the configured services and checks, and saves the result.
+    pub(crate) async fn configure(&self, configuration: &Configuration) -> Result<(), StartError> {
+        self.act(|core, now, out| core.configure(now, configuration, out))
+            .map_err(StartError::Invalid)?;
+        self.save_own(Urgency::Everything).await;
         Ok(())
     }
 
@@ -139,19 +157,15 @@ impl Host {
         })
     }
 
-    /// Queries the registry once. If there is no result yet, `act` returns the topics to wait for
-    /// and a deadline, and the caller is registered as a waiter. The query and the registration
-    /// happen under one lock, so no change is missed.
+    /// Queries the agent once. If there is no result yet, `act` returns the topics to wait for and a
+    /// deadline, and the caller is registered as a waiter. The query and the registration happen
+    /// under one lock, so no change is missed.
     pub(crate) fn ask_once<T>(
         &self,
-        act: impl FnOnce(
-            &mut Registry,
-            Time,
-            &mut Vec<registry::Output>,
-        ) -> Result<T, (Vec<Topic>, Time)>,
+        act: impl FnOnce(&mut AgentCore, Time, &mut Vec<Output>) -> Result<T, (Vec<Topic>, Time)>,
     ) -> Result<T, (Waiter<'_>, Time)> {
-        self.with_registry(|registry, now, out| {
-            act(registry, now, out).map_err(|(topics, until)| (self.0.waiters.wait(topics), until))
+        self.act(|core, now, out| {
+            act(core, now, out).map_err(|(topics, until)| (self.0.waiters.wait(topics), until))
         })
     }
 
@@ -171,8 +185,9 @@ impl Host {
     ) -> T {
         let until = self.0.clock.now() + within;
         loop {
-            let asked = self.ask_once(|registry, now, _| {
-                act(registry, now >= until).map_err(|topics| (topics, until))
+            let asked = self.ask_once(|core, now, out| {
+                let found = core.with_registry(now, out, |registry, _| act(registry, now >= until));
+                found.map_err(|topics| (topics, until))
             });
             match asked {
                 Ok(answer) => return answer,
@@ -202,6 +217,11 @@ impl Host {
         look(self.0.member().swim())
     }
 
+    /// The CAs that health checks trust. They are loaded when first needed.
+    pub(crate) fn trust(&self) -> &Trust {
+        &self.0.trust
+    }
+
     /// Feeds an input, such as an operator's command, to the gossip protocol.
     pub fn tell(&self, input: Input) {
         self.act(|member, now, out| member.handle(now, input, out));
@@ -209,20 +229,39 @@ impl Host {
 
     /// Leaves the cluster gracefully. Completes when the other agents have been notified.
     pub async fn leave(&self) {
-        self.save().await;
-        let gone = self.0.gone.notified();
+        // External records must reach another agent first, because they are to outlive this one.
+        while self.with_registry(|registry, now, _| registry.has_unreplicated_writes(now)) {
+            tokio::time::sleep(ports::PAUSE).await;
+        }
+        self.stop().await;
         self.tell(Input::Leave);
         // The state machine stops waiting for the other agents after a second. This outer timeout
         // applies only if the host itself is stalled.
-        drop(tokio::time::timeout(FAREWELL_MAX, gone).await);
+        drop(tokio::time::timeout(FAREWELL_MAX, self.gone()).await);
+    }
+
+    /// Saves everything, before the process exits.
+    pub(crate) async fn stop(&self) {
+        self.save_own(Urgency::Everything).await;
+        self.save().await;
+    }
+
+    /// Completes when this member has left, or has lost a name conflict.
+    pub(crate) async fn gone(&self) {
+        drop(self.0.gone.subscribe().wait_for(|is_gone| *is_gone).await);
     }
 
     /// Runs a closure on the locked state machine, then performs the resulting commands.
-    fn act<T>(&self, act: impl FnOnce(&mut AgentCore, Time, &mut Vec<Output>) -> T) -> T {
+    pub(crate) fn act<T>(
+        &self,
+        act: impl FnOnce(&mut AgentCore, Time, &mut Vec<Output>) -> T,
+    ) -> T {
         let mut out = Vec::new();
         let (result, deadline) = {
             let mut member = self.0.member();
-            let result = act(&mut member, self.0.clock.now(), &mut out);
+            let now = self.0.clock.now();
+            member.set_wall(now, wall_time());
+            let result = act(&mut member, now, &mut out);
             (result, member.deadline())
         };
         out.into_iter().for_each(|output| self.perform(output));
@@ -251,7 +290,21 @@ impl Host {
                 log(&event);
             }
             Output::Changed(topics) => self.0.waiters.wake(&topics),
-            Output::Gone => self.0.gone.notify_waiters(),
+            Output::Run(run, check) => {
+                let (host, mut runs) = (self.clone(), self.0.runs());
+                let task = self.0.runtime.spawn(async move {
+                    let finding = probes::run(&check, &host.0.trust).await;
+                    host.0.runs().remove(&run);
+                    host.act(|core, now, out| core.end_run(now, run, finding, out));
+                });
+                runs.insert(run, task.abort_handle());
+            }
+            Output::Cancel(run) => self.0.runs().remove(&run).iter().for_each(AbortHandle::abort),
+            Output::Deregistered(service) => {
+                tracing::warn!(service, "deregistered a service that was critical for too long");
+            }
+            Output::Save => self.0.unsaved.notify_one(),
+            Output::Gone => drop(self.0.gone.send_replace(true)),
         }
     }
 
@@ -361,38 +414,6 @@ impl Host {
             asked.answer(&bytes, &self.0.keys).await;
         }
     }
-
-    /// Resolves the addresses of other agents and joins them. Names that do not resolve yet are
-    /// retried.
-    pub(crate) async fn join(self, mut names: Vec<String>) {
-        while !names.is_empty() {
-            let mut seeds = Vec::new();
-            let mut later = Vec::new();
-            for name in names {
-                let port = if has_port(&name) {
-                    String::new()
-                } else {
-                    format!(":{}", self.0.pool.port())
-                };
-                match tokio::net::lookup_host(format!("{name}{port}")).await {
-                    Ok(found) => seeds.extend(found),
-                    Err(error) => {
-                        tracing::warn!(
-                            name, %error, "cannot resolve the address of an agent to join yet"
-                        );
-                        later.push(name);
-                    }
-                }
-            }
-            if !seeds.is_empty() {
-                self.tell(Input::Join(seeds));
-            }
-            names = later;
-            if !names.is_empty() {
-                tokio::time::sleep(LOOK_UP_AGAIN).await;
-            }
-        }
-    }
 }
 
 /// Counts of the messages received from other agents.
@@ -414,19 +435,12 @@ impl Shared {
         self.member.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn runs(&self) -> MutexGuard<'_, BTreeMap<RunId, AbortHandle>> {
+        self.runs.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn questions(&self) -> MutexGuard<'_, Questions> {
         self.questions.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// Whether an address includes a port: `host:1`, `1.2.3.4:1` or `[::1]:1`.
-fn has_port(name: &str) -> bool {
-    match name.rsplit_once(':') {
-        Some((host, port)) => {
-            let is_whole = !host.contains(':') || host.ends_with(']');
-            is_whole && port.parse::<u16>().is_ok()
-        }
-        None => false,
     }
 }
 
@@ -441,7 +455,7 @@ fn log(event: &Event) {
         Event::Failed(name) => tracing::warn!(%name, "an agent is declared dead"),
         Event::Left(name) => tracing::info!(%name, "an agent has left"),
         Event::Conflict { name, address } => {
-            tracing::error!(%name, %address, "two agents have the same name: the first one keeps it");
+            tracing::error!(%name, other = %address, "two agents have the same node name: the first one keeps it, and the second one is refused");
         }
     }
 }
@@ -454,20 +468,4 @@ const DATAGRAM_ROOM: usize = 2048;
 const QUESTIONS_MAX: usize = 256;
 /// How long the state machine may take to respond to a request.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
-const LOOK_UP_AGAIN: Duration = Duration::from_secs(5);
 const FAREWELL_MAX: Duration = Duration::from_secs(5);
-
-#[cfg(test)]
-mod tests {
-    use super::has_port;
-
-    #[test]
-    fn ports_are_found_in_addresses() {
-        for name in ["host:1", "10.0.0.1:8301", "[::1]:8301"] {
-            assert!(has_port(name), "{name}");
-        }
-        for name in ["host", "10.0.0.1", "::1", "[::1]", "fe80::1:2"] {
-            assert!(!has_port(name), "{name}");
-        }
-    }
-}

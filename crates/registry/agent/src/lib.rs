@@ -1,8 +1,9 @@
 //! An agent of the service registry. Run one on each host, or a few for all hosts.
 //!
-//! [`AgentCore`] is the agent as a single state machine, which the simulator can also run. [`Host`]
-//! gives it sockets, a clock and files. [`Agent`] adds health checks and the client interfaces:
-//! Consul's HTTP API and DNS.
+//! [`agent_core`] is the agent as a single state machine, which the simulator also runs. [`Host`]
+//! gives it sockets, a clock and files, and runs its health checks. [`Agent`] adds the client
+//! interfaces, Consul's HTTP API and DNS, and everything that uses an ensemble or a running Consul.
+//! [`Options`] are its settings, and `settings` reads the files that they name.
 //!
 //! # Invariants
 //!
@@ -12,36 +13,39 @@
 //!
 //! The [`bridge`] module lists its own invariants.
 
+mod acl_files;
 mod agent;
 pub mod bridge;
 mod bridging;
 mod call;
 mod centres;
-mod checking;
 mod clock;
+mod consul_bridge;
 mod definitions;
 mod dispatcher;
 mod ensemble;
 mod host;
 mod http_api;
-mod member;
 mod naming;
 mod noting;
 mod options;
 mod peer_requests;
 mod ports;
+mod recursors;
 mod rotation;
+mod settings;
 mod start;
 mod store;
 mod telemetry;
 mod waiters;
+mod watches;
 mod why;
 
 pub use crate::bridge::Target as Bridge;
-pub use agent::Agent;
+pub use agent::{Agent, Wish};
 pub use host::Host;
 pub use keyring::{BadKey, KEY, Keyring, NoKeys};
-pub use member::{AgentCore, Output};
-pub use options::{Options, Pool, Wide};
+pub use options::{Login, Options, Pool, Wide};
 pub use start::StartError;
+pub use watches::encoded;
 pub use why::{Because, Explained};

@@ -4,6 +4,7 @@ use crate::centres::Datacenters;
 use crate::host::Host;
 use crate::peer_requests::Query;
 use crate::ports;
+use crate::recursors::Recursors;
 use crate::start::StartError;
 use dns::{NameServer, Transport};
 use std::io;
@@ -23,14 +24,32 @@ struct Shared {
     host: Host,
     centres: Datacenters,
     names: Mutex<NameServer>,
-    /// Limits the UDP queries that are being forwarded to other datacenters.
+    recursors: Mutex<Arc<Recursors>>,
+    /// Limits the UDP queries that are being forwarded to other datacenters or to recursors.
     away: Arc<Semaphore>,
 }
 
+/// The other servers that a query needs.
+enum Help {
+    /// The query names this other datacenter.
+    Datacenter(String),
+    /// The name is in another domain.
+    Recursion,
+    /// The response refers to names in other domains.
+    Alias,
+}
+
 impl DnsServer {
-    pub(crate) fn new(host: Host, centres: Datacenters, names: NameServer) -> DnsServer {
-        let away = Arc::new(Semaphore::new(AWAY_MAX));
-        DnsServer(Arc::new(Shared { host, centres, names: Mutex::new(names), away }))
+    pub(crate) fn new(centres: Datacenters, names: NameServer, recursors: Recursors) -> DnsServer {
+        let (host, away) = (centres.site.clone(), Arc::new(Semaphore::new(AWAY_MAX)));
+        let (names, recursors) = (Mutex::new(names), Mutex::new(Arc::new(recursors)));
+        DnsServer(Arc::new(Shared { host, centres, names, recursors, away }))
+    }
+
+    /// Replaces the settings.
+    pub(crate) fn configure(&self, names: NameServer, recursors: Recursors) {
+        *self.names() = names;
+        *self.0.recursors.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(recursors);
     }
 
     /// Binds the DNS port and starts serving.
@@ -59,10 +78,29 @@ impl DnsServer {
         self.0.names.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Forwards a query to the datacenter that it names.
-    async fn ask_others(&self, datacenter: &str, by: Transport, query: &[u8]) -> Option<Vec<u8>> {
-        let query = Query { message: query.to_vec().into(), is_by_tcp: by == Transport::Tcp };
-        self.0.centres.query(datacenter, query).await
+    /// Completes a local response with the help of other servers.
+    async fn complete(
+        &self,
+        help: Help,
+        by: Transport,
+        query: &[u8],
+        mut answer: Vec<u8>,
+    ) -> Vec<u8> {
+        let recursors = self.recursors();
+        match help {
+            Help::Recursion => return recursors.resolve(by, query, answer).await,
+            Help::Datacenter(name) => {
+                let query =
+                    Query { message: query.to_vec().into(), is_by_tcp: by == Transport::Tcp };
+                answer = self.0.centres.query(&name, query).await.unwrap_or(answer);
+            }
+            Help::Alias => {}
+        }
+        recursors.follow_alias(by, query, answer).await
+    }
+
+    fn recursors(&self) -> Arc<Recursors> {
+        Arc::clone(&self.0.recursors.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     async fn receive_datagrams(self, datagrams: Arc<UdpSocket>) {
@@ -81,15 +119,15 @@ impl DnsServer {
     }
 
     async fn handle_datagram(&self, datagrams: &Arc<UdpSocket>, from: SocketAddr, query: &[u8]) {
-        let Some(answer) = self.look_up(Transport::Udp, query) else { return };
+        let Some(mut answer) = self.look_up(Transport::Udp, query) else { return };
         // A client that gets no response retries, so send errors can be ignored.
-        if let Some(datacenter) = self.elsewhere(&answer, query)
+        if let Some(help) = self.help(&mut answer, query)
             && let Ok(seat) = Arc::clone(&self.0.away).try_acquire_owned()
         {
             let (naming, datagrams, query) = (self.clone(), Arc::clone(datagrams), query.to_vec());
             tokio::spawn(async move {
-                let told = naming.ask_others(&datacenter, Transport::Udp, &query).await;
-                let _ = datagrams.send_to(&told.unwrap_or(answer), from).await;
+                let answer = naming.complete(help, Transport::Udp, &query, answer).await;
+                let _ = datagrams.send_to(&answer, from).await;
                 drop(seat);
             });
         } else {
@@ -97,11 +135,23 @@ impl DnsServer {
         }
     }
 
-    /// The name of the remote datacenter to forward a query to. `Some` only if the local server
-    /// refused the query because the query names another datacenter.
-    fn elsewhere(&self, answer: &[u8], query: &[u8]) -> Option<String> {
-        let is_refused = answer.get(3).is_some_and(|flags| flags & RCODE == REFUSED);
-        if is_refused { self.names().datacenter(query) } else { None }
+    /// Which other servers a local response needs, if any. Also marks the response if recursion is
+    /// available.
+    fn help(&self, answer: &mut [u8], query: &[u8]) -> Option<Help> {
+        let (recursors, code) = (self.recursors(), answer.get(3)? & RCODE);
+        recursors.mark(answer);
+        if code == REFUSED
+            && let Some(datacenter) = self.names().datacenter(query)
+        {
+            return Some(Help::Datacenter(datacenter));
+        }
+        if recursors.is_empty() {
+            return None;
+        }
+        if code != 0 {
+            return self.names().is_foreign(query).then_some(Help::Recursion);
+        }
+        Recursors::has_open_alias(answer).then_some(Help::Alias)
     }
 
     /// Serves the length-prefixed queries of one TCP connection.
@@ -111,10 +161,8 @@ impl DnsServer {
             let mut query = vec![0; usize::from(length)];
             tokio::time::timeout(SILENCE_MAX, stream.read_exact(&mut query)).await??;
             let Some(mut answer) = self.look_up(Transport::Tcp, &query) else { return Ok(()) };
-            if let Some(datacenter) = self.elsewhere(&answer, &query)
-                && let Some(told) = self.ask_others(&datacenter, Transport::Tcp, &query).await
-            {
-                answer = told;
+            if let Some(help) = self.help(&mut answer, &query) {
+                answer = self.complete(help, Transport::Tcp, &query, answer).await;
             }
             let length = u16::try_from(answer.len()).map_err(io::Error::other)?;
             let framed = [&length.to_be_bytes()[..], &answer].concat();
@@ -132,5 +180,5 @@ const QUERY_MAX: usize = 4096;
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// The maximum number of concurrent connections. Further connections wait.
 const CONNECTIONS_MAX: usize = 256;
-/// How many UDP queries may wait for other datacenters. Further queries are refused.
+/// How many UDP queries may wait for other servers. Further queries get the local response.
 const AWAY_MAX: usize = 256;

@@ -8,7 +8,8 @@
 use crate::centres::Datacenters;
 use crate::host::Host;
 use crate::peer_requests::{Letter, PeerRequest};
-use registry::model::Weights;
+use consul::acl::{Access, Resource, Rules};
+use registry::model::{Key, Value, Weights};
 use registry::{Behind, Context, Note, Notes, Session, Subject, Topic};
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
@@ -62,13 +63,34 @@ struct WeightsShape {
 pub(crate) async fn answer(
     centres: &Datacenters,
     request: &consul::Request<'_>,
+    rules: &Rules,
 ) -> Result<NotesResponse, Refusal> {
     let asked = Asked::read(request)?;
+    let access = if request.method == "GET" { Access::Read } else { Access::Write };
+    allow(&centres.site, rules, access, &asked.subject)?;
     match request.method {
         "GET" => read(&centres.site, asked).await,
         "PUT" => write(&centres.site, asked, request.body).await,
         method => Err((405, format!("method {method} not allowed"))),
     }
+}
+
+/// Requires access to the service that a note on this subject affects.
+fn allow(host: &Host, rules: &Rules, access: Access, subject: &Subject) -> Result<(), Refusal> {
+    let (resource, name) = match subject {
+        Subject::Service(name) => (Resource::Service, name.clone()),
+        Subject::Instance(node, id) => {
+            let key = Key::Service(node.clone(), id.clone());
+            match host.with_registry(|registry, _, _| registry.record(&key)) {
+                Some(Value::Service(service)) => (Resource::Service, service.name),
+                Some(Value::Node(_) | Value::Check(_)) | None => (Resource::Node, node.clone()),
+            }
+        }
+    };
+    let denied = |answer: consul::Answer| {
+        (answer.status, String::from_utf8_lossy(&answer.body).into_owned())
+    };
+    rules.check(resource, access, &name).map_err(denied)
 }
 
 /// Waits until this agent has caught up with the versions that a client has seen elsewhere.

@@ -1,7 +1,11 @@
 //! The settings that an operator provides.
 
+mod from_consul;
+
 use crate::centres::DATACENTER;
+use consul_config::{Config, Secret};
 use keyring::Keyring;
+use quorate_client::{Builder, Client, Properties};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -32,12 +36,14 @@ pub struct Options {
     pub keys: Keyring,
     /// The tags that this agent advertises to other agents along with its address.
     pub tags: BTreeMap<String, String>,
-    /// The address of the HTTP API. `None` disables it.
-    pub http: Option<SocketAddr>,
-    /// Whether the HTTP API uses TLS, and who may call it.
+    /// The addresses of the HTTP API.
+    pub http: Vec<SocketAddr>,
+    /// Further addresses of the HTTP API, with the TLS settings in `config`.
+    pub https: Vec<SocketAddr>,
+    /// Whether the HTTP API uses TLS on its `http` addresses, and who may call it.
     pub protection: web::PortFlags,
-    /// The address of the DNS server. `None` disables it.
-    pub dns: Option<SocketAddr>,
+    /// The addresses of the DNS server.
+    pub dns: Vec<SocketAddr>,
     /// The DNS domain under which all names are served.
     pub domain: String,
     /// Files that define services and checks of this host.
@@ -50,6 +56,29 @@ pub struct Options {
     /// The ensemble for features that need a quorum, as a ZooKeeper connect string:
     /// `HOST:PORT,…/PATH`.
     pub ensemble: Option<String>,
+    /// How the agent authenticates to the ensemble.
+    pub login: Login,
+    /// The settings from Consul's configuration files and flags. Where one of the other fields has
+    /// the same meaning, only that field counts: see [`Options::from_consul`].
+    pub config: Config,
+}
+
+/// An agent's TLS settings and credentials for the ensemble.
+#[derive(Clone, Debug, Default)]
+pub struct Login {
+    /// ZooKeeper client properties, for TLS and SASL.
+    pub properties: Option<Properties>,
+    /// Further identities, each as a scheme and credentials.
+    pub identities: Vec<(String, Secret)>,
+}
+
+impl Login {
+    /// The builder of a client of these servers.
+    pub(crate) fn builder(&self, servers: &str) -> Builder {
+        let builder = self.properties.iter().fold(Client::builder(servers), Builder::properties);
+        let identities = self.identities.iter();
+        identities.fold(builder, |builder, (scheme, secret)| builder.auth(scheme, secret.0.clone()))
+    }
 }
 
 impl Options {
@@ -68,14 +97,17 @@ impl Options {
             data: None,
             keys: Keyring::default(),
             tags: BTreeMap::new(),
-            http: None,
+            http: Vec::new(),
+            https: Vec::new(),
             protection: web::PortFlags::default(),
-            dns: None,
+            dns: Vec::new(),
             domain: "consul".to_owned(),
             services: Vec::new(),
             runs_programs: false,
             bridges: Vec::new(),
             ensemble: None,
+            login: Login::default(),
+            config: Config::default(),
         }
     }
 }
@@ -117,11 +149,14 @@ impl Options {
         let tags = [(DATACENTER.to_owned(), self.datacenter.clone())];
         Options {
             pool: Pool::Wide,
-            advertise: self.advertise,
+            advertise: self.config.advertise_addr_wan.or(self.advertise),
             join: wide.join.clone(),
             tags: tags.into(),
             keys: self.keys.clone(),
-            ..Options::new(&name, SocketAddr::new(self.bind.ip(), wide.port))
+            ..Options::new(
+                &name,
+                SocketAddr::new(self.config.serf_wan.unwrap_or(self.bind.ip()), wide.port),
+            )
         }
     }
 }

@@ -53,6 +53,9 @@ pub(crate) struct Request {
     pub(crate) target: String,
     #[n(2)]
     pub(crate) body: ByteVec,
+    /// The client's ACL token. The agent that answers the request checks it.
+    #[n(3)]
+    pub(crate) token: Option<String>,
 }
 
 /// A forwarded DNS query.

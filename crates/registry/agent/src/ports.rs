@@ -48,7 +48,33 @@ pub(crate) async fn accept<F: Future<Output = ()> + Send + 'static>(
     }
 }
 
+/// Appends the default port to `HOST`, unless it has a port: `host:1`, `1.2.3.4:1` or `[::1]:1`.
+pub(crate) fn with_port(name: &str, port: u16) -> String {
+    match name.rsplit_once(':') {
+        Some((host, _)) if host.contains(':') && !name.starts_with('[') => {
+            format!("[{name}]:{port}")
+        }
+        Some((_, own)) if own.parse::<u16>().is_ok() => name.to_owned(),
+        Some(_) | None => format!("{name}:{port}"),
+    }
+}
+
 /// The delay after an error that would otherwise recur immediately.
 pub(crate) const PAUSE: Duration = Duration::from_millis(100);
 /// Attempts to find a free port. On a typical host, one attempt in a few thousand fails.
 const TRIES: u32 = 16;
+
+#[cfg(test)]
+mod tests {
+    use super::with_port;
+
+    #[test]
+    fn default_port_is_added_only_where_there_is_none() {
+        for name in ["host:1", "10.0.0.1:8301", "[::1]:8301"] {
+            assert_eq!(with_port(name, 7), name);
+        }
+        let completed =
+            ["host", "10.0.0.1", "::1", "[::1]", "fe80::1:2"].map(|it| with_port(it, 7));
+        assert_eq!(completed, ["host:7", "10.0.0.1:7", "[::1]:7", "[::1]:7", "[fe80::1:2]:7"]);
+    }
+}

@@ -1,14 +1,12 @@
 //! Agent startup: its identity, its advertised address, and its saved state.
 
 use crate::clock::wall_time;
-use crate::member::AgentCore;
 use crate::options::{Options, Pool};
 use crate::store::{self, Store};
-use base::{Rng, Time};
-use registry::Registry;
+use agent_core::{AgentCore, Saved, Setup};
+use base::Rng;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use swim::Swim;
 
 /// Why an agent failed to start.
 #[derive(Debug, thiserror::Error)]
@@ -49,9 +47,14 @@ pub enum StartError {
     /// The ensemble's connect string is invalid.
     #[error("the ensemble {0:?}: {1}")]
     Ensemble(String, quorate_client::ConnectStringError),
-    /// The host's description, such as its metadata, exceeds a limit of the registry.
+    /// A setting is invalid. The text names its file and line, or its key.
     #[error("{0}")]
-    Refused(#[from] registry::Refused),
+    Invalid(String),
+    /// ACLs are on, but any host could bypass them.
+    #[error(
+        "ACLs cannot be enforced without gossip encryption, because any host that reaches the gossip port can read and change the catalog: set `encrypt`"
+    )]
+    OpenGossip,
 }
 
 /// Builds the state machine of a starting agent, and opens its data directory.
@@ -60,33 +63,26 @@ pub(crate) fn machine(
     address: SocketAddr,
 ) -> Result<(AgentCore, Option<Store>), StartError> {
     let wall = wall_time();
-    let (mut generation, mut store, mut state) = (store::generation(wall), None, None);
+    let (mut generation, mut store, mut saved) = (store::generation(wall), None, Saved::default());
     if let Some(folder) = &options.data {
         let failed = |error| StartError::Data(folder.display().to_string(), error);
         let opened = Store::open(folder).map_err(failed)?;
         generation = opened.next_generation(wall).map_err(failed)?;
-        state = opened.state(&options.name);
+        saved = opened.saved(&options.name);
         store = Some(opened);
     }
-    let mut rng = rng();
-    let config = registry::Config::new(&options.name, generation);
-    let registry = match state {
-        Some(state) => Registry::resume(config, Time::ZERO, rng.fork(), state, wall),
-        None => Registry::new(config, Time::ZERO, rng.fork()),
-    };
-    let me = swim::Record {
-        name: options.name.as_str().into(),
-        address,
-        generation,
-        incarnation: 0,
-        meta: minicbor::to_vec(&options.tags).expect("memory never fails").into(),
-    };
-    let config = match options.pool {
+    let mut registry = registry::Config::new(&options.name, generation);
+    registry.dead_max = options.config.reconnect_timeout.unwrap_or(registry.dead_max);
+    registry.output_max = options.config.check_update_interval.unwrap_or(registry.output_max);
+    let swim = match options.pool {
         Pool::Site => swim::Config::lan(&options.datacenter),
         // The WAN pool uses the name `*`, which no datacenter can have.
         Pool::Wide => swim::Config::wan("*"),
     };
-    Ok((AgentCore::new(Swim::new(config, me, rng, Time::ZERO), registry), store))
+    let id = options.config.node_id.clone().unwrap_or_else(|| node_id(&options.name));
+    let (tags, datacenter) = (options.tags.clone(), options.datacenter.clone());
+    let setup = Setup { swim, registry, address, tags, datacenter, id };
+    Ok((AgentCore::new(setup, saved, wall, rng()), store))
 }
 
 /// A random number generator with an unpredictable seed.
@@ -115,7 +111,7 @@ pub(crate) fn new_id() -> String {
 }
 
 /// An id in UUID format that is derived from a name, and therefore stable.
-pub(crate) fn node_id(name: &str) -> String {
+fn node_id(name: &str) -> String {
     uuid(&mut Rng::new(name.bytes().fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
     })))

@@ -3,8 +3,8 @@
 //! The agent also works without these files. With them it can serve queries immediately after a
 //! restart, and other agents accept the restart even if its clock has moved backward.
 
+use agent_core::{Saved, Versions};
 use base::WallTime;
-use health::Definition;
 use registry::State;
 use std::fmt::Display;
 use std::fs;
@@ -18,25 +18,35 @@ pub(crate) struct Store(PathBuf);
 impl Store {
     /// Opens the directory, creating it if necessary.
     pub(crate) fn open(folder: &Path) -> io::Result<Store> {
-        fs::create_dir_all(folder)?;
-        Ok(Store(folder.to_owned()))
+        let is_consuls = folder.join("node-id").exists();
+        let folder = if is_consuls { beside_consul(folder) } else { folder.to_owned() };
+        fs::create_dir_all(&folder)?;
+        Ok(Store(folder))
     }
 
     /// The generation number of this start, greater than that of all earlier starts.
     pub(crate) fn next_generation(&self, now: WallTime) -> io::Result<u64> {
-        let path = self.0.join("generation");
+        let path = self.0.join(GENERATION);
         let last = match fs::read_to_string(&path) {
             Ok(text) => text.trim().parse().unwrap_or(0), // truncated: fall back to the clock
             Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
             Err(error) => return Err(error),
         };
         let next = generation(now).max(last + 1);
-        self.replace("generation", format!("{next}\n").as_bytes())?;
+        self.replace(GENERATION, format!("{next}\n").as_bytes())?;
         Ok(next)
     }
 
-    /// The state saved by the previous run, if it can be read. `name` is this agent's name.
-    pub(crate) fn state(&self, name: &str) -> Option<State> {
+    /// What the previous run has saved, as far as it can be read. `name` is this agent's name.
+    pub(crate) fn saved(&self, name: &str) -> Saved {
+        Saved {
+            state: self.state(name),
+            checks: self.read(CHECKS, |bytes| minicbor::decode(bytes)).unwrap_or_default(),
+            local: self.read(LOCAL, |bytes| minicbor::decode(bytes)).unwrap_or_default(),
+        }
+    }
+
+    fn state(&self, name: &str) -> Option<State> {
         let (all, own) = (self.read(STATE, State::decode), self.read(OWN, State::decode));
         match (all, own) {
             (Some(mut all), Some(own)) => {
@@ -47,26 +57,22 @@ impl Store {
         }
     }
 
-    /// Saves this agent's own registrations. This is done immediately, since no other agent may
-    /// have them yet.
-    pub(crate) fn save_own(&self, own: &State) -> io::Result<()> {
-        self.replace(OWN, &own.encode())
+    /// Saves the state that no other agent may have yet. The parts whose versions are the same in
+    /// `old` and `new` are skipped.
+    pub(crate) fn save_own(&self, own: &Saved, old: Versions, new: Versions) -> io::Result<()> {
+        if old.local != new.local {
+            self.replace(LOCAL, &minicbor::to_vec(&own.local).expect("memory never fails"))?;
+        }
+        if old.checks != new.checks {
+            self.replace(CHECKS, &minicbor::to_vec(&own.checks).expect("memory never fails"))?;
+        }
+        let state = own.state.as_ref().filter(|_| old.own != new.own);
+        state.map_or(Ok(()), |state| self.replace(OWN, &state.encode()))
     }
 
     /// Saves the registry's complete state.
     pub(crate) fn save(&self, state: &State) -> io::Result<()> {
         self.replace(STATE, &state.encode())
-    }
-
-    /// The checks that clients have defined, if they can be read.
-    pub(crate) fn checks(&self) -> Vec<Definition> {
-        self.read(CHECKS, |bytes| minicbor::decode(bytes)).unwrap_or_default()
-    }
-
-    /// Saves the checks. They are few and rarely change, so all of them are rewritten each time.
-    pub(crate) fn save_checks(&self, checks: &[Definition]) -> io::Result<()> {
-        let bytes = minicbor::to_vec(checks).expect("memory never fails");
-        self.replace(CHECKS, &bytes)
     }
 
     fn replace(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
@@ -95,11 +101,21 @@ impl Store {
     }
 }
 
+/// The agent's directory within Consul's data directory. Consul's files must stay usable for a move
+/// back, and some have the same names as the agent's. So the agent uses a subdirectory, unless the
+/// directory is already an agent's.
+pub(crate) fn beside_consul(data_dir: &Path) -> PathBuf {
+    let is_ours = data_dir.join(GENERATION).exists();
+    if is_ours { data_dir.to_owned() } else { data_dir.join("quorate") }
+}
+
 /// A generation number derived from the clock alone.
 pub(crate) fn generation(now: WallTime) -> u64 {
     u64::try_from(now.0).unwrap_or(0)
 }
 
+const GENERATION: &str = "generation";
+const LOCAL: &str = "local";
 const STATE: &str = "registry";
 const OWN: &str = "own";
 const CHECKS: &str = "checks";

@@ -2,6 +2,7 @@
 //! instance, and since when.
 
 use base::Time;
+use consul::acl::{Access, Resource, Rules};
 use registry::view::{Guard, Listed, Standing};
 use registry::{Reason, Registry, Says};
 use serde::{Deserialize, Serialize};
@@ -36,15 +37,20 @@ pub struct Because {
     pub for_seconds: Option<u64>,
 }
 
-/// Explains all instances of a service. Empty if no instance is known.
+/// Explains the instances of a service that a token may read. Empty if no instance is known.
 pub(crate) fn explain(
     registry: &mut Registry,
     service: &str,
     now: Time,
     wall_ms: u64,
+    rules: &Rules,
 ) -> Vec<Explained> {
     let view = registry.service(service);
-    let explained = view.instances.iter().map(|Listed { instance, standing }| {
+    let visible = view.instances.iter().filter(|Listed { instance, .. }| {
+        rules.allows(Resource::Node, Access::Read, &instance.node.name)
+            && rules.allows(Resource::Service, Access::Read, &instance.service.name)
+    });
+    let explained = visible.map(|Listed { instance, standing }| {
         let reasons = registry.why(&instance.node.name, &instance.id).unwrap_or_default();
         let port = instance.service.port;
         Explained {

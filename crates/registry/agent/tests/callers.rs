@@ -9,7 +9,7 @@ use tokio::net::TcpListener;
 
 async fn start() -> Agent {
     let any: SocketAddr = "127.0.0.1:0".parse().expect("an address");
-    let options = Options { http: Some(any), dns: Some(any), ..Options::new("a", any) };
+    let options = Options { http: vec![any], dns: vec![any], ..Options::new("a", any) };
     Agent::start(options).await.expect("loopback is there")
 }
 
@@ -77,7 +77,7 @@ async fn services_from_a_file_are_registered_at_startup() {
     let start = async |text: &str| {
         let file = folder.path().join("services.json");
         std::fs::write(&file, text).expect("there is room");
-        let options = Options { http: Some(any), services: vec![file], ..Options::new("a", any) };
+        let options = Options { http: vec![any], services: vec![file], ..Options::new("a", any) };
         Agent::start(options).await
     };
     let text =
@@ -92,10 +92,10 @@ async fn services_from_a_file_are_registered_at_startup() {
 
 #[tokio::test]
 async fn a_client_can_have_the_agent_leave() {
-    let agent = start().await;
+    let mut agent = start().await;
     let (head, _) = ask(&agent, "PUT", "/v1/agent/leave", "").await;
     assert!(head.starts_with("HTTP/1.1 200"), "{head}");
-    agent.is_dismissed().await;
+    assert!(matches!(agent.wish().await, agent::Wish::Leave));
     agent.leave().await;
 }
 
@@ -104,7 +104,7 @@ async fn notes_are_written_anywhere_and_change_answers_everywhere() {
     let any: SocketAddr = "127.0.0.1:0".parse().expect("an address");
     let first = start().await;
     let join = first.host().with_members(|swim| swim.me().address.to_string());
-    let options = Options { http: Some(any), join: vec![join], ..Options::new("b", any) };
+    let options = Options { http: vec![any], join: vec![join], ..Options::new("b", any) };
     let second = Agent::start(options).await.expect("loopback is there");
     let body = r#"{"Name": "shop", "Port": 7}"#;
     ask(&first, "PUT", "/v1/agent/service/register", body).await;
@@ -157,7 +157,7 @@ async fn a_file_may_define_script_checks_if_the_operator_allows_it() {
     std::fs::write(&file, text).expect("there is room");
     let start = async |runs_programs: bool| {
         let services = vec![file.clone()];
-        Agent::start(Options { http: Some(any), services, runs_programs, ..Options::new("a", any) })
+        Agent::start(Options { http: vec![any], services, runs_programs, ..Options::new("a", any) })
             .await
     };
     let refused = start(false).await.expect_err("scripts are not enabled").to_string();
@@ -197,7 +197,7 @@ async fn a_registration_survives_a_crash_right_after_the_response() {
     let (folder, copy) = [(); 2].map(|()| tempfile::tempdir().expect("there is room")).into();
     let start = async |data: &std::path::Path| {
         let data = Some(data.to_owned());
-        Agent::start(Options { http: Some(any), data, ..Options::new("a", any) }).await
+        Agent::start(Options { http: vec![any], data, ..Options::new("a", any) }).await
     };
     let agent = start(folder.path()).await.expect("loopback is there");
     let body = r#"{"Name": "shop", "Port": 7}"#;

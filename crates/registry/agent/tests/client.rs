@@ -6,7 +6,7 @@ use tokio::net::{TcpStream, UdpSocket};
 
 /// Sends an HTTP request, and returns the head and the body of the response.
 pub(crate) async fn ask(agent: &Agent, method: &str, target: &str, body: &str) -> (String, String) {
-    let address = agent.http.expect("it is on");
+    let address = agent.http[0];
     let mut stream = TcpStream::connect(address).await.expect("it listens");
     let length = body.len();
     let request = format!(
@@ -28,7 +28,7 @@ pub(crate) async fn addresses(agent: &Agent, name: &str) -> u8 {
     }
     query.extend_from_slice(&[0, 0, 1, 0, 1]);
     let socket = UdpSocket::bind("127.0.0.1:0").await.expect("loopback is there");
-    socket.send_to(&query, agent.dns.expect("it is on")).await.expect("it listens");
+    socket.send_to(&query, agent.dns[0]).await.expect("it listens");
     let mut answer = [0; 512];
     let length = socket.recv(&mut answer).await.expect("it answers");
     assert_eq!((&answer[..2], answer[3] & 15), (&[0, 7][..], 0), "{:?}", &answer[..length]);

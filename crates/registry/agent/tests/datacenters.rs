@@ -31,8 +31,8 @@ async fn start_with(
         wide,
         join: join.iter().map(address).collect(),
         keys,
-        http: Some(any),
-        dns: Some(any),
+        http: vec![any],
+        dns: vec![any],
         ..Options::new(name, any)
     };
     Agent::start(options).await.expect("loopback is there")

@@ -11,11 +11,11 @@ const PATIENCE: Duration = Duration::from_secs(20);
 /// Starts an agent without a data directory, with its API at `http`.
 async fn start(http: &str, join: Vec<String>) -> (Agent, String) {
     let any: SocketAddr = "127.0.0.1:0".parse().expect("an address");
-    let http = Some(http.parse().expect("an address"));
+    let http = vec![http.parse().expect("an address")];
     let name = if join.is_empty() { "a" } else { "b" };
     let agent = Agent::start(Options { http, join, ..Options::new(name, any) }).await;
     let agent = agent.expect("loopback is there");
-    let address = agent.http.expect("it is on").to_string();
+    let address = agent.http[0].to_string();
     (agent, address)
 }
 

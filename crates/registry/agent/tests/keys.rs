@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 async fn start(name: &str, ensemble: &str) -> Agent {
     let any: SocketAddr = "127.0.0.1:0".parse().expect("an address");
     let ensemble = Some(ensemble.to_owned());
-    let options = Options { http: Some(any), ensemble, ..Options::new(name, any) };
+    let options = Options { http: vec![any], ensemble, ..Options::new(name, any) };
     Agent::start(options).await.expect("loopback is there")
 }
 

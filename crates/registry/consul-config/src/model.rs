@@ -265,7 +265,7 @@ pub struct Quorate {
     pub ensemble: Option<String>,
     /// A client properties file with TLS and SASL settings for the ensemble.
     pub ensemble_client_config: Option<PathBuf>,
-    /// A file with `SCHEME:CREDENTIALS` for the ensemble.
+    /// A file with identities for the ensemble.
     pub ensemble_auth_file: Option<PathBuf>,
     /// A file with the gossip keys.
     pub keys_file: Option<PathBuf>,
@@ -311,7 +311,7 @@ pub struct Guard {
     pub enabled: Option<bool>,
     /// The share of a service's instances that must be lost, from 0 to 100.
     pub percent: Option<u32>,
-    /// The size of the smallest service that the guard protects.
+    /// The number of instances that must be lost.
     pub min_instances: Option<u32>,
     /// The period within which the losses count.
     pub window: Option<Duration>,

@@ -7,7 +7,7 @@
 #![allow(clippy::unwrap_used, reason = "what is missing ends it")]
 
 use base::{Rng, Time, WallTime};
-use consul::{Allowed, Api, Cache, Reply, Request, Site};
+use consul::{Api, Cache, Reply, Request, Site};
 use registry::model::{Key, Node, Service, Value};
 use registry::{Config, Registry};
 use std::collections::BTreeMap;
@@ -37,7 +37,7 @@ fn main() {
         address: "10.0.0.1".into(),
         port: 8301,
         version: "0.1.0".into(),
-        allowed: Allowed::default(),
+        acl: std::sync::Arc::default(),
         members: Vec::new(),
     };
     let mut ask = |target: &str| {

@@ -3,17 +3,22 @@
 //! These endpoints return an HTTP status that clients treat as an error. They never return 404,
 //! because clients treat that as a missing key.
 
+use crate::acl::Acl;
 use crate::refusal::Refusal;
 
 /// The error for a path that Consul serves and this agent does not.
-pub(crate) fn why(path: &str) -> Option<Refusal> {
+pub(crate) fn why(path: &str, acl: &Acl) -> Option<Refusal> {
     let is_below = |start: &str| {
         let rest = path.strip_prefix(start);
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     };
     let (_, status, what) =
         ABSENT.iter().find(|(paths, ..)| paths.iter().any(|start| is_below(start)))?;
-    Some(Refusal::new(*status, *what))
+    // Clients conclude from the status 401 and its text that they need no token.
+    Some(match what.strip_prefix("ACL support disabled: ").filter(|_| acl.is_on()) {
+        Some(what) => Refusal::new(501, what),
+        None => Refusal::new(*status, *what),
+    })
 }
 
 /// The path prefixes of each unsupported feature, with the status and the message.
@@ -44,7 +49,7 @@ pub(crate) const ABSENT: &[(&[&str], u16, &str)] = &[
     (
         &["/v1/acl", "/v1/agent/token"],
         401,
-        "ACL support disabled: this agent's configuration controls what clients may do",
+        "ACL support disabled: tokens and policies are defined in this agent's files, not over HTTP",
     ),
     (
         &[

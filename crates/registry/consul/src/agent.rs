@@ -1,5 +1,6 @@
 //! `/v1/agent`: the services and checks that were registered with this agent.
 
+use crate::acl::{Access, Resource};
 use crate::api::{Api, Call};
 use crate::contract::{Answer, Reply};
 use crate::filter::{self, select};
@@ -18,6 +19,7 @@ pub(crate) fn services(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refu
     let filter = call.filter(filter::SERVICE)?;
     let (_, host) = own(api);
     let shapes = own_instances(&host, &api.site.name)
+        .filter(|instance| call.reads(Resource::Service, &instance.service.name))
         .map(|instance| ServiceShape::own(instance, &api.site.datacenter));
     let shapes = select(shapes, filter.as_ref(), &call.effort).into_iter();
     call.plain(&shapes.map(|shape| (shape.id, shape)).collect::<BTreeMap<_, _>>())
@@ -28,11 +30,12 @@ pub(crate) fn checks(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusa
     let filter = call.filter(filter::CHECK)?;
     let (_, host) = own(api);
     let mut shapes = Vec::new();
-    if let Some(host) = &host {
+    if let Some(host) = host.as_ref().filter(|host| call.sees(&host.node, None)) {
         let checks = host.node.checks.iter().filter(|check| check.id != MEMBER_CHECK);
         shapes.extend(checks.map(|check| CheckShape::new(&host.node, None, check)));
     }
-    for instance in own_instances(&host, &api.site.name) {
+    let instances = own_instances(&host, &api.site.name);
+    for instance in instances.filter(|it| call.reads(Resource::Service, &it.service.name)) {
         let checks = instance.checks.iter();
         shapes.extend(checks.map(|check| CheckShape::new(&instance.node, Some(instance), check)));
     }
@@ -49,6 +52,7 @@ pub(crate) fn service(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refus
     else {
         return Err(Refusal::new(404, format!("unknown service ID: {id}")));
     };
+    call.rules.require(Resource::Service, Access::Read, &instance.service.name)?;
     let hash = format!("{:x}", instance.modified);
     if call.options.hash == hash {
         let topics = || vec![Topic::Node(api.site.name.clone())];
@@ -70,7 +74,10 @@ pub(crate) fn health_by_id(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, 
     let (_, host) = own(api);
     let instance = own_instances(&host, &api.site.name).find(|instance| instance.id == id);
     let shape = match instance {
-        Some(instance) => HealthShape::new(api, instance),
+        Some(instance) => {
+            call.rules.require(Resource::Service, Access::Read, &instance.service.name)?;
+            HealthShape::new(api, instance)
+        }
         None => HealthShape { aggregated_status: "critical", checks: None, service: None },
     };
     let status = instance.map(|_| shape.aggregated_status);
@@ -81,9 +88,11 @@ pub(crate) fn health_by_id(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, 
 /// status.
 pub(crate) fn health_by_name(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     let name = call.name("service name")?;
+    call.rules.require(Resource::Service, Access::Read, name)?;
     let (_, host) = own(api);
     let instances = own_instances(&host, &api.site.name);
-    let instances = instances.filter(|instance| instance.service.name == name);
+    let instances =
+        instances.filter(|instance| instance.service.name.to_lowercase() == name.to_lowercase());
     let shapes = instances.map(|instance| HealthShape::new(api, instance));
     let shapes: Vec<_> = shapes.collect();
     let worst = shapes.iter().map(|shape| shape.aggregated_status).max_by_key(|s| code(s));

@@ -2,6 +2,7 @@
 //! JSON.
 
 use crate::absent;
+use crate::acl::{Access, Resource, Rules};
 use crate::cache::Cache;
 use crate::contract::{Act, Answer, Reply, Request};
 use crate::filter::{Effort, Field, Filter};
@@ -11,11 +12,12 @@ use crate::routes::{self, Found};
 use crate::site::Site;
 use base::{Time, WallTime};
 use bytes::Bytes;
-use registry::view::Guard;
+use registry::view::{Instance, NodeView};
 use registry::{Registry, Topic};
 use serde::Serialize;
 use serde_json::ser::{PrettyFormatter, Serializer};
 use std::borrow::Cow;
+use std::cell::Cell;
 use std::time::Duration;
 
 /// The API context for one request. It never blocks, so a single lock around all of its state is
@@ -53,6 +55,10 @@ pub(crate) struct Call<'r> {
     pub(crate) rest: &'r str,
     pub(crate) options: Options<'r>,
     pub(crate) effort: Effort,
+    /// What the request's token may do.
+    pub(crate) rules: &'r Rules,
+    /// Whether the token's rules have removed something from the result.
+    is_filtered: Cell<bool>,
 }
 
 impl Api<'_> {
@@ -74,11 +80,17 @@ impl Api<'_> {
             }
             Found::Nothing => {
                 let none = || Refusal::new(404, format!("no such endpoint: {}", request.path));
-                return Err(absent::why(&request.path).unwrap_or_else(none));
+                return Err(absent::why(&request.path, &self.site.acl).unwrap_or_else(none));
             }
         };
         let options = Options::read(request, self.site)?;
-        let call = Call { request, rest, options, effort: Effort::default() };
+        let rules = match self.site.acl.rules(request.secret()) {
+            _ if request.is_operators || routes::is_public(&request.path) => Rules::unrestricted(),
+            Ok(rules) => rules,
+            Err(answer) => return Ok(Reply::Now(answer)),
+        };
+        let (effort, is_filtered) = (Effort::default(), Cell::new(false));
+        let call = Call { request, rest, options, effort, rules, is_filtered };
         let reply = endpoint(self, &call)?;
         call.check_effort()?;
         Ok(reply)
@@ -110,7 +122,7 @@ impl Api<'_> {
         (until > self.now).then(|| Reply::Wait { topics: topics(), until })
     }
 
-    /// Responds with a cached body that all clients with the same query and index share.
+    /// Responds with a cached body that all clients with the same query, rules and index share.
     pub(crate) fn shared(
         &mut self,
         call: &Call<'_>,
@@ -121,13 +133,15 @@ impl Api<'_> {
         let query = query.filter(|(name, _)| !WITHOUT_EFFECT.contains(name));
         // Round-trip times change without a new index, so results sorted by them are not cached.
         let is_shared = call.options.distances.is_none();
-        if is_shared && let Some(body) = self.cache.find(&call.request.path, query, index) {
+        let key = (call.rules.view(), &*call.request.path);
+        if is_shared && let Some((body, is_filtered)) = self.cache.find(key, query, index) {
+            call.is_filtered.set(is_filtered);
             return Ok(self.indexed(call, index, body));
         }
         let body = body(self)?;
         call.check_effort()?;
         if is_shared {
-            self.cache.keep(index, &body);
+            self.cache.keep(index, &body, call.is_filtered.get());
         }
         Ok(self.indexed(call, index, body))
     }
@@ -143,8 +157,12 @@ impl Api<'_> {
         set("X-Consul-KnownLeader", Cow::Borrowed("true"));
         set("X-Consul-LastContact", Cow::Borrowed("0"));
         set("X-Consul-Effective-Consistency", Cow::Borrowed("stale"));
-        set("X-Consul-Default-ACL-Policy", Cow::Borrowed("allow"));
+        set("X-Consul-Default-ACL-Policy", Cow::Borrowed(self.site.acl.default_policy()));
         set("X-Consul-Query-Backend", Cow::Borrowed("blocking-query"));
+        // As in Consul, an anonymous client does not learn that there is more.
+        if call.is_filtered.get() && call.request.secret().is_some() {
+            set("X-Consul-Results-Filtered-By-ACLs", Cow::Borrowed("true"));
+        }
         if call.options.cached {
             set("X-Cache", Cow::Borrowed("HIT"));
             set("Age", Cow::Borrowed("0"));
@@ -161,6 +179,24 @@ impl Api<'_> {
 }
 
 impl Call<'_> {
+    /// Whether a list may include the resource with this name.
+    pub(crate) fn reads(&self, resource: Resource, name: &str) -> bool {
+        let is_allowed = self.rules.allows(resource, Access::Read, name);
+        self.is_filtered.set(self.is_filtered.get() || !is_allowed);
+        is_allowed
+    }
+
+    /// Whether a list may include an instance, or a check of the instance or of its host.
+    pub(crate) fn sees(&self, node: &NodeView, instance: Option<&Instance>) -> bool {
+        self.reads(Resource::Node, &node.name)
+            && instance.is_none_or(|it| self.reads(Resource::Service, &it.service.name))
+    }
+
+    /// Requires write access to the resource with this name.
+    pub(crate) fn writes(&self, resource: Resource, name: &str) -> Result<(), Refusal> {
+        self.rules.require(resource, Access::Write, name)
+    }
+
     /// The rest of the path as a name. An empty name is an error.
     pub(crate) fn name(&self, what: &str) -> Result<&str, Refusal> {
         if self.rest.is_empty() {
@@ -200,15 +236,6 @@ impl Call<'_> {
     /// A JSON response without an index.
     pub(crate) fn plain<T: Serialize + ?Sized>(&self, value: &T) -> Result<Reply, Refusal> {
         Ok(Reply::Now(Answer::json(200, self.json(value))))
-    }
-}
-
-/// Adds the `X-Quorate-Guard` header if the response offers instances that appear to have failed.
-pub(crate) fn add_guard(answer: &mut Answer, guard: Option<Guard>) {
-    if let Some(Guard { lost, of, .. }) = guard {
-        let text =
-            format!("{lost} of {of} instances appear to have failed; they are still offered");
-        answer.headers.push(("X-Quorate-Guard", Cow::Owned(text)));
     }
 }
 

@@ -20,20 +20,26 @@ pub struct Cache {
 
 #[derive(Clone, Debug, Default)]
 struct Half {
-    bodies: BTreeMap<Box<str>, (u64, Bytes)>,
+    bodies: BTreeMap<Box<str>, (u64, Body)>,
     bytes: usize,
 }
 
+/// A body, and whether the token's rules have removed something from it.
+type Body = (Bytes, bool);
+
 impl Cache {
-    /// Looks up the body for a query at this index. The key is the path plus the parameters that
-    /// affect the body.
+    /// Looks up the body for a query at this index. The key is the hash of the token's rules, the
+    /// path, and the parameters that affect the body.
     pub(crate) fn find<'q>(
         &mut self,
-        path: &str,
+        (view, path): (u64, &str),
         query: impl Iterator<Item = (&'q str, &'q str)>,
         index: u64,
-    ) -> Option<Bytes> {
+    ) -> Option<Body> {
         self.question.clear();
+        if view != 0 {
+            write!(self.question, "{view:x}").expect("memory never fails");
+        }
         self.question.push_str(path);
         for (name, value) in query {
             // The length prefix keeps a value from being mistaken for further parameters.
@@ -52,11 +58,11 @@ impl Cache {
     }
 
     /// Stores a body under the key of the last lookup.
-    pub(crate) fn keep(&mut self, index: u64, body: &Bytes) {
-        self.add(self.question.as_str().into(), index, body.clone());
+    pub(crate) fn keep(&mut self, index: u64, body: &Bytes, is_filtered: bool) {
+        self.add(self.question.as_str().into(), index, (body.clone(), is_filtered));
     }
 
-    fn add(&mut self, question: Box<str>, index: u64, body: Bytes) {
+    fn add(&mut self, question: Box<str>, index: u64, body: Body) {
         let added = size(&question, &body);
         if added > HALF_MAX_BYTES {
             return;
@@ -73,7 +79,7 @@ impl Cache {
 }
 
 /// The memory that an entry uses: body, key and map overhead.
-fn size(question: &str, body: &Bytes) -> usize {
+fn size(question: &str, (body, _): &Body) -> usize {
     question.len() + body.len() + 128
 }
 
@@ -87,18 +93,19 @@ mod tests {
     use bytes::Bytes;
 
     fn find(cache: &mut Cache, path: &str, index: u64) -> Option<Bytes> {
-        cache.find(path, std::iter::empty(), index)
+        cache.find((0, path), std::iter::empty(), index).map(|(body, _)| body)
     }
 
     #[test]
     fn a_body_is_found_only_for_its_query_and_index() {
         let mut cache = Cache::default();
         let query = [("tag", "a"), ("tag", "b")];
-        assert_eq!(cache.find("/x", query.into_iter(), 7), None);
-        cache.keep(7, &Bytes::from_static(b"[]"));
-        assert!(cache.find("/x", query.into_iter(), 7).is_some());
-        assert_eq!(cache.find("/x", query.into_iter(), 8), None);
-        assert_eq!(cache.find("/x", [("tag", "a\ntag=1:b")].into_iter(), 7), None);
+        assert_eq!(cache.find((0, "/x"), query.into_iter(), 7), None);
+        cache.keep(7, &Bytes::from_static(b"[]"), false);
+        assert!(cache.find((0, "/x"), query.into_iter(), 7).is_some());
+        assert_eq!(cache.find((0, "/x"), query.into_iter(), 8), None);
+        assert_eq!(cache.find((0, "/x"), [("tag", "a\ntag=1:b")].into_iter(), 7), None);
+        assert_eq!(cache.find((1, "/x"), query.into_iter(), 7), None);
         assert_eq!(find(&mut cache, "/x", 7), None);
     }
 
@@ -108,14 +115,14 @@ mod tests {
         let body = Bytes::from(vec![b' '; HALF_MAX_BYTES / 4]);
         for n in 0..20 {
             assert_eq!(find(&mut cache, &format!("/{n}"), 1), None);
-            cache.keep(1, &body);
+            cache.keep(1, &body, false);
             assert_eq!(find(&mut cache, "/0", 1), Some(body.clone()), "it is in use");
             assert!(cache.young.bytes + cache.old.bytes <= 2 * HALF_MAX_BYTES);
         }
         assert_eq!(find(&mut cache, "/5", 1), None);
         let large = Bytes::from(vec![b' '; HALF_MAX_BYTES]);
         assert_eq!(find(&mut cache, "/large", 1), None);
-        cache.keep(1, &large);
+        cache.keep(1, &large, false);
         assert_eq!(find(&mut cache, "/large", 1), None);
     }
 }

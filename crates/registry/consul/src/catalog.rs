@@ -1,5 +1,6 @@
 //! `/v1/catalog`: the registered hosts and services, regardless of their health.
 
+use crate::acl::Resource;
 use crate::api::{Api, Call};
 use crate::contract::Reply;
 use crate::filter::{self, Filter, select};
@@ -22,7 +23,9 @@ pub(crate) fn service(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refus
         let options = &call.options;
         let instances = view.instances.iter().map(|listed| &*listed.instance);
         let instances = instances.filter(|instance| {
-            options.takes(&instance.node) && options.has_tags(&instance.service.tags)
+            options.takes(&instance.node)
+                && options.has_tags(&instance.service.tags)
+                && call.sees(&instance.node, Some(instance))
         });
         let shapes =
             instances.map(|instance| ServiceNodeShape::new(instance, &api.site.datacenter));
@@ -43,7 +46,10 @@ pub(crate) fn services(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refu
     if let Some(wait) = api.wait(call, index, || vec![Topic::Services]) {
         return Ok(wait);
     }
-    let answer = api.shared(call, index, |_| Ok(call.json(&*names)))?;
+    let answer = api.shared(call, index, |_| {
+        let names = names.iter().filter(|(name, _)| call.reads(Resource::Service, name));
+        Ok(call.json(&names.collect::<BTreeMap<_, _>>()))
+    })?;
     Ok(Reply::Now(answer))
 }
 
@@ -53,11 +59,15 @@ pub(crate) fn services(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refu
 fn selected_services(api: &mut Api<'_>, call: &Call<'_>, filter: Option<&Filter>) -> Reply {
     let (mut index, names) = api.registry.services();
     let mut selected = Names::new();
-    for name in names.keys() {
+    for name in names.keys().filter(|name| call.reads(Resource::Service, name)) {
         let view = api.registry.service(name);
         index = index.max(view.index);
         let instances = view.instances.iter().map(|listed| &*listed.instance);
-        let instances = instances.filter(|instance| call.options.takes(&instance.node));
+        let instances = instances.filter(|instance| {
+            instance.service.name == *name
+                && call.options.takes(&instance.node)
+                && call.sees(&instance.node, None)
+        });
         let shapes =
             instances.map(|instance| ServiceNodeShape::new(instance, &api.site.datacenter));
         for shape in select(shapes, filter, &call.effort) {
@@ -81,7 +91,7 @@ pub(crate) fn nodes(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal
         return Ok(wait);
     }
     let answer = api.shared(call, index, |api| {
-        let nodes = nodes.iter().filter(|node| call.options.takes(node));
+        let nodes = nodes.iter().filter(|node| call.options.takes(node) && call.sees(node, None));
         let shapes = nodes.map(|node| NodeShape::new(node, &api.site.datacenter));
         let mut shapes = select(shapes, filter.as_ref(), &call.effort);
         call.options.sort(&mut shapes, |shape| shape.node);
@@ -137,6 +147,10 @@ fn host(
     let (index, host) = api.registry.node(name);
     if let Some(wait) = api.wait(call, index, || vec![Topic::Node(name.to_owned())]) {
         return Ok(wait);
+    }
+    let mut host = host.filter(|host| call.sees(&host.node, None));
+    if let Some(HostView { node, instances }) = &mut host {
+        instances.retain(|instance| call.sees(node, Some(instance)));
     }
     let body = body(host.as_ref(), &api.site.datacenter);
     Ok(Reply::Now(api.indexed(call, index, body)))

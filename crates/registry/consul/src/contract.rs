@@ -18,11 +18,13 @@ pub struct Request<'a> {
     pub query: Vec<(Cow<'a, str>, Cow<'a, str>)>,
     /// The body, empty if there is none. The host must limit its size.
     pub body: &'a [u8],
+    /// The ACL token from the request's headers. A `token` parameter takes precedence.
+    pub token: Option<&'a str>,
     /// The deadline from an earlier [`Reply::Wait`] for this request, or `None` on the first call.
     /// A time in the past, such as [`Time::ZERO`], ends the wait.
     pub until: Option<Time>,
     /// Whether the request is from one of the operator's definition files. Only such requests may
-    /// define script checks.
+    /// define script checks, and they need no token.
     pub is_operators: bool,
 }
 
@@ -44,11 +46,18 @@ impl<'a> Request<'a> {
         let Some((path, query)) = read() else {
             return Err(Answer::text(400, "the URL is not percent-encoded UTF-8"));
         };
-        Ok(Request { method, path, query, body, until: None, is_operators: false })
+        Ok(Request { method, path, query, body, token: None, until: None, is_operators: false })
+    }
+
+    /// The secret of the request's ACL token, if it has one.
+    #[must_use]
+    pub fn secret(&self) -> Option<&str> {
+        self.parameter("token").filter(|token| !token.is_empty()).or(self.token)
     }
 
     /// A query parameter's value, or its first value if it is repeated.
-    pub(crate) fn parameter(&self, name: &str) -> Option<&str> {
+    #[must_use]
+    pub fn parameter(&self, name: &str) -> Option<&str> {
         self.query.iter().find(|(other, _)| other == name).map(|(_, value)| &**value)
     }
 
@@ -87,7 +96,8 @@ pub struct Answer {
 
 impl Answer {
     /// A plain text response.
-    pub(crate) fn text(status: u16, text: &str) -> Answer {
+    #[must_use]
+    pub fn text(status: u16, text: &str) -> Answer {
         let kind = ("Content-Type", Cow::Borrowed("text/plain; charset=utf-8"));
         Answer { status, headers: vec![kind], body: Bytes::copy_from_slice(text.as_bytes()) }
     }
@@ -105,7 +115,8 @@ impl Answer {
     }
 
     /// A JSON response.
-    pub(crate) fn json(status: u16, body: Bytes) -> Answer {
+    #[must_use]
+    pub fn json(status: u16, body: Bytes) -> Answer {
         Answer { status, headers: vec![("Content-Type", Cow::Borrowed("application/json"))], body }
     }
 }
@@ -135,8 +146,10 @@ pub enum Act {
     JoinWide(String),
     /// Leaves the cluster and shuts down.
     Leave,
-    /// Marks the failed agent with this name as having left.
+    /// Marks the failed agent with this name as having left, and ends its sessions.
     ForceLeave(String),
+    /// Marks the failed member of the WAN pool with this name as having left.
+    ForceLeaveWide(String),
     /// Reloads the configuration.
     Reload,
 }

@@ -5,6 +5,7 @@
 //! origin, and every other agent at its measured distance. Distances from this agent are therefore
 //! accurate, and the distance between two other agents is an upper bound.
 
+use crate::acl::Resource;
 use crate::api::{Api, Call};
 use crate::contract::Reply;
 use crate::refusal::Refusal;
@@ -20,10 +21,11 @@ pub(crate) fn nodes(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal
 /// The coordinate of one agent.
 pub(crate) fn node(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     let name = call.name("node name")?;
-    if api.site.members.iter().all(|member| member.name != name) {
+    let is_named = |member: &GossipMember| member.name.eq_ignore_ascii_case(name);
+    if !api.site.members.iter().any(|it| is_named(it) && call.reads(Resource::Node, &it.name)) {
         return Err(Refusal::new(404, format!("unknown node {name:?}")));
     }
-    answer(api, call, |member| member.name == name)
+    answer(api, call, is_named)
 }
 
 fn answer(
@@ -35,7 +37,11 @@ fn answer(
     if let Some(wait) = api.wait(call, index, || vec![Topic::Nodes]) {
         return Ok(wait);
     }
-    let members = api.site.members.iter().filter(|member| wanted(member));
+    let members = api
+        .site
+        .members
+        .iter()
+        .filter(|member| wanted(member) && call.reads(Resource::Node, &member.name));
     let placed: Vec<Value> = members.filter_map(|member| place(api, member)).collect();
     Ok(Reply::Now(api.indexed(call, index, call.json(&placed))))
 }

@@ -1,22 +1,22 @@
 //! `/v1/catalog/register` and `deregister`: external hosts without an agent, and their services.
 //!
-//! This agent owns the records that are registered through it. Other agents cannot deregister them,
-//! and they remain after the program that registered them exits.
+//! Such records stay until a client deregisters them, through any agent. Only records on this
+//! agent's own node become its own records.
 
+use crate::acl::Resource;
 use crate::api::{Api, Call};
 use crate::body::Fields;
 use crate::contract::{Act, Reply};
 use crate::definition;
 use crate::options::check_datacenter;
-use crate::provider::{check_meta, checks_of, service_fields};
+use crate::provider::{allow, allow_change, check_meta, checks_of, service_fields};
 use crate::refusal::Refusal;
 use registry::model::{Check, Key, Node, Service, Value};
 
 /// Registers a host, optionally with an instance and checks.
 pub(crate) fn register(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
-    allow(api)?;
     let mut fields = Fields::parse(call.request.body)?;
-    let name = fields.text("Node")?;
+    let name = known_name(api, fields.text("Node")?);
     let node = Node {
         id: fields.text("ID")?,
         address: fields.text("Address")?,
@@ -38,23 +38,49 @@ pub(crate) fn register(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refu
     let mut records = Vec::new();
     // Leave the host's record unchanged if the host runs an agent. That agent owns the record and
     // would revert the update.
-    let has_agent = api.site.members.iter().any(|member| member.name == name);
+    let has_agent = api.registry.has_agent(&name);
     if keeps_node && api.registry.node(&name).1.is_none() {
         return Err(Refusal::new(500, format!("node {name:?} is not registered")));
     }
-    if !keeps_node && !has_agent && name != api.site.name {
-        records.push((Key::Node(name.clone()), Value::Node(node)));
+    if !keeps_node && !has_agent {
+        let (key, node) = (Key::Node(name.clone()), Value::Node(node));
+        // Clients repeat the node with each of its services, which needs no access to the node. Such
+        // a client must not write the record again, because that could undo a concurrent change.
+        match call.writes(Resource::Node, &name) {
+            Ok(()) => records.push((key, node)),
+            Err(_) if api.registry.record(&key) == Some(node) => {}
+            Err(denied) => return Err(denied),
+        }
     }
+    let mut instance = None;
     if let Some(service) = service {
         let (id, service) = read_service(service)?;
-        records.push((Key::Service(name.clone(), id), Value::Service(service)));
+        let key = Key::Service(name.clone(), id.clone());
+        call.writes(Resource::Service, &service.name)?;
+        allow_change(api, call, &key)?;
+        records.push((key, Value::Service(service)));
+        instance = Some(id);
     }
     for check in checks {
         let (id, check) = read_check(api, check, &name)?;
-        records.push((Key::Check(name.clone(), id), Value::Check(check)));
+        let key = Key::Check(name.clone(), id);
+        if check.service.is_none() || check.service != instance {
+            allow(api, call, &name, check.service.as_deref())?;
+        }
+        allow_change(api, call, &key)?;
+        records.push((key, Value::Check(check)));
     }
-    api.registry.register(api.now, &records, api.out)?;
+    if name == api.site.name {
+        api.registry.register(api.now, &records, api.out)?;
+    } else {
+        api.registry.register_external(api.now, &records, api.out)?;
+    }
     call.plain(&true)
+}
+
+/// The spelling under which a node is already registered, because node names are case-insensitive.
+fn known_name(api: &mut Api<'_>, name: String) -> String {
+    api.registry.node_name(&name).map_or(name, str::to_owned)
 }
 
 fn read_service(mut fields: Fields) -> Result<(String, Service), Refusal> {
@@ -73,7 +99,7 @@ fn read_service(mut fields: Fields) -> Result<(String, Service), Refusal> {
 /// again.
 fn read_check(api: &Api<'_>, mut fields: Fields, node: &str) -> Result<(String, Check), Refusal> {
     let (id, of) = (fields.text("CheckID")?, fields.text("Node")?);
-    if !of.is_empty() && of != node {
+    if !of.is_empty() && !of.eq_ignore_ascii_case(node) {
         let text = format!(
             "node {of:?} of check {id:?} does not match the node being registered, {node:?}"
         );
@@ -100,9 +126,8 @@ fn read_check(api: &Api<'_>, mut fields: Fields, node: &str) -> Result<(String, 
 
 /// Deregisters an instance, a check, or a host with everything on it.
 pub(crate) fn deregister(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
-    allow(api)?;
     let mut fields = Fields::parse(call.request.body)?;
-    let node = fields.text("Node")?;
+    let node = known_name(api, fields.text("Node")?);
     let (service, check) = (fields.text("ServiceID")?, fields.text("CheckID")?);
     fields.ignore(&["Address"]);
     end(api, fields)?;
@@ -121,26 +146,37 @@ pub(crate) fn deregister(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Re
     } else {
         (Key::Node(node), Vec::new())
     };
+    // As in Consul, write access to a node covers the removal of everything on it.
+    if let Err(denied) = call.writes(Resource::Node, key.node()) {
+        if matches!(key, Key::Node(_)) {
+            return Err(denied);
+        }
+        for key in api.registry.with_dependents(&key) {
+            allow_change(api, call, &key)?;
+        }
+    }
+    if let Key::Node(name) = &key
+        && api.registry.has_agent(name)
+    {
+        if !api.registry.prune(api.now, name, false, api.out) {
+            return Err(owned_elsewhere(&key));
+        }
+        api.acts.push(Act::ForceLeave(name.clone()));
+    }
+    if !is_here && api.registry.record(&key).is_some() && !api.registry.is_external(&key) {
+        return Err(owned_elsewhere(&key));
+    }
+    api.registry.deregister_external(api.now, &key, api.out);
     if api.registry.own(&key).is_some() {
         api.registry.deregister(api.now, &key, api.out)?;
         api.acts.extend(stopped.into_iter().map(Act::Stop));
-    } else if is_known(api, &key) {
-        let text = format!("{key} was registered by another agent: deregister it there");
-        return Err(Refusal::new(500, text));
     }
     call.plain(&true)
 }
 
-fn is_known(api: &mut Api<'_>, key: &Key) -> bool {
-    let (_, Some(host)) = api.registry.node(key.node()) else { return false };
-    match key {
-        Key::Node(_) => true,
-        Key::Service(_, id) => host.instances.iter().any(|instance| instance.id == *id),
-        Key::Check(_, id) => {
-            let own = host.instances.iter().flat_map(|instance| &instance.checks);
-            own.chain(&host.node.checks).any(|check| check.id == *id)
-        }
-    }
+fn owned_elsewhere(key: &Key) -> Refusal {
+    let advice = "deregister it there, or deregister that agent's node after it has failed";
+    Refusal::new(500, format!("{key} belongs to another agent: {advice}"))
 }
 
 /// Consumes the fields that both requests share, and rejects unknown fields.
@@ -148,14 +184,4 @@ fn end(api: &Api<'_>, mut fields: Fields) -> Result<(), Refusal> {
     check_datacenter(&fields.text("Datacenter")?, api.site)?;
     fields.ignore(&["WriteRequest", "Token", "Namespace", "Partition", "PeerName", "Locality"]);
     fields.end()
-}
-
-fn allow(api: &Api<'_>) -> Result<(), Refusal> {
-    if api.site.allowed.catalog {
-        return Ok(());
-    }
-    Err(Refusal::new(
-        403,
-        "Permission denied: this agent does not let clients register other nodes",
-    ))
 }

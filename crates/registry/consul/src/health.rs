@@ -1,13 +1,14 @@
 //! `/v1/health`: the health of hosts and instances.
 
-use crate::api::{Api, Call, add_guard};
+use crate::acl::Resource;
+use crate::api::{Api, Call};
 use crate::contract::Reply;
 use crate::filter::{self, select};
 use crate::refusal::Refusal;
 use crate::shapes::{CheckShape, EntryShape};
 use registry::Topic;
 use registry::model::Status;
-use registry::view::{Judgement, Listed, Standing};
+use registry::view::{Judgement, Listed};
 
 /// Lists the instances of a service with their checks. With `?passing`, lists only the instances
 /// that clients should use.
@@ -25,25 +26,25 @@ pub(crate) fn service(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refus
             (!options.passing || is_passing(listed))
                 && options.takes(&instance.node)
                 && options.has_tags(&instance.service.tags)
+                && call.sees(&instance.node, Some(instance))
         });
         let shapes = listed.map(|listed| EntryShape::new(listed, &api.site.datacenter));
         let mut shapes = select(shapes, filter.as_ref(), &call.effort);
         options.sort(&mut shapes, |shape| shape.node.node);
         Ok(call.json(&shapes))
     })?;
-    add_guard(&mut answer, view.guard);
+    if let Some(caveat) = &view.caveat
+        && call.reads(Resource::Service, &view.name)
+    {
+        answer.headers.push(("X-Quorate-Guard", caveat.clone().into()));
+    }
     Ok(Reply::Now(answer))
 }
 
 /// Whether `?passing` includes an instance. As in Consul, instances with a warning are excluded. If
-/// the registry distrusts the reports of an instance's failure and still offers the instance, it
-/// counts as passing.
-fn is_passing(listed: &Listed) -> bool {
-    match listed.standing {
-        Standing::Healthy => listed.instance.status == Status::Passing,
-        Standing::Guarded | Standing::LastKnown => true,
-        Standing::Damped | Standing::Failing => false,
-    }
+/// the guard offers an instance on a silent host, only its other checks count.
+fn is_passing(Listed { instance, standing }: &Listed) -> bool {
+    standing.is_offered() && instance.passes_own_checks()
 }
 
 /// The checks of a host, and of all instances on it.
@@ -55,10 +56,10 @@ pub(crate) fn node(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal>
         return Ok(wait);
     }
     let mut shapes = Vec::new();
-    if let Some(host) = &host {
+    if let Some(host) = host.as_ref().filter(|host| call.sees(&host.node, None)) {
         let checks = host.node.checks.iter();
         shapes.extend(checks.map(|check| CheckShape::new(&host.node, None, check)));
-        for instance in &host.instances {
+        for instance in host.instances.iter().filter(|it| call.sees(&host.node, Some(it))) {
             let checks = instance.checks.iter();
             shapes.extend(checks.map(|check| CheckShape::new(&host.node, Some(instance), check)));
         }
@@ -77,6 +78,7 @@ pub(crate) fn checks(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusa
     }
     let instances = view.instances.iter().map(|listed| &*listed.instance);
     let instances = instances.filter(|instance| call.options.takes(&instance.node));
+    let instances = instances.filter(|instance| call.sees(&instance.node, Some(instance)));
     let shapes = instances.flat_map(|instance| {
         let checks = instance.checks.iter();
         checks.map(move |check| CheckShape::new(&instance.node, Some(instance), check))
@@ -106,6 +108,11 @@ pub(crate) fn state(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal
         return Ok(wait);
     }
     let judgements = judgements.iter().filter(|judgement| call.options.takes(&judgement.node));
+    // The service of a check is unknown until its instance has arrived.
+    let judgements = judgements.filter(|Judgement { node, instance, check }| {
+        let is_known = instance.is_some() || check.check.service.is_none();
+        call.sees(node, instance.as_deref()) && (is_known || call.rules.view() == 0)
+    });
     let shapes = judgements.map(|Judgement { node, instance, check }| {
         CheckShape::new(node, instance.as_deref(), check)
     });

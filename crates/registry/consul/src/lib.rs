@@ -13,6 +13,7 @@
 //!   health of a service and the catalog's lists of instances, services and hosts.
 //! - An unknown field in a request body is an error, never silently ignored. The one exception is
 //!   the creation of a session, where Consul accepts unknown fields too.
+//! - Every endpoint checks the request's token, as Consul does: see [`acl`].
 //!
 //! The [`kv`] module lists the invariants of keys, sessions and locks.
 //!
@@ -22,6 +23,7 @@
 //! request bodies, and `filter` implements the filter language.
 
 mod absent;
+pub mod acl;
 mod agent;
 mod api;
 mod body;
@@ -50,7 +52,7 @@ pub use api::Api;
 pub use cache::Cache;
 pub use contract::{Act, Answer, Reply, Request};
 pub use filter::{Filter, Wrong};
-pub use site::{Allowed, GossipMember, Site};
+pub use site::{GossipMember, Site};
 pub use stored::{Stored, Task, Wait, Which};
 
 #[cfg(test)]

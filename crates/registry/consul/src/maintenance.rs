@@ -9,17 +9,17 @@ use registry::model::{Check, Key, NODE_MAINTENANCE, SERVICE_MAINTENANCE, Status,
 
 /// Enables or disables maintenance for this host and all of its instances.
 pub(crate) fn node(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
-    allow(api)?;
+    allow(api, call, &api.site.name, None)?;
     set(api, call, NODE_MAINTENANCE.to_owned(), "Node Maintenance Mode", None)
 }
 
 /// Enables or disables maintenance for one instance.
 pub(crate) fn service(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
-    allow(api)?;
     let id = call.name("service ID")?;
     if api.registry.own(&Key::Service(api.site.name.clone(), id.to_owned())).is_none() {
         return Err(unknown("service", id));
     }
+    allow(api, call, &api.site.name, Some(id))?;
     let check = format!("{SERVICE_MAINTENANCE}{id}");
     set(api, call, check, "Service Maintenance Mode", Some(id.to_owned()))
 }

@@ -1,5 +1,6 @@
 //! The membership endpoints: this agent, the known members, joining and leaving.
 
+use crate::acl::{Access, Resource};
 use crate::agent::own;
 use crate::api::{Api, Call};
 use crate::contract::{Act, Reply};
@@ -13,6 +14,7 @@ use std::collections::BTreeMap;
 
 /// Describes this agent. Clients read the datacenter, the name and the version from the response.
 pub(crate) fn this(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
+    call.rules.require(Resource::Agent, Access::Read, &api.site.name)?;
     let (_, host) = own(api);
     let meta = host.as_ref().map(|host| &host.node.node.meta);
     let (services, checks) = host.as_ref().map_or((0, 0), |host| {
@@ -32,7 +34,7 @@ pub(crate) fn this(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal>
             "Version": format!("{CONSUL}+quorate.{}", site.version),
             "BuildDate": "1970-01-01T00:00:00Z",
         },
-        "DebugConfig": {},
+        "DebugConfig": { "ACLsEnabled": site.acl.is_on() },
         "Coord": null,
         "Member": member.map(|member| MemberShape::new(member, &site.datacenter)),
         "Stats": {
@@ -46,7 +48,10 @@ pub(crate) fn this(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal>
 /// Lists the known members of the LAN pool, or of the WAN pool with `?wan`.
 pub(crate) fn members(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     let members = if is_wan(call) { &api.site.wide } else { &api.site.members };
-    let shapes = members.iter().map(|member| MemberShape::new(member, &api.site.datacenter));
+    let members = members.iter().filter(|member| {
+        !api.registry.is_hidden(&member.name) && call.reads(Resource::Node, &member.name)
+    });
+    let shapes = members.map(|member| MemberShape::new(member, &api.site.datacenter));
     call.plain(&shapes.collect::<Vec<_>>())
 }
 
@@ -62,11 +67,16 @@ pub(crate) fn peers(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal
         matches!(member.presence, Presence::Alive | Presence::Suspect { .. })
     };
     let alive = api.site.members.iter().filter(alive);
+    // In Consul these are only the servers. Here they are all nodes, so the node rules apply.
+    let is_visible = |member: &&GossipMember| {
+        member.name == api.site.name || call.reads(Resource::Node, &member.name)
+    };
+    let alive = alive.filter(is_visible);
     call.plain(&alive.map(|member| address(&member.address, member.port)).collect::<Vec<_>>())
 }
 
 pub(crate) fn join(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
-    allow(api)?;
+    call.writes(Resource::Agent, &api.site.name)?;
     let address = call.name("address")?.to_owned();
     api.acts.push(match (is_wan(call), api.site.wide.is_empty()) {
         (false, _) => Act::Join(address),
@@ -79,33 +89,35 @@ pub(crate) fn join(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal>
     done()
 }
 
-pub(crate) fn leave(api: &mut Api<'_>, _: &Call<'_>) -> Result<Reply, Refusal> {
-    allow(api)?;
+pub(crate) fn leave(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
+    call.writes(Resource::Agent, &api.site.name)?;
     api.acts.push(Act::Leave);
     done()
 }
 
+/// Removes a failed agent from the catalog, and with `?prune` also from the list of members. It has
+/// no effect on an agent that is alive.
 pub(crate) fn force_leave(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
-    allow(api)?;
+    call.writes(Resource::Operator, "")?;
     let name = call.name("node name")?;
-    if api.site.members.iter().all(|member| member.name != name) {
+    let name = &*api.registry.node_name(name).unwrap_or(name).to_owned();
+    let is_member = |members: &[GossipMember]| members.iter().any(|member| member.name == name);
+    if is_member(&api.site.members) || api.registry.has_agent(name) {
+        if api.registry.prune(api.now, name, call.request.has("prune"), api.out) {
+            api.acts.push(Act::ForceLeave(name.to_owned()));
+        }
+    } else if is_member(&api.site.wide) {
+        api.acts.push(Act::ForceLeaveWide(name.to_owned()));
+    } else {
         return Err(Refusal::new(500, format!("No node found with name {name:?}")));
     }
-    api.acts.push(Act::ForceLeave(name.to_owned()));
     done()
 }
 
-pub(crate) fn reload(api: &mut Api<'_>, _: &Call<'_>) -> Result<Reply, Refusal> {
-    allow(api)?;
+pub(crate) fn reload(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
+    call.writes(Resource::Agent, &api.site.name)?;
     api.acts.push(Act::Reload);
     done()
-}
-
-fn allow(api: &Api<'_>) -> Result<(), Refusal> {
-    if api.site.allowed.membership {
-        return Ok(());
-    }
-    Err(Refusal::new(403, "Permission denied: clients may not change this agent's membership"))
 }
 
 fn is_wan(call: &Call<'_>) -> bool {

@@ -107,7 +107,7 @@ impl<'r> Options<'r> {
                 distances.get(node).copied().unwrap_or(Duration::MAX)
             })
         };
-        items.sort_by_key(|item| (node(item) != near, distance(node(item))));
+        items.sort_by_key(|item| (!node(item).eq_ignore_ascii_case(near), distance(node(item))));
     }
 }
 

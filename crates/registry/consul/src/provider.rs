@@ -1,6 +1,7 @@
 //! `/v1/agent/service` and `/v1/agent/check`: the endpoints with which providers on this host
 //! register their services.
 
+use crate::acl::Resource;
 use crate::agent::{own, own_instances};
 use crate::api::{Api, Call};
 use crate::body::Fields;
@@ -10,13 +11,15 @@ use crate::options::switch;
 use crate::refusal::Refusal;
 use bytes::Bytes;
 use health::{Definition, Kind};
-use registry::model::{Key, Service, Value, Weights};
+use registry::model::{Key, SERVICE_MAINTENANCE, Service, Value, Weights, is_maintenance};
 use std::collections::BTreeMap;
 
 /// Registers an instance with its checks.
 pub(crate) fn register_service(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
-    allow(api)?;
     let (id, service, mut checks) = read_service(Fields::parse(call.request.body)?)?;
+    let key = Key::Service(api.site.name.clone(), id.clone());
+    call.writes(Resource::Service, &service.name)?;
+    allow_change(api, call, &key)?;
     allow_checks(call, &checks)?;
     let is_alone = checks.len() == 1;
     for (at, check) in checks.iter_mut().enumerate() {
@@ -28,6 +31,7 @@ pub(crate) fn register_service(api: &mut Api<'_>, call: &Call<'_>) -> Result<Rep
         if check.name.is_empty() {
             check.name = format!("Service '{}' check", service.name);
         }
+        allow_change(api, call, &Key::Check(api.site.name.clone(), check.id.clone()))?;
     }
     let stale = match call.parameter("replace-existing-checks") {
         Some(value) if switch("replace-existing-checks", value)? => {
@@ -36,7 +40,6 @@ pub(crate) fn register_service(api: &mut Api<'_>, call: &Call<'_>) -> Result<Rep
         }
         Some(_) | None => Vec::new(),
     };
-    let key = Key::Service(api.site.name.clone(), id);
     register(api, vec![(key, Value::Service(service))], checks)?;
     for check in stale {
         remove_check(api, check)?;
@@ -78,12 +81,12 @@ pub(crate) fn register(
 
 /// Deregisters an instance and its checks.
 pub(crate) fn deregister_service(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
-    allow(api)?;
     let id = call.name("service ID")?;
     let key = Key::Service(api.site.name.clone(), id.to_owned());
     if api.registry.own(&key).is_none() {
         return Err(unknown("service", id));
     }
+    allow_change(api, call, &key)?;
     let checks = checks_of(api, id);
     api.registry.deregister(api.now, &key, api.out)?;
     api.acts.extend(checks.into_iter().map(Act::Stop));
@@ -187,14 +190,34 @@ pub(crate) fn check_meta(meta: &BTreeMap<String, String>) -> Result<(), Refusal>
     }
 }
 
-pub(crate) fn allow(api: &Api<'_>) -> Result<(), Refusal> {
-    if api.site.allowed.providers {
-        return Ok(());
+/// Requires write access to the service of an instance, or to the node if `id` is `None` or there
+/// is no such instance.
+pub(crate) fn allow(
+    api: &mut Api<'_>,
+    call: &Call<'_>,
+    node: &str,
+    id: Option<&str>,
+) -> Result<(), Refusal> {
+    match id.and_then(|id| api.registry.record(&Key::Service(node.to_owned(), id.to_owned()))) {
+        Some(Value::Service(service)) => call.writes(Resource::Service, &service.name),
+        Some(Value::Node(_) | Value::Check(_)) | None => call.writes(Resource::Node, node),
     }
-    Err(Refusal::new(
-        403,
-        "Permission denied: this agent does not let clients register services and checks",
-    ))
+}
+
+/// If a record with this key exists, requires the access that is needed to change it.
+pub(crate) fn allow_change(api: &mut Api<'_>, call: &Call<'_>, key: &Key) -> Result<(), Refusal> {
+    // A check with the ID of a maintenance mode would keep an operator from enabling that mode.
+    if let Key::Check(node, id) = key
+        && is_maintenance(id)
+    {
+        allow(api, call, node, id.strip_prefix(SERVICE_MAINTENANCE))?;
+    }
+    match api.registry.own(key).or_else(|| api.registry.record(key)) {
+        Some(Value::Node(_)) => call.writes(Resource::Node, key.node()),
+        Some(Value::Service(service)) => call.writes(Resource::Service, &service.name),
+        Some(Value::Check(check)) => allow(api, call, key.node(), check.service.as_deref()),
+        None => Ok(()),
+    }
 }
 
 /// The error for an unknown id. It uses Consul's wording, because some clients match on the text.

@@ -4,13 +4,12 @@ use crate::api::{Api, Call};
 use crate::body::Fields;
 use crate::contract::{Act, Reply};
 use crate::definition;
-use crate::provider::{allow, allow_checks, done, register, remove_check, unknown};
+use crate::provider::{allow, allow_change, allow_checks, done, register, remove_check, unknown};
 use crate::refusal::Refusal;
 use registry::model::{Key, Status, Value};
 
 /// Registers a check for this host, or for an instance that is already registered.
 pub(crate) fn register_check(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
-    allow(api)?;
     let mut check = definition::read(Fields::parse(call.request.body)?)?;
     if check.name.is_empty() {
         return Err(Refusal::bad("Missing check name"));
@@ -23,14 +22,16 @@ pub(crate) fn register_check(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply
     {
         return Err(Refusal::new(404, format!("ServiceID {service:?} does not exist")));
     }
+    allow(api, call, &api.site.name, check.service.as_deref())?;
+    allow_change(api, call, &Key::Check(api.site.name.clone(), check.id.clone()))?;
     allow_checks(call, std::slice::from_ref(&check))?;
     register(api, Vec::new(), vec![check])?;
     done()
 }
 
 pub(crate) fn deregister_check(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
-    allow(api)?;
     let id = call.name("check ID")?;
+    allow_change(api, call, &Key::Check(api.site.name.clone(), id.to_owned()))?;
     remove_check(api, id.to_owned())?;
     done()
 }
@@ -70,9 +71,9 @@ fn report(
     status: Status,
     output: String,
 ) -> Result<Reply, Refusal> {
-    allow(api)?;
     let id = call.name("check ID")?;
     let key = Key::Check(api.site.name.clone(), id.to_owned());
+    allow_change(api, call, &key)?;
     match api.registry.own(&key) {
         Some(Value::Check(check)) if check.kind == "ttl" => {}
         Some(_) => {

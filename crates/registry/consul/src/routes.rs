@@ -9,7 +9,7 @@ use crate::api::{Api, Call};
 use crate::contract::Reply;
 use crate::refusal::Refusal;
 use crate::{
-    agent, catalog, coordinates, external, health, maintenance, membership, provider, reports,
+    acl, agent, catalog, coordinates, external, health, maintenance, membership, provider, reports,
 };
 
 /// The handler of one endpoint.
@@ -43,6 +43,11 @@ pub(crate) fn find<'p>(method: &str, path: &'p str) -> Found<'p> {
         Some((route, _)) => Found::OtherMethod(route.method),
         None => Found::Nothing,
     }
+}
+
+/// Whether an endpoint responds to any client, even to one with an unknown token.
+pub(crate) fn is_public(path: &str) -> bool {
+    ["/v1/status/leader", "/v1/catalog/datacenters"].contains(&path)
 }
 
 const fn get(path: &'static str, endpoint: Endpoint) -> Route {
@@ -89,6 +94,7 @@ pub(crate) const ROUTES: &[Route] = &[
     put("/v1/agent/reload", membership::reload),
     put("/v1/catalog/register", external::register),
     put("/v1/catalog/deregister", external::deregister),
+    get("/v1/acl/token/self", acl::own_token),
     get("/v1/status/leader", membership::leader),
     get("/v1/status/peers", membership::peers),
     get("/v1/coordinate/datacenters", coordinates::datacenters),

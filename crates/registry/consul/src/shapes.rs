@@ -1,8 +1,8 @@
 //! The JSON of responses. The fields and their order are Consul's.
 
 use crate::span;
-use registry::model::{Endpoint, Service, Status, is_maintenance};
-use registry::view::{CheckView, Instance, Listed, NodeView, Standing};
+use registry::model::{Endpoint, Service, Status};
+use registry::view::{CheckView, Instance, Listed, MEMBER_CHECK, NodeView, Standing};
 use serde::{Serialize, Serializer};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -162,8 +162,8 @@ pub(crate) struct EntryShape<'a> {
 }
 
 impl<'a> EntryShape<'a> {
-    /// Builds the entry. If the registry still offers an instance that appears to have failed, the
-    /// instance's critical checks are reported as `passing`, with an explanation in their output.
+    /// Builds the entry. If the guard still offers an instance on a silent host, the host's
+    /// `serfHealth` check is reported as `passing`, with an explanation in its output.
     /// Many clients inspect each check and would otherwise skip the instance.
     pub(crate) fn new(listed: &'a Listed, datacenter: &'a str) -> EntryShape<'a> {
         let instance = &*listed.instance;
@@ -238,7 +238,7 @@ impl<'a> CheckShape<'a> {
     }
 
     fn doubt(&mut self) {
-        if self.status == Status::Critical.name() && !is_maintenance(self.check_id) {
+        if self.status == Status::Critical.name() && self.check_id == MEMBER_CHECK {
             let text = format!("critical, but still offered: {}", self.output);
             (self.status, self.output) = (Status::Passing.name(), Cow::Owned(text));
         }

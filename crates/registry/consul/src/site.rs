@@ -1,11 +1,13 @@
 //! The information that the API reports about this agent and the other members.
 
+use crate::acl::Acl;
 use registry::Presence;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// This agent and the members that it knows. The host program keeps this information up to date.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct Site {
     /// The datacenter of this agent.
     pub datacenter: String,
@@ -19,8 +21,8 @@ pub struct Site {
     pub port: u16,
     /// The version of Quorate.
     pub version: String,
-    /// The permissions of clients.
-    pub allowed: Allowed,
+    /// The tokens of clients.
+    pub acl: Arc<Acl>,
     /// All agents that the gossip layer knows, including this one.
     pub members: Vec<GossipMember>,
     /// The members of the WAN pool. Empty if this agent is not in that pool.
@@ -29,26 +31,6 @@ pub struct Site {
     pub others: Vec<String>,
     /// The round-trip time to each LAN and WAN member, by name. It is zero for this agent.
     pub distances: BTreeMap<String, Duration>,
-}
-
-/// What clients may do besides reading. Clients can never define script checks, so access to the
-/// agent's port never gives a shell on the host.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Allowed {
-    /// Register services and checks on this host, report their status, and put them into
-    /// maintenance mode.
-    pub providers: bool,
-    /// Register other hosts and their services in the catalog.
-    pub catalog: bool,
-    /// Make agents join or leave the cluster, and reload the configuration.
-    pub membership: bool,
-}
-
-impl Default for Allowed {
-    /// Allows everything, as Consul does.
-    fn default() -> Allowed {
-        Allowed { providers: true, catalog: true, membership: true }
-    }
 }
 
 /// An agent in a gossip pool.

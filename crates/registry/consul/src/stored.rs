@@ -9,6 +9,7 @@ mod sessions;
 mod shapes;
 mod transactions;
 
+use crate::acl::{Access, Resource, Rules};
 use crate::api::{json, spread};
 use crate::contract::{Answer, Request};
 use crate::kv::{KEY_MAX_BYTES, Layout, Operation, SLASHES_MAX, Session};
@@ -19,6 +20,7 @@ use base::Time;
 use bytes::Bytes;
 use serde::Serialize;
 use std::borrow::Cow;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// A request that only an ensemble can serve.
@@ -30,6 +32,8 @@ pub struct Stored {
     pub wait: Option<Wait>,
     /// Whether the client accepts possibly stale data from a single server.
     pub is_stale: bool,
+    /// What the request's token may do.
+    pub rules: Arc<Rules>,
     form: Form,
     is_pretty: bool,
 }
@@ -41,9 +45,11 @@ pub enum Task {
     Operations(Vec<Operation>),
     /// Create a session. Respond with [`Stored::created`].
     CreateSession(Session),
-    /// End the session with this id. Respond with [`Stored::ended`].
+    /// End the session with this id. Call [`Stored::may_change`] first, and respond with
+    /// [`Stored::ended`].
     EndSession(String),
-    /// Renew the session with this id. Respond with [`Stored::sessions`].
+    /// Renew the session with this id. Call [`Stored::may_change`] first, and respond with
+    /// [`Stored::sessions`].
     RenewSession(String),
     /// List the selected sessions. Respond with [`Stored::sessions`].
     Sessions(Which),
@@ -133,10 +139,53 @@ fn read(
     }
     let options = Options::read(request, site).map_err(|refusal| refusal.answer())?;
     let (task, form) = (route.read)(request, rest, site)?;
+    let rules = Arc::clone(site.acl.rules(request.secret())?);
+    match &task {
+        Task::Operations(operations) => {
+            // As in Consul, a transaction omits the result of a `get` without access.
+            let is_filtered =
+                |it: &Operation| form == Form::Transaction && matches!(it, Operation::Get(_));
+            for (at, operation) in operations.iter().enumerate().filter(|(_, it)| !is_filtered(it))
+            {
+                allow(operation, &rules, site).map_err(|refusal| match form {
+                    Form::Transaction => transactions::impossible(at, refusal.text),
+                    Form::Entries
+                    | Form::Value
+                    | Form::Names { .. }
+                    | Form::Success
+                    | Form::Sessions => refusal.answer(),
+                })?;
+            }
+        }
+        Task::CreateSession(session) => {
+            rules.check(Resource::Session, Access::Write, &session.node)?
+        }
+        Task::EndSession(_) | Task::RenewSession(_) | Task::Sessions(_) => {}
+    }
     let time = spread(options.wait, now);
     let is_stale = options.stale && request.method == "GET";
     let wait = (options.index > 0).then_some(Wait { index: options.index, time });
-    Ok(Stored { task, wait, is_stale, form, is_pretty: options.pretty })
+    Ok(Stored { task, wait, is_stale, rules, form, is_pretty: options.pretty })
+}
+
+/// Requires the access that an operation needs. Lists are filtered afterwards.
+fn allow(operation: &Operation, rules: &Rules, site: &Site) -> Result<(), Refusal> {
+    match operation {
+        Operation::Set { key, .. }
+        | Operation::Lock { key, .. }
+        | Operation::Unlock { key, .. }
+        | Operation::Delete { key, .. }
+        | Operation::Free { key, .. } => rules.require(Resource::Key, Access::Write, key),
+        Operation::Get(key)
+        | Operation::CheckIndex(key, _)
+        | Operation::CheckSession(key, _)
+        | Operation::CheckAbsent(key) => rules.require(Resource::Key, Access::Read, key),
+        Operation::List(prefix) | Operation::Names(prefix) if site.acl.guards_key_lists => {
+            rules.require(Resource::Key, Access::List, prefix)
+        }
+        Operation::List(_) | Operation::Names(_) => Ok(()),
+        Operation::DeleteAll { prefix, .. } => rules.require_all_keys(prefix),
+    }
 }
 
 const fn route(path: &'static str, methods: &'static [&'static str], read: ReadRequest) -> Route {

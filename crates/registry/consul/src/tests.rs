@@ -1,11 +1,12 @@
 //! Tests that send requests to one agent and check the responses.
 
+mod access;
 mod reading;
 mod stored;
 mod waiting;
 mod writing;
 
-use crate::{Act, Allowed, Answer, Api, Cache, GossipMember, Reply, Request, Site};
+use crate::{Act, Answer, Api, Cache, GossipMember, Reply, Request, Site};
 use base::{Machine, Rng, Time, WallTime};
 use expect_test::Expect;
 use registry::model::{Key, Node, Value};
@@ -52,7 +53,7 @@ impl Agent {
             address: "10.0.0.1".into(),
             port: 8301,
             version: "0.1.0".into(),
-            allowed: Allowed::default(),
+            acl: std::sync::Arc::default(),
             members: vec![
                 member("a1", "10.0.0.1", Presence::Alive),
                 member("a2", "10.0.0.2", Presence::Failed),

@@ -1,13 +1,13 @@
-//! Finds hosts and services by case-insensitive name, and hosts by address.
+//! Finds hosts by case-insensitive name, and by address.
 //!
-//! DNS names are case-insensitive, but registered names are not. A name that was registered in
+//! DNS names are case-insensitive, but two hosts may have names that differ only in case. A name that was registered in
 //! lowercase is looked up directly in the registry; a name that was registered with capitals is
 //! found through this index. The index is rebuilt on demand after the registry has changed, which
 //! takes about a millisecond for 10,000 hosts.
 
 use crate::location::Location;
-use registry::view::{NodeView, ServiceView};
-use registry::{Names, Nodes, Registry};
+use registry::view::NodeView;
+use registry::{Nodes, Registry};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -15,10 +15,7 @@ use std::sync::Arc;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Index {
     /// The registry data from which the index was built.
-    names: Arc<Names>,
     nodes: Arc<Nodes>,
-    /// The service names that contain capitals, by their lowercase form.
-    services: BTreeMap<String, String>,
     /// The positions in `nodes` of the hosts whose names contain capitals, by their lowercase
     /// names.
     hosts: BTreeMap<String, usize>,
@@ -28,24 +25,6 @@ pub(crate) struct Index {
 }
 
 impl Index {
-    /// Finds a service by its lowercased name. If several services match, the one registered in
-    /// lowercase wins, and otherwise the first. The view is empty if no service matches.
-    pub(crate) fn service(&mut self, registry: &mut Registry, name: &str) -> Arc<ServiceView> {
-        let service = registry.service(name);
-        if !service.instances.is_empty() {
-            return service;
-        }
-        let (_, names) = registry.services();
-        if !Arc::ptr_eq(&names, &self.names) {
-            self.services = folded(names.keys().map(|name| (name, name.clone())));
-            self.names = names;
-        }
-        match self.services.get(name) {
-            Some(name) => registry.service(name),
-            None => service,
-        }
-    }
-
     /// The host with this lowercase name.
     pub(crate) fn node(&mut self, registry: &mut Registry, name: &str) -> Option<Arc<NodeView>> {
         let (_, nodes) = registry.nodes();

@@ -16,7 +16,7 @@
 //!
 //! Modules, from the wire format up: `query` parses a message and `reply` writes one. `question`
 //! interprets the queried name, and `location` finds the addresses of a host or an instance.
-//! `index` finds hosts and services by case-insensitive name or by address. `service` writes the
+//! `index` finds hosts by case-insensitive name or by address. `service` writes the
 //! records of services, and `server` writes all other records.
 //!
 //! Sources: RFC 1035 (messages), 2308 (negative responses), 2782 (SRV), 6891 (EDNS), 8020 (the
@@ -32,7 +32,7 @@ mod service;
 mod settings;
 mod zone;
 
-pub use server::{NameServer, Transport};
+pub use server::{Access, NameServer, Transport};
 pub use settings::{Settings, Unusable};
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use base::Rng;
 use registry::Registry;
 use registry::view::NodeView;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The DNS server of one agent.
@@ -28,6 +29,13 @@ pub struct NameServer {
     pub(crate) zones: Vec<Zone>,
     pub(crate) index: Index,
     pub(crate) rng: Rng,
+    access: Option<Arc<dyn Access>>,
+}
+
+/// Decides which records the server may reveal.
+pub trait Access: std::fmt::Debug + Send + Sync {
+    /// Whether queries may find a node, or an instance of a service on that node.
+    fn allows(&self, node: &str, service: Option<&str>) -> bool;
 }
 
 /// The transport over which a query arrived.
@@ -47,6 +55,8 @@ pub(crate) struct Call<'a> {
     pub kind: u16,
     /// The maximum number of answer records for a service.
     pub answers_max: usize,
+    /// The owner and data of a TXT record that says how the guard has changed the result.
+    pub caveat: Option<(At, Vec<u8>)>,
 }
 
 /// The result of looking up a name.
@@ -69,7 +79,24 @@ impl NameServer {
         let domains = [Some(&settings.domain), settings.alternative.as_ref()].into_iter().flatten();
         let zones = domains.map(|domain| Zone::new(domain, &settings.datacenter));
         let zones = zones.collect::<Result<_, _>>()?;
-        Ok(NameServer { settings, zones, index: Index::default(), rng })
+        Ok(NameServer { settings, zones, index: Index::default(), rng, access: None })
+    }
+
+    /// Hides the records that `access` does not allow, as if they did not exist.
+    pub fn restrict(&mut self, access: Arc<dyn Access>) {
+        self.access = Some(access);
+    }
+
+    pub(crate) fn allows(&self, node: &str, service: Option<&str>) -> bool {
+        self.access.as_ref().is_none_or(|access| access.allows(node, service))
+    }
+
+    /// Whether a query is for a name outside this server's domains. That includes reverse lookups.
+    #[must_use]
+    pub fn is_foreign(&self, message: &[u8]) -> bool {
+        let Received::Query(query) = query::read(message) else { return false };
+        let question = question::read(&query.labels, &self.zones, &self.settings.datacenter);
+        refusal(&query).is_none() && question.is_none_or(|question| question.zone.is_none())
     }
 
     /// Returns the response to a message. `None` if the message needs no response, for example
@@ -100,10 +127,13 @@ impl NameServer {
         }
         let answers_max =
             if bytes_max == UDP_BYTES { self.settings.udp_answers_max } else { usize::MAX };
-        let mut call = Call { registry, reply, kind: query.kind, answers_max };
+        let mut call = Call { registry, reply, kind: query.kind, answers_max, caveat: None };
         let rcode = self.look_up(&mut call, &query.labels, QUESTION, 0);
         if rcode == Rcode::Refused || rcode == Rcode::Failed {
             return Some(call.reply.refuse(rcode));
+        }
+        if let Some((owner, text)) = call.caveat {
+            call.reply.record(Section::Additional, owner, TXT, 0, |data| data.extend(text));
         }
         // Over TCP the TC bit is useless, since there is no larger transport to retry on.
         call.reply.is_truncated &= transport == Transport::Udp;
@@ -218,7 +248,9 @@ impl NameServer {
     fn reverse(&mut self, call: &mut Call<'_>, owner: At, address: IpAddr) -> Found {
         let ttl = seconds(self.settings.node_ttl);
         let mut found = Found::Missing;
-        for node in self.index.at(call.registry, address) {
+        let access = self.access.as_ref();
+        let nodes = self.index.at(call.registry, address);
+        for node in nodes.filter(|node| access.is_none_or(|it| it.allows(&node.name, None))) {
             found = Found::There;
             if let Some(name) = self.zones[0].node(&node.name)
                 && call.wants(PTR)
@@ -230,7 +262,8 @@ impl NameServer {
     }
 
     fn node(&mut self, call: &mut Call<'_>, owner: At, name: &str) -> Found {
-        let Some(node) = self.index.node(call.registry, name) else {
+        let node = self.index.node(call.registry, name);
+        let Some(node) = node.filter(|node| self.allows(&node.name, None)) else {
             let is_above = self.index.is_above_node(call.registry, name);
             return if is_above { Found::There } else { Found::Missing };
         };
@@ -297,7 +330,7 @@ fn own_node(registry: &mut Registry) -> Option<std::sync::Arc<NodeView>> {
 
 /// Encodes a metadata entry as TXT data. The format is `key=value` as in RFC 1464, or only the
 /// value if the key starts with `rfc1035-`. The data is split into strings of up to 255 bytes.
-fn text(key: &str, value: &str) -> Vec<u8> {
+pub(crate) fn text(key: &str, value: &str) -> Vec<u8> {
     let text = if key.starts_with("rfc1035-") {
         value.to_owned()
     } else {

@@ -3,7 +3,7 @@
 use crate::index::Index;
 use crate::location::Location;
 use crate::reply::{At, Section};
-use crate::server::{Call, Found, NameServer, seconds};
+use crate::server::{Call, Found, NameServer, seconds, text};
 use crate::zone::Zone;
 use base::Rng;
 use registry::Registry;
@@ -22,22 +22,29 @@ impl NameServer {
         name: &str,
         tag: Option<&str>,
     ) -> Found {
-        let view = self.index.service(call.registry, name);
+        let view = call.registry.service(name);
         let has_tag = |instance: &Instance| {
             let mut tags = instance.service.tags.iter();
             tag.is_none_or(|tag| tags.any(|other| other.eq_ignore_ascii_case(tag)))
+                && self.allows(&instance.node.name, Some(&instance.service.name))
         };
         if !view.instances.iter().any(|listed| has_tag(&listed.instance)) {
             return if is_above(&view, tag) { Found::There } else { Found::Missing };
         }
         let offered = view.offered().filter(|instance| has_tag(instance) && has_port(instance));
-        let offered: Vec<&Instance> = offered.collect();
+        let is_wanted = |it: &&Instance| !self.settings.only_passing || it.passes_own_checks();
+        let offered: Vec<&Instance> = offered.filter(is_wanted).collect();
         let ttl = seconds(self.settings.ttl(&view.name));
-        if call.kind == SRV {
+        let found = if call.kind == SRV {
             self.targets(call, zone, owner, ttl, offered);
-            return Found::There;
+            Found::There
+        } else {
+            self.addresses(call, owner, ttl, offered)
+        };
+        if let Some(caveat) = &view.caveat {
+            call.caveat = Some((owner, text("quorate-guard", caveat)));
         }
-        self.addresses(call, owner, ttl, offered)
+        found
     }
 
     /// Writes the address records of the instances, without duplicates. If the instances have only
@@ -58,6 +65,9 @@ impl NameServer {
                 has_address = true;
                 if !call.wants_address(address) || !seen.insert(address) {
                     continue;
+                }
+                if seen.len() > self.settings.addresses_max {
+                    return Found::There;
                 }
                 if seen.len() > call.answers_max {
                     call.reply.is_truncated |= self.settings.marks_shortened;

@@ -26,6 +26,10 @@ pub struct Settings {
     /// The maximum number of answer records in a UDP response that is limited to 512 bytes. Clients
     /// without EDNS often use only the first address, and some cannot handle many.
     pub udp_answers_max: usize,
+    /// The maximum number of address records for a service, over any transport.
+    pub addresses_max: usize,
+    /// Whether instances with a warning are left out.
+    pub only_passing: bool,
     /// Whether a response that [`Settings::udp_answers_max`] has shortened is marked as truncated,
     /// so that clients retry over TCP. A response that did not fit is always marked.
     pub marks_shortened: bool,
@@ -46,6 +50,8 @@ impl Settings {
             service_ttl: BTreeMap::new(),
             negative_ttl: Duration::ZERO,
             udp_answers_max: 3,
+            addresses_max: usize::MAX,
+            only_passing: false,
             marks_shortened: false,
             // The largest size that HAProxy can be configured to accept.
             udp_bytes_max: 8192,
@@ -54,12 +60,13 @@ impl Settings {
 
     /// The TTL of a service's records.
     pub(crate) fn ttl(&self, service: &str) -> Duration {
-        if let Some(ttl) = self.service_ttl.get(service) {
+        let mut all = self.service_ttl.iter();
+        if let Some((_, ttl)) = all.find(|(name, _)| name.eq_ignore_ascii_case(service)) {
             return *ttl;
         }
         let patterns = self.service_ttl.iter().filter_map(|(name, ttl)| {
             let start = name.strip_suffix('*')?;
-            service.starts_with(start).then_some((start.len(), *ttl))
+            service.get(..start.len())?.eq_ignore_ascii_case(start).then_some((start.len(), *ttl))
         });
         patterns.max_by_key(|(length, _)| *length).map_or(Duration::ZERO, |(_, ttl)| ttl)
     }

@@ -71,6 +71,9 @@ impl Machine for Checks {
         match input {
             Input::TimerExpired => self.pass(now, out),
             Input::Defined(accepted) => self.define(now, accepted, out),
+            Input::Restored { check, finding, remaining } => {
+                self.restore(now, &check, finding, remaining, out)
+            }
             Input::Removed(id) => self.remove(&id, out),
             Input::Ended { run, finding } => {
                 if let Some(id) = self.turns.runs(run) {
@@ -148,6 +151,31 @@ impl Checks {
             self.sweep.get_or_insert(now + SWEEP);
         }
         self.checks.insert(id, check);
+    }
+
+    fn restore(
+        &mut self,
+        now: Time,
+        id: &str,
+        finding: Finding,
+        remaining: Option<Duration>,
+        out: &mut Vec<Output>,
+    ) {
+        let Some((id, check)) = self.checks.get_key_value(id) else { return };
+        let (id, accepted) = (Arc::clone(id), check.accepted.clone());
+        let wait = if let Kind::Ttl(time) = accepted.kind {
+            remaining.map_or(time, |remaining| remaining.min(time))
+        } else {
+            Duration::from_millis(self.rng.between(1, 1000))
+        };
+        if wait.is_zero() {
+            cancel(self.turns.clear(&id), out);
+            return self.find(now, &id, expired(&finding.output), out);
+        }
+        if accepted.kind.subject().is_none() {
+            self.turns.set(&id, Turn::Sleeps(now + wait));
+        }
+        self.checks.get_mut(&id).expect("it was just found").finding = finding;
     }
 
     fn remove(&mut self, id: &str, out: &mut Vec<Output>) {

@@ -2,6 +2,7 @@
 
 use crate::Accepted;
 use registry::model::Status;
+use std::time::Duration;
 
 /// Events that the host passes to the scheduler.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -12,6 +13,16 @@ pub enum Input {
     /// its type, target, instance and interval are unchanged, it also keeps its schedule and any
     /// run in progress.
     Defined(Accepted),
+    /// A check that was just defined continues from before a restart of the agent. It keeps its
+    /// last result, and a periodic check runs within a second to confirm that result.
+    Restored {
+        /// The check's id.
+        check: String,
+        /// Its last result.
+        finding: Finding,
+        /// The rest of its TTL, if that is known.
+        remaining: Option<Duration>,
+    },
     /// The check with this ID is removed.
     Removed(String),
     /// A run has ended. Ignored unless it is the check's current run.

@@ -28,7 +28,8 @@ pub struct Config {
     /// How long a failed agent and its records are kept. Must be longer than any partition that
     /// should heal automatically.
     pub dead_max: Duration,
-    /// How long an agent that left gracefully and its records are kept.
+    /// How long an agent that left gracefully and its records are kept. Its last writes spread in
+    /// this time.
     pub left_max: Duration,
     /// How long the agent may delay gossiping a check's new output if the check's status is
     /// unchanged. Many checks print something different on every run, which is not worth gossiping
@@ -41,9 +42,12 @@ pub struct Config {
 /// Rules for when query results stop offering an instance to callers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Health {
-    /// Threshold of the mass-failure guard, in percent. If more than this share of a service's
-    /// instances is lost within `guard_window`, the registry assumes that its own view is wrong and
-    /// keeps offering the lost instances. 100 disables the guard.
+    /// Whether the mass-failure guard is on. It offers instances on silent hosts if many are lost at
+    /// once, or if no other instance of the service is healthy.
+    pub has_guard: bool,
+    /// Threshold of the guard, in percent. If more than this share of a service's instances is lost
+    /// within `guard_window`, the registry assumes that its own view is wrong and keeps offering the
+    /// lost instances. An instance whose own checks fail does not count as lost.
     pub guard_percent: u32,
     /// Minimum number of lost instances that can trigger the guard.
     pub guard_min: u32,
@@ -80,7 +84,7 @@ impl Config {
             start_max: Duration::from_secs(10),
             tombstone_min: Duration::from_secs(3600),
             dead_max: Duration::from_secs(72 * 3600),
-            left_max: Duration::from_secs(30),
+            left_max: Duration::from_secs(2),
             output_max: Duration::from_secs(300),
             health: Health::default(),
         }
@@ -90,6 +94,7 @@ impl Config {
 impl Default for Health {
     fn default() -> Health {
         Health {
+            has_guard: true,
             guard_percent: 50,
             guard_min: 3,
             guard_window: Duration::from_secs(60),

@@ -95,6 +95,19 @@ pub enum Topic {
     Notes(Subject),
 }
 
+impl Topic {
+    /// The topic with its name in lowercase. Compare topics in this form, because the names of
+    /// services and hosts are case-insensitive.
+    #[must_use]
+    pub fn folded(self) -> Topic {
+        match self {
+            Topic::Service(name) => Topic::Service(name.to_lowercase()),
+            Topic::Node(name) => Topic::Node(name.to_lowercase()),
+            Topic::Services | Topic::Nodes | Topic::Checks | Topic::Notes(_) => self,
+        }
+    }
+}
+
 /// The membership state of an agent, and therefore of its host.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Presence {

@@ -10,6 +10,7 @@ mod group;
 mod host;
 mod queries;
 mod records;
+mod spellings;
 mod why;
 
 pub use queries::{Names, Nodes};
@@ -25,6 +26,7 @@ use base::Time;
 use claims::{Claim, Rivals};
 use group::{EntryId, Group};
 use host::Host;
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,12 +38,14 @@ pub(crate) struct Directory {
     /// The index of the last change.
     index: u64,
     hosts: BTreeMap<Arc<str>, Host>,
+    /// By the lowercase name, because service names are case-insensitive.
     services: BTreeMap<Arc<str>, Group>,
     rivals: Rivals,
     /// Vanished records: they disappeared from their owner's state without being deleted.
     vanished: BTreeMap<Key, Vanished>,
     /// The effect of operators' notes on services and instances.
-    marks: BTreeMap<Subject, Mark>,
+    /// A service is listed under its lowercase name, with a mark for each spelling that has notes.
+    marks: BTreeMap<Subject, BTreeMap<Subject, Mark>>,
     /// Checks that are not passing: status, host and ID.
     failing: BTreeSet<(Status, EntryId)>,
     /// When each service must be re-evaluated.
@@ -146,6 +150,31 @@ impl Directory {
         self.finish(now)
     }
 
+    /// Drops the membership state of a purged agent. External records may remain on its host.
+    pub(crate) fn forget_member(&mut self, now: Time, name: &str) -> Vec<Topic> {
+        if self.hosts.get_mut(name).and_then(|host| host.presence.take()).is_none() {
+            return Vec::new();
+        }
+        self.index += 1;
+        self.touch_host(name);
+        self.finish(now)
+    }
+
+    /// Applies new rules to all services.
+    pub(crate) fn set_health(&mut self, now: Time, mut health: Health) -> Vec<Topic> {
+        health.vanished_max = health.vanished_max.max(VANISHED_MIN);
+        if health == self.health {
+            return Vec::new();
+        }
+        (self.health, self.index) = (health, self.index + 1);
+        for (name, group) in &mut self.services {
+            group.pass(now, &self.health);
+            group.invalidate();
+            self.touched.services.insert(Arc::clone(name));
+        }
+        self.finish(now)
+    }
+
     /// Handles expired timers.
     pub(crate) fn pass(&mut self, now: Time) -> Vec<Topic> {
         self.index += 1;
@@ -245,6 +274,11 @@ impl Directory {
             self.due.insert((deadline, Arc::clone(name)));
         }
     }
+}
+
+/// A name in lowercase.
+fn folded(name: &str) -> Cow<'_, str> {
+    if name.chars().any(char::is_uppercase) { name.to_lowercase().into() } else { name.into() }
 }
 
 /// How often cached results that were not queried are evicted. They are rebuilt on demand.

@@ -8,13 +8,13 @@
 //!
 //! The modules, from the records up: `owner` and `catalogue` hold the state, `replica` synchronizes
 //! it by gossip and anti-entropy, `directory` answers queries, and `provider` manages this agent's
-//! own records.
+//! own records. `shared` has the records that belong to no agent, such as external services.
 //!
 //! # Invariants
 //! - An agent never changes a record that another agent owns.
 //! - No operation needs a quorum.
-//! - A query returns the last known instances rather than none, unless they were explicitly
-//!   deregistered, withdrawn or reported as failing.
+//! - The mass-failure guard may offer an instance whose host is silent, but never an instance that
+//!   was deregistered, withdrawn or reported as failing.
 
 mod catalogue;
 mod causality;
@@ -30,6 +30,7 @@ mod owner;
 mod provider;
 mod registry;
 mod replica;
+mod shared;
 mod state;
 pub mod view;
 
@@ -44,6 +45,7 @@ pub use limits::{
 pub use notes::{BadToken, Behind, Note, Notes, Session, Subject};
 pub use registry::{Found, Registry};
 pub use replica::Replica;
+pub use shared::EXTERNAL;
 pub use state::{Damaged, State};
 
 #[cfg(test)]

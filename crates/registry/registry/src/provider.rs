@@ -29,7 +29,7 @@ impl Provider {
     /// Counts the existing records.
     pub(crate) fn new(own: &Owner) -> Provider {
         let mut provider = Provider::default();
-        for value in own.records().filter_map(|(_, record)| record.value.as_ref()) {
+        for value in own.records().filter_map(|(key, _)| ordinary(own, key)) {
             if let Ok(value) = minicbor::decode(value) {
                 provider.count(None, Some(&value));
             }
@@ -50,7 +50,7 @@ impl Provider {
         for (key, value) in records {
             let result = limits::check(key, value).and_then(|()| {
                 let (packed, bytes) = (pack(key), pack(value));
-                let old = own.get(&packed).and_then(|record| record.value.as_ref());
+                let old = ordinary(own, &packed);
                 if old == Some(&bytes) {
                     return Ok(());
                 }
@@ -74,7 +74,7 @@ impl Provider {
         let mut writes = Vec::new();
         for key in keys {
             let packed = pack(key);
-            let Some(value) = own.get(&packed).and_then(|record| record.value.as_ref()) else {
+            let Some(value) = ordinary(own, &packed) else {
                 continue;
             };
             self.count(minicbor::decode(value).ok().as_ref(), None);
@@ -140,6 +140,11 @@ impl Provider {
         }
         if self.records > RECORDS_MAX { Err(Refused::Records) } else { Ok(()) }
     }
+}
+
+/// The value of an owner's record, unless it is deleted or is a copy of a shared record.
+pub(crate) fn ordinary<'o>(own: &'o Owner, key: &[u8]) -> Option<&'o Packed> {
+    own.get(key)?.value.as_ref().filter(|value| crate::shared::split(value).is_none())
 }
 
 /// Encodes a key or a value for storage and transmission.

@@ -1,8 +1,10 @@
 //! One agent's registry: accepts registrations, replicates them, and answers queries.
 
+mod external;
+
 use crate::catalogue::{Catalogue, Change};
 use crate::causality::{Actor, Context};
-use crate::config::Config;
+use crate::config::{Config, Health};
 use crate::contract::{Input, Output, Presence, Topic};
 use crate::directory::{Directory, Names, Nodes, Reason};
 use crate::limits::Refused;
@@ -10,8 +12,9 @@ use crate::message;
 use crate::model::{Check, Key, OUTPUT_MAX, Status, Value};
 use crate::notes::{Behind, Note, NoteStore, Notes, Session, Subject};
 use crate::owner::ChangeKind;
-use crate::provider::{Provider, Write};
+use crate::provider::{Provider, Write, ordinary};
 use crate::replica::Replica;
+use crate::shared::{Effects, Shared};
 use crate::state::State;
 use crate::view::{HostView, Judgement, ServiceView};
 use base::{Machine, Rng, Time, WallTime};
@@ -42,6 +45,14 @@ pub struct Registry {
     next_adoption: Time,
     /// If this registry resumed from a saved state, the time at which that state was saved.
     saved: Option<WallTime>,
+    shared: Shared,
+    /// When to next look for shared records without a holder, and whether a change asked for that.
+    next_tending: Option<Time>,
+    is_tending_soon: bool,
+    /// Until when this agent's last shared write may be missing on all peers.
+    unreplicated: Option<Time>,
+    /// The time and the generation at the start.
+    started: (Time, u64),
 }
 
 impl Machine for Registry {
@@ -49,10 +60,13 @@ impl Machine for Registry {
     type Output = Output;
 
     fn handle(&mut self, now: Time, input: Input, out: &mut Vec<Output>) {
-        let mut topics = Vec::new();
+        let (mut topics, mut absent) = (Vec::new(), None);
         match &input {
             Input::Member { name, presence } => {
                 topics = self.directory.member(now, name, presence.clone());
+                absent =
+                    matches!(presence, Presence::Failed | Presence::Left).then(|| name.clone());
+                self.plan_tending(now);
             }
             Input::TimerExpired => {
                 topics = self.directory.pass(now);
@@ -65,6 +79,7 @@ impl Machine for Registry {
                     drop(self.register(now, &due, out));
                 }
             }
+            Input::Knows { hash, .. } if *hash == self.hash() => self.unreplicated = None,
             Input::Heard(_)
             | Input::Knows { .. }
             | Input::Asked { .. }
@@ -80,13 +95,17 @@ impl Machine for Registry {
         for name in self.replica.missing() {
             topics.extend(self.directory.member(now, &name, Presence::Failed));
         }
+        if let Some(name) = absent {
+            topics.extend(self.enforce_prune(now, &name));
+        }
         changed(topics, out);
+        self.tend(now, out);
     }
 
     fn deadline(&self) -> Option<Time> {
         let Registry { replica, provider, directory, board, .. } = self;
         let all = [replica.deadline(), directory.deadline(), provider.deadline(), board.deadline()];
-        all.into_iter().flatten().min()
+        all.into_iter().chain([self.next_tending]).flatten().min()
     }
 }
 
@@ -121,10 +140,27 @@ impl Registry {
         let all = replica.catalogue().all();
         let provider = Provider::new(replica.own());
         let next_adoption = now + ADOPTION;
-        let mut registry =
-            Registry { provider, directory, replica, board, next_adoption, saved: None };
+        let started = (now, config.generation);
+        let mut registry = Registry {
+            provider,
+            directory,
+            replica,
+            board,
+            next_adoption,
+            saved: None,
+            shared: Shared::default(),
+            next_tending: None,
+            is_tending_soon: false,
+            unreplicated: None,
+            started,
+        };
         registry.take(now, all);
         registry
+    }
+
+    /// Changes the rules for which instances are offered.
+    pub fn set_health(&mut self, now: Time, health: Health, out: &mut Vec<Output>) {
+        changed(self.directory.set_health(now, health), out);
     }
 
     /// A snapshot to save periodically. Taking it is cheap; [`State::encode`] can run on another
@@ -219,8 +255,7 @@ impl Registry {
         if let Some(check) = self.provider.delayed(key) {
             return Some(Value::Check(check.clone()));
         }
-        let record = self.replica.own().get(&message::encode(key))?;
-        record.value.as_ref().and_then(|value| minicbor::decode(value).ok())
+        minicbor::decode(ordinary(self.replica.own(), &message::encode(key))?).ok()
     }
 
     /// All of this agent's own records.
@@ -236,14 +271,15 @@ impl Registry {
         }
         let changes = self.replica.write(&writes, out);
         changed(self.take(now, changes), out);
+        self.tend(now, out);
     }
 
     /// Applies record changes from any owner.
     fn take(&mut self, now: Time, changes: Vec<Change>) -> Vec<Topic> {
-        let (mut records, mut topics) = (Vec::new(), Vec::new());
+        let (mut effects, mut topics) = (Effects::default(), Vec::new());
         for change in changes {
             let Ok(subject) = minicbor::decode::<Subject>(&change.key) else {
-                records.push(change);
+                self.shared.apply(change, &self.replica.config().name, &mut effects);
                 continue;
             };
             match &change.what {
@@ -256,8 +292,17 @@ impl Registry {
                 }
             }
         }
-        if !records.is_empty() {
-            topics.extend(self.directory.update(now, records));
+        if !effects.records.is_empty() {
+            topics.extend(self.directory.update(now, effects.records));
+        }
+        for name in self.replica.take_purged() {
+            topics.extend(self.directory.forget_member(now, &name));
+        }
+        for name in effects.pruned {
+            topics.extend(self.enforce_prune(now, &name));
+        }
+        if effects.is_reheld {
+            self.plan_tending(now);
         }
         topics
     }
@@ -329,7 +374,8 @@ impl Registry {
 
 /// Queries. The index returned with a result is that of the result's last change.
 impl Registry {
-    /// The instances of a service and their health. Empty for an unknown service.
+    /// The instances of a service and their health. Empty for an unknown service. The name is
+    /// case-insensitive.
     pub fn service(&mut self, name: &str) -> Arc<ServiceView> {
         self.directory.service(name)
     }
@@ -344,9 +390,27 @@ impl Registry {
         self.directory.nodes()
     }
 
-    /// A host with its instances.
+    /// A host with its instances. If no host has exactly this name, case is ignored.
     pub fn node(&mut self, name: &str) -> (u64, Option<HostView>) {
         self.directory.node(name)
+    }
+
+    /// The spelling of a known host's name. Case is ignored, unless a host has exactly this name.
+    #[must_use]
+    pub fn node_name(&self, name: &str) -> Option<&str> {
+        self.directory.node_name(name).map(|name| &**name)
+    }
+
+    /// The record with this key that queries use, whichever agent has it.
+    #[must_use]
+    pub fn record(&self, key: &Key) -> Option<Value> {
+        self.directory.record(key)
+    }
+
+    /// A key, and the keys of the records that are deregistered along with it.
+    #[must_use]
+    pub fn with_dependents(&self, key: &Key) -> Vec<Key> {
+        self.directory.with_dependents(key)
     }
 
     /// All checks with this status. Fast except for [`Status::Passing`], which most checks have.

@@ -62,6 +62,7 @@ impl Machine for Replica {
 
     fn handle(&mut self, now: Time, input: Input, out: &mut Vec<Output>) {
         self.take_input(now, input, out, &mut Vec::new());
+        self.take_purged();
     }
 
     fn deadline(&self) -> Option<Time> {
@@ -91,7 +92,7 @@ impl Replica {
         let mut timers = Timers::default();
         timers.set(Timer::Started, now + config.start_max);
         timers.set(Timer::Collect, now + config.tombstone_min);
-        timers.set(Timer::Bury, now + config.left_max);
+        timers.set(Timer::Bury, now + dead::PURGE_MAX);
         let version = catalogue.get(&config.name).map_or(0, Owner::version);
         let mut replica = Replica {
             catalogue,
@@ -257,7 +258,7 @@ impl Replica {
     }
 
     /// Reports the state hash to the host if it has changed.
-    fn report_hash(&mut self, out: &mut Vec<Output>) {
+    pub(crate) fn report_hash(&mut self, out: &mut Vec<Output>) {
         let hash = self.catalogue.hash();
         if hash != self.told {
             self.told = hash;
@@ -275,7 +276,7 @@ impl Replica {
             }
             Timer::Bury => {
                 self.purge_expired(now, changes);
-                self.timers.set(Timer::Bury, now + self.config.left_max.max(REPEAT_MIN));
+                self.plan_purge(now);
             }
         }
     }
@@ -321,6 +322,9 @@ impl Replica {
         }
         if matches!(presence, Presence::Failed | Presence::Left) {
             self.comparing.forget(name);
+        }
+        if *presence == Presence::Left {
+            self.plan_purge(now);
         }
     }
 }

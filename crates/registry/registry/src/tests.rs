@@ -12,6 +12,7 @@
 //! Version vectors, siblings and lost identities are tested in `causality::tests`.
 
 mod comparisons;
+mod external;
 mod health;
 mod limits;
 mod network;

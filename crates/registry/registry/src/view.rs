@@ -14,7 +14,7 @@ use std::sync::Arc;
 /// All instances of a service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServiceView {
-    /// Its name.
+    /// Its name. The names of its instances may differ from this in case.
     pub name: String,
     /// The index of this result's last change.
     pub index: u64,
@@ -22,14 +22,33 @@ pub struct ServiceView {
     pub instances: Vec<Listed>,
     /// Set while the mass-failure guard keeps offering failed instances.
     pub guard: Option<Guard>,
+    /// A sentence for clients, if the guard or flap damping has changed which instances are offered.
+    pub caveat: Option<String>,
 }
 
 impl ServiceView {
-    /// The instances that callers should use. Empty only if every instance was deregistered or
-    /// withdrawn, or is reported as failing by its own checks.
+    /// The instances that callers should use. With the guard on, this is empty only if every
+    /// instance was deregistered or withdrawn, or is reported as failing by its own checks.
     pub fn offered(&self) -> impl Iterator<Item = &Instance> {
         let offered = self.instances.iter().filter(|listed| listed.standing.is_offered());
         offered.map(|listed| &*listed.instance)
+    }
+
+    /// The [`caveat`](ServiceView::caveat) for these instances.
+    pub(crate) fn explain(instances: &[Listed]) -> Option<String> {
+        let all = instances.len();
+        let count = |standing| instances.iter().filter(|it| it.standing == standing).count();
+        let silent = count(Standing::Guarded) + count(Standing::LastKnown);
+        let offered =
+            format!("{silent} of {all} instances appear to have failed; they are still offered");
+        match (silent, count(Standing::Damped)) {
+            (0, 0) => None,
+            (_, 0) => Some(offered),
+            (0, damped) => {
+                Some(format!("{damped} of {all} instances are flapping; they are not offered"))
+            }
+            (_, damped) => Some(format!("{offered}; {damped} are flapping and are not offered")),
+        }
     }
 }
 
@@ -45,7 +64,7 @@ pub struct Listed {
 /// Whether callers should use an instance, and why.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Standing {
-    /// It is healthy, and offered.
+    /// It is healthy, and offered. That includes a flapping instance if no other one is healthy.
     Healthy,
     /// It appears to have failed, but is still offered because too many instances failed at once:
     /// see [`Guard`].
@@ -103,6 +122,14 @@ pub struct Instance {
 }
 
 impl Instance {
+    /// Whether all checks of the instance and its host pass, apart from [`MEMBER_CHECK`], which the
+    /// guard may override.
+    #[must_use]
+    pub fn passes_own_checks(&self) -> bool {
+        let mut checks = self.checks.iter().chain(&self.node.checks);
+        checks.all(|view| view.check.status == Status::Passing || view.id == MEMBER_CHECK)
+    }
+
     /// The address to call it at: its own if it has one, otherwise its host's.
     #[must_use]
     pub fn address(&self) -> &str {

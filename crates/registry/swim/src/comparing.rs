@@ -47,7 +47,7 @@ struct Difference {
 const RESTLESS: u32 = 3;
 
 /// Timeout of a comparison. With 10,000 members the response is several megabytes.
-const COMPARE_WITHIN: Duration = Duration::from_secs(5);
+pub(crate) const COMPARE_WITHIN: Duration = Duration::from_secs(5);
 
 impl Swim {
     /// Handles a digest received from another member.
@@ -124,6 +124,15 @@ impl Swim {
         let (address, parts) = asked;
         self.comparing.is_asking = false;
         let answer = answer.ok().and_then(|bytes| minicbor::decode::<Answer>(&bytes).ok());
+        if let Some(answer) = &answer {
+            let rival = self.rival_in(&answer.claims);
+            self.contest.is_barred = rival.is_some();
+            if let Some(rival) = rival.filter(|_| self.is_name_taken() || answer.from == self.me) {
+                // Keep asking this seed: the name becomes free if its holder turns out to be dead.
+                self.seed_answered(address, None);
+                return self.challenge(now, rival, out);
+            }
+        }
         self.seed_answered(address, answer.as_ref().map(|answer| answer.from));
         let Some(answer) = answer.filter(|answer| answer.from != self.me) else { return };
         self.last_heard = now;

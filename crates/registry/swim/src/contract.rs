@@ -103,7 +103,8 @@ pub enum Output {
         /// The response, or how the request failed.
         answer: Result<Bytes, Silence>,
     },
-    /// This member has left: enough peers have acknowledged it, or the wait has timed out.
+    /// This member has left: enough peers have acknowledged it, or the wait has timed out. A member
+    /// also stops if it loses a name conflict: see [`Swim::refused_by`](crate::Swim::refused_by).
     Gone,
 }
 

@@ -147,7 +147,7 @@ impl Swim {
         }
     }
 
-    fn go(&mut self, out: &mut Vec<Output>) {
+    pub(crate) fn go(&mut self, out: &mut Vec<Output>) {
         self.stage = Stage::Gone;
         out.push(Output::Gone);
     }

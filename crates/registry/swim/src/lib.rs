@@ -74,6 +74,7 @@
 mod agenda;
 mod comparing;
 mod config;
+mod contest;
 mod contract;
 mod dissemination;
 mod failure_detector;
@@ -81,6 +82,7 @@ mod fields;
 mod health;
 mod id;
 mod joining;
+mod lateness;
 mod members;
 mod queue;
 mod record;

@@ -8,11 +8,13 @@
 use crate::agenda::Agenda;
 use crate::comparing::{Comparing, host_answer};
 use crate::config::Config;
+use crate::contest::Contest;
 use crate::contract::{CallId, Input, Output, Silence};
 use crate::failure_detector::{Errand, Probe};
 use crate::health::Health;
 use crate::id::{Id, NAME_MAX, Name, hash};
 use crate::joining::{Farewell, Seeds};
+use crate::lateness::Stalls;
 use crate::members::{Members, TableEntry};
 use crate::queue::Queue;
 use crate::record::{META_MAX, Record, State};
@@ -64,6 +66,8 @@ pub struct Swim {
     pub(crate) knows: Option<u64>,
     /// Names that a second member has claimed, with that member's address.
     pub(crate) conflicts: BTreeMap<Id, SocketAddr>,
+    pub(crate) contest: Contest,
+    pub(crate) stalls: Stalls,
     pub(crate) counters: Counters,
 }
 
@@ -113,6 +117,8 @@ pub(crate) enum Purpose {
     Probe(u16),
     /// Anti-entropy, with the peer's address and the number of parts.
     Compare(SocketAddr, usize),
+    /// Finding out whether another member with this name is alive at this address.
+    Rival(SocketAddr),
     /// Pushing newer claims to the peer.
     Tell,
     /// A request of the host.
@@ -185,6 +191,8 @@ impl Swim {
             last_rumour: 0,
             knows: None,
             conflicts: BTreeMap::new(),
+            contest: Contest::default(),
+            stalls: Stalls::default(),
             counters: Counters::default(),
             config,
             rng,
@@ -260,34 +268,6 @@ impl Swim {
         self.members.put(self.me, member, &mut self.rng);
     }
 
-    /// Detects a local stall. A stalled member cannot know whether its peers responded, so it drops
-    /// its open probes and restarts its suspicion timers.
-    fn notice_lateness(&mut self, now: Time) {
-        let late = self.agenda.deadline().map_or(Duration::ZERO, |due| now.since(due));
-        if late <= self.config.lateness {
-            return;
-        }
-        self.counters.stalls += 1;
-        self.health.worse(1);
-        for number in std::mem::take(&mut self.probes).into_keys() {
-            self.agenda.clear(Timer::Probe(number));
-        }
-        for number in std::mem::take(&mut self.errands).into_keys() {
-            self.agenda.clear(Timer::Errand(number));
-        }
-        self.stalled.clear();
-        self.expected.clear();
-        self.last_heard = now;
-        let suspects = self.suspicions.iter_mut();
-        let suspects = suspects.map(|(id, suspicion)| {
-            (suspicion.began, suspicion.is_witness) = (now, false);
-            *id
-        });
-        for id in suspects.collect::<Vec<_>>() {
-            self.plan_end(id);
-        }
-    }
-
     fn expire(&mut self, now: Time, timer: Timer, out: &mut Vec<Output>) {
         match timer {
             Timer::Watch => self.watch(now, out),
@@ -318,6 +298,7 @@ impl Swim {
             Some(Purpose::Compare(address, parts)) => {
                 self.compared(now, (address, parts), answer, out);
             }
+            Some(Purpose::Rival(address)) => self.rival_answered(address, answer, out),
             Some(Purpose::Host(call)) => {
                 out.push(Output::Answered { call, answer: host_answer(answer) });
             }

@@ -239,7 +239,7 @@ impl Swim {
         let mut me = self.me().clone();
         let is_other = claim.record.address != me.address || claim.record.name != me.name;
         if is_other && claim.state.is_living() {
-            return self.conflict(self.me, &claim.record, out);
+            return self.challenge(now, &claim.record, out);
         }
         let is_right = claim.state == State::Alive && *claim.record == me;
         if is_right || claim.record.version() < me.version() {

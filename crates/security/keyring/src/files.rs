@@ -1,7 +1,7 @@
 //! Crash-safe file replacement.
 
 use std::fs::{self, OpenOptions};
-use std::io::{self, Write};
+use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
@@ -9,7 +9,8 @@ use std::path::Path;
 /// keeps its permissions; a new file is readable only by its owner.
 ///
 /// # Errors
-/// If the file cannot be written or renamed. The old file is then unchanged.
+/// If the file cannot be written or renamed. The old file is then unchanged. Also if the directory
+/// cannot be synced: the file is then replaced, but a power loss could restore the old one.
 pub fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
     // If the path is a symbolic link, replace its target.
     let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
@@ -24,12 +25,15 @@ pub fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
     file.write_all(bytes)?;
     file.sync_all()?;
     fs::rename(&new, &path)?;
-    // Fsync the directory, or a power loss could undo the rename. A failure is not an error: the
-    // file is already replaced, and some file systems cannot fsync a directory.
+    // Fsync the directory, or a power loss could undo the rename.
     let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-    let directory = directory.unwrap_or(Path::new("."));
-    let _ = OpenOptions::new().read(true).open(directory).and_then(|it| it.sync_all());
-    Ok(())
+    match OpenOptions::new().read(true).open(directory.unwrap_or(Path::new(".")))?.sync_all() {
+        // Some file systems cannot fsync a directory.
+        Err(error) if matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => {
+            Ok(())
+        }
+        synced => synced,
+    }
 }
 
 #[cfg(test)]
@@ -50,5 +54,17 @@ mod tests {
         replace_file(&link, b"2").expect("it can be written");
         assert_eq!((fs::read(&file).expect("it is there"), mode()), (b"2".to_vec(), 0o640));
         assert!(fs::symlink_metadata(&link).expect("it is there").is_symlink());
+    }
+
+    #[test]
+    fn failure_to_sync_the_directory_is_reported() {
+        let directory = tempfile::tempdir().expect("there is room");
+        let set_mode = |mode| fs::set_permissions(&directory, fs::Permissions::from_mode(mode));
+        set_mode(0o300).expect("it is ours");
+        // Only root can open a directory without read permission.
+        let can_sync = fs::OpenOptions::new().read(true).open(&directory).is_ok();
+        let replaced = replace_file(&directory.path().join("a"), b"1");
+        set_mode(0o700).expect("it is ours");
+        assert_eq!(replaced.is_ok(), can_sync);
     }
 }

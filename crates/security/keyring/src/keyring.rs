@@ -6,6 +6,7 @@ use base64::prelude::BASE64_STANDARD;
 use chacha20poly1305::XChaCha20Poly1305;
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
 use minicbor::{Decode, Encode};
+use sha2::{Digest, Sha256};
 use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -57,7 +58,9 @@ pub enum Order {
 
 /// A line of the key file is not a valid key. Holds the line number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("line {0}: a key must be {KEY} bytes in base64, as printed by `quorate agent keygen`")]
+#[error(
+    "line {0}: a key must be 16, 24 or {KEY} bytes in base64, as printed by `quorate agent keygen`"
+)]
 pub struct BadKey(usize);
 
 /// Why keys cannot be read from a file.
@@ -78,7 +81,7 @@ pub enum Disobeyed {
     #[error("gossip encryption is off: start all agents with `--keys`")]
     Plain,
     /// The text is not a valid key.
-    #[error("a key must be {KEY} bytes in base64, as printed by `quorate agent keygen`")]
+    #[error("a key must be 16, 24 or {KEY} bytes in base64, as printed by `quorate agent keygen`")]
     Bad,
     /// The key must be installed first.
     #[error("this key is not installed")]
@@ -108,9 +111,17 @@ impl Key {
         Key { mark, cipher, secret: *bytes, text: BASE64_STANDARD.encode(bytes) }
     }
 
+    /// Parses a key. Older versions of Consul generated shorter keys, which are hashed to the
+    /// cipher's size.
     fn read(text: &str) -> Option<Key> {
-        let bytes: [u8; KEY] = BASE64_STANDARD.decode(text.trim()).ok()?.try_into().ok()?;
-        Some(Key::new(&bytes))
+        let bytes = BASE64_STANDARD.decode(text.trim()).ok()?;
+        if let Ok(bytes) = bytes.as_slice().try_into() {
+            return Some(Key::new(bytes));
+        }
+        let secret =
+            Sha256::new().chain_update("quorate short key").chain_update(&bytes).finalize();
+        let key = Key { text: BASE64_STANDARD.encode(&bytes), ..Key::new(&secret.into()) };
+        [16, 24].contains(&bytes.len()).then_some(key)
     }
 }
 
@@ -132,6 +143,14 @@ impl Keyring {
     pub fn read_file(path: &Path) -> Result<Keyring, NoKeys> {
         let keys = read(&std::fs::read_to_string(path)?)?;
         Ok(Keyring::of(keys, Some(path.to_owned())))
+    }
+
+    /// Parses keys, one per line. Later changes are saved to `file`, if there is one.
+    ///
+    /// # Errors
+    /// If the text contains something other than keys.
+    pub fn parse(text: &str, file: Option<PathBuf>) -> Result<Keyring, BadKey> {
+        Ok(Keyring::of(read(text)?, file))
     }
 
     /// Reloads the file, for operators who edit it by hand. Returns whether the keys have changed.
@@ -228,7 +247,7 @@ impl Keyring {
     }
 }
 
-/// Parses keys in Consul's format: 32 bytes in base64, one key per line.
+/// Parses keys in Consul's format: 16, 24 or 32 bytes in base64, one key per line.
 fn read(text: &str) -> Result<Vec<Key>, BadKey> {
     let lines = (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty());
     let keys = lines.map(|(number, line)| Key::read(line).ok_or(BadKey(number)));
@@ -255,6 +274,8 @@ mod tests {
         let keys = read(&format!("{one}\n\n {two} \r\n")).expect("two keys");
         assert_eq!(keys.len(), 2);
         assert!(read("").is_err(), "nothing must not mean no encryption");
+        let short = Keyring::parse("AAECAwQFBgcICQoLDA0ODw==", None).expect("16 bytes suffice");
+        assert_eq!(short.obey(&Order::List).expect("all"), ["AAECAwQFBgcICQoLDA0ODw=="]);
         let error = read(&format!("{one}\nc2hvcnQ=\n")).err().expect("it is too short");
         assert!(error.to_string().starts_with("line 2"), "{error}");
     }

@@ -16,6 +16,8 @@ use std::sync::{Arc, LazyLock};
 pub struct Access {
     /// If set, a request must carry one of these tokens.
     pub tokens: Option<Arc<Tokens>>,
+    /// Whether the routes check tokens themselves. That affects only the warning at the start.
+    pub has_acl: bool,
     /// Paths that need no token, such as those of health probes.
     pub public_paths: &'static [&'static str],
     /// Additional names that are accepted in `Host` and `Origin`.
@@ -135,6 +137,20 @@ impl Guard {
     fn is_listed(&self, name: &str) -> bool {
         self.access.hosts.iter().any(|listed| name_in(listed).eq_ignore_ascii_case(name))
     }
+}
+
+/// The token that a request's headers carry, if any. Consul's header takes precedence.
+pub fn token<'a>(headers: impl Iterator<Item = (&'a str, &'a [u8])>) -> Option<&'a str> {
+    let mut found = None;
+    for (name, value) in headers {
+        let text = || str::from_utf8(value).unwrap_or(NOT_TEXT).trim();
+        if name.eq_ignore_ascii_case(TOKEN_HEADERS[0]) && !text().is_empty() {
+            return Some(text());
+        } else if name.eq_ignore_ascii_case("authorization") {
+            found = bearer(text());
+        }
+    }
+    found
 }
 
 fn bearer(authorization: &str) -> Option<&str> {

@@ -1,4 +1,4 @@
-//! A blocking HTTP client for the CLI commands. It opens one connection per request, and supports
+//! An HTTP client for the CLI commands and the bridge to Consul. It opens one connection per request, and supports
 //! neither proxies nor redirects.
 
 use crate::connection::Stream;
@@ -74,20 +74,38 @@ impl Client {
     /// If the connection fails, or the server is silent for `silence_max`.
     pub fn send(&self, request: Request<String>, silence_max: Duration) -> io::Result<Received> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
-        let response = runtime.block_on(async {
-            let stream = timeout(CONNECT_TIME_MAX, self.connect()).await??;
-            let exchange = async {
-                let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-                tokio::spawn(connection);
-                Ok(sender.send_request(self.complete(request)?).await?)
-            };
-            let response: Result<Response<Incoming>, Box<dyn Error>> =
-                timeout(silence_max, exchange).await?;
-            response.map_err(|error| with_cause(&*error))
-        })?;
-        let (head, body) = response.into_parts();
+        let (head, body) = runtime.block_on(self.exchange(request, silence_max))?.into_parts();
         let (status, headers) = (head.status, head.headers);
         Ok(Received { status, headers, body, unread: Bytes::new(), silence_max, runtime })
+    }
+
+    /// Like [`Client::send`], for callers with a runtime. The body may have up to 64 MiB.
+    ///
+    /// # Errors
+    /// If the connection fails, or the server is silent for `silence_max`.
+    pub async fn fetch(
+        &self,
+        request: Request<String>,
+        silence_max: Duration,
+    ) -> io::Result<Response<Vec<u8>>> {
+        let (head, body) = self.exchange(request, silence_max).await?.into_parts();
+        let body = crate::collect(axum::body::Body::new(body), TEXT_SIZE_MAX as usize, silence_max);
+        Ok(Response::from_parts(head, body.await.map_err(io::Error::other)?))
+    }
+
+    async fn exchange(
+        &self,
+        request: Request<String>,
+        silence_max: Duration,
+    ) -> io::Result<Response<Incoming>> {
+        let request = self.complete(request).map_err(|error| with_cause(&*error))?;
+        let stream = timeout(CONNECT_TIME_MAX, self.connect()).await??;
+        let exchange = async {
+            let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+            tokio::spawn(connection);
+            sender.send_request(request).await
+        };
+        timeout(silence_max, exchange).await?.map_err(|error| with_cause(&error))
     }
 
     async fn connect(&self) -> io::Result<Box<dyn Stream>> {

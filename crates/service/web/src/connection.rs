@@ -4,6 +4,7 @@ use crate::access::Guard;
 use crate::express::{self, Express};
 use crate::listener::Speaks;
 use crate::seats::Seat;
+use crate::targets::Lenient;
 use crate::timed::Timed;
 use axum::Router;
 use hyper::Request;
@@ -99,7 +100,8 @@ pub(crate) async fn serve(
         let served = express::serve(&mut stream, &**express, &guard, idle_max, stopping.clone());
         let Some(Some(unanswered)) = first(served, seat.given_up()).await else { return };
         let (rest, writer) = tokio::io::split(stream);
-        stream = Box::new(tokio::io::join(Cursor::new(unanswered).chain(rest), writer));
+        stream =
+            Box::new(tokio::io::join(Lenient::new(Cursor::new(unanswered).chain(rest)), writer));
     }
     let routes = TowerToHyperService::new(routes);
     let at_work = seat.pulse();

@@ -18,9 +18,10 @@ use tokio::time::timeout;
 
 /// Responds to the simple requests of a port without blocking.
 pub trait Express: std::fmt::Debug + Send + Sync {
-    /// Responds to a GET for this path and query. Returns `false` to leave the request to the
+    /// Responds to a GET for this path and query, with the [`token`](crate::token) from its
+    /// headers. Returns `false` to leave the request to the
     /// port's routes.
-    fn answer(&self, target: &str, reply: &mut Reply) -> bool;
+    fn answer(&self, target: &str, token: Option<&str>, reply: &mut Reply) -> bool;
 }
 
 /// Buffered responses for one client.
@@ -102,8 +103,8 @@ pub(crate) async fn serve(
         let mut answered = 0;
         let is_other = loop {
             match simple(&read[answered..], guard) {
-                Next::Request(target, length) => {
-                    if !express.answer(target, &mut reply) {
+                Next::Request(target, token, length) => {
+                    if !express.answer(target, token, &mut reply) {
                         break true;
                     }
                     answered += length;
@@ -138,8 +139,8 @@ async fn send(stream: &mut Box<dyn Stream>, reply: &mut Reply) -> io::Result<()>
 
 /// The next item in a connection's input.
 enum Next<'b> {
-    /// A simple request, and its length.
-    Request(&'b str, usize),
+    /// A simple request: its target, its token and its length.
+    Request(&'b str, Option<&'b str>, usize),
     /// An incomplete request, or nothing.
     Part,
     /// Anything else.
@@ -161,7 +162,9 @@ fn simple<'b>(bytes: &'b [u8], guard: &Guard) -> Next<'b> {
         && request.headers.iter().all(|header| !is_special(header));
     let headers = request.headers.iter().map(|header| (header.name, header.value));
     match request.path.filter(|target| is_plain && target.starts_with('/')) {
-        Some(target) if guard.check(target, headers).is_ok() => Next::Request(target, length),
+        Some(target) if guard.check(target, headers.clone()).is_ok() => {
+            Next::Request(target, crate::token(headers), length)
+        }
         _ => Next::Other,
     }
 }
@@ -197,7 +200,7 @@ mod tests {
     fn only_plain_reads_are_simple() {
         let get = "GET /a?b HTTP/1.1\r\nHost: x\r\nConnection: Keep-Alive\r\n\r\n";
         assert!(
-            matches!(simple(get.as_bytes()), Next::Request("/a?b", length) if length == get.len())
+            matches!(simple(get.as_bytes()), Next::Request("/a?b", None, length) if length == get.len())
         );
         for length in 0..get.len() {
             assert!(matches!(simple(&get.as_bytes()[..length]), Next::Part), "{length}");

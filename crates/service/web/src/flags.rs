@@ -81,6 +81,16 @@ impl PortFlags {
 }
 
 impl ClientFlags {
+    /// The flags with these files, for a client that is configured elsewhere.
+    #[must_use]
+    pub fn of(
+        tls_ca: Option<PathBuf>,
+        [tls_cert, tls_key]: [Option<PathBuf>; 2],
+        token_file: Option<PathBuf>,
+    ) -> ClientFlags {
+        ClientFlags { tls_ca, identity: Identity { tls_cert, tls_key }, token_file }
+    }
+
     /// Creates a client for this URL. The flags override the key store and the trust store of
     /// `tls`.
     ///

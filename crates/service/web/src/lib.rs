@@ -21,6 +21,7 @@ mod express;
 mod flags;
 mod listener;
 mod seats;
+mod targets;
 mod timed;
 mod tokens;
 mod web;
@@ -28,7 +29,7 @@ mod web;
 #[cfg(test)]
 mod tests;
 
-pub use access::Access;
+pub use access::{Access, token};
 pub use axum::http;
 pub use body::{Download, TooLarge, Upload, collect};
 pub use client::{Client, ClientError, Received};

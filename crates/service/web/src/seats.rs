@@ -3,6 +3,7 @@
 //! When all seats are taken, a new connection evicts the connection that has been idle longest. So
 //! clients that open connections and send nothing cannot lock out other clients.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -12,9 +13,12 @@ use tokio::sync::Notify;
 #[derive(Debug)]
 pub(crate) struct Seats {
     max: usize,
-    taken: Mutex<Vec<Arc<Activity>>>,
+    taken: Mutex<Taken>,
     began: Instant,
 }
+
+/// The connections by the address of their activity, so that thousands can close at once.
+type Taken = BTreeMap<usize, Arc<Activity>>;
 
 /// The activity of one connection.
 #[derive(Debug)]
@@ -51,9 +55,10 @@ impl Seats {
     pub(crate) fn take(self: &Arc<Seats>) -> Option<Seat> {
         let mut taken = self.lock();
         if taken.len() >= self.max {
-            let silent = taken.iter().enumerate().filter(|(_, place)| place.is_silent());
-            let (at, _) = silent.min_by_key(|(_, place)| place.last_ms.load(Ordering::Relaxed))?;
-            taken.swap_remove(at).given_up.notify_one();
+            let silent = taken.iter().filter(|(_, place)| place.is_silent());
+            let (&key, _) =
+                silent.min_by_key(|(_, place)| place.last_ms.load(Ordering::Relaxed))?;
+            taken.remove(&key)?.given_up.notify_one();
         }
         let place = Arc::new(Activity {
             began: self.began,
@@ -62,11 +67,11 @@ impl Seats {
             given_up: Notify::new(),
         });
         place.moved();
-        taken.push(Arc::clone(&place));
+        taken.insert(Arc::as_ptr(&place).addr(), Arc::clone(&place));
         Some(Seat { seats: Arc::clone(self), place })
     }
 
-    fn lock(&self) -> MutexGuard<'_, Vec<Arc<Activity>>> {
+    fn lock(&self) -> MutexGuard<'_, Taken> {
         self.taken.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -99,7 +104,7 @@ impl Seat {
 
 impl Drop for Seat {
     fn drop(&mut self) {
-        self.seats.lock().retain(|place| !Arc::ptr_eq(place, &self.place));
+        self.seats.lock().remove(&Arc::as_ptr(&self.place).addr());
     }
 }
 

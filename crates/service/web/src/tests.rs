@@ -193,7 +193,7 @@ fn backlog_holds_hundreds_of_connections() {
 struct Quick;
 
 impl Express for Quick {
-    fn answer(&self, target: &str, reply: &mut Reply) -> bool {
+    fn answer(&self, target: &str, _: Option<&str>, reply: &mut Reply) -> bool {
         let is_quick = target.starts_with("/quick");
         if is_quick {
             reply.add(200, std::iter::empty(), target.as_bytes());

@@ -140,6 +140,10 @@ pub enum Fault {
     UpdateMetadata,
     /// A member gossips an application message.
     Broadcast,
+    /// The health checks of a random share of all hosts fail, and the others pass.
+    FailingChecks,
+    /// A second member starts with a name that is in use.
+    DuplicateName,
 }
 
 /// Where a fault strikes, and for how long.

@@ -46,7 +46,9 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("consul-config", ""),
     ("dns", "base registry"),
     ("probes", "tls registry health"),
-    ("agent", "base keyring web quorate-client swim registry health consul dns probes"),
+    ("agent-core", "base swim registry health consul"),
+    ("agent", "base keyring tls web quorate-client swim registry health consul consul-config dns \
+        probes agent-core"),
     ("atomic-commit", "base"),
     ("quorate-tx", "base tls quorate-client atomic-commit"),
     ("tx-service", "web quorate-client probes quorate-tx"),
@@ -58,7 +60,7 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("e2e", "base jute wire broadcast storage quorate-client quorate-tx checker sim-kit test-env \
         databases"),
     ("protocol-sim", "base jute wire broadcast replication paxos raft totem zab swim \
-        atomic-commit sim-kit"),
+        registry health consul agent-core atomic-commit sim-kit"),
     ("sim", "base jute trace wire broadcast replication paxos raft totem zab auth \
         tree keeper storage node client-core atomic-commit checker sim-kit \
         protocol-sim"),
@@ -67,7 +69,7 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("commands", "base jute wire broadcast paxos four-letter-words tree storage node web \
         quorate-group quorate-client quorate-tx tx-service"),
     ("quorate", "trace tls config four-letter-words storage server web admin \
-        quorate-client quorate-test agent sim bench commands"),
+        quorate-client quorate-test consul-config agent sim bench commands"),
 ];
 
 /// Returns an error message if the crate `from` is not allowed to depend on the crate `to`.

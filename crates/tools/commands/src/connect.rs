@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use quorate_client::{Builder, Client, Error, Properties};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// Options for connecting to the ensemble.
@@ -26,23 +26,7 @@ impl Access {
     /// # Errors
     /// If the file cannot be read, or a line is malformed.
     pub(crate) fn identities(&self) -> Result<Vec<(String, String)>> {
-        let Some(path) = &self.auth_file else { return Ok(Vec::new()) };
-        let text = std::fs::read_to_string(path).with_context(|| path.display().to_string())?;
-        let lines = text.lines().enumerate().map(|(at, line)| (at + 1, line.trim()));
-        let lines = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
-        lines
-            .map(|(number, line)| {
-                let (scheme, credentials) = line.split_once(' ').unwrap_or((line, ""));
-                // The line may contain a password, so the error does not quote it.
-                ensure!(
-                    !scheme.contains(':'),
-                    "{}: line {number}: expected a scheme and credentials, such as `digest \
-                     user:password`",
-                    path.display()
-                );
-                Ok((scheme.to_owned(), credentials.trim().to_owned()))
-            })
-            .collect()
+        self.auth_file.as_deref().map_or(Ok(Vec::new()), read_identities)
     }
 
     /// The session timeout, clamped to the supported range.
@@ -91,6 +75,29 @@ impl Access {
         let _ = tokio::time::timeout(self.timeout(), client.close()).await;
         outcome
     }
+}
+
+/// Reads a file with one identity per line, each as a scheme and credentials.
+///
+/// # Errors
+/// If the file cannot be read, or a line is malformed.
+pub fn read_identities(path: &Path) -> Result<Vec<(String, String)>> {
+    let text = std::fs::read_to_string(path).with_context(|| path.display().to_string())?;
+    let lines = text.lines().enumerate().map(|(at, line)| (at + 1, line.trim()));
+    let lines = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
+    lines
+        .map(|(number, line)| {
+            let (scheme, credentials) = line.split_once(' ').unwrap_or((line, ""));
+            // The line may contain a password, so the error does not quote it.
+            ensure!(
+                !scheme.contains(':'),
+                "{}: line {number}: expected a scheme and credentials, such as `digest \
+                     user:password`",
+                path.display()
+            );
+            Ok((scheme.to_owned(), credentials.trim().to_owned()))
+        })
+        .collect()
 }
 
 /// Adds the node's path to an error and, for `NoAuth`, advice on which identity to use.

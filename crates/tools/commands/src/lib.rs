@@ -10,3 +10,5 @@ pub mod lock;
 pub mod shell;
 #[cfg(feature = "transactions")]
 pub mod tx;
+
+pub use connect::read_identities;

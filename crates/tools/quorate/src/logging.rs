@@ -26,7 +26,7 @@ use tracing_subscriber::filter::filter_fn;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt;
-use tracing_subscriber::{EnvFilter, Layer};
+use tracing_subscriber::{EnvFilter, Layer, Registry, reload};
 
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -59,7 +59,8 @@ pub(crate) struct Logging<'a> {
 /// not an error: its lines go to stderr.
 pub(crate) fn start(logging: Logging<'_>) -> Result<(), String> {
     let Logging { level, format, file, audit_file, rotation } = logging;
-    let filter = filter(level)?;
+    let (filter, handle) = reload::Layer::new(filter(level)?);
+    FILTER.get_or_init(|| handle);
     let outputs = Outputs::start(file, audit_file, rotation);
     let outputs = outputs.map_err(|error| format!("cannot log: {error}"))?;
     let Outputs { log, audit, .. } = OUTPUTS.get_or_init(|| outputs);
@@ -100,10 +101,24 @@ where
     }
 }
 
+/// Changes the level of a log that has been started.
+///
+/// # Errors
+/// If the level is invalid.
+#[cfg(feature = "registry")]
+pub(crate) fn set_level(level: Option<&str>) -> Result<(), String> {
+    let filter = filter(level)?;
+    FILTER.get().map_or(Ok(()), |handle| handle.reload(filter)).map_err(|error| error.to_string())
+}
+
+static FILTER: OnceLock<reload::Handle<EnvFilter, Registry>> = OnceLock::new();
+
 /// Reopens the log files, after they have been renamed.
 pub(crate) fn reopen_files() {
-    file::reopen_all();
-    tracing::info!("reopened the log files");
+    if OUTPUTS.get().is_some_and(|outputs| outputs.stderr.is_some() || outputs.audit.is_some()) {
+        file::reopen_all();
+        tracing::info!("reopened the log files");
+    }
 }
 
 /// The queues for all log lines of this process.

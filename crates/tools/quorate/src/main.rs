@@ -76,6 +76,9 @@ enum Command {
 fn main() -> ExitCode {
     let words: Vec<OsString> = std::env::args_os().collect();
     match scripts::call(&words) {
+        #[cfg(feature = "registry")]
+        None => run(Cli::parse_from(agent::with_consul_flags(words)).command),
+        #[cfg(not(feature = "registry"))]
         None => run(Cli::parse_from(words).command),
         Some(Called::As(words)) => run(Cli::parse_from(words).command),
         Some(Called::Done(code)) => ExitCode::from(code),

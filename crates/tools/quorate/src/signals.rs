@@ -1,6 +1,6 @@
 //! Signal handling. The first SIGTERM or SIGINT stops the server gracefully, and a second one exits
 //! immediately. SIGHUP reopens the log files. Without log files SIGHUP terminates the process, as
-//! when a terminal is closed.
+//! when a terminal is closed. An agent also reloads its configuration on SIGHUP.
 
 use crate::logging;
 use std::convert::Infallible;
@@ -17,6 +17,8 @@ pub(crate) struct Signals {
     terminate: Signal,
     interrupt: Signal,
     hangup: Option<Signal>,
+    /// Whether a wait ends on SIGHUP.
+    pub(crate) reports_hangup: bool,
 }
 
 impl Signals {
@@ -31,7 +33,7 @@ impl Signals {
         let interrupt = signal(SignalKind::interrupt())?;
         let hangup = has_log_files.then(|| signal(SignalKind::hangup())).transpose()?;
         drop(guard);
-        Ok(Signals { runtime, terminate, interrupt, hangup })
+        Ok(Signals { runtime, terminate, interrupt, hangup, reports_hangup: false })
     }
 
     /// Waits for a signal, and returns its name.
@@ -46,7 +48,7 @@ impl Signals {
         &mut self,
         other: impl Future<Output = T>,
     ) -> Result<&'static str, T> {
-        let Signals { runtime, terminate, interrupt, hangup } = self;
+        let Signals { runtime, terminate, interrupt, hangup, reports_hangup } = self;
         let mut other = pin!(other);
         runtime.block_on(poll_fn(|cx| {
             if terminate.poll_recv(cx).is_ready() {
@@ -59,6 +61,9 @@ impl Signals {
                 && hangup.poll_recv(cx) == Poll::Ready(Some(()))
             {
                 logging::reopen_files();
+                if *reports_hangup {
+                    return Poll::Ready(Ok("SIGHUP"));
+                }
             }
             other.as_mut().poll(cx).map(Err)
         }))
@@ -67,6 +72,7 @@ impl Signals {
     /// Makes the next signal exit the process immediately, with the exit code that shells use for
     /// SIGINT.
     pub(crate) fn exit_at_next(mut self) {
+        self.reports_hangup = false;
         let watcher = std::thread::Builder::new().name("signals".to_owned());
         let spawned = watcher.spawn(move || {
             let signal = self.wait();

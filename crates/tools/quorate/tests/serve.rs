@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 
+#[cfg(feature = "registry")]
+mod agents;
 mod configuration;
 mod files;
 mod groups;

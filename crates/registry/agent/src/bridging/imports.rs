@@ -5,9 +5,7 @@
 //! next bridging agent can take them over.
 //!
 //! When a znode disappears, the bridge cannot know whether the program exited or only lost its
-//! session. The bridge therefore first marks the instance critical instead of deregistering it. If
-//! too many instances are lost at once, the registry distrusts that status and keeps offering them
-//! to clients.
+//! session. The bridge therefore first marks the instance critical instead of deregistering it.
 
 use crate::bridge::{Plan, Target};
 use base::{Time, WallTime};
@@ -69,8 +67,7 @@ pub(super) fn take(
     refused
 }
 
-/// Whether the znode of an instance has been missing for at least `GONE_MAX_MS`. By then the
-/// registry accepts that the instance is lost.
+/// Whether the znode of an instance has been missing for at least `GONE_MAX_MS`.
 fn is_long_gone(instance: &Instance, wall: WallTime) -> bool {
     let check = instance.checks.first().map(|view| &view.check);
     check.is_some_and(|check| {
@@ -97,14 +94,16 @@ pub(super) fn forget_all_but(
     targets: &[Target],
 ) {
     let names: BTreeSet<String> = targets.iter().map(Target::to_string).collect();
-    let is_old = |(key, value): &(Key, Value)| {
-        let Value::Node(node) = value else { return false };
-        node.meta.contains_key(BRIDGE) && !names.contains(key.node())
-    };
+    let is_old = |(key, value): &(Key, Value)| is_target(value) && !names.contains(key.node());
     let old: Vec<(Key, Value)> = registry.all_own().filter(is_old).collect();
     for (key, _) in old {
         let _ = registry.deregister(now, &key, out);
     }
+}
+
+/// Whether a record is the host that represents a target. Such a host has no address.
+pub(crate) fn is_target(value: &Value) -> bool {
+    matches!(value, Value::Node(node) if node.meta.contains_key(BRIDGE) && node.address.is_empty())
 }
 
 /// The instances of a target that any agent has registered, by id.
@@ -141,6 +140,5 @@ const BRIDGE: &str = "bridge";
 const THERE: &str = "the znode exists";
 const OFF: &str = "the instance is disabled";
 const GONE: &str = "the znode was deleted";
-/// The longest time for which the registry may keep offering an instance whose znode is missing, in
-/// milliseconds.
+/// How long an instance whose znode is missing stays registered as critical, in milliseconds.
 const GONE_MAX_MS: u64 = 600_000;

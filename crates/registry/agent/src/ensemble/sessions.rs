@@ -1,14 +1,12 @@
-//! Consul sessions: ephemeral znodes that disappear with this agent, and that the agent deletes
-//! when their TTL expires.
+//! The requests for Consul's sessions, each of which is a persistent znode.
 
 use super::operations::{PIPELINE_MAX, unsigned};
-use super::{Ensemble, EnsembleError, PAUSE};
+use super::{CONNECT_MAX, Ensemble, EnsembleError, REQUEST_MAX};
 use crate::start::new_id;
+use agent_core::complaint;
 use consul::kv::{Layout, Operation, Session};
-use consul::{Wait, Which};
-use quorate_client::{Bytes, Client, Error, Mode, Transaction, if_there};
-use registry::model::{Key, Status, Value};
-use registry::{Registry, Topic};
+use consul::{Stored, Wait, Which};
+use quorate_client::{Bytes, Client, Error, Mode, Stat, Transaction, if_there};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -26,85 +24,86 @@ impl Ensemble {
         if let Some(complaint) = complaint {
             return Err(EnsembleError::Check(complaint));
         }
-        let id = new_id();
+        // The task continues if the client disconnects, so that no session is left without a keeper.
+        let (ensemble, client, session) = (self.clone(), client.clone(), session.clone());
+        let task = tokio::spawn(async move {
+            let id = new_id();
+            let created = ensemble.write_session(&client, &id, &session).await;
+            // After an error the session may exist all the same.
+            ensemble.keeper().keep(ensemble.0.host.now(), &id, &session);
+            ensemble.0.has_sessions.notify_one();
+            created.map(|()| id)
+        });
+        task.await.unwrap_or(Err(Error::Closed.into()))
+    }
+
+    async fn write_session(
+        &self,
+        client: &Client,
+        id: &str,
+        session: &Session,
+    ) -> Result<(), EnsembleError> {
         let data = Bytes::from(serde_json::to_vec(session).expect("all keys are texts"));
         let layout = &self.0.layout;
         let create = || {
-            // Also create a persistent copy, because the cleanup needs the session's data after the
-            // ephemeral znode has been deleted.
-            let both = Transaction::new()
-                .create(&layout.session(&id), data.clone(), Mode::Ephemeral)
-                .create(&layout.held(&id), data.clone(), Mode::Persistent);
-            client.multi(both)
+            // Without this agent's presence, the reaper would end the session at once. The second
+            // znode keeps the session's data for the cleanup after the session has ended.
+            let all = Transaction::new()
+                .check(&self.presence(client), None)
+                .create(&layout.session(id), data.clone(), Mode::Persistent)
+                .create(&layout.held(id), data.clone(), Mode::Persistent);
+            client.multi(all)
         };
         if let Err(error) = create().await {
             if !matches!(&error, Error::Transaction { error, .. } if **error == Error::NoNode) {
                 return Err(error.into());
             }
-            self.make_folders(client, &[]).await?;
+            self.attend(client).await?;
             create().await?;
         }
-        if session.patience().is_some() || depends(session).next().is_some() {
-            tokio::spawn(self.clone().keep_session(client.clone(), id.clone(), session.clone()));
-        }
-        Ok(id)
+        Ok(())
     }
 
-    /// Ends a session of this agent when it is not renewed in time or when one of its checks fails.
-    /// A renewal, through any agent, writes the session's znode.
-    async fn keep_session(self, client: Client, id: String, session: Session) {
-        let path = self.0.layout.session(&id);
-        while !client.status().state.is_final() {
-            let Ok((stat, mut change)) = client.exists_watched(&path).await else {
-                // Retry later, unless the session has ended along with the agent's ZooKeeper
-                // session.
-                tokio::time::sleep(PAUSE).await;
-                continue;
-            };
-            let Some(stat) = stat else { return };
-            let version = tokio::select! {
-                _ = change.next() => continue,
-                () = self.failing(&session) => None,
-                () = rest(session.patience()) => Some(stat.version),
-            };
-            match client.delete(&path, version).await {
-                // The session was renewed just now.
-                Err(Error::BadVersion) => {}
-                Ok(()) | Err(Error::NoNode) => {
-                    tracing::debug!(id, "a session has expired");
-                    // If this fails, the janitor releases the locks.
-                    let _ = self.free(&client, &id).await;
-                    return;
-                }
-                Err(error) => tracing::debug!(id, %error, "cannot destroy a session yet"),
-            }
-        }
+    /// Reads a session. `None` if it has ended.
+    pub(super) async fn session(
+        &self,
+        client: &Client,
+        id: &str,
+    ) -> Result<Option<(Session, (Bytes, Stat))>, EnsembleError> {
+        // The session may have been created through another server a moment ago.
+        let (synced, found) = (client.sync("/"), client.get(&self.0.layout.session(id)));
+        synced.await?;
+        let parse =
+            |node: (Bytes, Stat)| (serde_json::from_slice(&node.0).unwrap_or_default(), node);
+        Ok(if_there(found.await)?.map(parse))
     }
 
-    /// Waits until a check that the session depends on fails.
-    async fn failing(&self, session: &Session) {
-        if depends(session).next().is_none() {
-            return std::future::pending().await;
-        }
-        let name = self.0.host.with_registry(|registry, _, _| registry.name().to_owned());
-        let topics = vec![Topic::Node(name)];
-        let mut fails = false;
-        while !fails {
-            fails = self
-                .0
-                .host
-                .ask(LONG, |registry, is_over| {
-                    let fails = complaint(registry, session).is_some();
-                    if fails || is_over { Ok(fails) } else { Err(topics.clone()) }
-                })
-                .await;
-        }
-    }
-
-    /// Ends a session. Its locks have been released when this returns.
-    pub(super) async fn end_session(&self, client: &Client, id: &str) -> Result<(), EnsembleError> {
-        if_there(client.delete(&self.0.layout.session(id), None).await)?;
+    /// Ends a session, if its znode has this version. Its locks have been released when this returns.
+    pub(super) async fn end_session(
+        &self,
+        client: &Client,
+        id: &str,
+        version: Option<i32>,
+    ) -> Result<(), EnsembleError> {
+        if_there(client.delete(&self.0.layout.session(id), version).await)?;
+        self.keeper().seen(self.0.host.now(), id, None);
         self.free(client, id).await
+    }
+
+    /// Ends all sessions of an agent. If that fails, they end as if the agent had crashed.
+    pub(super) async fn end_all(&self, agent: &str) {
+        let ended = async {
+            let (client, (_, all)) =
+                (self.connected().await?, self.sessions(&Which::All, None, false).await?);
+            for (id, ..) in all.iter().filter(|(_, session, _)| session.agent == agent) {
+                self.end_session(&client, id, None).await?;
+            }
+            Ok(())
+        };
+        let ended = tokio::time::timeout(CONNECT_MAX + REQUEST_MAX, ended).await;
+        if let Err(error) = ended.unwrap_or(Err(EnsembleError::Client(Error::Unreachable))) {
+            tracing::warn!(agent, %error, "cannot end the sessions of an agent that has left");
+        }
     }
 
     /// Releases the locks of a session that has ended. Several agents may do this concurrently.
@@ -132,12 +131,13 @@ impl Ensemble {
         &self,
         client: &Client,
         id: &str,
+        request: &Stored,
     ) -> Result<Option<Listed>, EnsembleError> {
-        let path = self.0.layout.session(id);
-        let Some((data, stat)) = if_there(client.get(&path).await)? else { return Ok(None) };
-        let session = serde_json::from_slice(&data).unwrap_or_default();
-        let renewed = if_there(client.set(&path, data, None).await)?;
-        Ok(renewed.map(|_| (id.to_owned(), session, unsigned(stat.czxid))))
+        let Some((session, (data, _))) = self.session(client, id).await? else { return Ok(None) };
+        request.may_change(&session).map_err(EnsembleError::Denied)?;
+        let renewed = if_there(client.set(&self.0.layout.session(id), data, None).await)?;
+        self.keeper().seen(self.0.host.now(), id, renewed.map(|stat| stat.version));
+        Ok(renewed.map(|stat| (id.to_owned(), session, unsigned(stat.czxid))))
     }
 
     /// Lists sessions, along with the index of the most recent creation or end of any session.
@@ -168,7 +168,7 @@ impl Ensemble {
         }
     }
 
-    async fn listed(
+    pub(super) async fn listed(
         &self,
         client: &Client,
         names: Vec<String>,
@@ -186,7 +186,8 @@ impl Ensemble {
             for (id, call) in ids.iter().zip(calls) {
                 let Some((data, stat)) = if_there(call.await)? else { continue };
                 let session: Session = serde_json::from_slice(&data).unwrap_or_default();
-                if !matches!(which, Which::Node(node) if *node != session.node) {
+                if !matches!(which, Which::Node(node) if !node.eq_ignore_ascii_case(&session.node))
+                {
                     listed.push((id.clone(), session, unsigned(stat.czxid)));
                 }
             }
@@ -194,35 +195,3 @@ impl Ensemble {
         Ok(listed)
     }
 }
-
-/// The checks whose failure ends a session, excluding the agent's own liveness check.
-fn depends(session: &Session) -> impl Iterator<Item = &String> {
-    let all = session.node_checks.iter().chain(&session.service_checks);
-    all.filter(|check| *check != AGENT)
-}
-
-/// Consul's error message if a check that the session depends on is missing or critical.
-fn complaint(registry: &Registry, session: &Session) -> Option<String> {
-    let complaint = |id: &String| {
-        let key = Key::Check(registry.name().to_owned(), id.clone());
-        match registry.own(&key) {
-            Some(Value::Check(check)) if check.status != Status::Critical => None,
-            Some(_) => Some(format!("Check '{id}' is in critical state")),
-            None => Some(format!("Missing check '{id}' registration")),
-        }
-    };
-    depends(session).find_map(complaint)
-}
-
-/// Sleeps for the given time, or indefinitely for `None`.
-async fn rest(time: Option<Duration>) {
-    match time {
-        Some(time) => tokio::time::sleep(time).await,
-        None => std::future::pending().await,
-    }
-}
-
-/// The check that represents the liveness of a host's agent. Sessions end with their agent anyway.
-const AGENT: &str = "serfHealth";
-/// The wait for a failing check is restarted after this time without a change.
-const LONG: Duration = Duration::from_secs(3600);

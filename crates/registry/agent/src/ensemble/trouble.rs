@@ -17,6 +17,8 @@ pub(super) enum EnsembleError {
     /// A check that a session depends on is missing or critical.
     #[error("{0}")]
     Check(String),
+    #[error("the token lacks a permission")]
+    Denied(Answer),
 }
 
 impl EnsembleError {
@@ -24,6 +26,7 @@ impl EnsembleError {
     /// as a mistake in their request.
     pub(super) fn answer(&self, servers: &str) -> Answer {
         match self {
+            EnsembleError::Denied(answer) => answer.clone(),
             EnsembleError::Client(error @ (Error::NoAuth | Error::AuthFailed)) => {
                 Stored::failed(403, &format!("Permission denied: the ensemble {servers}: {error}"))
             }

@@ -2,28 +2,18 @@
 
 use super::Host;
 use crate::clock::wall_time;
-use crate::store::Store;
-use health::Definition;
 use std::io;
 use std::time::Duration;
 
+/// Which changes must be saved now.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Urgency {
+    /// Registrations and changes of a check's status. The renewal of a TTL can wait.
+    Records,
+    Everything,
+}
+
 impl Host {
-    /// The checks that clients had defined before this start.
-    pub(crate) fn saved_checks(&self) -> Vec<Definition> {
-        self.0.store.as_ref().map(Store::checks).unwrap_or_default()
-    }
-
-    /// Saves these checks for the next start.
-    pub(crate) fn save_checks(&self, checks: &[Definition]) {
-        if let Some(store) = &self.0.store
-            && let Err(error) = store.save_checks(checks)
-        {
-            tracing::warn!(
-                %error, "the checks could not be saved: they will be lost when this agent stops"
-            );
-        }
-    }
-
     /// Periodically saves the registry's state if it has changed.
     pub(super) async fn keep(self) {
         let mut saved = None;
@@ -36,22 +26,33 @@ impl Host {
         }
     }
 
-    /// Saves this agent's own registrations if they have changed. If another save is in progress,
-    /// the caller waits for it. That save usually includes the caller's change, so no second write
-    /// is needed.
-    pub(crate) async fn save_own(&self) {
+    /// Saves this agent's own state soon after each change, such as a check's new status.
+    pub(super) async fn keep_own(self) {
+        while self.0.store.is_some() {
+            self.0.unsaved.notified().await;
+            self.save_own(Urgency::Everything).await;
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    /// Saves this agent's own state if it has changed. If another save is in progress, the caller
+    /// waits for it. That save usually includes the caller's change, so no second write is needed.
+    pub(crate) async fn save_own(&self, urgency: Urgency) {
         let Some(store) = self.0.store.clone() else { return };
         let mut saved = self.0.own_saved.lock().await;
-        let (version, state) = self.with_registry(|registry, _, _| {
-            (registry.own_version(), (registry.state(wall_time()), registry.name().to_owned()))
+        let old = *saved;
+        let unsaved = self.act(|core, now, _| {
+            let new = core.versions();
+            let is_due = match urgency {
+                Urgency::Records => (old.own, old.checks) != (new.own, new.checks),
+                Urgency::Everything => old != new,
+            };
+            is_due.then(|| (core.unsaved(now), new))
         });
-        if *saved == version {
-            return;
-        }
-        let (state, name) = state;
-        let result = tokio::task::spawn_blocking(move || store.save_own(&state.only(&name))).await;
+        let Some((own, new)) = unsaved else { return };
+        let result = tokio::task::spawn_blocking(move || store.save_own(&own, old, new)).await;
         match result.map_err(io::Error::other).flatten() {
-            Ok(()) => *saved = version,
+            Ok(()) => *saved = new,
             Err(error) => tracing::warn!(%error, "local registrations could not be saved"),
         }
     }
@@ -74,3 +75,5 @@ impl Host {
 /// The interval between saves. It can be long, because other agents have copies of everything
 /// except this agent's own records, which are saved immediately.
 const SAVE_EVERY: Duration = Duration::from_secs(10);
+/// The minimum time between two saves that no client waits for.
+const PAUSE: Duration = Duration::from_secs(1);

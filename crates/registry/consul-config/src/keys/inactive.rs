@@ -91,7 +91,7 @@ pub(super) const KEYS: &[Key] = &[
     ignored("encrypt_verify_incoming encrypt_verify_outgoing",
         "an agent with a gossip key never sends or accepts unencrypted gossip").unless("true"),
     ignored("disable_keyring_file",
-        "the agent does not use Consul's keyring file; see quorate.keys_file")
+        "the agent always saves rotated keys in its data directory")
         .switch("disable-keyring-file").unless("false"),
     ignored("acl.down_policy acl.policy_ttl acl.role_ttl acl.token_ttl acl.disabled_ttl \
         acl_down_policy acl_ttl acl.tokens.managed_service_provider \

@@ -2,13 +2,15 @@
 //!
 //! ```text
 //! ROOT/keys/config+/db+/url    the key `config/db/url`
-//! ROOT/sessions/ID             a session; ephemeral, so it ends with its agent
+//! ROOT/sessions/ID             a session
+//! ROOT/agents/AGENT@NUMBER     ephemeral: this agent is connected; one znode for each connection
 //! ROOT/held/ID/KEY             a key that this session has locked; stays until it is released
 //! ROOT/delays/KEY              the key's lock delay, counted from this znode's last write
 //! ROOT/marks/NUMBER            written whenever a key that hashes to this number is deleted
 //! ROOT/marks/folders           written before a directory of keys is created
 //! ROOT/clock                   written to learn the ensemble's time
 //! ROOT/janitor                 the election of the agent that cleans up after other agents
+//! ROOT/reaper                  the election of the agent that ends the sessions of absent agents
 //! ```
 //!
 //! A znode that is deleted and recreated restarts at version 0. The version alone therefore does
@@ -169,6 +171,31 @@ impl Layout {
     #[must_use]
     pub fn clock(&self) -> String {
         format!("{}/clock", self.root)
+    }
+
+    /// The parent of the znodes that show which agents are connected. It is not part of
+    /// [`base`](Layout::base), because the previous release did not create it.
+    #[must_use]
+    pub fn agents(&self) -> String {
+        format!("{}/agents", self.root)
+    }
+
+    /// The znode that shows that an agent is connected, with this ZooKeeper session.
+    #[must_use]
+    pub fn presence(&self, agent: &str, connection: i64) -> String {
+        format!("{}/{}@{connection:x}", self.agents(), escape(agent))
+    }
+
+    /// The agent that the name of a [`presence`](Layout::presence) znode refers to.
+    #[must_use]
+    pub fn present(name: &str) -> Option<String> {
+        unescape(name.rsplit_once('@')?.0)
+    }
+
+    /// The path of the reaper election.
+    #[must_use]
+    pub fn reaper(&self) -> String {
+        format!("{}/reaper", self.root)
     }
 
     /// The path of the janitor election.

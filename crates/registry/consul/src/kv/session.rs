@@ -10,8 +10,11 @@ use std::time::Duration;
 pub struct Session {
     /// A human-readable name.
     pub name: String,
-    /// The host whose agent owns the session. The session ends with that agent.
+    /// The host whose agent has created the session.
     pub node: String,
+    /// That agent's [id](Session::agent_id). Empty if an agent of the previous release has created the
+    /// session. Its znode is then ephemeral, and ends with that agent's process.
+    pub agent: String,
     /// The lock delay in milliseconds: how long the session's keys cannot be locked after it ends.
     pub delay_ms: u64,
     /// Whether the keys that it holds are deleted with it.
@@ -27,6 +30,12 @@ pub struct Session {
 }
 
 impl Session {
+    /// Identifies an agent among all that use an ensemble, which may span datacenters.
+    #[must_use]
+    pub fn agent_id(node: &str, datacenter: &str) -> String {
+        format!("{node}.{datacenter}")
+    }
+
     /// The time after which a session expires without a renewal: twice its TTL, as in Consul.
     #[must_use]
     pub fn patience(&self) -> Option<Duration> {

@@ -1,6 +1,7 @@
 //! `/v1/kv`.
 
 use super::{Form, Stored, Task, VALUE_MAX, bad, empty, indexed, too_large, usable};
+use crate::acl::{Access, Resource};
 use crate::contract::{Answer, Request};
 use crate::kv::{Failure, Operation, Outcome};
 use crate::site::Site;
@@ -78,7 +79,11 @@ fn number(request: &Request<'_>, name: &str) -> Result<Option<u64>, Answer> {
 impl Stored {
     /// Builds the response from the outcome of the operations.
     #[must_use]
-    pub fn outcome(&self, outcome: &Outcome) -> Answer {
+    pub fn outcome(&self, mut outcome: Outcome) -> Answer {
+        let is_visible = |key: &str| self.rules.allows(Resource::Key, Access::Read, key);
+        outcome.entries.retain(|entry| is_visible(&entry.key));
+        outcome.names.retain(|name| is_visible(name));
+        let outcome = &outcome;
         let missing =
             || indexed(Answer { status: 404, headers: Vec::new(), body: empty() }, outcome.index);
         match &self.form {

@@ -1,6 +1,7 @@
 //! `/v1/session`.
 
 use super::{Form, Stored, Task, Which, bad, indexed};
+use crate::acl::{Access, Resource};
 use crate::body::Fields;
 use crate::contract::{Answer, Request};
 use crate::kv::Session;
@@ -8,6 +9,7 @@ use crate::refusal::Refusal;
 use crate::site::Site;
 use crate::span;
 use crate::stored::shapes::SessionShape;
+use registry::view::MEMBER_CHECK;
 use serde::Serialize;
 use std::time::Duration;
 
@@ -65,12 +67,13 @@ fn session(body: &[u8], site: &Site) -> Result<Session, Refusal> {
     let mut node_checks = fields.texts("NodeChecks")?;
     node_checks.extend(fields.texts("Checks")?);
     if !has_checks {
-        node_checks.push(OWN_CHECK.to_owned());
+        node_checks.push(MEMBER_CHECK.to_owned());
     }
     let (name, node, ttl) = (fields.text("Name")?, fields.text("Node")?, fields.text("TTL")?);
     let session = Session {
         name,
         node: site.name.clone(),
+        agent: Session::agent_id(&site.name, &site.datacenter),
         delay_ms: u64::try_from(delay.as_millis()).unwrap_or(0),
         deletes: deletes(&fields.text("Behavior")?)?,
         ttl_ms: time_to_live(&ttl)?,
@@ -79,7 +82,7 @@ fn session(body: &[u8], site: &Site) -> Result<Session, Refusal> {
         service_checks: service_checks(&mut fields)?,
     };
     // Unknown fields are not rejected: this is the only request in which Consul accepts them.
-    if !node.is_empty() && node != site.name {
+    if !node.is_empty() && !node.eq_ignore_ascii_case(&site.name) {
         let text = "Missing node registration: a session must belong to the agent that creates it";
         return Err(Refusal::new(500, format!("{text}, which is {:?}", site.name)));
     }
@@ -122,6 +125,14 @@ fn time_to_live(ttl: &str) -> Result<u64, Refusal> {
 }
 
 impl Stored {
+    /// Checks that the request's token may renew or end a session.
+    ///
+    /// # Errors
+    /// The response if it may not.
+    pub fn may_change(&self, session: &Session) -> Result<(), Answer> {
+        self.rules.check(Resource::Session, Access::Write, &session.node)
+    }
+
     /// The response with the id of a new session.
     #[must_use]
     pub fn created(&self, id: &str) -> Answer {
@@ -141,15 +152,16 @@ impl Stored {
         if let (Task::RenewSession(id), []) = (&self.task, sessions) {
             return Answer::text(404, &format!("Session id '{id}' not found"));
         }
-        let shapes = sessions.iter().map(|(id, session, at)| SessionShape::new(id, session, *at));
+        let sessions = sessions.iter().filter(|(_, session, _)| {
+            self.rules.allows(Resource::Session, Access::Read, &session.node)
+        });
+        let shapes = sessions.map(|(id, session, at)| SessionShape::new(id, session, *at));
         indexed(self.json(200, &shapes.collect::<Vec<_>>()), index)
     }
 }
 
 /// The maximum size of a request to create a session.
 const SESSION_MAX_BYTES: usize = 16 << 10;
-/// Consul's name for the check that represents the liveness of a host.
-const OWN_CHECK: &str = "serfHealth";
 /// The default lock delay, as in Consul.
 const DELAY: Duration = Duration::from_secs(15);
 /// The maximum lock delay, as in Consul.

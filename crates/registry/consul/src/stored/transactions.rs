@@ -65,7 +65,7 @@ fn operations(body: &[u8]) -> Result<Vec<Operation>, Answer> {
 }
 
 /// Reports an invalid operation in the same format as an operation that failed.
-fn impossible(op_index: usize, what: String) -> Answer {
+pub(super) fn impossible(op_index: usize, what: String) -> Answer {
     let report = Report { results: None, errors: Some(vec![Failed { op_index, what }]) };
     Answer::json(CONFLICT, json(&report, false))
 }

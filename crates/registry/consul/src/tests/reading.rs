@@ -522,7 +522,9 @@ fn agents() {
                     "Version": "1.20.0+quorate.0.1.0"
                 },
                 "Coord": null,
-                "DebugConfig": {},
+                "DebugConfig": {
+                    "ACLsEnabled": false
+                },
                 "Member": {
                     "Addr": "10.0.0.1",
                     "DelegateCur": 4,
@@ -646,11 +648,11 @@ fn health_of_own_instances() {
 fn guarded_instances_are_offered_as_passing() {
     let mut agent = Agent::new();
     for host in ["h1", "h2", "h3", "h4"] {
-        agent.member(host, Presence::Alive);
         let body = format!(
             r#"{{"Node":"{host}","Address":"10.1.0.1","Service":{{"Service":"db","Port":1}}}}"#
         );
         agent.put("/v1/catalog/register", &body);
+        agent.member(host, Presence::Alive);
     }
     for host in ["h1", "h2", "h3"] {
         agent.member(host, Presence::Failed);

@@ -123,7 +123,7 @@ fn outcome(keys: &[&str]) -> Outcome {
 }
 
 fn answer(method: &str, target: &str, outcome: &Outcome) -> (u16, String) {
-    let answer = read(method, target, "[]").unwrap().outcome(outcome);
+    let answer = read(method, target, "[]").unwrap().outcome(outcome.clone());
     if method == "GET" {
         assert_eq!(header(&answer, "X-Consul-Index"), Some("9"));
     }

@@ -524,18 +524,3 @@ fn membership() {
         [Act::Join("10.0.0.7".into()), Act::ForceLeave("a2".into()), Act::Reload, Act::Leave];
     assert_eq!(agent.acts, expected);
 }
-
-#[test]
-fn writes_without_permission_are_denied() {
-    let mut agent = Agent::with_services();
-    let allowed = &mut agent.site.allowed;
-    (allowed.providers, allowed.catalog, allowed.membership) = (false, false, false);
-    let writes = crate::routes::ROUTES.iter().filter(|route| route.method == "PUT");
-    for route in writes {
-        let rest = if route.path.ends_with('/') { "web-1" } else { "" };
-        let target = format!("{}{rest}?enable=true", route.path);
-        let answer = agent.ask("PUT", &target, r#"{"Status":"passing"}"#);
-        assert_eq!(answer.status, 403, "{target}");
-    }
-    assert!(agent.acts.is_empty());
-}

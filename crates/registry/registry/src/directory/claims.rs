@@ -7,6 +7,7 @@
 
 use crate::model::{Key, Value};
 use crate::owner::Packed;
+use crate::shared::EXTERNAL;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -49,7 +50,7 @@ impl Rivals {
         };
         rivals.retain(|rival| rival.owner != claim.owner);
         rivals.push(claim.clone());
-        best(rivals, is_alive).cloned().unwrap_or(claim)
+        best(key, rivals, is_alive).cloned().unwrap_or(claim)
     }
 
     /// Whether several agents claim a key.
@@ -66,7 +67,7 @@ impl Rivals {
     ) -> Option<Claim> {
         let rivals = self.claims.get_mut(key)?;
         rivals.retain(|rival| &*rival.owner != owner);
-        let best = best(rivals, is_alive).cloned();
+        let best = best(key, rivals, is_alive).cloned();
         if rivals.len() < 2 {
             self.claims.remove(key);
         }
@@ -77,11 +78,14 @@ impl Rivals {
     pub(super) fn of(&self, owner: &str, is_alive: impl Fn(&str) -> bool) -> Vec<(Key, Claim)> {
         let claims = self.claims.iter();
         let mine = claims.filter(|(_, rivals)| rivals.iter().any(|rival| &*rival.owner == owner));
-        let best = |rivals: &Vec<Claim>| best(rivals, &is_alive).cloned();
-        mine.filter_map(|(key, rivals)| Some((key.clone(), best(rivals)?))).collect()
+        let best = |key, rivals| best(key, rivals, &is_alive).cloned();
+        mine.filter_map(|(key, rivals)| Some((key.clone(), best(key, rivals)?))).collect()
     }
 }
 
-fn best(rivals: &[Claim], is_alive: impl Fn(&str) -> bool) -> Option<&Claim> {
-    rivals.iter().max_by_key(|claim| (is_alive(&claim.owner), claim.version, &claim.owner))
+fn best<'c>(key: &Key, rivals: &'c [Claim], is_alive: impl Fn(&str) -> bool) -> Option<&'c Claim> {
+    // A host's own agent knows better than an external registration.
+    let has_own = rivals.iter().any(|claim| *claim.owner == *key.node());
+    let rivals = rivals.iter().filter(|claim| !has_own || *claim.owner != *EXTERNAL);
+    rivals.max_by_key(|claim| (is_alive(&claim.owner), claim.version, &claim.owner))
 }

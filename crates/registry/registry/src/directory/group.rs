@@ -1,11 +1,12 @@
 //! The instances of one service, and which of them are offered to callers.
 //!
-//! A verdict is an instance's apparent health. If too many instances appear to fail at once, the
-//! mass-failure guard overrides their verdicts, because a partition between this agent and the
-//! instances is more likely than a real failure. This module never removes an instance on its own;
-//! only the owner can deregister it.
+//! A verdict is an instance's apparent health. If the hosts of too many instances fall silent at
+//! once, the mass-failure guard overrides their verdicts, because a partition between this agent and
+//! those hosts is more likely than a real failure. The guard never overrides an instance's own
+//! checks. This module never removes an instance on its own; only the owner can deregister it.
 
 use super::flaps::Flaps;
+use super::spellings::Spellings;
 use crate::config::Health;
 use crate::model::Status;
 use crate::view::{Guard, Instance, Listed, ServiceView, Standing};
@@ -52,8 +53,7 @@ impl Verdict {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Group {
     members: BTreeMap<EntryId, InstanceState>,
-    /// How many instances have each tag.
-    pub(super) tags: BTreeMap<Arc<str>, u32>,
+    pub(super) spellings: Spellings,
     /// Instances that have failed recently.
     troubles: BTreeMap<EntryId, FailureHistory>,
     /// Number of instances that appear healthy.
@@ -112,7 +112,7 @@ impl Group {
         &mut self,
         now: Time,
         place: &EntryId,
-        verdict: Verdict,
+        mut verdict: Verdict,
         health: &Health,
     ) {
         self.view = None;
@@ -122,7 +122,12 @@ impl Group {
             return;
         };
         member.built = None;
-        let before = std::mem::replace(&mut member.verdict, verdict);
+        let before = member.verdict;
+        // An instance whose checks failed does not become usable by vanishing along with them.
+        if verdict.by == Source::Silence && before.by == Source::Provider && !before.is_good() {
+            verdict = before;
+        }
+        member.verdict = verdict;
         match (before.is_good(), verdict.is_good()) {
             (true, false) => {
                 self.good -= 1;
@@ -130,17 +135,19 @@ impl Group {
                     return self.clear_failures(now, place, health);
                 }
                 let trouble = self.troubles.entry(place.clone()).or_default();
-                self.lost += usize::from(trouble.lost.replace(now).is_none());
+                if verdict.by == Source::Silence {
+                    self.lost += usize::from(trouble.lost.replace(now).is_none());
+                }
                 trouble.flaps.add(now, health.half_life, health.flaps_max);
                 trouble.update(now, health);
             }
-            (false, true) => {
-                self.good += 1;
-                if let Some(trouble) = self.troubles.get_mut(place) {
-                    self.lost -= usize::from(trouble.lost.take().is_some());
-                }
-            }
+            (false, true) => self.good += 1,
             (true, true) | (false, false) => {}
+        }
+        if verdict.by != Source::Silence
+            && let Some(trouble) = self.troubles.get_mut(place)
+        {
+            self.lost -= usize::from(trouble.lost.take().is_some());
         }
         self.guard(now, health);
     }
@@ -208,6 +215,11 @@ impl Group {
         }
     }
 
+    /// Drops the cached result.
+    pub(super) fn invalidate(&mut self) {
+        self.view = None;
+    }
+
     /// The cached result, if it is still valid.
     pub(super) fn view(&mut self) -> Option<&Arc<ServiceView>> {
         self.was_asked = true;
@@ -217,7 +229,7 @@ impl Group {
     /// Builds the query result, reusing the instances that have not changed.
     pub(super) fn build(
         &mut self,
-        name: &str,
+        health: &Health,
         mut instance: impl FnMut(&EntryId) -> Arc<Instance>,
     ) -> Arc<ServiceView> {
         let is_guarded = self.guarded.is_some();
@@ -230,11 +242,14 @@ impl Group {
         });
         let mut instances: Vec<Listed> = listed.collect();
         if !instances.iter().any(|listed| listed.standing.is_offered()) {
-            keep_last(&mut instances, self.members.values().map(|member| member.verdict));
+            let verdicts = self.members.values().map(|member| member.verdict);
+            keep_last(&mut instances, verdicts, health);
         }
         let lost = self.lost;
         let guard = self.guarded.map(|since| Guard { since, lost, of: self.good + lost });
-        let view = ServiceView { name: name.to_owned(), index: self.modified, instances, guard };
+        let name = self.spellings.first().unwrap_or_default().to_owned();
+        let caveat = ServiceView::explain(&instances);
+        let view = ServiceView { name, index: self.modified, instances, guard, caveat };
         let view = Arc::new(view);
         self.view = Some(Arc::clone(&view));
         view
@@ -248,7 +263,7 @@ impl Group {
     fn guard(&mut self, now: Time, health: &Health) {
         let (lost, percent) = (self.lost, health.guard_percent as usize);
         let is_mass = lost * 100 > percent * (self.good + lost);
-        if !(is_mass && lost >= health.guard_min as usize) {
+        if !(health.has_guard && is_mass && lost >= health.guard_min as usize) {
             self.guarded = None;
         } else if self.guarded.is_none() {
             self.guarded = Some(now);
@@ -277,12 +292,13 @@ fn standing(verdict: Verdict, trouble: Option<&FailureHistory>, is_guarded: bool
 }
 
 /// The fallback when no healthy instance can be offered. Offers the damped (flapping) instances. If
-/// there are none, offers the instances that are unreachable but have no failing check.
-fn keep_last(instances: &mut [Listed], verdicts: impl Iterator<Item = Verdict>) {
+/// there are none, the guard offers the instances that are unreachable but have no failing check.
+fn keep_last(instances: &mut [Listed], verdicts: impl Iterator<Item = Verdict>, health: &Health) {
     let any_damped = instances.iter().any(|listed| listed.standing == Standing::Damped);
     for (listed, verdict) in instances.iter_mut().zip(verdicts) {
-        let is_damped = listed.standing == Standing::Damped;
-        if is_damped || (!any_damped && verdict.by == Source::Silence && !verdict.is_good()) {
+        if listed.standing == Standing::Damped {
+            listed.standing = Standing::Healthy;
+        } else if health.has_guard && !any_damped && verdict.by == Source::Silence {
             listed.standing = Standing::LastKnown;
         }
     }

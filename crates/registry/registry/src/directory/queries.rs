@@ -1,8 +1,8 @@
 //! The directory's queries. A result that has not changed is served from the cache.
 
-use super::Directory;
 use super::group::EntryId;
 use super::host::Host;
+use super::{Directory, folded};
 use crate::message::VERSION_MAX;
 use crate::model::{Key, Status, Value};
 use crate::view::{HostView, Instance, Judgement, NodeView, ServiceView};
@@ -20,24 +20,27 @@ impl Directory {
     }
 
     pub(crate) fn service(&mut self, name: &str) -> Arc<ServiceView> {
-        let Some(group) = self.services.get_mut(name) else {
+        let Some(group) = self.services.get_mut(&*folded(name)) else {
             let (name, index) = (name.to_owned(), self.names_index);
-            return Arc::new(ServiceView { name, index, instances: Vec::new(), guard: None });
+            return Arc::new(ServiceView {
+                name,
+                index,
+                instances: Vec::new(),
+                guard: None,
+                caveat: None,
+            });
         };
         if let Some(view) = group.view() {
             return Arc::clone(view);
         }
         let hosts = &mut self.hosts;
-        group.build(name, |place| instance(hosts, place))
+        group.build(&self.health, |place| instance(hosts, place))
     }
 
     pub(crate) fn names(&mut self) -> (u64, Arc<Names>) {
         let services = &self.services;
         let names = self.names.get_or_insert_with(|| {
-            let tags =
-                |tags: &BTreeMap<Arc<str>, u32>| tags.keys().map(|t| t.to_string()).collect();
-            let names = services.iter().map(|(name, group)| (name.to_string(), tags(&group.tags)));
-            Arc::new(names.collect())
+            Arc::new(services.values().flat_map(|group| group.spellings.all()).collect())
         });
         (self.names_index, Arc::clone(names))
     }
@@ -51,8 +54,18 @@ impl Directory {
         (self.nodes_index, Arc::clone(nodes))
     }
 
+    pub(crate) fn node_name(&self, name: &str) -> Option<&Arc<str>> {
+        let exact = self.hosts.get_key_value(name).map(|(name, _)| name);
+        exact.or_else(|| self.hosts.keys().find(|other| other.eq_ignore_ascii_case(name)))
+    }
+
+    pub(crate) fn record(&self, key: &Key) -> Option<Value> {
+        self.claim(key)?.decode()
+    }
+
     pub(crate) fn node(&mut self, name: &str) -> (u64, Option<HostView>) {
-        let Some(host) = self.hosts.get_mut(name) else { return (self.nodes_index, None) };
+        let Some(name) = self.node_name(name).cloned() else { return (self.nodes_index, None) };
+        let (host, name) = (self.hosts.get_mut(&name).expect("it was just found"), &*name);
         let (index, node) = (host.around, host.view(name));
         let ids: Vec<Arc<str>> = host.instances.keys().cloned().collect();
         let places = ids.into_iter().map(|id| EntryId { node: name.into(), id });

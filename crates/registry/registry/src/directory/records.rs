@@ -3,7 +3,7 @@
 use super::claims::Claim;
 use super::group::{EntryId, Group};
 use super::host::{Entry, Host};
-use super::{Directory, Vanished};
+use super::{Directory, Vanished, folded};
 use crate::contract::{Presence, Topic};
 use crate::model::{Key, Service, Status, Value};
 use crate::notes::{Mark, Subject};
@@ -89,27 +89,23 @@ impl Directory {
         let old = host.instances.remove_entry(id);
         let id = old.as_ref().map_or_else(|| id.into(), |(id, _)| Arc::clone(id));
         let place = EntryId { node, id: Arc::clone(&id) };
-        let mut created = self.index;
-        if let Some((_, old)) = old {
-            self.untag(&old);
-            if *old.service == *service.name {
+        let (mut created, name) = (self.index, folded(&service.name));
+        let replaced = old.as_ref().map(|(_, old)| old);
+        if let Some(old) = replaced {
+            if *old.service == *name {
                 created = old.created;
             } else {
                 self.leave(now, &old.service, &place);
             }
         }
-        let name = match self.services.get_key_value(&*service.name) {
+        let name = match self.services.get_key_value(&*name) {
             Some((name, _)) => Arc::clone(name),
-            None => service.name.as_str().into(),
+            None => name.into(),
         };
-        let group = self.services.entry(Arc::clone(&name)).or_insert_with(|| {
-            self.touched.names = true;
-            Group::default()
-        });
-        for tag in &service.tags {
-            *group.tags.entry(tag.as_str().into()).or_insert(0) += 1;
-            self.touched.names |= group.tags.get(&**tag) == Some(&1);
-        }
+        let group = self.services.entry(Arc::clone(&name)).or_default();
+        self.touched.names |= group.spellings.add(&service);
+        // The old record is counted until now, so that an update with the same tags changes nothing.
+        replaced.inspect(|old| self.untag(old));
         let modified = self.index;
         let mark = self.mark_of(&place, &name);
         let service = name;
@@ -121,15 +117,22 @@ impl Directory {
 
     /// Applies a change in the operators' notes on a service or an instance.
     pub(crate) fn mark(&mut self, now: Time, subject: &Subject, mark: Mark) -> Vec<Topic> {
-        if self.marks.get(subject).copied().unwrap_or_default() == mark {
+        let lowercase = match subject {
+            Subject::Service(name) => Subject::Service(folded(name).into_owned()),
+            Subject::Instance(..) => subject.clone(),
+        };
+        let marks = self.marks.entry(lowercase.clone()).or_default();
+        let old = match mark == Mark::default() {
+            true => marks.remove(subject),
+            false => marks.insert(subject.clone(), mark),
+        };
+        if marks.is_empty() {
+            self.marks.remove(&lowercase);
+        }
+        if old.unwrap_or_default() == mark {
             return Vec::new();
         }
-        if mark == Mark::default() {
-            self.marks.remove(subject);
-        } else {
-            self.marks.insert(subject.clone(), mark);
-        }
-        let places: Vec<EntryId> = match subject {
+        let places: Vec<EntryId> = match &lowercase {
             Subject::Service(name) => {
                 self.services.get(&**name).into_iter().flat_map(Group::places).cloned().collect()
             }
@@ -156,13 +159,13 @@ impl Directory {
         if self.marks.is_empty() {
             return Mark::default(); // the common case: avoids copying names
         }
-        let mark = |subject| self.marks.get(&subject).copied().unwrap_or_default();
-        let all = mark(Subject::Service(service.to_owned()));
-        let own = mark(Subject::Instance(place.node.to_string(), place.id.to_string()));
-        Mark {
-            is_disabled: all.is_disabled || own.is_disabled,
-            weights: own.weights.or(all.weights),
-        }
+        let own = Subject::Instance(place.node.to_string(), place.id.to_string());
+        let marks = [own, Subject::Service(service.to_owned())].map(|it| self.marks.get(&it));
+        let marks = marks.into_iter().flatten().flat_map(BTreeMap::values);
+        marks.fold(Mark::default(), |all, mark| Mark {
+            is_disabled: all.is_disabled || mark.is_disabled,
+            weights: all.weights.or(mark.weights),
+        })
     }
 
     /// Removes an owner's claim.
@@ -219,7 +222,7 @@ impl Directory {
         let place = EntryId { node: node.as_str().into(), id: id.as_str().into() };
         let entry = self.hosts.get(&place.node).and_then(|host| host.instances.get(&place.id));
         let group = entry.and_then(|entry| self.services.get(&entry.service));
-        group.is_some_and(|group| group.is_needed(&place))
+        self.health.has_guard && group.is_some_and(|group| group.is_needed(&place))
     }
 
     /// Removes a record from all query results.
@@ -264,15 +267,7 @@ impl Directory {
     fn untag(&mut self, entry: &Entry) {
         let Some(Value::Service(service)) = entry.claim.decode() else { return };
         let Some(group) = self.services.get_mut(&entry.service) else { return };
-        for tag in &service.tags {
-            if let Some(count) = group.tags.get_mut(&**tag) {
-                *count -= 1;
-                if *count == 0 {
-                    group.tags.remove(&**tag);
-                    self.touched.names = true;
-                }
-            }
-        }
+        self.touched.names |= group.spellings.remove(&service);
     }
 
     /// Marks the checked instance or host for re-evaluation, after a check is added or before it is

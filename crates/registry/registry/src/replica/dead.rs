@@ -10,6 +10,7 @@ use crate::contract::Presence;
 use base::Time;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The liveness of owners.
 #[derive(Clone, Debug, Default)]
@@ -21,6 +22,8 @@ pub(super) struct Dead {
     /// remembered.
     buried: BTreeMap<Arc<str>, (u64, Time)>,
     missing: Vec<Arc<str>>,
+    /// Owners that were purged since the registry last asked.
+    purged: Vec<Arc<str>>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -98,6 +101,13 @@ impl Replica {
         true
     }
 
+    /// Schedules the next search for owners to purge.
+    pub(super) fn plan_purge(&mut self, now: Time) {
+        let left = self.dead.absent.values().filter(|absence| absence.has_left);
+        let first = left.map(|absence| absence.since + self.config.left_max).min();
+        self.timers.set(Timer::Bury, first.map_or(now + PURGE_MAX, |first| first.max(now)));
+    }
+
     /// Purges the owners whose retention time has ended. If most agents appear dead, this agent is
     /// probably cut off by a partition itself. It then purges only agents that left gracefully.
     pub(super) fn purge_expired(&mut self, now: Time, changes: &mut Vec<Change>) {
@@ -112,7 +122,7 @@ impl Replica {
         let over: Vec<Arc<str>> =
             absent.filter(|(_, a)| is_over(a)).map(|(name, _)| Arc::clone(name)).collect();
         for name in over {
-            let generation = self.catalogue.get(&name).map_or(0, |owner| owner.generation());
+            let generation = self.generation_of(&name).unwrap_or(0);
             self.bury(now, &name, generation, changes);
         }
     }
@@ -133,9 +143,39 @@ impl Replica {
         }
     }
 
+    /// Handles an operator's decision that an agent will not return. If that is this agent itself,
+    /// it moves to a later generation, which the decision does not cover.
+    pub(crate) fn prune(
+        &mut self,
+        now: Time,
+        name: &str,
+        generation: u64,
+        changes: &mut Vec<Change>,
+    ) {
+        if name == self.config.name {
+            self.accepts(now, name, generation, u64::MAX);
+        } else if !self.dead.alive.contains(name) && self.generation_of(name) <= Some(generation) {
+            self.bury(now, name, generation, changes);
+        }
+    }
+
+    /// The latest known generation of an owner, also after it has been purged.
+    pub(crate) fn generation_of(&self, name: &str) -> Option<u64> {
+        self.catalogue.get(name).map(|owner| owner.generation()).or(self.dead.buried(name))
+    }
+
+    /// The owners that were purged since the last call.
+    pub(crate) fn take_purged(&mut self) -> Vec<Arc<str>> {
+        std::mem::take(&mut self.dead.purged)
+    }
+
     fn bury(&mut self, now: Time, name: &str, generation: u64, changes: &mut Vec<Change>) {
         self.dead.absent.remove(name);
+        self.dead.purged.push(name.into());
         self.dead.buried.insert(name.into(), (generation, now + self.config.dead_max));
         self.catalogue.forget(name, changes);
     }
 }
+
+/// The longest interval between two searches for owners to purge.
+pub(super) const PURGE_MAX: Duration = Duration::from_secs(30);

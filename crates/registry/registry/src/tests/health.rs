@@ -90,6 +90,53 @@ fn mass_failure_triggers_the_guard_for_a_limited_time() {
 }
 
 #[test]
+fn guard_never_offers_instances_whose_own_checks_fail() {
+    let mut network = web(10, plain);
+    (1..10).for_each(|agent| report(&mut network, agent, Status::Critical));
+    network.run(SECOND);
+    assert_eq!(network.offered(0, "web"), ["web-0"]);
+    assert_eq!(network.agent(0).service("web").caveat, None);
+    (1..10).for_each(|lost| network.tell(0, lost, Presence::Failed));
+    assert_eq!(network.offered(0, "web"), ["web-0"], "silence does not improve them");
+}
+
+#[test]
+fn guarded_instance_is_withdrawn_when_its_check_fails() {
+    let mut network = web(10, plain);
+    (2..10).for_each(|lost| network.tell(0, lost, Presence::Failed));
+    report(&mut network, 9, Status::Critical);
+    network.run(SECOND);
+    assert_eq!(standings(&mut network, 0)[8..], [Standing::Guarded, Standing::Failing]);
+    let caveat = "7 of 10 instances appear to have failed; they are still offered";
+    assert_eq!(network.agent(0).service("web").caveat.as_deref(), Some(caveat));
+}
+
+#[test]
+fn guard_can_be_switched_off_while_it_is_active() {
+    let mut network = web(10, plain);
+    network.deregister(0, &Key::Service("agent-0".into(), "web-0".into()));
+    (1..10).for_each(|lost| network.tell(0, lost, Presence::Failed));
+    let (now, before) = (network.now, network.agent(0).service("web"));
+    assert_eq!(before.offered().count(), 9);
+    let health = crate::Health { has_guard: false, ..crate::Health::default() };
+    network.agent(0).set_health(now, health, &mut Vec::new());
+    let view = network.agent(0).service("web");
+    assert_eq!((view.offered().count(), &view.caveat), (0, &None));
+    assert!(view.index > before.index);
+}
+
+#[test]
+fn names_of_services_and_hosts_ignore_case() {
+    let mut network = web(1, plain);
+    network.register(0, &[instance("agent-0", "big", "WEB")]);
+    assert_eq!(network.offered(0, "Web"), ["big", "web-0"]);
+    assert_eq!(network.agent(0).services().1.keys().collect::<Vec<_>>(), ["WEB", "web"]);
+    assert_eq!(network.agent(0).node("AGENT-0").1.unwrap().node.name, "agent-0");
+    network.deregister(0, &Key::Service("agent-0".into(), "big".into()));
+    assert_eq!(network.agent(0).services().1.keys().collect::<Vec<_>>(), ["web"]);
+}
+
+#[test]
 fn guard_ends_when_lost_instances_return() {
     let mut network = web(10, plain);
     (4..10).for_each(|lost| network.tell(0, lost, Presence::Failed));

@@ -55,7 +55,7 @@ fn registration_is_all_or_nothing() {
 #[test]
 fn any_text_is_found_again_at_all_agents() {
     let mut network = Network::new(2, 2, |_: &mut Config| {});
-    let texts = ["ü", "服务", "a b/c?d=e", "\0", "..", "\"", "%2F", "Ａ", "A", "a"];
+    let texts = ["ü", "服务", "a b/c?d=e", "\0", "..", "\"", "%2F", "Ａ", "A", "á"];
     for text in texts {
         let (key, value) = instance("agent-0", text, text);
         let Value::Service(service) = value else { unreachable!() };

@@ -35,6 +35,38 @@ fn member_keeps_its_own_name_in_a_conflict() {
 }
 
 #[test]
+fn joining_member_learns_no_peers_while_its_name_is_taken() {
+    for (reply, joins) in [(Err(crate::Silence::Refused), true), (Ok(()), false)] {
+        let mut lab = TestMember::new(&[]);
+        let record = crate::Record { address: super::address(9), ..super::record("me", 1, 0) };
+        let rival = super::Claim { record: record.into(), state: State::Alive, accusation: None };
+        let answer =
+            |lab: &mut TestMember, from: &str, rival: super::Claim, reply: Result<(), _>| {
+                let call = super::questions(&std::mem::take(&mut lab.out))[0].id;
+                let claims = vec![claim("a", 0, State::Alive), rival];
+                let answer = crate::wire::Answer {
+                    from: super::Id::of(from),
+                    parts: vec![0],
+                    claims,
+                    host: None,
+                };
+                let answer = reply.map(|()| crate::wire::encode(&answer).into());
+                lab.give(crate::Input::Answered { call, answer });
+            };
+        lab.give(crate::Input::Join(vec![super::address(b'a')]));
+        answer(&mut lab, "a", rival.clone(), Ok(()));
+        assert!(lab.swim.is_name_taken() && lab.swim.living() == 1);
+        answer(&mut lab, "me", rival.clone(), reply);
+        assert_eq!(lab.swim.refused_by(), (!joins).then_some(super::address(9)));
+        if joins {
+            lab.pass(1_300);
+            answer(&mut lab, "a", super::Claim { state: State::Dead, ..rival }, Ok(()));
+            assert!(!lab.swim.is_name_taken() && lab.swim.living() == 2);
+        }
+    }
+}
+
+#[test]
 fn dead_members_name_can_be_reused() {
     let mut lab = TestMember::new(&["a", "b"]);
     lab.receive_claim(claim("b", 0, State::Dead));

@@ -177,6 +177,24 @@ fn local_stall_restarts_suspicion_timers() {
 }
 
 #[test]
+fn member_that_is_always_late_still_detects_failures() {
+    for late in [60, 200, 1_000] {
+        let mut lab = TestMember::new(&["a", "b", "c"]);
+        let until = lab.now + Duration::from_secs(180);
+        while lab.state("b") != Some(State::Dead) {
+            assert!(lab.now < until, "always {late} ms late");
+            lab.now = lab.swim.deadline().unwrap().max(lab.now) + Duration::from_millis(late);
+            for (to, ping, _) in lab.sent(Kind::Ping) {
+                let alive = ["a", "c"].into_iter().find(|name| to == address(name.as_bytes()[0]));
+                alive.inspect(|name| lab.datagram(header(name, Kind::Ack, ping.number), &[]));
+            }
+            lab.give(Input::TimerExpired);
+        }
+        assert_eq!([lab.state("a"), lab.state("c")], [Some(State::Alive); 2]);
+    }
+}
+
+#[test]
 fn clock_jump_causes_no_suspicion() {
     let mut lab = TestMember::new(&["a", "b", "c"]);
     for _ in 0..50 {

@@ -1,13 +1,16 @@
 //! A host with one member, which may stall, crash and restart.
 
-use base::{Rng, Time};
+use crate::gossip::chaos::SEEDS;
+use crate::gossip::swarm::Swarm;
+use base::{Machine, Rng, Time};
 use bytes::Bytes;
 use sim_kit::clock::Clock;
 use std::collections::VecDeque;
+use std::fmt::Debug;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
-use swim::{Config, Input, Record, State, Swim};
+use swim::{Config, Input, Output, Record, State, Swim};
 
 /// The state of a host and its process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,19 +25,60 @@ pub enum Power {
     Off,
 }
 
+/// A program that gossips: a bare member, or a whole agent.
+pub trait Gossiper: Machine<Input = Input, Output = Output> + Debug + Sized {
+    /// What the program keeps on its disk.
+    type Stored: Debug + Default;
+
+    /// Its member of the cluster.
+    fn swim(&self) -> &Swim;
+
+    /// Updates the disk when the process ends.
+    fn store(self, stored: &mut Self::Stored);
+
+    /// Starts the program on a host.
+    fn start(swarm: &mut Swarm<Self>, host: usize);
+
+    /// Performs a request of a client on a host.
+    fn request(swarm: &mut Swarm<Self>, host: usize);
+}
+
+impl Gossiper for Swim {
+    /// The generation, and the members that it knew.
+    type Stored = (u64, Vec<Arc<Record>>);
+
+    fn swim(&self) -> &Swim {
+        self
+    }
+
+    fn store(self, stored: &mut Self::Stored) {
+        let living = self.members().filter(|seen| seen.state == State::Alive);
+        *stored = (self.me().generation, living.map(|seen| seen.record).collect());
+    }
+
+    fn start(swarm: &mut Swarm, host: usize) {
+        swarm.start(host, &SEEDS);
+    }
+
+    fn request(swarm: &mut Swarm, host: usize) {
+        let bytes = swarm.events().to_string().into();
+        swarm.give(host, Input::Spread { subject: 0, bytes });
+    }
+}
+
 /// A host and its member.
 #[derive(Debug)]
-pub struct Host {
+pub struct Host<G: Gossiper = Swim> {
     /// The member's name.
     pub name: String,
     /// The state of the host and its process.
     pub power: Power,
     /// The member, while it runs.
-    pub swim: Option<Swim>,
+    pub swim: Option<G>,
     /// The number of starts. Inputs for an earlier process are dropped.
     pub life: u32,
-    /// The member's persistent state: its generation and the members that it knew.
-    pub stored: (u64, Vec<Arc<Record>>),
+    /// The member's persistent state.
+    pub stored: G::Stored,
     /// The inputs that arrived while the process was stalled.
     pub inbox: VecDeque<Input>,
     /// The process's clock.
@@ -64,16 +108,16 @@ pub fn host_at(address: SocketAddr) -> Option<usize> {
 
 const PORT: u16 = 7946;
 
-impl Host {
+impl<G: Gossiper> Host<G> {
     /// A host whose member has not started.
     #[must_use]
-    pub fn new(name: String) -> Host {
+    pub fn new(name: String) -> Host<G> {
         Host {
             name,
             power: Power::NoProcess,
             swim: None,
             life: 0,
-            stored: (0, Vec::new()),
+            stored: G::Stored::default(),
             inbox: VecDeque::new(),
             clock: Clock::default(),
             wakes_at: None,
@@ -86,6 +130,32 @@ impl Host {
         self.power == Power::Running
     }
 
+    /// Starts the process.
+    pub fn launch(&mut self, program: G) {
+        self.swim = Some(program);
+        self.power = Power::Running;
+        self.life += 1;
+        self.inbox.clear();
+        self.wakes_at = None;
+    }
+
+    /// Stops the process, or the whole host.
+    pub fn stop(&mut self, power: Power) {
+        if let Some(program) = self.swim.take() {
+            program.store(&mut self.stored);
+        }
+        self.power = power;
+        self.inbox.clear();
+        self.wakes_at = None;
+    }
+
+    /// Moves the clock forward.
+    pub fn jump(&mut self, now: Time, ahead: Duration) {
+        self.clock.jump(now, ahead);
+    }
+}
+
+impl Host {
     /// Starts the member without any known peers, even if `stored` lists some.
     pub fn start(&mut self, now: Time, at: usize, config: Config, rng: Rng) {
         let record = Record {
@@ -96,26 +166,6 @@ impl Host {
             meta: Bytes::new(),
         };
         self.stored.0 = record.generation;
-        self.swim = Some(Swim::new(config, record, rng, self.clock.local(now)));
-        self.power = Power::Running;
-        self.life += 1;
-        self.inbox.clear();
-        self.wakes_at = None;
-    }
-
-    /// Stops the process, or the whole host.
-    pub fn stop(&mut self, power: Power) {
-        if let Some(swim) = self.swim.take() {
-            let living = swim.members().filter(|seen| seen.state == State::Alive);
-            self.stored = (swim.me().generation, living.map(|seen| seen.record).collect());
-        }
-        self.power = power;
-        self.inbox.clear();
-        self.wakes_at = None;
-    }
-
-    /// Moves the clock forward.
-    pub fn jump(&mut self, now: Time, ahead: Duration) {
-        self.clock.jump(now, ahead);
+        self.launch(Swim::new(config, record, rng, self.clock.local(now)));
     }
 }

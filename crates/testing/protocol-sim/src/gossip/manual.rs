@@ -1,14 +1,13 @@
 //! A gossip cluster as a [`Simulation`], which a caller steps and injects faults into.
 
-use crate::gossip::chaos::SEEDS;
-use crate::gossip::host::{Power, host_at};
+use crate::gossip::host::{Gossiper, Power, host_at};
 use crate::gossip::swarm::{Swarm, SwarmEvent};
 use base::Time;
 use sim_kit::{Command, InFlight, MemberState, Process, Simulation, Trace, Violation};
 use std::time::Duration;
 use swim::{Input, Name, State};
 
-impl Simulation for Swarm {
+impl<G: Gossiper> Simulation for Swarm<G> {
     /// The member's view of the cluster.
     type State = Vec<(Name, State)>;
 
@@ -26,7 +25,7 @@ impl Simulation for Swarm {
 
     fn member_state(&self, member: usize) -> MemberState<Self::State> {
         let host = &self.hosts[member];
-        let known = host.swim.iter().flat_map(swim::Swim::members);
+        let known = host.swim.iter().flat_map(|program| program.swim().members());
         MemberState {
             name: host.name.clone(),
             process: Process::of(host.swim.is_some(), !host.is_running()),
@@ -65,12 +64,9 @@ impl Simulation for Swarm {
             }
             Command::PowerLoss { member } => self.stop(member, Power::Off),
             Command::Start { member } if self.hosts[member].swim.is_some() => {}
-            Command::Start { member } => self.start(member, &SEEDS),
+            Command::Start { member } => G::start(self, member),
             Command::Pause { member, lasts } => self.stall(member, lasts),
-            Command::Request { member } => {
-                let bytes = self.events.added().to_string().into();
-                self.give(member, Input::Spread { subject: 0, bytes });
-            }
+            Command::Request { member } => G::request(self, member),
             Command::SlowLink { .. } | Command::Inject { .. } => return Ok(false),
         }
         Ok(true)

@@ -3,7 +3,7 @@
 //! It feeds each member its inputs and performs its outputs. The notifications that members give
 //! their hosts are collected as [`Notification`] for tests and checks.
 
-use crate::gossip::host::{Host, Power, address, host_at};
+use crate::gossip::host::{Gossiper, Host, Power, address, host_at};
 use base::{Machine, Rng, Time};
 use bytes::Bytes;
 use sim_kit::hash::{hash_bytes, mix};
@@ -16,11 +16,11 @@ use swim::{Call, CallId, Config, Event, Input, Output, Silence, Swim};
 
 /// All members and the network between them.
 #[derive(Debug)]
-pub struct Swarm {
+pub struct Swarm<G: Gossiper = Swim> {
     /// The current simulated time.
     pub now: Time,
     /// The hosts. A host's index determines its address.
-    pub hosts: Vec<Host>,
+    pub hosts: Vec<Host<G>>,
     /// The network.
     pub net: PacketNet,
     /// The configuration of members that start from now on.
@@ -35,7 +35,7 @@ pub struct Swarm {
     pub hash: u64,
     /// If `Some`, collects the members that have had an input since the list was last cleared.
     pub touched: Option<Vec<usize>>,
-    pub(super) trace: Trace,
+    pub(crate) trace: Trace,
     pub(super) events: Queue<SwarmEvent>,
     connections: BTreeMap<u64, Connection>,
     last_connection: u64,
@@ -105,26 +105,6 @@ struct Connection {
 }
 
 impl Swarm {
-    /// Creates hosts whose members have not started.
-    #[must_use]
-    pub fn new(config: Config, names: impl IntoIterator<Item = String>, seed: u64) -> Swarm {
-        Swarm {
-            now: Time::from_millis(1_000),
-            hosts: names.into_iter().map(Host::new).collect(),
-            net: PacketNet::default(),
-            config,
-            rng: Rng::new(seed),
-            said: Vec::new(),
-            traffic: Traffic::default(),
-            hash: seed,
-            touched: None,
-            trace: Trace::default(),
-            events: Queue::default(),
-            connections: BTreeMap::new(),
-            last_connection: 0,
-        }
-    }
-
     /// Creates hosts whose members are named `m0`, `m1` and so on.
     #[must_use]
     pub fn numbered(config: Config, members: usize, seed: u64) -> Swarm {
@@ -152,6 +132,28 @@ impl Swarm {
         self.hosts[host].start(self.now, host, self.config.clone(), rng);
         self.give(host, Input::Join(seeds.iter().copied().map(address).collect()));
     }
+}
+
+impl<G: Gossiper> Swarm<G> {
+    /// Creates hosts whose members have not started.
+    #[must_use]
+    pub fn new(config: Config, names: impl IntoIterator<Item = String>, seed: u64) -> Swarm<G> {
+        Swarm {
+            now: Time::from_millis(1_000),
+            hosts: names.into_iter().map(Host::new).collect(),
+            net: PacketNet::default(),
+            config,
+            rng: Rng::new(seed),
+            said: Vec::new(),
+            traffic: Traffic::default(),
+            hash: seed,
+            touched: None,
+            trace: Trace::default(),
+            events: Queue::default(),
+            connections: BTreeMap::new(),
+            last_connection: 0,
+        }
+    }
 
     /// Stops a process, or the whole host.
     pub fn stop(&mut self, host: usize, power: Power) {
@@ -171,7 +173,7 @@ impl Swarm {
     /// The member of a host, which must be running.
     #[must_use]
     pub fn member(&self, host: usize) -> &Swim {
-        self.hosts[host].swim.as_ref().expect("the member is running")
+        self.hosts[host].swim.as_ref().expect("the member is running").swim()
     }
 
     /// The hosts whose process runs, stalled or not.
@@ -275,7 +277,7 @@ impl Swarm {
         self.plan_wake(host);
     }
 
-    pub(super) fn plan_wake(&mut self, host: usize) {
+    pub(crate) fn plan_wake(&mut self, host: usize) {
         let it = &mut self.hosts[host];
         let Some(due) = it.swim.as_ref().and_then(Machine::deadline) else { return };
         let at = it.clock.world(due).max(self.now);

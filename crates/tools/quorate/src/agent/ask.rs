@@ -1,6 +1,6 @@
 //! The commands that query or control a running agent through its HTTP API.
 
-use agent::Explained;
+use agent::{Explained, encoded};
 use clap::{Args, Subcommand, ValueEnum};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -50,8 +50,13 @@ pub(super) enum Command {
     },
     /// Make an agent leave the cluster gracefully and exit
     Leave(Agent),
-    /// Mark a failed agent as having left permanently
+    /// Make an agent reload its configuration, as SIGHUP does
+    Reload(Agent),
+    /// Remove a failed agent and its services from the catalog
     ForceLeave {
+        /// Also remove it from the list of members
+        #[arg(long)]
+        prune: bool,
         /// Name of the failed agent
         name: String,
         #[command(flatten)]
@@ -137,8 +142,10 @@ fn print(command: &Command, out: &mut impl Write) -> Result<(), Failure> {
             agent.put(&format!("/v1/agent/join/{}", encoded(address)))
         }
         Command::Leave(agent) => agent.put("/v1/agent/leave"),
-        Command::ForceLeave { name, agent } => {
-            agent.put(&format!("/v1/agent/force-leave/{}", encoded(name)))
+        Command::Reload(agent) => agent.put("/v1/agent/reload"),
+        Command::ForceLeave { prune, name, agent } => {
+            let query = if *prune { "?prune" } else { "" };
+            agent.put(&format!("/v1/agent/force-leave/{}{query}", encoded(name)))
         }
     }
 }
@@ -237,17 +244,6 @@ fn why(instances: Vec<Explained>, out: &mut impl Write) -> io::Result<()> {
 /// Replaces control characters in untrusted text, so that a terminal cannot interpret them.
 fn shown(text: &str) -> String {
     text.chars().map(|char| if char.is_control() { '\u{fffd}' } else { char }).collect()
-}
-
-/// Percent-encodes a name for use in a URL path.
-fn encoded(name: &str) -> String {
-    let byte = |byte: u8| match byte {
-        b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => {
-            char::from(byte).to_string()
-        }
-        _ => format!("%{byte:02X}"),
-    };
-    name.bytes().map(byte).collect()
 }
 
 /// The endpoint for the cluster's keyring.

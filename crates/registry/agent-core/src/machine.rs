@@ -1,11 +1,16 @@
-//! An agent as a single state machine: the registry layered on top of gossip.
+//! An agent as a single state machine: health checks on top of the registry, on top of gossip.
 //!
-//! The outputs of each layer are inputs to the other. The remaining outputs are commands for the
-//! host.
+//! The outputs of each layer are inputs to its neighbours. The remaining outputs are commands for
+//! the host.
 
-use base::{Machine, Time};
+use crate::checking::Checking;
+use crate::saving::Saved;
+use base::{Machine, Rng, Time, WallTime};
 use bytes::Bytes;
+use consul::{Cache, Site};
+use health::{Accepted, RunId};
 use registry::{Presence, Registry, Topic};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 use swim::{Call, CallId, Event, Swim};
@@ -13,8 +18,32 @@ use swim::{Call, CallId, Event, Swim};
 /// An agent without its sockets, files and clocks.
 #[derive(Clone, Debug)]
 pub struct AgentCore {
-    swim: Swim,
-    registry: Registry,
+    pub(crate) swim: Swim,
+    pub(crate) registry: Registry,
+    pub(crate) checking: Checking,
+    pub(crate) site: Site,
+    pub(crate) cache: Cache,
+    /// When `site` last got the list of members. `None` after a change of the membership.
+    pub(crate) listed: Option<Time>,
+    /// The wall-clock time at [`Time::ZERO`].
+    origin: WallTime,
+}
+
+/// The settings of an agent that only a restart can change.
+#[derive(Clone, Debug)]
+pub struct Setup {
+    /// The gossip settings.
+    pub swim: swim::Config,
+    /// The registry's settings, which include the agent's name and generation.
+    pub registry: registry::Config,
+    /// The gossip address at which other agents reach this agent.
+    pub address: SocketAddr,
+    /// The tags that this agent advertises along with its address.
+    pub tags: BTreeMap<String, String>,
+    /// The agent's datacenter.
+    pub datacenter: String,
+    /// The host's node ID.
+    pub id: String,
 }
 
 /// Commands for the host.
@@ -35,15 +64,57 @@ pub enum Output {
     Event(Event),
     /// The results of client queries on these topics may have changed.
     Changed(Vec<Topic>),
-    /// This agent has left, and the other agents have been notified.
+    /// Runs a check, and reports the result with [`AgentCore::end_run`].
+    Run(RunId, Accepted),
+    /// Aborts a run.
+    Cancel(RunId),
+    /// The instance with this id was deregistered, because it was critical for too long.
+    Deregistered(String),
+    /// [`AgentCore::unsaved`] has something to write.
+    Save,
+    /// This agent has left, or has lost a name conflict: see [`Swim::refused_by`].
     Gone,
 }
 
 impl AgentCore {
-    /// Combines the two layers. They must have the same agent name.
+    /// Creates an agent that has not joined any other yet. Its clock starts at [`Time::ZERO`].
     #[must_use]
-    pub fn new(swim: Swim, registry: Registry) -> AgentCore {
-        AgentCore { swim, registry }
+    pub fn new(setup: Setup, saved: Saved, wall: WallTime, mut rng: Rng) -> AgentCore {
+        let Setup { swim, registry, address, tags, datacenter, id } = setup;
+        let Saved { state, checks, local } = saved;
+        let (name, now) = (registry.name.clone(), Time::ZERO);
+        let me = swim::Record {
+            name: name.as_str().into(),
+            address,
+            generation: registry.generation,
+            incarnation: 0,
+            meta: minicbor::to_vec(&tags).expect("memory never fails").into(),
+        };
+        let registry = match state {
+            Some(state) => Registry::resume(registry, now, rng.fork(), state, wall),
+            None => Registry::new(registry, now, rng.fork()),
+        };
+        let checking = Checking::new(&registry, checks, local, rng.fork());
+        let (port, address) = (address.port(), address.ip().to_string());
+        let version = env!("CARGO_PKG_VERSION").to_owned();
+        let site = Site { datacenter, name, id, address, port, version, ..Site::default() };
+        let (swim, cache) = (Swim::new(swim, me, rng, now), Cache::default());
+        AgentCore { swim, registry, checking, site, cache, listed: None, origin: wall }
+    }
+
+    /// Tells the agent the wall-clock time, which may have been adjusted since the start.
+    pub fn set_wall(&mut self, now: Time, wall: WallTime) {
+        self.origin = WallTime(wall.0 - now.as_millis().cast_signed());
+    }
+
+    pub(crate) fn wall(&self, now: Time) -> WallTime {
+        WallTime(self.origin.0 + now.as_millis().cast_signed())
+    }
+
+    /// What the API knows about this agent, including the tokens.
+    #[must_use]
+    pub fn site(&self) -> &Site {
+        &self.site
     }
 
     /// The gossip layer, which tracks the membership.
@@ -65,8 +136,8 @@ impl AgentCore {
         result
     }
 
-    /// Passes outputs between the two layers until only commands for the host remain.
-    fn settle(
+    /// Passes outputs between the layers until only commands for the host remain.
+    pub(crate) fn settle(
         &mut self,
         now: Time,
         mut gossip: Vec<swim::Output>,
@@ -75,6 +146,9 @@ impl AgentCore {
     ) {
         while !gossip.is_empty() || !commands.is_empty() {
             for output in std::mem::take(&mut gossip) {
+                if matches!(output, swim::Output::Event(_)) {
+                    self.listed = None;
+                }
                 if let Some(fact) = fact(output, out) {
                     self.registry.handle(now, fact, &mut commands);
                 }
@@ -82,6 +156,7 @@ impl AgentCore {
             for command in std::mem::take(&mut commands) {
                 self.command(now, command, &mut gossip, out);
             }
+            self.mirror_aliases(now, &mut commands, out);
         }
     }
 
@@ -97,7 +172,10 @@ impl AgentCore {
             registry::Output::Spread { subject, bytes } => swim::Input::Spread { subject, bytes },
             registry::Output::Knows(hash) => swim::Input::Knows(hash),
             registry::Output::Answer { call, bytes } => swim::Input::Answer(call, bytes),
-            registry::Output::Changed(topics) => return out.push(Output::Changed(topics)),
+            registry::Output::Changed(topics) => {
+                self.checking.notice(&topics);
+                return out.push(Output::Changed(topics));
+            }
             registry::Output::Ask { call, to, bytes } => match self.swim.member(&to) {
                 Some(member) => {
                     let to = member.record.address;
@@ -164,12 +242,22 @@ impl Machine for AgentCore {
         if is_due(self.registry.deadline()) {
             self.registry.handle(now, registry::Input::TimerExpired, &mut commands);
         }
+        if is_due(self.checking.deadline()) {
+            self.check(now, health::Input::TimerExpired, &mut commands, out);
+        }
         self.settle(now, gossip, commands, out);
     }
 
     fn deadline(&self) -> Option<Time> {
-        self.swim.deadline().into_iter().chain(self.registry.deadline()).min()
+        let all = [self.swim.deadline(), self.registry.deadline(), self.checking.deadline()];
+        all.into_iter().flatten().min()
     }
+}
+
+/// The tags that a member advertises.
+#[must_use]
+pub fn tags(seen: &swim::Seen) -> BTreeMap<String, String> {
+    minicbor::decode(&seen.record.meta).unwrap_or_default()
 }
 
 /// How long the registry waits for a response, which may be large and use a slow link.

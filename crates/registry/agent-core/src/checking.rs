@@ -1,0 +1,288 @@
+//! Connects the health checks of this host to their records in the registry.
+
+use crate::machine::{AgentCore, Output};
+use crate::saving::{Local, Versions};
+use base::{Machine, Rng, Time};
+use health::{Accepted, Checks, Definition, Finding, Input, Kind, Origin, Refused, RunId, Subject};
+use registry::model::{Key, Status, Value, is_maintenance};
+use registry::{Found, Registry, Topic};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The checks of this host, and what must be saved about them.
+#[derive(Clone, Debug)]
+pub(crate) struct Checking {
+    checks: Checks,
+    /// The checks that API clients have defined, by id. The files define the others at each start.
+    pub(crate) by_clients: BTreeMap<String, Definition>,
+    pub(crate) local: Local,
+    /// Counts the changes of `by_clients` and `local`.
+    pub(crate) versions: Versions,
+    /// The results from before the restart, of the checks that have not been defined again yet.
+    earlier: BTreeMap<String, Finding>,
+    /// The targets of alias checks, each with the health that was last mirrored.
+    aliases: BTreeMap<Subject, Option<Option<Finding>>>,
+    /// Whether the health of such a target may have changed.
+    is_stale: bool,
+    pub(crate) runs_programs: bool,
+}
+
+impl Checking {
+    pub(crate) fn new(
+        registry: &Registry,
+        saved: Vec<Definition>,
+        local: Local,
+        rng: Rng,
+    ) -> Checking {
+        // Maintenance mode and checks from `/v1/catalog/register` have nothing to run.
+        let earlier = registry.all_own().filter_map(|record| match record {
+            (Key::Check(node, id), Value::Check(check)) => {
+                let runs =
+                    node == registry.name() && !is_maintenance(&id) && !check.kind.is_empty();
+                runs.then_some((id, Finding { status: check.status, output: check.output }))
+            }
+            (Key::Node(_) | Key::Service(..) | Key::Check(..), _) => None,
+        });
+        Checking {
+            checks: Checks::new(health::Config::default(), rng),
+            by_clients: saved.into_iter().map(|check| (check.id.clone(), check)).collect(),
+            local,
+            versions: Versions::default(),
+            earlier: earlier.collect(),
+            aliases: BTreeMap::new(),
+            is_stale: false,
+            runs_programs: false,
+        }
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Time> {
+        self.checks.deadline()
+    }
+
+    /// Records that these topics have changed in the registry.
+    pub(crate) fn notice(&mut self, topics: &[Topic]) {
+        let is_node = |topic: &Topic| matches!(topic, Topic::Node(_));
+        self.is_stale |= !self.aliases.is_empty() && topics.iter().any(is_node);
+    }
+}
+
+type Commands = Vec<registry::Output>;
+
+impl AgentCore {
+    /// Reports the result of an [`Output::Run`].
+    pub fn end_run(&mut self, now: Time, run: RunId, finding: Finding, out: &mut Vec<Output>) {
+        let mut commands = Vec::new();
+        self.check(now, Input::Ended { run, finding }, &mut commands, out);
+        self.settle(now, Vec::new(), commands, out);
+    }
+
+    /// Starts or redefines a check, whose record must already be registered.
+    pub(crate) fn start_check(
+        &mut self,
+        now: Time,
+        (definition, origin): (Definition, Origin),
+        commands: &mut Commands,
+        out: &mut Vec<Output>,
+    ) -> Result<(), Refused> {
+        let accepted = Accepted::new(definition.clone(), origin, self.checking.runs_programs)?;
+        let (id, checking) = (accepted.id.clone(), &mut self.checking);
+        let old = match origin {
+            Origin::Caller => checking.by_clients.insert(id.clone(), definition.clone()),
+            Origin::Operator => checking.by_clients.remove(&id),
+        };
+        checking.versions.checks += u64::from(old.as_ref() != checking.by_clients.get(&id));
+        if let Some(subject) = accepted.kind.subject() {
+            checking.aliases.insert(subject, None);
+            checking.is_stale = true;
+        }
+        let is_new_kind =
+            checking.checks.definition(&id).is_none_or(|old| old.kind != accepted.kind);
+        self.check(now, Input::Defined(accepted), commands, out);
+        if let Some(mut finding) = self.checking.earlier.remove(&id) {
+            let lease = self.checking.local.leases.get(&id).cloned();
+            let remaining = lease.map(|(until_ms, output)| {
+                // The saved record gets a new output only every few minutes.
+                if finding.status != Status::Critical {
+                    finding.output = output;
+                }
+                Duration::from_millis(u64::try_from(until_ms - self.wall(now).0).unwrap_or(0))
+            });
+            self.check(
+                now,
+                Input::Restored { check: id.clone(), finding, remaining },
+                commands,
+                out,
+            );
+        } else if is_new_kind {
+            self.renew_lease(now, &id, out);
+        }
+        if let Some(finding) = self.checking.checks.finding(&id).cloned() {
+            self.publish(now, &id, &finding, commands, out);
+        }
+        Ok(())
+    }
+
+    /// Resumes the checks that clients had defined before the restart. A check whose definition was
+    /// lost becomes critical, so that it does not keep reporting success.
+    pub(crate) fn resume_checks(
+        &mut self,
+        now: Time,
+        commands: &mut Commands,
+        out: &mut Vec<Output>,
+    ) {
+        for id in self.checking.earlier.keys().cloned().collect::<Vec<_>>() {
+            let saved = self.checking.by_clients.get(&id).cloned();
+            let started =
+                saved.map(|it| self.start_check(now, (it, Origin::Caller), commands, out));
+            if started != Some(Ok(())) {
+                let output = "this check stopped when its agent did: register it again".to_owned();
+                self.publish(
+                    now,
+                    &id,
+                    &Finding { status: Status::Critical, output },
+                    commands,
+                    out,
+                );
+            }
+        }
+        let Checking { checks, by_clients, local, earlier, .. } = &mut self.checking;
+        earlier.clear();
+        by_clients.retain(|id, _| checks.definition(id).is_some());
+        local.leases.retain(|id, _| checks.definition(id).is_some());
+    }
+
+    /// Stops a check and forgets its definition.
+    pub(crate) fn stop_check(
+        &mut self,
+        now: Time,
+        id: String,
+        commands: &mut Commands,
+        out: &mut Vec<Output>,
+    ) {
+        let checking = &mut self.checking;
+        checking.versions.checks += u64::from(checking.by_clients.remove(&id).is_some());
+        checking.local.leases.remove(&id);
+        checking.earlier.remove(&id);
+        self.check(now, Input::Removed(id), commands, out);
+        if !self.checking.aliases.is_empty() {
+            let subjects = self.checking.checks.subjects();
+            self.checking.aliases.retain(|subject, _| subjects.contains(subject));
+        }
+    }
+
+    /// Notes when a TTL check expires, so that a restart neither extends nor shortens its TTL.
+    pub(crate) fn renew_lease(&mut self, now: Time, id: &str, out: &mut Vec<Output>) {
+        let checks = &self.checking.checks;
+        let Some((accepted, finding)) = checks.definition(id).zip(checks.finding(id)) else {
+            return;
+        };
+        let Kind::Ttl(ttl) = accepted.kind else { return };
+        let until_ms =
+            self.wall(now).0.saturating_add(i64::try_from(ttl.as_millis()).unwrap_or(i64::MAX));
+        let lease = (until_ms, finding.output.clone());
+        self.checking.local.leases.insert(id.to_owned(), lease);
+        self.checking.versions.local += 1;
+        out.push(Output::Save);
+    }
+
+    /// Feeds an input to the checks, and performs their commands.
+    pub(crate) fn check(
+        &mut self,
+        now: Time,
+        input: Input,
+        commands: &mut Commands,
+        out: &mut Vec<Output>,
+    ) {
+        let mut outputs = Vec::new();
+        self.checking.checks.handle(now, input, &mut outputs);
+        for output in outputs {
+            match output {
+                health::Output::Run { run, check } => out.push(Output::Run(run, check)),
+                health::Output::Cancel(run) => out.push(Output::Cancel(run)),
+                health::Output::Found { check, finding } => {
+                    self.publish(now, &check, &finding, commands, out)
+                }
+                health::Output::Deregister { service, .. } => {
+                    self.remove(
+                        now,
+                        &Key::Service(self.site.name.clone(), service.clone()),
+                        commands,
+                        out,
+                    );
+                    out.extend([Output::Deregistered(service), Output::Save]);
+                }
+            }
+        }
+    }
+
+    /// Deregisters an instance or a check of this host, if it exists, and stops the checks.
+    pub(crate) fn remove(
+        &mut self,
+        now: Time,
+        key: &Key,
+        commands: &mut Commands,
+        out: &mut Vec<Output>,
+    ) {
+        let keys = self.registry.with_dependents(key);
+        // A client may have deregistered it already.
+        drop(self.registry.deregister(now, key, commands));
+        for key in keys {
+            if let Key::Check(_, id) = key {
+                self.stop_check(now, id, commands, out);
+            }
+        }
+    }
+
+    /// Writes a check's result into its record.
+    fn publish(
+        &mut self,
+        now: Time,
+        check: &str,
+        finding: &Finding,
+        commands: &mut Commands,
+        out: &mut Vec<Output>,
+    ) {
+        let (Finding { status, output }, at) = (finding, self.wall(now));
+        let found = Found { node: &self.site.name, check, status: *status, output, at };
+        let before = self.registry.own_version();
+        // The record is missing if the check is being removed.
+        drop(self.registry.report(now, found, commands));
+        out.extend((self.registry.own_version() != before).then_some(Output::Save));
+    }
+
+    /// Reports the changed health of the targets of alias checks.
+    pub(crate) fn mirror_aliases(
+        &mut self,
+        now: Time,
+        commands: &mut Commands,
+        out: &mut Vec<Output>,
+    ) {
+        if !std::mem::take(&mut self.checking.is_stale) {
+            return;
+        }
+        for subject in self.checking.aliases.keys().cloned().collect::<Vec<_>>() {
+            let node = subject.node.as_deref().unwrap_or(&self.site.name);
+            let finding = health_of(&mut self.registry, node, subject.service.as_deref());
+            let seen = Some(finding.clone());
+            if self.checking.aliases.insert(subject.clone(), seen.clone()) != Some(seen) {
+                self.check(now, Input::Seen { subject, finding }, commands, out);
+            }
+        }
+    }
+}
+
+/// The current health of a host, or of an instance on it.
+fn health_of(registry: &mut Registry, node: &str, service: Option<&str>) -> Option<Finding> {
+    let host = registry.node(node).1?;
+    let status = match service {
+        Some(id) => host.instances.iter().find(|instance| instance.id == id)?.status,
+        None => host.node.status,
+    };
+    let what = service.unwrap_or(node);
+    let output = match status {
+        Status::Passing => format!("{what} is passing"),
+        Status::Warning => format!("{what} has a warning"),
+        Status::Critical => format!("{what} is critical"),
+    };
+    Some(Finding { status, output })
+}

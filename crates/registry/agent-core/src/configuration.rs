@@ -1,0 +1,165 @@
+//! The part of an agent's configuration that a reload changes.
+
+use crate::machine::{AgentCore, Output, Setup};
+use crate::saving::Saved;
+use base::{Rng, Time, WallTime};
+use consul::acl::Acl;
+use consul::{Reply, Request};
+use registry::Health;
+use registry::model::{Key, Node, Value};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+/// The host's description, its services and checks, and the rules for clients.
+#[derive(Clone, Debug, Default)]
+pub struct Configuration {
+    /// The host's metadata.
+    pub meta: BTreeMap<String, String>,
+    /// The host's addresses by tag, which override the default ones.
+    pub tagged_addresses: BTreeMap<String, String>,
+    /// The services, and then the separate checks.
+    pub definitions: Vec<Registration>,
+    /// Whether these may run programs. The checks of API clients never may.
+    pub runs_programs: bool,
+    /// The rules for which instances are offered.
+    pub health: Health,
+    /// The tokens of clients.
+    pub acl: Arc<Acl>,
+}
+
+/// A definition from a file, as the request that a client would send. Files and the API therefore
+/// accept the same fields.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Registration {
+    /// The file and line, for error messages.
+    pub origin: String,
+    /// Whether it defines a service. Otherwise it defines a check.
+    pub is_service: bool,
+    /// The JSON body of the request.
+    pub body: String,
+}
+
+impl Configuration {
+    /// Tries the configuration on an empty agent with this name.
+    ///
+    /// # Errors
+    /// The first definition that is rejected, with its origin and the reason.
+    pub fn validate(&self, name: &str) -> Result<(), String> {
+        self.keys(name, &[]).map(drop)
+    }
+
+    /// The keys of the services and checks that the configuration defines. Its checks may refer to
+    /// the `given` instances.
+    fn keys(&self, name: &str, given: &[(Key, Value)]) -> Result<BTreeSet<Key>, String> {
+        let setup = Setup {
+            swim: swim::Config::lan(""),
+            registry: registry::Config::new(name, 0),
+            address: SocketAddr::from(([0; 4], 0)),
+            tags: BTreeMap::new(),
+            datacenter: String::new(),
+            id: String::new(),
+        };
+        let mut trial = AgentCore::new(setup, Saved::default(), WallTime(0), Rng::new(0));
+        let (now, out) = (Time::ZERO, &mut Vec::new());
+        trial.define(now, self, &[], out, |it| it.is_service)?;
+        let services: BTreeSet<Key> = trial.registry.all_own().map(|(key, _)| key).collect();
+        let given: Vec<_> =
+            given.iter().filter(|(key, _)| !services.contains(key)).cloned().collect();
+        trial.define(now, self, &given, out, |it| !it.is_service)?;
+        let keys = trial.registry.all_own().map(|(key, _)| key);
+        let given: BTreeSet<&Key> = given.iter().map(|(key, _)| key).collect();
+        let is_defined = |key: &Key| !matches!(key, Key::Node(_)) && !given.contains(key);
+        Ok(keys.filter(is_defined).collect())
+    }
+}
+
+impl AgentCore {
+    /// Applies a configuration, at the start or for a reload. Checks that stay defined keep their
+    /// status, and records that clients have registered are not affected.
+    ///
+    /// # Errors
+    /// As [`Configuration::validate`]. Nothing has changed then.
+    pub fn configure(
+        &mut self,
+        now: Time,
+        configuration: &Configuration,
+        out: &mut Vec<Output>,
+    ) -> Result<(), String> {
+        let old = &self.checking.local.configured;
+        let own = self.registry.all_own().filter(|(key, _)| matches!(key, Key::Service(..)));
+        let by_clients: Vec<_> = own.filter(|(key, _)| !old.contains(key)).collect();
+        let keys = configuration.keys(&self.site.name, &by_clients)?;
+        let mut commands = Vec::new();
+        for key in std::mem::replace(&mut self.checking.local.configured, keys) {
+            let is_taken_over =
+                matches!(&key, Key::Check(_, id) if self.checking.by_clients.contains_key(id));
+            if !self.checking.local.configured.contains(&key) && !is_taken_over {
+                self.remove(now, &key, &mut commands, out);
+            }
+        }
+        self.checking.versions.local += 1;
+        self.site.acl = Arc::clone(&configuration.acl);
+        self.registry.set_health(now, configuration.health.clone(), &mut commands);
+        self.settle(now, Vec::new(), std::mem::take(&mut commands), out);
+        let defined = self
+            .define(now, configuration, &[], out, |it| it.is_service)
+            .and_then(|()| self.define(now, configuration, &[], out, |it| !it.is_service));
+        self.resume_checks(now, &mut commands, out);
+        self.settle(now, Vec::new(), commands, out);
+        out.push(Output::Save);
+        defined
+    }
+
+    /// Registers the host itself, the `given` records, and the selected definitions.
+    fn define(
+        &mut self,
+        now: Time,
+        configuration: &Configuration,
+        given: &[(Key, Value)],
+        out: &mut Vec<Output>,
+        is_selected: fn(&Registration) -> bool,
+    ) -> Result<(), String> {
+        self.checking.runs_programs = configuration.runs_programs;
+        let node = (Key::Node(self.site.name.clone()), Value::Node(self.node(configuration)));
+        let records = [&[node], given].concat();
+        let registered =
+            self.with_registry(now, out, |registry, out| registry.register(now, &records, out));
+        registered.map_err(|error| format!("this node: {error}"))?;
+        for definition in configuration.definitions.iter().filter(|it| is_selected(it)) {
+            let target = if definition.is_service {
+                "/v1/agent/service/register"
+            } else {
+                "/v1/agent/check/register"
+            };
+            let request =
+                Request::new("PUT", target, definition.body.as_bytes()).expect("the path is valid");
+            let request = Request { is_operators: true, ..request };
+            if let Reply::Now(answer) = self.answer(now, &request, &mut Vec::new(), out)
+                && answer.status != 200
+            {
+                return Err(format!(
+                    "{}: {}",
+                    definition.origin,
+                    String::from_utf8_lossy(&answer.body)
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    fn node(&self, configuration: &Configuration) -> Node {
+        let address = &self.site.address;
+        // Clients of Consul look for any of these tags.
+        let family = if matches!(address.parse(), Ok(IpAddr::V6(_))) { "ipv6" } else { "ipv4" };
+        let tags = ["lan", "wan"].map(|area| [area.to_owned(), format!("{area}_{family}")]);
+        let tagged = tags.into_iter().flatten().map(|tag| (tag, address.clone()));
+        let tagged_addresses = tagged.chain(configuration.tagged_addresses.clone()).collect();
+        Node {
+            id: self.site.id.clone(),
+            address: address.clone(),
+            tagged_addresses,
+            meta: configuration.meta.clone(),
+        }
+    }
+}

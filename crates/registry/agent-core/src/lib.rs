@@ -1,0 +1,33 @@
+//! An agent of the service registry without its sockets, files and clocks. The `agent` crate and the
+//! simulator drive the same code.
+//!
+//! [`AgentCore`] connects gossip, the registry, the health checks and Consul's API.
+//! [`SessionKeeper`] decides when the sessions in an ensemble end.
+//!
+//! # Duties of the host
+//!
+//! 1. Create the core from a [`Setup`] and the [`Saved`] files, and call [`AgentCore::configure`].
+//! 2. Feed it gossip inputs, timer expiries, the results of check runs and HTTP requests. Perform
+//!    the [`Output`]s in order.
+//! 3. Write [`AgentCore::unsaved`] to disk before the response to a write, and soon after
+//!    [`Output::Save`].
+//!
+//! # Invariants
+//!
+//! - A change of the configuration is atomic: a client sees the old or the new definitions.
+//! - A check keeps its status when it is redefined, and across a restart with the saved files.
+
+mod checking;
+mod configuration;
+mod machine;
+mod requests;
+mod saving;
+mod sessions;
+
+pub use configuration::{Configuration, Registration};
+pub use machine::{AgentCore, Output, Setup, tags};
+pub use saving::{Local, Saved, Versions};
+pub use sessions::{SessionKeeper, Step, complaint};
+
+#[cfg(test)]
+mod tests;

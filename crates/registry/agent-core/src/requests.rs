@@ -1,0 +1,119 @@
+//! Answers requests to Consul's API, and performs their effects on checks and gossip.
+
+use crate::machine::{AgentCore, Output, tags};
+use base::{Machine, Time};
+use consul::{Act, Answer, Api, GossipMember, Reply, Request};
+use health::{Finding, Origin};
+use registry::Presence;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use swim::{Seen, State};
+
+impl AgentCore {
+    /// Answers a request, or names the topics that a blocking query waits for. `acts` receives the
+    /// actions that only the host can perform: those that concern neither checks nor gossip, and
+    /// [`Act::ForceLeave`] for its effect on sessions.
+    pub fn answer(
+        &mut self,
+        now: Time,
+        request: &Request<'_>,
+        acts: &mut Vec<Act>,
+        out: &mut Vec<Output>,
+    ) -> Reply {
+        // Round-trip times change without a membership event.
+        if self.listed.is_none_or(|listed| listed + LISTED_MAX <= now) {
+            self.listed = Some(now);
+            let (members, distances) = self.members();
+            let is_wide = |name: &String| self.site.wide.iter().any(|it| it.name == *name);
+            let wide =
+                std::mem::take(&mut self.site.distances).into_iter().filter(|(it, _)| is_wide(it));
+            self.site.distances = wide.chain(distances).collect();
+            self.site.members = members;
+        }
+        let (wall, mut commands, mut all) = (self.wall(now), Vec::new(), Vec::new());
+        let AgentCore { registry, cache, site, .. } = self;
+        let mut api = Api { registry, cache, site, now, wall, out: &mut commands, acts: &mut all };
+        let (mut reply, mut gossip) = (api.answer(request), Vec::new());
+        let origin = if request.is_operators { Origin::Operator } else { Origin::Caller };
+        for act in all {
+            match act {
+                Act::Start(check) => {
+                    if let Err(error) = self.start_check(now, (*check, origin), &mut commands, out)
+                    {
+                        reply = Reply::Now(Answer::text(400, &error.to_string()));
+                    }
+                }
+                Act::Stop(id) => self.stop_check(now, id, &mut commands, out),
+                Act::Report { check, status, output } => {
+                    let finding = Finding { status, output };
+                    let report = health::Input::Reported { check: check.clone(), finding };
+                    self.check(now, report, &mut commands, out);
+                    self.renew_lease(now, &check, out);
+                }
+                Act::ForceLeave(ref name) => {
+                    self.swim.handle(
+                        now,
+                        swim::Input::ForceLeave(name.as_str().into()),
+                        &mut gossip,
+                    );
+                    acts.push(act);
+                }
+                Act::Join(_)
+                | Act::JoinWide(_)
+                | Act::ForceLeaveWide(_)
+                | Act::Leave
+                | Act::Reload => acts.push(act),
+            }
+        }
+        self.settle(now, gossip, commands, out);
+        reply
+    }
+
+    /// The members of this agent's pool as clients see them, and the round-trip time to each.
+    #[must_use]
+    pub fn members(&self) -> (Vec<GossipMember>, BTreeMap<String, Duration>) {
+        let distance = |seen: Seen| {
+            let is_me = seen.record.name == self.swim.me().name;
+            let distance = if is_me { Some(Duration::ZERO) } else { seen.round_trip };
+            Some((seen.record.name.to_string(), distance?))
+        };
+        (
+            self.swim.members().map(|seen| member(&seen)).collect(),
+            self.swim.members().filter_map(distance).collect(),
+        )
+    }
+
+    /// Tells the agent the [`members`](AgentCore::members) of the WAN pool, and the names of the
+    /// other datacenters.
+    pub fn set_wide(
+        &mut self,
+        wide: (Vec<GossipMember>, BTreeMap<String, Duration>),
+        others: Vec<String>,
+    ) {
+        (self.site.wide, self.site.others) = (wide.0, others);
+        self.site.distances.extend(wide.1);
+    }
+}
+
+fn member(seen: &Seen) -> GossipMember {
+    let by = seen.silence.as_ref().and_then(|(_, by)| by.first());
+    let presence = match seen.state {
+        State::Alive => Presence::Alive,
+        State::Suspect => {
+            Presence::Suspect { by: by.map_or_else(String::new, |by| by.to_string()) }
+        }
+        State::Dead => Presence::Failed,
+        State::Left => Presence::Left,
+    };
+    let (name, address) = (seen.record.name.to_string(), seen.record.address);
+    GossipMember {
+        name,
+        address: address.ip().to_string(),
+        port: address.port(),
+        presence,
+        tags: tags(seen),
+    }
+}
+
+/// How often the round-trip times are refreshed.
+const LISTED_MAX: Duration = Duration::from_secs(10);

@@ -1,0 +1,63 @@
+//! What an agent saves for its next start.
+
+use crate::machine::AgentCore;
+use base::Time;
+use health::Definition;
+use minicbor::{Decode, Encode};
+use registry::State;
+use registry::model::Key;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The contents of an agent's files. Any of them may be missing.
+#[derive(Clone, Debug, Default)]
+pub struct Saved {
+    /// The registry's records.
+    pub state: Option<State>,
+    /// The checks that clients have defined.
+    pub checks: Vec<Definition>,
+    /// The rest.
+    pub local: Local,
+}
+
+/// The state of an agent that is not replicated.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Local {
+    /// For each TTL check, when it expires in milliseconds since 1970, and its last output.
+    #[n(0)]
+    pub(crate) leases: BTreeMap<String, (i64, String)>,
+    /// The services and checks that the configuration defines. They are deregistered when it no
+    /// longer does, even if it was edited while the agent was down.
+    #[n(1)]
+    pub(crate) configured: BTreeSet<Key>,
+}
+
+/// Counts the changes to each part of [`Saved`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Versions {
+    /// Of the agent's own records.
+    pub own: u64,
+    /// Of [`Saved::checks`].
+    pub checks: u64,
+    /// Of [`Saved::local`]. Each report of a TTL check changes it, so a response need not wait for
+    /// this part unless another part has changed too.
+    pub local: u64,
+}
+
+impl AgentCore {
+    /// The current versions.
+    #[must_use]
+    pub fn versions(&self) -> Versions {
+        Versions { own: self.registry.own_version(), ..self.checking.versions }
+    }
+
+    /// The state that only this agent has: of the registry, just its own records. Write `local`
+    /// and `checks` before `state`, because a start ignores what they say about unknown checks.
+    #[must_use]
+    pub fn unsaved(&self, now: Time) -> Saved {
+        Saved {
+            state: Some(self.registry.state(self.wall(now)).only(&self.site.name)),
+            checks: self.checking.by_clients.values().cloned().collect(),
+            local: self.checking.local.clone(),
+        }
+    }
+}

@@ -1,0 +1,176 @@
+//! Decides when Consul's sessions end.
+//!
+//! A session is a persistent znode, so it outlives the process of its agent. While that agent is
+//! connected to the ensemble, the agent ends the session when its TTL expires or one of its checks
+//! fails. The sessions of absent agents are left to one elected agent, the reaper. It ends those
+//! that depend on `serfHealth` at once, and the others when their TTL expires.
+//!
+//! A renewal through any agent writes the session's znode. The keeper polls the znode's version, and
+//! ends a session only on the condition that the version is still the same.
+//!
+//! Invariant: a session with a TTL never expires within twice its TTL after a renewal.
+
+use base::Time;
+use consul::kv::Session;
+use registry::Registry;
+use registry::model::{Key, Status, Value};
+use registry::view::MEMBER_CHECK;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// The sessions that one agent is responsible for.
+#[derive(Clone, Debug)]
+pub struct SessionKeeper {
+    /// This agent's [id](Session::agent_id).
+    me: String,
+    kept: BTreeMap<String, Kept>,
+}
+
+#[derive(Clone, Debug)]
+struct Kept {
+    session: Session,
+    /// The version of its znode, once that has been read, and when that version was first seen.
+    version: Option<(i32, Time)>,
+    next_look: Time,
+    /// Since when this agent has been responsible.
+    since: Time,
+}
+
+/// A request that the host sends to the ensemble.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// Reads the version of this session's znode, and reports it with [`SessionKeeper::seen`].
+    Look(String),
+    /// Deletes a session's znode and releases its locks. The host reports with
+    /// [`SessionKeeper::seen`] that the znode is gone, or which version it has instead.
+    End {
+        /// The session's id.
+        id: String,
+        /// The version that the znode must have; `None` for any.
+        version: Option<i32>,
+        /// The reason, for the log.
+        why: String,
+    },
+}
+
+impl SessionKeeper {
+    /// Creates the keeper of the agent with this id.
+    #[must_use]
+    pub fn new(me: String) -> SessionKeeper {
+        SessionKeeper { me, kept: BTreeMap::new() }
+    }
+
+    /// Adds a session if it belongs to this agent: a new one, or one from before a restart.
+    pub fn keep(&mut self, now: Time, id: &str, session: &Session) {
+        if session.agent == self.me {
+            self.insert(now, id, session);
+        }
+    }
+
+    fn insert(&mut self, now: Time, id: &str, session: &Session) {
+        let new = || Kept { session: session.clone(), version: None, next_look: now, since: now };
+        self.kept.entry(id.to_owned()).or_insert_with(new);
+    }
+
+    /// Takes over the sessions of the agents that are not `present`. The reaper must read the
+    /// sessions first and the agents afterwards; otherwise the new session of an agent that has just
+    /// returned would appear abandoned. An agent that is no longer the reaper passes no sessions.
+    pub fn survey(
+        &mut self,
+        now: Time,
+        sessions: &BTreeMap<String, Session>,
+        present: &BTreeSet<String>,
+    ) {
+        let is_abandoned = |it: &Session| !it.agent.is_empty() && !present.contains(&it.agent);
+        let me = &self.me;
+        self.kept.retain(|id, kept| {
+            kept.session.agent == *me || sessions.get(id).is_some_and(is_abandoned)
+        });
+        for (id, session) in sessions {
+            if is_abandoned(session) && session.agent != self.me {
+                self.insert(now, id, session);
+            }
+        }
+    }
+
+    /// Reports the version of a session's znode, or `None` if the session has ended.
+    pub fn seen(&mut self, now: Time, id: &str, version: Option<i32>) {
+        let Some(version) = version else { return drop(self.kept.remove(id)) };
+        if let Some(kept) = self.kept.get_mut(id)
+            && kept.version.is_none_or(|(known, _)| known != version)
+        {
+            kept.version = Some((version, now));
+        }
+    }
+
+    /// Restarts all TTLs, because the ensemble was unavailable and clients could not renew. Consul
+    /// does the same after an election.
+    pub fn forgive(&mut self, now: Time) {
+        for kept in self.kept.values_mut() {
+            (kept.version, kept.next_look) = (None, now);
+        }
+    }
+
+    /// The requests that are due. Call it at the [`deadline`](SessionKeeper::deadline), and whenever
+    /// a check of this host has changed.
+    pub fn due(&mut self, now: Time, registry: &Registry) -> Vec<Step> {
+        let me = &self.me;
+        let step = |(id, kept): (&String, &mut Kept)| {
+            let failure = match kept.session.agent == *me {
+                true => complaint(registry, &kept.session),
+                false => kept.abandonment(now),
+            };
+            if let Some(why) = failure {
+                return Some(Step::End { id: id.clone(), version: None, why });
+            }
+            if kept.expiry().is_some_and(|expiry| expiry <= now) {
+                let (version, why) =
+                    (kept.version.map(|(it, _)| it), "its TTL has expired".to_owned());
+                return Some(Step::End { id: id.clone(), version, why });
+            }
+            (kept.next_look <= now).then(|| {
+                kept.next_look = now + kept.session.patience().map_or(LOOK_MAX, |it| it / LOOKS);
+                Step::Look(id.clone())
+            })
+        };
+        self.kept.iter_mut().filter_map(step).collect()
+    }
+
+    /// When the next request is due.
+    #[must_use]
+    pub fn deadline(&self) -> Option<Time> {
+        self.kept.values().flat_map(|kept| kept.expiry().into_iter().chain([kept.next_look])).min()
+    }
+}
+
+impl Kept {
+    fn expiry(&self) -> Option<Time> {
+        Some(self.version?.1 + self.session.patience()?)
+    }
+
+    /// Why the session of an absent agent ends now, apart from its TTL.
+    fn abandonment(&self, now: Time) -> Option<String> {
+        let needs_agent = self.session.node_checks.iter().any(|check| check == MEMBER_CHECK);
+        (needs_agent || self.since + ABSENCE_MAX <= now).then(|| "its agent is gone".to_owned())
+    }
+}
+
+/// Consul's error message if a check that a session of this agent depends on is missing or critical.
+#[must_use]
+pub fn complaint(registry: &Registry, session: &Session) -> Option<String> {
+    let complaint =
+        |id: &String| match registry.own(&Key::Check(registry.name().to_owned(), id.clone())) {
+            Some(Value::Check(check)) if check.status != Status::Critical => None,
+            Some(_) => Some(format!("Check '{id}' is in critical state")),
+            None => Some(format!("Missing check '{id}' registration")),
+        };
+    let all = session.node_checks.iter().chain(&session.service_checks);
+    all.filter(|check| *check != MEMBER_CHECK).find_map(complaint)
+}
+
+/// How often a session's version is read before it expires. It thus expires at most 5 % late.
+const LOOKS: u32 = 20;
+/// How often the keeper verifies that a session without a TTL still exists.
+const LOOK_MAX: Duration = Duration::from_secs(60);
+/// After this time Consul deregisters a failed node, which ends all of its sessions.
+const ABSENCE_MAX: Duration = Duration::from_secs(72 * 3600);

@@ -1,0 +1,182 @@
+//! Tests of one agent across restarts and reloads. `protocol_sim::agents` tests whole clusters.
+
+use crate::{AgentCore, Configuration, Output, Registration, Saved, SessionKeeper, Setup, Step};
+use base::{Machine, Rng, Time, WallTime};
+use consul::kv::Session;
+use consul::{Reply, Request};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+struct Running {
+    core: AgentCore,
+    now: Time,
+    out: Vec<Output>,
+}
+
+fn files(services: &[&str]) -> Configuration {
+    let define = |body: &&str| Registration {
+        origin: "a.hcl:1".into(),
+        is_service: !body.contains("ServiceID"),
+        body: (*body).into(),
+    };
+    Configuration { definitions: services.iter().map(define).collect(), ..Configuration::default() }
+}
+
+impl Running {
+    /// Starts an agent, `at` seconds after the first start.
+    fn start(at: u64, saved: Saved, services: &[&str]) -> Running {
+        let setup = Setup {
+            swim: swim::Config::lan("dc1"),
+            registry: registry::Config::new("a", 1 + at * 1000),
+            address: ([10, 0, 0, 1], 8301).into(),
+            tags: BTreeMap::new(),
+            datacenter: "dc1".into(),
+            id: String::new(),
+        };
+        let core = AgentCore::new(setup, saved, WallTime(at.cast_signed() * 1000), Rng::new(1));
+        let mut agent = Running { core, now: Time::ZERO, out: Vec::new() };
+        agent.reload(services).unwrap();
+        agent
+    }
+
+    fn restart(&self, at: u64, services: &[&str]) -> Running {
+        Running::start(at, self.core.unsaved(self.now), services)
+    }
+
+    fn reload(&mut self, services: &[&str]) -> Result<(), String> {
+        self.core.configure(self.now, &files(services), &mut self.out)
+    }
+
+    fn ask(&mut self, method: &str, path: &str, body: &str) -> String {
+        let target = format!("/v1/{path}");
+        let request = Request::new(method, &target, body.as_bytes()).unwrap();
+        let Reply::Now(answer) =
+            self.core.answer(self.now, &request, &mut Vec::new(), &mut self.out)
+        else {
+            panic!("{target} waits")
+        };
+        String::from_utf8(answer.body.to_vec()).unwrap()
+    }
+
+    fn status(&mut self, id: &str) -> String {
+        self.ask("GET", &format!("agent/health/service/id/{id}?format=text"), "")
+    }
+
+    fn pass(&mut self, seconds: u64) {
+        let until = self.now + Duration::from_secs(seconds);
+        while let Some(due) = self.core.deadline().filter(|due| *due <= until) {
+            self.now = due.max(self.now);
+            self.core.handle(self.now, swim::Input::TimerExpired, &mut self.out);
+        }
+        self.now = until;
+    }
+}
+
+const SHOP: &str = r#"{"Name":"shop","Port":1,"Check":{"CheckID":"alive","TTL":"60s"}}"#;
+
+#[test]
+fn restart_keeps_the_status_and_the_rest_of_a_ttl() {
+    for is_in_file in [true, false] {
+        let services: &[&str] = if is_in_file { &[SHOP] } else { &[] };
+        let mut first = Running::start(0, Saved::default(), services);
+        if !is_in_file {
+            first.ask("PUT", "agent/service/register", SHOP);
+        }
+        first.ask("PUT", "agent/check/pass/alive?note=old", "");
+        first.pass(10);
+        first.ask("PUT", "agent/check/pass/alive?note=new", "");
+        let mut second = first.restart(40, services);
+        assert!(second.ask("GET", "agent/checks", "").contains(r#""Output":"new""#));
+        second.pass(29);
+        assert_eq!(second.status("shop"), "passing");
+        second.pass(2);
+        assert_eq!(second.status("shop"), "critical");
+        assert_eq!(first.restart(71, services).status("shop"), "critical", "it expired meanwhile");
+    }
+}
+
+#[test]
+fn restart_keeps_the_status_of_a_periodic_check_and_confirms_it_at_once() {
+    let service = r#"{"Name":"shop","Check":{"TCP":"localhost:1","Interval":"1h"}}"#;
+    let mut first = Running::start(0, Saved::default(), &[service]);
+    let is_run = |output: &Output| matches!(output, Output::Run(..));
+    while !first.out.iter().any(is_run) {
+        first.pass(1);
+    }
+    let Some(Output::Run(run, _)) = first.out.iter().find(|it| is_run(it)).cloned() else {
+        panic!()
+    };
+    let finding =
+        health::Finding { status: registry::model::Status::Passing, output: String::new() };
+    first.core.end_run(first.now, run, finding, &mut first.out);
+    let mut second = first.restart(4000, &[service]);
+    assert_eq!(second.status("shop"), "passing");
+    second.pass(1);
+    assert!(second.out.iter().any(is_run));
+}
+
+#[test]
+fn reload_keeps_statuses_and_removes_only_what_the_files_no_longer_define() {
+    let mail = r#"{"Name":"mail","Check":{"TTL":"9s"}}"#;
+    let mut agent = Running::start(0, Saved::default(), &[SHOP, mail]);
+    agent.ask("PUT", "agent/service/register", r#"{"Name":"own"}"#);
+    agent.ask("PUT", "agent/check/pass/alive", "");
+    let extra = r#"{"Name":"extra","ServiceID":"own","TTL":"9s","Status":"warning"}"#;
+    agent.reload(&[extra, &SHOP.replace(r#""Port":1"#, r#""Port":2"#)]).unwrap();
+    assert_eq!([agent.status("shop"), agent.status("own")], ["passing", "warning"]);
+    assert!(agent.ask("GET", "catalog/service/shop", "").contains(r#""ServicePort":2"#));
+    assert!(!agent.ask("GET", "health/state/any", "").contains("mail"));
+
+    let error = agent.reload(&[mail, r#"{"Name":"x","Prot":1}"#]).unwrap_err();
+    assert!(error.starts_with("a.hcl:1: ") && error.contains("Prot"), "{error}");
+    assert_eq!(agent.ask("GET", "catalog/services", ""), r#"{"own":[],"shop":[]}"#);
+    assert_eq!(agent.restart(5, &[]).ask("GET", "catalog/services", ""), r#"{"own":[]}"#);
+}
+
+#[test]
+fn alias_follows_its_target_and_maintenance_survives_a_restart() {
+    let alias = r#"{"Name":"side","Check":{"AliasService":"shop"}}"#;
+    let mut agent = Running::start(0, Saved::default(), &[alias, SHOP]);
+    assert_eq!(agent.status("side"), "critical");
+    agent.ask("PUT", "agent/check/pass/alive", "");
+    assert_eq!(agent.status("side"), "passing");
+    agent.ask("PUT", "agent/service/maintenance/shop?enable=true", "");
+    let mut again = agent.restart(1, &[alias, SHOP]);
+    assert_eq!([again.status("shop"), again.status("side")], ["maintenance", "critical"]);
+    assert!(!again.ask("GET", "agent/checks", "").contains("stopped"));
+}
+
+#[test]
+fn reaper_ends_the_sessions_of_an_absent_agent_as_consul_does() {
+    let registry = registry::Registry::new(registry::Config::new("r", 1), Time::ZERO, Rng::new(1));
+    let session = |agent: &str, checks: &[&str], ttl_ms| {
+        let node_checks = checks.iter().map(|check| (*check).to_owned()).collect();
+        Session { agent: agent.into(), node_checks, ttl_ms, ..Session::default() }
+    };
+    let sessions = BTreeMap::from([
+        ("serf".to_owned(), session("gone", &["serfHealth"], 0)),
+        ("ttl".to_owned(), session("gone", &["other"], 10_000)),
+        ("plain".to_owned(), session("gone", &[], 0)),
+        ("present".to_owned(), session("here", &["serfHealth"], 10_000)),
+        ("ephemeral".to_owned(), session("", &["serfHealth"], 10_000)),
+    ]);
+    let mut keeper = SessionKeeper::new("r".into());
+    keeper.survey(Time::ZERO, &sessions, &BTreeSet::from(["here".to_owned()]));
+    let mut ended = Vec::new();
+    while let Some(now) = keeper.deadline() {
+        for step in keeper.due(now, &registry) {
+            match step {
+                // The last renewal is after 30 seconds.
+                Step::Look(id) => {
+                    keeper.seen(now, &id, Some((now.as_millis() / 10_000).min(3) as i32))
+                }
+                Step::End { id, version, .. } => {
+                    keeper.seen(now, &id, None);
+                    ended.push((id, version, now.as_millis() / 1000));
+                }
+            }
+        }
+    }
+    let expected = [("serf", None, 0), ("ttl", Some(3), 50), ("plain", None, 72 * 3600)];
+    assert_eq!(ended, expected.map(|(id, version, at)| (id.to_owned(), version, at)));
+}

@@ -1,0 +1,291 @@
+//! Reads the tokens and policies of an agent from its configuration and its ACL files:
+//!
+//! ```hcl
+//! policy "shop" {
+//!   service "shop" { policy = "write" }
+//! }
+//! policy "from-consul" { file = "policies/read.hcl" }
+//! token "shop" {
+//!   secret   = "…"
+//!   policies = ["shop", "from-consul"]
+//! }
+//! ```
+//!
+//! Invariant: an error never quotes a secret.
+
+use consul::acl::{ANONYMOUS, Access, Acl, Policy};
+use consul_config::{Config, DefaultPolicy, Format, Node, Value, parse_document};
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::path::{Path, PathBuf};
+
+/// Builds the ACL of the agent with this node name.
+///
+/// # Errors
+/// The file and line of the first mistake, and what is wrong.
+pub(crate) fn read(config: &Config, node: &str) -> Result<Acl, String> {
+    let settings = &config.acl;
+    if settings.enabled != Some(true) {
+        return Ok(Acl::default());
+    }
+    let mut acl = Acl::new(settings.default_policy != Some(DefaultPolicy::Deny));
+    acl.guards_key_lists = settings.enable_key_list_policy == Some(true);
+    acl.default_secret = settings.default_token.as_ref().map(|secret| secret.0.clone());
+    let management = Policy::everything(Access::Write);
+    // Operators often use one secret for both of these tokens, so the stronger one comes last.
+    if let Some(secret) = &settings.agent_recovery_token {
+        acl.add(Some(&secret.0), "agent_recovery", &[("agent", &Policy::of_agent(node))]);
+    }
+    if let Some(secret) = &settings.initial_management_token {
+        acl.add(Some(&secret.0), "initial_management", &[(MANAGEMENT, &management)]);
+    }
+    let built_in = [(MANAGEMENT, management), (READ_ONLY, Policy::everything(Access::List))];
+    let mut policies: Policies = built_in.map(|(name, policy)| (name.to_owned(), policy)).into();
+    let files = paths(&config.quorate.acl_files)?.into_iter().map(File::read);
+    let files = files.collect::<Result<Vec<File>, String>>()?;
+    files.iter().try_for_each(|file| file.add_policies(&mut policies))?;
+    let mut has_anonymous = false;
+    for file in &files {
+        for (name, token) in file.blocks("token")? {
+            let is_anonymous = name == ANONYMOUS;
+            if is_anonymous && std::mem::replace(&mut has_anonymous, true) {
+                return Err(file.at(token, "the anonymous token is defined twice"));
+            }
+            file.add_token(&mut acl, name, token, &policies)?;
+        }
+    }
+    for (key, secret) in [("default", &settings.default_token), ("dns", &settings.dns_token)] {
+        if secret.as_ref().is_some_and(|secret| acl.rules(Some(&secret.0)).is_err()) {
+            return Err(format!(
+                "acl.tokens.{key}: no token has this secret; agents have no servers that store tokens, so define it in a file of quorate.acl_files"
+            ));
+        }
+    }
+    Ok(acl)
+}
+
+type Policies = BTreeMap<String, Policy>;
+
+/// The named files, and the JSON and HCL files in the named directories.
+fn paths(named: &[PathBuf]) -> Result<Vec<PathBuf>, String> {
+    let mut paths = Vec::new();
+    for path in named {
+        if !path.is_dir() {
+            paths.push(path.clone());
+            continue;
+        }
+        let failed = |error| format!("{}: {error}", path.display());
+        let entries = std::fs::read_dir(path).map_err(failed)?.map(|entry| Ok(entry?.path()));
+        let mut found = entries.collect::<std::io::Result<Vec<PathBuf>>>().map_err(failed)?;
+        found.retain(|path| Format::of_path(path).is_some() && !path.is_dir());
+        found.sort();
+        paths.append(&mut found);
+    }
+    Ok(paths)
+}
+
+struct File {
+    path: PathBuf,
+    root: Node,
+}
+
+impl File {
+    fn read(path: PathBuf) -> Result<File, String> {
+        let text = std::fs::read_to_string(&path);
+        let text = text.map_err(|error| format!("{}: {error}", path.display()))?;
+        let root = parse_document(&text, Format::of_path(&path).unwrap_or(Format::Hcl));
+        Ok(File { root: root.map_err(|error| format!("{}:{error}", path.display()))?, path })
+    }
+
+    fn at(&self, node: &Node, what: impl Display) -> String {
+        format!("{}:{}: {what}", self.path.display(), node.position.line)
+    }
+
+    /// The members of a block. JSON that was converted from HCL wraps blocks in lists.
+    fn members<'n>(&self, node: &'n Node) -> Result<Vec<(&'n str, &'n Node)>, String> {
+        match &node.value {
+            Value::Object(members) => Ok(members.iter().map(|(key, it)| (&**key, it)).collect()),
+            Value::List(blocks) => {
+                let all = blocks.iter().map(|block| self.members(block));
+                Ok(all.collect::<Result<Vec<_>, _>>()?.concat())
+            }
+            Value::Null | Value::Bool(_) | Value::Number(_) | Value::Text(_) => {
+                Err(self.at(node, "expected a block"))
+            }
+        }
+    }
+
+    fn text<'n>(&self, node: &'n Node) -> Result<&'n str, String> {
+        if let Value::Text(text) = &node.value {
+            Ok(text)
+        } else {
+            Err(self.at(node, "expected a string"))
+        }
+    }
+
+    fn texts<'n>(&self, node: &'n Node) -> Result<Vec<&'n str>, String> {
+        let Value::List(items) = &node.value else { return Err(self.at(node, "expected a list")) };
+        items.iter().map(|item| self.text(item)).collect()
+    }
+
+    /// The top-level blocks of one kind, with their names.
+    fn blocks(&self, kind: &str) -> Result<Vec<(&str, &Node)>, String> {
+        let mut blocks = Vec::new();
+        for (key, node) in self.members(&self.root)? {
+            if key == kind {
+                blocks.extend(self.members(node)?);
+            } else if !["policy", "token"].contains(&key) {
+                let advice =
+                    "to use a policy file of Consul, write policy \"NAME\" { file = \"PATH\" }";
+                return Err(self.at(node, format!("expected a policy or a token block; {advice}")));
+            }
+        }
+        Ok(blocks)
+    }
+
+    fn add_policies(&self, policies: &mut Policies) -> Result<(), String> {
+        for (name, block) in self.blocks("policy")? {
+            let mut policy = Policy::default();
+            for (word, node) in self.members(block)? {
+                if word == "file" {
+                    let directory = self.path.parent().unwrap_or(Path::new(""));
+                    let file = File::read(directory.join(self.text(node)?))?;
+                    let mut rules = file.members(&file.root)?.into_iter();
+                    rules.try_for_each(|(word, node)| file.add_rules(&mut policy, word, node))?;
+                } else {
+                    self.add_rules(&mut policy, word, node)?;
+                }
+            }
+            if policies.insert(name.to_owned(), policy).is_some() {
+                return Err(self.at(block, format!("the policy {name:?} is defined twice")));
+            }
+        }
+        Ok(())
+    }
+
+    fn add_rules(&self, policy: &mut Policy, word: &str, node: &Node) -> Result<(), String> {
+        if let Value::Text(access) = &node.value {
+            return policy.add(word, None, access).map_err(|why| self.at(node, why));
+        }
+        for (name, rule) in self.members(node)? {
+            let fields = self.members(rule)?;
+            // Intentions belong to the service mesh.
+            let mut fields = fields.into_iter().filter(|(key, _)| *key != "intentions");
+            let (Some(("policy", access)), None) = (fields.next(), fields.next()) else {
+                return Err(self.at(rule, format!("expected {word} \"NAME\" {{ policy = … }}")));
+            };
+            policy.add(word, Some(name), self.text(access)?).map_err(|why| self.at(rule, why))?;
+        }
+        Ok(())
+    }
+
+    fn add_token(
+        &self,
+        acl: &mut Acl,
+        name: &str,
+        token: &Node,
+        policies: &Policies,
+    ) -> Result<(), String> {
+        let (mut secret, mut own) = (None, Vec::new());
+        for (key, node) in self.members(token)? {
+            let policy: &dyn Fn(&str) -> Option<Policy> =
+                match key {
+                    "secret" => {
+                        secret = Some(self.text(node)?);
+                        continue;
+                    }
+                    "policies" => &|name| policies.get(name).cloned(),
+                    "service_identities" => &|name| Some(Policy::of_service(name)),
+                    "node_identities" => &|name| Some(Policy::of_node(name)),
+                    _ => return Err(self.at(
+                        node,
+                        "a token has only secret, policies, service_identities and node_identities",
+                    )),
+                };
+            for name in self.texts(node)? {
+                let unknown = || self.at(node, format!("no file defines the policy {name:?}"));
+                own.push((name, policy(name).ok_or_else(unknown)?));
+            }
+        }
+        let is_usable = |secret: &str| !secret.trim().is_empty() && secret != ANONYMOUS;
+        if (name == ANONYMOUS) != secret.is_none() || !secret.is_none_or(is_usable) {
+            return Err(self.at(
+                token,
+                "the token \"anonymous\" has no secret, and every other token needs one",
+            ));
+        }
+        let own: Vec<(&str, &Policy)> = own.iter().map(|(name, policy)| (*name, policy)).collect();
+        let is_new = acl.add(secret, name, &own);
+        is_new.then_some(()).ok_or_else(|| self.at(token, "another token has the same secret"))
+    }
+}
+
+/// The names of Consul's built-in policies.
+const MANAGEMENT: &str = "global-management";
+const READ_ONLY: &str = "builtin/global-read-only";
+
+#[cfg(test)]
+mod tests {
+    use consul::acl::{Access, Acl, Resource};
+    use consul_config::{Config, DefaultPolicy};
+
+    fn read(text: &str) -> Result<Acl, String> {
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join("a.hcl"), text).unwrap();
+        let policy = r#"{"key_prefix": [{"a/": [{"policy": "write"}]}], "operator": "read"}"#;
+        std::fs::write(directory.path().join("keys.policy"), policy).unwrap();
+        let mut config = Config::default();
+        (config.acl.enabled, config.acl.default_policy) = (Some(true), Some(DefaultPolicy::Deny));
+        config.quorate.acl_files.push(directory.path().to_owned());
+        let prefix = format!("{}/", directory.path().display());
+        super::read(&config, "n").map_err(|error| error.replace(&prefix, ""))
+    }
+
+    #[test]
+    fn tokens_get_inline_policies_policy_files_and_identities() {
+        let acl = read(
+            r#"
+            token "t" { secret = "s", policies = ["keys", "web"], service_identities = ["db"] }
+            token "anonymous" { policies = ["builtin/global-read-only"] }
+            policy "keys" { file = "keys.policy" }
+            policy "web" {
+              service "web" { policy = "write", intentions = "read" }
+              event_prefix "" { policy = "write" }
+            }"#,
+        )
+        .unwrap();
+        let writes = |secret, resource, name| {
+            acl.rules(secret).unwrap().allows(resource, Access::Write, name)
+        };
+        for (resource, name) in
+            [(Resource::Key, "a/b"), (Resource::Service, "web"), (Resource::Service, "db")]
+        {
+            assert!(writes(Some("s"), resource, name) && !writes(None, resource, name), "{name}");
+        }
+        assert!(!writes(Some("s"), Resource::Operator, ""));
+        assert!(acl.rules(None).unwrap().allows(Resource::Node, Access::Read, "n"));
+    }
+
+    #[test]
+    fn mistakes_are_reported_with_their_line_and_without_secrets() {
+        for (text, error) in [
+            ("\ntoken \"t\" { secret = \"hush\", policies = [\"x\"] }", "a.hcl:2: no file defines"),
+            (
+                "token \"t\" { secret = \"hush\" }\ntoken \"u\" { secret = \"hush\" }",
+                "a.hcl:2: another token",
+            ),
+            ("token \"t\" { policies = [] }", "a.hcl:1: the token \"anonymous\""),
+            ("token \"t\" { secret = \"\" }", "a.hcl:1: the token \"anonymous\""),
+            ("token \"t\" { secrets = \"hush\" }", "a.hcl:1: a token has only"),
+            ("token \"t\" { secret = \"hush }", "a.hcl:1:"),
+            ("policy \"p\" { node \"\" { polciy = \"deny\" } }", "a.hcl:1: expected node"),
+            ("policy \"p\" { nodes \"\" { policy = \"deny\" } }", "a.hcl:1: \"nodes\" is not"),
+            ("policy \"global-management\" {}", "a.hcl:1: the policy"),
+            ("policy \"p\" { file = \"none\" }", "none: No such file"),
+            ("node \"\" { policy = \"read\" }", "a.hcl:1: expected a policy or a token"),
+        ] {
+            let found = read(text).unwrap_err();
+            assert!(found.starts_with(error) && !found.contains("hush"), "{text}: {found}");
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! The bridge to a running Consul: copies the instances of each side into the other side's catalog.
+//!
+//! Of the agents that are configured with the bridge, the live one with the first name runs it. The
+//! copies are external records on both sides, so they stay while no agent runs the bridge, and the
+//! next agent continues with them.
+//!
+//! Invariant: the bridge removes a copy only after it has read the whole other side.
+
+mod copies;
+
+use crate::host::Host;
+use crate::start::StartError;
+use crate::watches::encoded;
+use agent_core::tags;
+use consul_config::ConsulBridge;
+use copies::{Catalog, Change, Entry};
+use registry::{Registry, Topic};
+use serde::de::DeserializeOwned;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+use web::http::{Method, Request};
+use web::{Client, ClientFlags};
+
+/// The tag by which an agent announces that it can run the bridge.
+pub(crate) const TAG: &str = "consul-bridge";
+
+/// The client of Consul's HTTP API, if a bridge is configured.
+pub(crate) fn client(bridge: &ConsulBridge) -> Result<Option<Client>, StartError> {
+    let ConsulBridge { url, token_file, ca_file, cert_file, key_file } = bridge.clone();
+    let flags = ClientFlags::of(ca_file, [cert_file, key_file], token_file);
+    let client = url.map(|url| flags.client(&url, None)).transpose();
+    client.map_err(|error| StartError::Invalid(format!("quorate.consul_bridge: {error}")))
+}
+
+/// Runs the bridge whenever it is this agent's turn.
+pub(crate) async fn run(host: Host, client: Client) {
+    let bridge = Bridge { host, client };
+    let (mut is_running, mut reported) = (false, BTreeSet::new());
+    loop {
+        if !bridge.has_turn() {
+            is_running = false;
+            tokio::time::sleep(PAUSE).await;
+            continue;
+        }
+        if !std::mem::replace(&mut is_running, true) {
+            tracing::info!("this agent now runs the bridge to Consul");
+        }
+        let (begin, mut problems) = (Instant::now(), BTreeSet::new());
+        let marks = bridge.pass(&mut problems).await;
+        let marks =
+            marks.map_err(|why| problems.insert(format!("paused, with all copies kept: {why}")));
+        problems.difference(&reported).for_each(|it| tracing::warn!("bridge to Consul: {it}"));
+        reported = problems;
+        // A large pass must leave most of the time to other work, on both sides.
+        tokio::time::sleep(PACE.max(begin.elapsed() * 4).min(LOOK_AGAIN)).await;
+        match marks {
+            Ok(marks) => bridge.wait(&marks).await,
+            Err(_) => tokio::time::sleep(PAUSE).await,
+        }
+    }
+}
+
+struct Bridge {
+    host: Host,
+    client: Client,
+}
+
+/// The indexes before a pass: those of [`WATCHED`], and a digest of the registry's.
+struct Marks([String; 3], u64);
+
+impl Bridge {
+    fn has_turn(&self) -> bool {
+        let is_first = self.host.with_members(|swim| {
+            let mut earlier = swim.members().filter(|seen| seen.record.name < swim.me().name);
+            !swim.is_name_taken()
+                && !earlier.any(|it| it.state.is_living() && tags(&it).contains_key(TAG))
+        });
+        is_first && !self.host.with_registry(|registry, _, _| registry.is_partial())
+    }
+
+    /// Updates the copies on both sides. `problems` receives the instances that a side rejects.
+    async fn pass(&self, problems: &mut BTreeSet<String>) -> Result<Marks, String> {
+        let (of_services, names): (_, BTreeMap<String, Option<Vec<String>>>) =
+            self.get(WATCHED[0]).await?;
+        let (of_nodes, _): (_, serde::de::IgnoredAny) = self.get(WATCHED[1]).await?;
+        let (of_checks, _): (_, serde::de::IgnoredAny) = self.get(WATCHED[2]).await?;
+        let mut entries: Vec<Entry> = Vec::new();
+        for name in names.keys() {
+            entries
+                .append(&mut self.get(&format!("/v1/health/service/{}", encoded(name))).await?.1);
+        }
+        let consul = Catalog::of_consul(entries);
+        let (quorate, digest) = self.host.with_registry(|registry, now, out| {
+            let quorate = Catalog::of_quorate(registry);
+            for change in quorate.changes(&consul) {
+                problems.extend(change.apply(registry, now, out).err());
+            }
+            (quorate, digest(registry))
+        });
+        for change in consul.changes(&quorate) {
+            let (path, body) = change.request();
+            let (status, _, text) = self.send(Method::PUT, path, body.to_string()).await?;
+            if status != 200 {
+                let (Change::Set(node, ..) | Change::Remove(node, _)) = change;
+                problems.insert(format!("Consul rejects a change of the node {node}: {text}"));
+            }
+        }
+        Ok(Marks([of_services, of_nodes, of_checks], digest))
+    }
+
+    /// Waits until either side has changed, or for [`LOOK_AGAIN`].
+    async fn wait(&self, Marks(indexes, since): &Marks) {
+        let block = |at: usize| {
+            let target = format!(
+                "{}?index={}&wait={}s",
+                WATCHED[at],
+                encoded(&indexes[at]),
+                LOOK_AGAIN.as_secs()
+            );
+            async move { drop(self.send(Method::GET, &target, String::new()).await) }
+        };
+        let local = self.host.ask(LOOK_AGAIN, |registry, is_over| {
+            if is_over || digest(registry) != *since {
+                return Ok(());
+            }
+            Err(registry
+                .services()
+                .1
+                .keys()
+                .cloned()
+                .map(Topic::Service)
+                .chain([Topic::Services])
+                .collect())
+        });
+        tokio::select! {
+            () = block(0) => {}
+            () = block(1) => {}
+            () = block(2) => {}
+            () = local => {}
+        }
+    }
+
+    /// Reads JSON and its index from Consul.
+    async fn get<T: DeserializeOwned>(&self, target: &str) -> Result<(String, T), String> {
+        let (status, index, text) = self.send(Method::GET, target, String::new()).await?;
+        if status != 200 {
+            return Err(format!("{target}: status {status}: {text}"));
+        }
+        Ok((index, serde_json::from_str(&text).map_err(|error| format!("{target}: {error}"))?))
+    }
+
+    /// Returns the status, the index and the body of Consul's response.
+    async fn send(
+        &self,
+        method: Method,
+        target: &str,
+        body: String,
+    ) -> Result<(u16, String, String), String> {
+        let request = Request::builder().method(method).uri(target).body(body);
+        let response =
+            self.client.fetch(request.expect("the target is encoded"), 2 * LOOK_AGAIN).await;
+        let response = response.map_err(|error| format!("Consul does not respond: {error}"))?;
+        let index = response.headers().get("x-consul-index").and_then(|index| index.to_str().ok());
+        let text = String::from_utf8_lossy(response.body()).into_owned();
+        Ok((response.status().as_u16(), index.unwrap_or("0").to_owned(), text))
+    }
+}
+
+/// A number that changes whenever any instance in the registry does.
+fn digest(registry: &mut Registry) -> u64 {
+    let (index, names) = registry.services();
+    names.keys().fold(index, |digest, name| base::mix(digest ^ registry.service(name).index))
+}
+
+/// The endpoints whose indexes together cover every change of an instance in Consul.
+const WATCHED: [&str; 3] = ["/v1/catalog/services", "/v1/catalog/nodes", "/v1/health/state/any"];
+/// The minimum time between two passes.
+const PACE: Duration = Duration::from_millis(100);
+const PAUSE: Duration = Duration::from_secs(1);
+/// The interval between passes when nothing changes.
+const LOOK_AGAIN: Duration = Duration::from_secs(10);

@@ -1,0 +1,258 @@
+//! Plans the copies that each side of the bridge needs of the other side's instances.
+//!
+//! A copy is on a node of its own, such as `web-1-consul` or `web-1-quorate`. Under the original
+//! name, Consul's servers and agents would remove it when a host has just moved. The node's metadata
+//! marks it as a copy, so that it is never copied back. One check sums up the original's health.
+
+use crate::clock::wall_time;
+use base::Time;
+use registry::model::{Check, Key, Node, Service, Status, Value, Weights};
+use registry::view::{Instance, Listed};
+use registry::{Output, Registry};
+use serde::Deserialize;
+use serde_json::json;
+use std::collections::BTreeMap;
+
+/// The instances of one side.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Catalog {
+    /// The side's own instances, as they must appear on the other side.
+    offered: Instances,
+    /// The side's copies of the other side's instances.
+    copies: Instances,
+}
+
+/// By the name of the copy's node, and by ID.
+type Instances = BTreeMap<String, BTreeMap<String, Copied>>;
+
+/// The parts of an instance that the bridge copies.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Copied {
+    node: Node,
+    service: Service,
+    status: Status,
+}
+
+/// A write to one side's catalog.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Change {
+    /// Registers an instance: node, ID and contents.
+    Set(String, String, Box<Copied>),
+    /// Deregisters an instance, or a whole node.
+    Remove(String, Option<String>),
+}
+
+/// An entry of Consul's `/v1/health/service`. Consul sends empty collections as `null`.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct Entry {
+    node: EntryPart,
+    service: EntryPart,
+    checks: Option<Vec<EntryPart>>,
+}
+
+/// The fields of an entry's node, service or check that the bridge reads.
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+struct EntryPart {
+    node: String,
+    #[serde(rename = "ID")]
+    id: String,
+    service: String,
+    kind: String,
+    address: String,
+    port: i64,
+    tags: Option<Vec<String>>,
+    meta: Option<BTreeMap<String, String>>,
+    weights: Option<BTreeMap<String, u16>>,
+    status: String,
+}
+
+impl Catalog {
+    pub(super) fn of_consul(entries: Vec<Entry>) -> Catalog {
+        let mut catalog = Catalog::default();
+        for Entry { node, service, checks } in entries {
+            // Consul's servers and the proxies of its mesh are of no use on the other side.
+            if service.service == "consul" || !service.kind.is_empty() {
+                continue;
+            }
+            let weight =
+                |name| service.weights.as_ref().and_then(|it| it.get(name).copied()).unwrap_or(1);
+            let weights = Weights { passing: weight("Passing"), warning: weight("Warning") };
+            let statuses =
+                checks.iter().flatten().map(|it| Status::named(&it.status).unwrap_or_default());
+            let copied = Copied {
+                node: Node {
+                    address: node.address,
+                    meta: node.meta.unwrap_or_default(),
+                    ..Node::default()
+                },
+                service: Service {
+                    name: service.service,
+                    tags: service.tags.unwrap_or_default(),
+                    address: service.address,
+                    port: service.port.try_into().unwrap_or(0),
+                    meta: service.meta.unwrap_or_default(),
+                    weights,
+                    ..Service::default()
+                },
+                status: statuses.max().unwrap_or(Status::Passing),
+            };
+            catalog.add("consul", &node.node, service.id, copied);
+        }
+        catalog
+    }
+
+    pub(super) fn of_quorate(registry: &mut Registry) -> Catalog {
+        let mut catalog = Catalog::default();
+        for name in registry.services().1.keys() {
+            for Listed { instance, standing } in &registry.service(name).instances {
+                let Instance { node, id, service, .. } = &**instance;
+                let Service { name, tags, address, port, meta, weights, .. } = service.clone();
+                let status = match (node.node.meta.contains_key(MARK), standing.is_offered()) {
+                    (true, _) => {
+                        instance.checks.first().map_or(Status::Critical, |it| it.check.status)
+                    }
+                    (false, true) if instance.passes_own_checks() => Status::Passing,
+                    (false, true) => Status::Warning,
+                    (false, false) => Status::Critical,
+                };
+                // The nodes of other bridges have no address, and Consul requires one.
+                let host =
+                    if node.node.address.is_empty() { "0.0.0.0" } else { &node.node.address };
+                let copied = Copied {
+                    node: Node {
+                        address: host.to_owned(),
+                        meta: node.node.meta.clone(),
+                        ..Node::default()
+                    },
+                    service: Service {
+                        name,
+                        tags,
+                        address,
+                        port,
+                        meta,
+                        weights,
+                        ..Service::default()
+                    },
+                    status,
+                };
+                catalog.add("quorate", &node.name, id.clone(), copied);
+            }
+        }
+        catalog
+    }
+
+    fn add(&mut self, side: &str, node: &str, id: String, mut copied: Copied) {
+        // Consul reserves this prefix, and adds such keys itself.
+        for meta in [&mut copied.node.meta, &mut copied.service.meta] {
+            meta.retain(|key, _| !key.starts_with("consul-"));
+        }
+        let (instances, node) = if copied.node.meta.contains_key(MARK) {
+            (&mut self.copies, node.to_owned())
+        } else {
+            copied.node.meta.insert(MARK.to_owned(), side.to_owned());
+            (&mut self.offered, format!("{node}-{side}"))
+        };
+        instances.entry(node).or_default().insert(id, copied);
+    }
+
+    /// The writes that make this side's copies match the instances of `other`. New copies come first,
+    /// so that a service that moves between hosts is never without an instance.
+    pub(super) fn changes(&self, other: &Catalog) -> Vec<Change> {
+        let mut changes = Vec::new();
+        for (node, instances) in &other.offered {
+            let is_new = |(id, it): &(&String, &Copied)| {
+                self.copies.get(node).and_then(|old| old.get(*id)) != Some(*it)
+            };
+            let set = |(id, it): (&String, &Copied)| {
+                Change::Set(node.clone(), id.clone(), Box::new(it.clone()))
+            };
+            changes.extend(instances.iter().filter(is_new).map(set));
+        }
+        for (node, instances) in &self.copies {
+            match other.offered.get(node) {
+                Some(wanted) => {
+                    let gone = instances.keys().filter(|id| !wanted.contains_key(*id));
+                    changes.extend(gone.map(|id| Change::Remove(node.clone(), Some(id.clone()))));
+                }
+                None => changes.push(Change::Remove(node.clone(), None)),
+            }
+        }
+        changes
+    }
+}
+
+impl Change {
+    /// Applies the change to the registry.
+    pub(super) fn apply(
+        self,
+        registry: &mut Registry,
+        now: Time,
+        out: &mut Vec<Output>,
+    ) -> Result<(), String> {
+        match self {
+            Change::Set(name, id, copied) => {
+                let Copied { node, service, status } = *copied;
+                let since_ms = u64::try_from(wall_time().0).unwrap_or(0);
+                let check = Check {
+                    name: "Health in Consul".to_owned(),
+                    service: Some(id.clone()),
+                    status,
+                    since_ms,
+                    ..Check::default()
+                };
+                let records = [
+                    (Key::Node(name.clone()), Value::Node(node)),
+                    (Key::Check(name.clone(), check_id(&id)), Value::Check(check)),
+                    (Key::Service(name.clone(), id), Value::Service(service)),
+                ];
+                registry
+                    .register_external(now, &records, out)
+                    .map_err(|why| format!("{name}: {why}"))
+            }
+            Change::Remove(name, id) => {
+                let key = id.map_or(Key::Node(name.clone()), |id| Key::Service(name, id));
+                registry.deregister_external(now, &key, out);
+                Ok(())
+            }
+        }
+    }
+
+    /// The path and the body of the request that applies the change to Consul.
+    pub(super) fn request(&self) -> (&'static str, serde_json::Value) {
+        match self {
+            Change::Set(name, id, copied) => {
+                let Copied { node, service, status } = &**copied;
+                let weights = json!({ "Passing": service.weights.passing, "Warning": service.weights.warning });
+                let body = json!({
+                    "Node": name,
+                    "Address": node.address,
+                    "NodeMeta": node.meta,
+                    "Service": {
+                        "ID": id,
+                        "Service": service.name,
+                        "Tags": service.tags,
+                        "Address": service.address,
+                        "Port": service.port,
+                        "Meta": service.meta,
+                        "Weights": weights,
+                    },
+                    "Check": { "CheckID": check_id(id), "Name": "Health in Quorate", "ServiceID": id, "Status": status.name() },
+                });
+                ("/v1/catalog/register", body)
+            }
+            Change::Remove(name, id) => (
+                "/v1/catalog/deregister",
+                json!({ "Node": name, "ServiceID": id.as_deref().unwrap_or("") }),
+            ),
+        }
+    }
+}
+
+fn check_id(instance: &str) -> String {
+    format!("bridge:{instance}")
+}
+
+/// The key in a node's metadata that marks it as a copy. Its value names the original side.
+const MARK: &str = "bridged-from";

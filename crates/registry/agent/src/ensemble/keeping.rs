@@ -1,0 +1,176 @@
+//! Drives the [`SessionKeeper`]: shows that this agent is present, tells the keeper which sessions it
+//! is responsible for, and performs its requests.
+
+use super::operations::PIPELINE_MAX;
+use super::{Ensemble, EnsembleError, PAUSE};
+use agent_core::{SessionKeeper, Step, complaint};
+use consul::Which;
+use consul::kv::{Layout, Session};
+use quorate_client::{Client, Error, Mode, Transaction};
+use registry::{Registry, Topic};
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::sync::{MutexGuard, PoisonError};
+
+impl Ensemble {
+    /// Lock order: the host's lock comes before this one.
+    pub(super) fn keeper(&self) -> MutexGuard<'_, SessionKeeper> {
+        self.0.keeper.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The znode that shows this agent's presence for as long as the client's session lasts.
+    pub(super) fn presence(&self, client: &Client) -> String {
+        self.0.layout.presence(&self.0.me, client.identity().session_id)
+    }
+
+    /// Creates that znode, and its parents.
+    pub(super) async fn attend(&self, client: &Client) -> Result<(), EnsembleError> {
+        self.make_folders(client, &[]).await?;
+        for (path, mode) in
+            [(self.0.layout.agents(), Mode::Persistent), (self.presence(client), Mode::Ephemeral)]
+        {
+            match client.create(&path, "").mode(mode).await {
+                Ok(_) | Err(Error::NodeExists) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(())
+    }
+
+    /// Performs the keeper's requests, for as long as the agent runs.
+    pub(super) async fn keep_sessions(self) {
+        let host = &self.0.host;
+        loop {
+            // Waiting at most `PAUSE` also bounds the time in which an outage goes unnoticed.
+            let deadline = self.keeper().deadline();
+            let within = deadline.map_or(PAUSE, |deadline| deadline.since(host.now()).min(PAUSE));
+            let due = host.ask(within, |registry, is_over| {
+                let steps = self.keeper().due(host.now(), registry);
+                if is_over || !steps.is_empty() {
+                    Ok(steps)
+                } else {
+                    Err(vec![Topic::Node(registry.name().to_owned())])
+                }
+            });
+            let steps = tokio::select! {
+                steps = due => steps,
+                () = self.0.has_sessions.notified() => continue,
+            };
+            match self.perform(&steps).await {
+                // Each pass looks at all sessions, so let the next requests accumulate.
+                Ok(()) => tokio::time::sleep(PAUSE / 20).await,
+                Err(EnsembleError::Client(Error::Closed)) => return,
+                Err(_) => {
+                    tokio::time::sleep(PAUSE).await;
+                    self.keeper().forgive(host.now());
+                }
+            }
+        }
+    }
+
+    async fn perform(&self, steps: &[Step]) -> Result<(), EnsembleError> {
+        // Do not wait for a connection: the decisions would be outdated by then.
+        let client = self.client()?;
+        if !client.status().is_connected() {
+            return Err(Error::Unreachable.into());
+        }
+        let mut looks = Vec::new();
+        for step in steps {
+            match step {
+                Step::Look(id) => looks.push(id),
+                Step::End { id, version, why } => {
+                    match self.end_session(&client, id, *version).await {
+                        Ok(()) => tracing::info!(session = id, "a session has ended: {why}"),
+                        // The session was renewed just now.
+                        Err(EnsembleError::Client(Error::BadVersion)) => looks.push(id),
+                        Err(error) => return Err(error),
+                    }
+                }
+            }
+        }
+        for ids in looks.chunks(PIPELINE_MAX) {
+            let calls: Vec<_> =
+                ids.iter().map(|id| client.exists(&self.0.layout.session(id))).collect();
+            for (id, call) in ids.iter().zip(calls) {
+                let version = call.await?.map(|stat| stat.version);
+                self.keeper().seen(self.0.host.now(), id, version);
+            }
+        }
+        Ok(())
+    }
+
+    /// On each connection, shows this agent's presence, resumes its sessions, and campaigns for the
+    /// reaper's role.
+    pub(super) async fn attend_and_reap(self) {
+        loop {
+            let Err(error) = self.serve_connection().await;
+            if matches!(error, EnsembleError::Client(Error::Closed)) {
+                return;
+            }
+            tracing::debug!(%error, "cannot look after sessions");
+            self.keeper().survey(self.0.host.now(), &BTreeMap::new(), &BTreeSet::new());
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    /// If the previous release created a session on this node, its znode is ephemeral and is about to
+    /// expire with the old process. Replaces that znode with a persistent one.
+    async fn adopt(
+        &self,
+        client: &Client,
+        id: &str,
+        old: Session,
+    ) -> Result<Session, EnsembleError> {
+        let is_mine = |registry: &Registry| {
+            old.node == registry.name() && complaint(registry, &old).is_none()
+        };
+        if !old.agent.is_empty() || !self.0.host.with_registry(|registry, _, _| is_mine(registry)) {
+            return Ok(old);
+        }
+        let (new, path) = (Session { agent: self.0.me.clone(), ..old }, self.0.layout.session(id));
+        let data = serde_json::to_vec(&new).expect("all keys are texts");
+        client
+            .multi(Transaction::new().delete(&path, None).create(&path, data, Mode::Persistent))
+            .await?;
+        Ok(new)
+    }
+
+    async fn serve_connection(&self) -> Result<Infallible, EnsembleError> {
+        let (client, host) = (self.connected().await?, &self.0.host);
+        self.attend(&client).await?;
+        // A second agent with the same name lacks the checks of the first, and would end its sessions.
+        while host.with_registry(|registry, _, _| registry.is_partial())
+            || host.with_members(swim::Swim::is_name_taken)
+        {
+            tokio::time::sleep(PAUSE / 10).await;
+        }
+        for (id, session, _) in self.sessions(&Which::All, None, false).await?.1 {
+            let session = self.adopt(&client, &id, session).await?;
+            self.keeper().keep(host.now(), &id, &session);
+        }
+        let guard = client.leadership(&self.0.layout.reaper()).take().await?;
+        let mut sessions: BTreeMap<String, Session> = BTreeMap::new();
+        loop {
+            let (mut names, mut of_sessions) =
+                client.children_watched(&self.0.layout.sessions()).await?;
+            let ids: BTreeSet<String> =
+                names.iter().filter_map(|name| Layout::named(name)).collect();
+            // A session without an agent is read again, because an upgraded agent may adopt it.
+            sessions.retain(|id, session| ids.contains(id) && !session.agent.is_empty());
+            names.retain(|name| Layout::named(name).is_some_and(|id| !sessions.contains_key(&id)));
+            let new = self.listed(&client, names, &Which::All).await?;
+            sessions.extend(new.into_iter().map(|(id, session, _)| (id, session)));
+            let (agents, mut of_agents) = client.children_watched(&self.0.layout.agents()).await?;
+            let present = agents.iter().filter_map(|name| Layout::present(name)).collect();
+            self.keeper().survey(host.now(), &sessions, &present);
+            self.0.has_sessions.notify_one();
+            tokio::select! {
+                _ = of_sessions.next() => {}
+                _ = of_agents.next() => {}
+                error = guard.lost() => return Err(error.into()),
+            }
+            // Handle a burst of changes in one pass.
+            tokio::time::sleep(PAUSE / 10).await;
+        }
+    }
+}

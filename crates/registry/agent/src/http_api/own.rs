@@ -1,0 +1,97 @@
+//! The endpoints that need more than the registry: metrics, encryption keys, notes, `why` and the
+//! status page.
+
+use super::HttpApi;
+use crate::clock::wall_time;
+use crate::{noting, rotation, telemetry, why};
+use consul::acl::{Access, Resource};
+use consul::{Answer, Request};
+use keyring::Order;
+use serde::{Deserialize, Serialize};
+
+impl HttpApi {
+    /// Handles a request if it is for one of these endpoints.
+    pub(super) async fn answer_own(&self, request: &Request<'_>) -> Option<Result<Answer, Answer>> {
+        Some(match &*request.path {
+            KEYRING => self.rotate(request).await,
+            telemetry::PATH => self.metrics(request),
+            noting::PATH => self.notes(request).await,
+            "/ui" | "/ui/" if self.0.has_page => self.page(request),
+            path => self.explain(request, path.strip_prefix(WHY)?),
+        })
+    }
+
+    fn metrics(&self, request: &Request<'_>) -> Result<Answer, Answer> {
+        let host = &self.0.host;
+        let name = host.with_members(|swim| swim.me().name.clone());
+        self.rules(request)?.check(Resource::Agent, Access::Read, &name)?;
+        let is_text = request.query.iter().any(|(_, value)| value == "prometheus");
+        Ok(if is_text {
+            Answer::text(200, &telemetry::prometheus(host))
+        } else {
+            json(&telemetry::json(host))
+        })
+    }
+
+    async fn notes(&self, request: &Request<'_>) -> Result<Answer, Answer> {
+        let notes = noting::answer(&self.0.centres, request, &*self.rules(request)?).await;
+        notes.map(|notes| json(&notes)).map_err(|(status, why)| Answer::text(status, &why))
+    }
+
+    /// Explains why each instance of a service is or is not offered to clients. Consul has no
+    /// equivalent.
+    fn explain(&self, request: &Request<'_>, service: &str) -> Result<Answer, Answer> {
+        let (rules, wall) = (self.rules(request)?, u64::try_from(wall_time().0).unwrap_or(0));
+        let explained = self
+            .0
+            .host
+            .with_registry(|registry, now, _| why::explain(registry, service, now, wall, &rules));
+        Ok(json(&explained))
+    }
+
+    /// If a request is for the keyring, requires the access that it needs.
+    pub(super) fn allow_keyring(&self, request: &Request<'_>) -> Result<(), Answer> {
+        if request.path != KEYRING {
+            return Ok(());
+        }
+        let access = if request.method == "GET" { Access::Read } else { Access::Write };
+        self.rules(request)?.check(Resource::Keyring, access, "")
+    }
+
+    /// Lists the cluster's encryption keys, or installs, activates or removes a key.
+    async fn rotate(&self, request: &Request<'_>) -> Result<Answer, Answer> {
+        #[derive(Deserialize)]
+        #[serde(rename_all = "PascalCase")]
+        struct Named {
+            key: String,
+        }
+        self.allow_keyring(request)?;
+        let order = match (request.method, serde_json::from_slice(request.body)) {
+            ("GET", _) => Order::List,
+            ("POST", Ok(Named { key })) => Order::Install(key),
+            ("PUT", Ok(Named { key })) => Order::Use(key),
+            ("DELETE", Ok(Named { key })) => Order::Remove(key),
+            ("POST" | "PUT" | "DELETE", Err(error)) => {
+                return Err(Answer::text(400, &format!("Request decode failed: {error}")));
+            }
+            (method, _) => return Err(Answer::text(405, &format!("method {method} not allowed"))),
+        };
+        if self.0.centres.depends_on_gateway() {
+            // Changing the keys only locally would cut this datacenter off from the others.
+            return Err(Answer::text(500, "no agent with WAN access responds"));
+        }
+        let is_asked = order == Order::List;
+        let censuses = rotation::rotate(&self.0.centres, order).await;
+        let censuses = censuses.map_err(|why| Answer::text(500, &why))?;
+        Ok(if is_asked { json(&censuses) } else { Answer::text(200, "") })
+    }
+}
+
+fn json<T: Serialize>(value: &T) -> Answer {
+    Answer::json(200, serde_json::to_vec(value).expect("all keys are texts").into())
+}
+
+/// Consul's endpoint for the cluster's encryption keys.
+pub(super) const KEYRING: &str = "/v1/operator/keyring";
+/// The endpoint of [`HttpApi::explain`]. The service name follows this prefix.
+const WHY: &str = "/v1/quorate/why/";

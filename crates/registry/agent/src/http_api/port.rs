@@ -1,0 +1,123 @@
+//! Serves the API on the HTTP ports, under the rules of `http_config`.
+
+use super::HttpApi;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderName, StatusCode};
+use axum::response::Response;
+use axum::{Extension, Router};
+use consul::{Answer, Request};
+use consul_config::Http;
+use std::net::IpAddr;
+use std::sync::{Arc, PoisonError};
+use std::time::Duration;
+use web::{Express, Peer};
+
+impl HttpApi {
+    /// The routes of an HTTP port.
+    pub(crate) fn routes(&self) -> Router {
+        Router::new().fallback(serve).with_state(self.clone())
+    }
+
+    /// Replaces the rules for the ports.
+    pub(crate) fn configure(&self, config: &Http) {
+        *self.0.config.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(config.clone());
+    }
+
+    fn config(&self) -> Arc<Http> {
+        Arc::clone(&self.0.config.read().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+/// The fast path for service reads, which are simple and make up most of an agent's requests.
+impl Express for HttpApi {
+    fn answer(&self, target: &str, token: Option<&str>, reply: &mut web::Reply) -> bool {
+        if !SIMPLE.iter().any(|start| target.starts_with(start)) {
+            return false;
+        }
+        let Ok(request) = Request::new("GET", target, b"") else { return false };
+        let (request, config) = (Request { token, ..request }, self.config());
+        let is_special = |name: &str| name == "seen" || name == "dc";
+        if request.query.iter().any(|(name, _)| is_special(name)) || is_blocked(&config, &request) {
+            return false;
+        }
+        match self.ask(&request, &mut Vec::new()) {
+            // A large response is better sent from the cache without a copy.
+            Ok(answer) if answer.body.len() <= COPIED_MAX => {
+                reply.add(answer.status, headers(&config, &answer), &answer.body);
+                true
+            }
+            Ok(_) | Err(_) => false,
+        }
+    }
+}
+
+/// Serves one HTTP request.
+async fn serve(
+    State(face): State<HttpApi>,
+    Extension(peer): Extension<Peer>,
+    request: axum::extract::Request,
+) -> Response {
+    let (parts, body) = request.into_parts();
+    let target = parts.uri.path_and_query().map_or("/", |target| target.as_str()).to_owned();
+    let method = parts.method.clone();
+    let all = parts.headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
+    let token = web::token(all).map(str::to_owned);
+    // Drop the remaining request parts now. They keep the connection's buffer allocated, which adds
+    // up when thousands of clients are waiting.
+    drop(parts);
+    let config = face.config();
+    let answer = match refusal(&config, method.as_str(), &target, peer.address.ip()) {
+        Some(why) => Answer::text(403, why),
+        None => match web::collect(body, BODY_MAX, SILENCE_MAX).await {
+            Ok(body) => face.answer(method.as_str(), &target, token.as_deref(), &body).await,
+            Err(error) => Answer::text(413, &error.to_string()),
+        },
+    };
+    let mut response = Response::new(Body::from(answer.body.clone()));
+    *response.status_mut() =
+        StatusCode::from_u16(answer.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    for (name, value) in headers(&config, &answer) {
+        if let (Ok(name), Ok(value)) = (name.parse::<HeaderName>(), value.parse()) {
+            response.headers_mut().append(name, value);
+        }
+    }
+    response
+}
+
+/// Why `http_config` forbids a request, in Consul's words.
+fn refusal(config: &Http, method: &str, target: &str, client: IpAddr) -> Option<&'static str> {
+    let is_blocked = || Request::new(method, target, b"").is_ok_and(|it| is_blocked(config, &it));
+    if !config.block_endpoints.is_empty() && is_blocked() {
+        return Some("Endpoint is blocked by agent configuration");
+    }
+    let (writers, is_read) =
+        (&config.allow_write_http_from, ["GET", "HEAD", "OPTIONS"].contains(&method));
+    let is_allowed = is_read || writers.is_empty() || writers.iter().any(|it| it.contains(client));
+    (!is_allowed).then_some("Access is restricted")
+}
+
+/// Compares the decoded path, because the routes do.
+fn is_blocked(config: &Http, request: &Request<'_>) -> bool {
+    config.block_endpoints.iter().any(|start| request.path.starts_with(start))
+}
+
+/// The headers of a response, followed by those configured ones that the response does not have.
+fn headers<'a>(config: &'a Http, answer: &'a Answer) -> impl Iterator<Item = (&'a str, &'a str)> {
+    let own = answer.headers.iter().map(|(name, value)| (*name, &**value));
+    let configured = config.response_headers.iter().map(|(name, value)| (&**name, &**value));
+    own.chain(
+        configured.filter(|(name, _)| {
+            answer.headers.iter().all(|(own, _)| !own.eq_ignore_ascii_case(name))
+        }),
+    )
+}
+
+/// The path prefixes of the fast path. These requests either complete at once or wait for a change.
+const SIMPLE: [&str; 2] = ["/v1/health/", "/v1/catalog/service"];
+/// The largest response that the fast path copies, in bytes.
+const COPIED_MAX: usize = 32 << 10;
+/// The maximum size of a request body, in bytes. It fits the largest valid service definition.
+const BODY_MAX: usize = 1 << 20;
+/// How long a client may stall while it sends a request body.
+const SILENCE_MAX: Duration = Duration::from_secs(30);

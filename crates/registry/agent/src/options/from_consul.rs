@@ -1,0 +1,58 @@
+//! Derives an agent's options from Consul's configuration, with Consul's defaults.
+
+use super::{Options, Pool, Wide};
+use crate::store::beside_consul;
+use consul_config::{Config, Port};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+
+impl Options {
+    /// The options for a configuration. `host_name` is the default node name. The caller adds
+    /// [`keys`](Options::keys) and [`login`](Options::login), which come from further files.
+    ///
+    /// # Errors
+    /// If a bridge is invalid.
+    pub fn from_consul(config: Config, host_name: &str) -> Result<Options, String> {
+        let loopback = IpAddr::V4(Ipv4Addr::LOCALHOST);
+        let listeners = |own: &Option<Vec<IpAddr>>, port, default| -> Vec<SocketAddr> {
+            let ips = own.as_ref().or(config.client_addr.as_ref()).cloned();
+            let at =
+                |port| ips.unwrap_or(vec![loopback]).into_iter().map(move |ip| (ip, port).into());
+            number(port, default).map(at).into_iter().flatten().collect()
+        };
+        let any = if config.dev { loopback } else { Ipv4Addr::UNSPECIFIED.into() };
+        let ip = config.serf_lan.or(config.bind_addr).unwrap_or(any);
+        let port = number(config.ports.serf_lan, Some(Pool::Site.port())).unwrap_or_default();
+        let is_gateway = config.quorate.wan.unwrap_or(!config.retry_join_wan.is_empty());
+        let wide_port =
+            number(config.ports.serf_wan, Some(Pool::Wide.port())).filter(|_| is_gateway);
+        let bridge =
+            |text: &String| text.parse().map_err(|error| format!("quorate.bridges: {error}"));
+        let name = config.node_name.as_deref().unwrap_or(host_name);
+        let defaults = Options::new(name, SocketAddr::new(ip, port));
+        Ok(Options {
+            datacenter: config.datacenter.clone().unwrap_or(defaults.datacenter.clone()),
+            wide: wide_port.map(|port| Wide { port, join: config.retry_join_wan.clone() }),
+            advertise: config.advertise_addr,
+            join: config.retry_join.clone(),
+            meta: config.node_meta.clone(),
+            data: config.data_dir.as_deref().filter(|_| !config.dev).map(beside_consul),
+            http: listeners(&config.addresses.http, config.ports.http, Some(8500)),
+            https: listeners(&config.addresses.https, config.ports.https, None),
+            dns: listeners(&config.addresses.dns, config.ports.dns, Some(8600)),
+            domain: config.domain.clone().unwrap_or(defaults.domain.clone()),
+            runs_programs: config.allows_script_checks(),
+            bridges: config.quorate.bridges.iter().map(bridge).collect::<Result<_, _>>()?,
+            ensemble: config.quorate.ensemble.clone(),
+            config,
+            ..defaults
+        })
+    }
+}
+
+fn number(port: Option<Port>, default: Option<u16>) -> Option<u16> {
+    match port {
+        Some(Port::Number(port)) => Some(port),
+        Some(Port::Disabled) => None,
+        None => default,
+    }
+}

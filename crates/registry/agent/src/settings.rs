@@ -1,0 +1,165 @@
+//! Reads and validates the files that an agent's options name.
+//!
+//! The start, a reload and `quorate agent validate` all use this code. A reload applies the result
+//! only if all of it is valid.
+
+use crate::options::Options;
+use crate::recursors::Recursors;
+use crate::start::{StartError, rng};
+use crate::{acl_files, consul_bridge, definitions};
+use agent_core::{Configuration, Registration};
+use consul::acl::{Access, Resource, Rules};
+use consul_config::{DefinitionKind, TlsVersion};
+use dns::NameServer;
+use registry::Health;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use tls::{ClientAuth, Format, Store, Version};
+
+/// The settings that a reload changes.
+#[derive(Debug)]
+pub(crate) struct Settings {
+    pub(crate) core: Configuration,
+    pub(crate) names: NameServer,
+    pub(crate) recursors: Recursors,
+}
+
+impl Options {
+    /// Checks everything that can be checked without starting the agent.
+    ///
+    /// # Errors
+    /// The error with which the start would fail.
+    pub fn validate(&self) -> Result<(), StartError> {
+        self.settings()?.core.validate(&self.name).map_err(StartError::Invalid)?;
+        self.protection.open()?;
+        self.https_server()?;
+        consul_bridge::client(&self.config.quorate.consul_bridge)?;
+        self.config
+            .watches
+            .iter()
+            .try_for_each(crate::watches::validate)
+            .map_err(StartError::Invalid)?;
+        match (&self.ensemble, self.bridges.first()) {
+            (Some(name), _) => name
+                .parse::<quorate_client::ConnectString>()
+                .map(drop)
+                .map_err(|error| StartError::Ensemble(name.clone(), error)),
+            (None, Some(bridge)) => Err(StartError::Bridge(bridge.clone())),
+            (None, None) => Ok(()),
+        }
+    }
+
+    pub(crate) fn settings(&self) -> Result<Settings, StartError> {
+        if !(1..=swim::NAME_MAX).contains(&self.name.len()) {
+            let text = format!("a node name must have 1 to {} bytes", swim::NAME_MAX);
+            return Err(StartError::Invalid(text));
+        }
+        let acl = acl_files::read(&self.config, &self.name).map_err(StartError::Invalid)?;
+        let wide = self.wide.as_ref().and(self.config.serf_wan);
+        let is_reachable = wide.into_iter().chain([self.bind.ip()]).any(|ip| !ip.is_loopback());
+        if acl.is_on() && self.keys.is_empty() && is_reachable {
+            return Err(StartError::OpenGossip);
+        }
+        let mut names = NameServer::new(self.dns_settings(), rng())?;
+        let secret = self.config.acl.dns_token.as_ref().map(|secret| &*secret.0);
+        if acl.is_on() {
+            let rules = acl.rules(secret).expect("the files define these tokens");
+            names.restrict(Arc::new(Readable(Arc::clone(rules))));
+        }
+        let configured = self.config.definitions.iter().map(|definition| Registration {
+            origin: definition.origin.to_string(),
+            is_service: definition.kind == DefinitionKind::Service,
+            body: definition.body.to_string(),
+        });
+        let mut definitions: Vec<Registration> = configured.collect();
+        for path in &self.services {
+            definitions.extend(definitions::read(path)?);
+        }
+        let core = Configuration {
+            meta: self.meta.clone(),
+            tagged_addresses: self.config.tagged_addresses.clone(),
+            definitions,
+            runs_programs: self.runs_programs,
+            health: self.health(),
+            acl: Arc::new(acl),
+        };
+        Ok(Settings { core, names, recursors: Recursors::new(&self.config) })
+    }
+
+    fn health(&self) -> Health {
+        let (guard, default) = (&self.config.quorate.guard, Health::default());
+        Health {
+            has_guard: guard.enabled.unwrap_or(default.has_guard),
+            guard_percent: guard.percent.unwrap_or(default.guard_percent),
+            guard_min: guard.min_instances.unwrap_or(default.guard_min),
+            guard_window: guard.window.unwrap_or(default.guard_window),
+            guard_max: guard.max_duration.unwrap_or(default.guard_max),
+            flaps_max: self.config.quorate.flap_limit.unwrap_or(default.flaps_max),
+            ..default
+        }
+    }
+
+    fn dns_settings(&self) -> dns::Settings {
+        let (given, default) = (&self.config.dns, dns::Settings::new(&self.datacenter));
+        let limit = |limit: Option<u32>| limit.filter(|limit| *limit > 0).map(|it| it as usize);
+        let bytes_max = self.config.quorate.dns_udp_bytes_max.and_then(|it| it.try_into().ok());
+        dns::Settings {
+            domain: self.domain.clone(),
+            alternative: self.config.alt_domain.clone().filter(|domain| !domain.is_empty()),
+            node_ttl: given.node_ttl.unwrap_or_default(),
+            service_ttl: given.service_ttl.clone(),
+            negative_ttl: Duration::from_secs(given.soa_min_ttl.unwrap_or(0).into()),
+            udp_answers_max: limit(given.udp_answer_limit).unwrap_or(default.udp_answers_max),
+            addresses_max: limit(given.a_record_limit).unwrap_or(default.addresses_max),
+            only_passing: given.only_passing == Some(true),
+            marks_shortened: given.enable_truncate == Some(true),
+            udp_bytes_max: bytes_max.unwrap_or(default.udp_bytes_max),
+            ..default
+        }
+    }
+
+    /// The TLS side of the HTTPS port, if that port is enabled. It reloads its files when they change.
+    pub(crate) fn https_server(&self) -> Result<Option<tls::Server>, StartError> {
+        if self.https.is_empty() {
+            return Ok(None);
+        }
+        let https = &self.config.https;
+        let mut authorities: Vec<PathBuf> = https.ca_file.iter().cloned().collect();
+        if let Some(directory) = &https.ca_path {
+            let failed =
+                |error| StartError::Definition(directory.display().to_string(), format!("{error}"));
+            let entries = std::fs::read_dir(directory).map_err(failed)?.flatten();
+            authorities.extend(entries.map(|entry| entry.path()).filter(|path| path.is_file()));
+        }
+        let verifies = https.verify_incoming == Some(true);
+        let mut options = tls::Options {
+            key_store: pem(https.cert_file.iter().chain(&https.key_file)),
+            trust_store: pem(authorities.iter()).filter(|_| verifies),
+            client_auth: if verifies { ClientAuth::Need } else { ClientAuth::None },
+            reload: true,
+            ..tls::Options::default()
+        };
+        if https.min_version == Some(TlsVersion::Tls13) {
+            options.versions = vec![Version::Tls13];
+        }
+        Ok(Some(tls::Server::open(options).map_err(web::ProtectionError::from)?))
+    }
+}
+
+/// A store that consists of these PEM files.
+fn pem<'p>(files: impl Iterator<Item = &'p PathBuf>) -> Option<Store> {
+    let files: Vec<String> = files.map(|file| file.display().to_string()).collect();
+    (!files.is_empty()).then(|| Store { format: Some(Format::Pem), ..Store::at(files.join(",")) })
+}
+
+/// Lets DNS queries find what a token may read.
+#[derive(Debug)]
+struct Readable(Arc<Rules>);
+
+impl dns::Access for Readable {
+    fn allows(&self, node: &str, service: Option<&str>) -> bool {
+        self.0.allows(Resource::Node, Access::Read, node)
+            && service.is_none_or(|name| self.0.allows(Resource::Service, Access::Read, name))
+    }
+}

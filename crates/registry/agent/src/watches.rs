@@ -1,0 +1,202 @@
+//! Runs the watches in the configuration: each is a blocking query whose results go to a handler.
+//!
+//! As in Consul, the handler gets the first result, and then each result that differs from the one
+//! before. The query waits while its handler runs, so a slow handler skips results.
+
+use crate::host::Host;
+use crate::http_api::HttpApi;
+use crate::options::Options;
+use consul::Answer;
+use consul_config::{Handler, HttpHandler, Origin, Watch, WatchKind};
+use health::{Accepted, Definition, Kind, Tls};
+use registry::model::Status;
+use std::fmt::Write as _;
+use std::io::Write as _;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+use tokio::task::{AbortHandle, JoinSet};
+
+/// The running watches.
+#[derive(Debug)]
+pub(crate) struct Watches {
+    face: HttpApi,
+    host: Host,
+    /// Whether a watch waits until the agent has the state of a peer. Otherwise its handler could
+    /// write a load balancer's configuration without any backends.
+    expects_peers: bool,
+    /// The watches, without their origins.
+    running: Vec<(Watch, AbortHandle)>,
+    tasks: JoinSet<()>,
+}
+
+impl Watches {
+    pub(crate) fn new(face: HttpApi, host: Host, options: &Options) -> Watches {
+        let expects_peers = !options.join.is_empty();
+        Watches { face, host, expects_peers, running: Vec::new(), tasks: JoinSet::new() }
+    }
+
+    /// Starts and stops watches so that exactly these run. An unchanged watch keeps running.
+    pub(crate) fn set(&mut self, watches: &[Watch]) {
+        let mut old = std::mem::take(&mut self.running);
+        for watch in watches {
+            let plain = Watch { origin: Origin::default(), ..watch.clone() };
+            let kept = old.iter().position(|(other, _)| *other == plain);
+            self.running.push(kept.map(|at| old.swap_remove(at)).unwrap_or_else(|| {
+                let task =
+                    run(self.face.clone(), self.host.clone(), watch.clone(), self.expects_peers);
+                (plain, self.tasks.spawn(task))
+            }));
+        }
+        old.iter().for_each(|(_, task)| task.abort());
+        while self.tasks.try_join_next().is_some() {}
+    }
+}
+
+/// Rejects a watch whose filter does not apply to its type.
+pub(crate) fn validate(watch: &Watch) -> Result<(), String> {
+    let is_of_keys = matches!(watch.kind, WatchKind::Key(_) | WatchKind::KeyPrefix(_));
+    if is_of_keys && watch.filter.is_some() {
+        return Err(format!("{}: a watch of keys cannot have a filter", watch.origin));
+    }
+    Ok(())
+}
+
+async fn run(face: HttpApi, host: Host, watch: Watch, expects_peers: bool) {
+    while expects_peers && host.with_registry(|registry, _, _| registry.is_partial()) {
+        tokio::time::sleep(PACE).await;
+    }
+    let (target, token) = (target(&watch), watch.token.as_ref().map(|token| &*token.0));
+    let (mut index, mut last, mut trouble) = ("0".to_owned(), None, None);
+    loop {
+        let answer = face.answer("GET", &format!("{target}&index={index}"), token, b"").await;
+        let text = String::from_utf8_lossy(&answer.body).into_owned();
+        let Some(new) = header(&answer, "X-Consul-Index") else {
+            if trouble.replace(text.clone()).as_ref() != Some(&text) {
+                tracing::error!(watch = %watch.origin, "the query of a watch has failed: {text}");
+            }
+            index = "0".to_owned();
+            tokio::time::sleep(RETRY).await;
+            continue;
+        };
+        (index, trouble) = (new.to_owned(), None);
+        let result = result(&watch.kind, &text);
+        if last.as_ref() != Some(&result) {
+            if let Err(why) = handle(&watch.handler, &index, &result, &host).await {
+                tracing::error!(watch = %watch.origin, "the handler of a watch has failed: {why}");
+            }
+            last = Some(result);
+        }
+        tokio::time::sleep(PACE).await;
+    }
+}
+
+fn header<'a>(answer: &'a Answer, name: &str) -> Option<&'a str> {
+    answer.headers.iter().find(|(other, _)| *other == name).map(|(_, value)| &**value)
+}
+
+/// The request target of a watch, without an index.
+fn target(watch: &Watch) -> String {
+    let mut target = match &watch.kind {
+        WatchKind::Key(key) => format!("/v1/kv/{}?", encoded(key.trim_start_matches('/'))),
+        WatchKind::KeyPrefix(prefix) => {
+            format!("/v1/kv/{}?recurse", encoded(prefix.trim_start_matches('/')))
+        }
+        WatchKind::Services => "/v1/catalog/services?".to_owned(),
+        WatchKind::Nodes => "/v1/catalog/nodes?".to_owned(),
+        WatchKind::Service { name, tags, passing_only } => {
+            let tags = tags
+                .iter()
+                .map(|tag| format!("&tag={}", encoded(tag)))
+                .collect::<Vec<_>>()
+                .concat();
+            format!("/v1/health/service/{}?passing={passing_only}{tags}", encoded(name))
+        }
+        WatchKind::ChecksOfService(name) => format!("/v1/health/checks/{}?", encoded(name)),
+        WatchKind::ChecksInState(state) => format!("/v1/health/state/{}?", encoded(state)),
+    };
+    for (name, value) in [("dc", &watch.datacenter), ("filter", &watch.filter)] {
+        if let Some(value) = value {
+            write!(target, "&{name}={}", encoded(value)).expect("memory never fails");
+        }
+    }
+    target + if watch.stale { "&stale" } else { "" }
+}
+
+/// Percent-encodes a part of a URL.
+#[must_use]
+pub fn encoded(text: &str) -> String {
+    let encode = |byte: u8| match byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
+        true => char::from(byte).to_string(),
+        false => format!("%{byte:02X}"),
+    };
+    text.bytes().map(encode).collect()
+}
+
+/// The JSON for the handler. A key is passed as an object, and missing keys as `null`.
+fn result(kind: &WatchKind, body: &str) -> String {
+    let entry = body.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+    let json = entry.filter(|_| matches!(kind, WatchKind::Key(_))).unwrap_or(body);
+    format!("{}\n", if json.is_empty() { "null" } else { json })
+}
+
+async fn handle(handler: &Handler, index: &str, json: &str, host: &Host) -> Result<(), String> {
+    match handler {
+        Handler::Script(words) => {
+            let mut command = Command::new(&words[0]);
+            command.args(&words[1..]).env("CONSUL_INDEX", index);
+            let json = json.to_owned();
+            let ran = tokio::task::spawn_blocking(move || execute(command, &json)).await;
+            ran.map_err(std::io::Error::other)
+                .flatten()
+                .map_err(|error| format!("{}: {error}", words[0]))
+        }
+        Handler::Http(handler) => {
+            let request = request(handler, index, json).map_err(|error| error.to_string())?;
+            let finding = probes::run(&request, host.trust()).await;
+            if finding.status == Status::Passing { Ok(()) } else { Err(finding.output) }
+        }
+    }
+}
+
+/// Runs a program with the JSON on its standard input. Its errors go to the agent's standard error.
+fn execute(mut command: Command, json: &str) -> std::io::Result<()> {
+    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn()?;
+    // A handler need not read its input.
+    drop(child.stdin.take().map(|mut input| input.write_all(json.as_bytes())));
+    let status = child.wait()?;
+    if status.success() { Ok(()) } else { Err(std::io::Error::other(status.to_string())) }
+}
+
+/// The request to an HTTP handler, as an HTTP check, which has the same settings.
+fn request(handler: &HttpHandler, index: &str, json: &str) -> Result<Accepted, health::Refused> {
+    let own = [("Content-Type", "application/json"), ("X-Consul-Index", index)];
+    let own = own.map(|(name, value)| (name.to_owned(), value.to_owned()));
+    let kind = Kind::Http {
+        url: handler.url.clone(),
+        method: handler.method.clone(),
+        headers: [&own[..], &handler.headers].concat(),
+        body: json.to_owned(),
+        follows: true,
+        tls: Tls { server_name: String::new(), skips_verification: handler.tls_skip_verify },
+    };
+    let definition = Definition {
+        id: "watch".to_owned(),
+        name: String::new(),
+        service: None,
+        notes: String::new(),
+        kind,
+        interval: RETRY,
+        timeout: handler.timeout,
+        initial: Status::Critical,
+        successes: 0,
+        failures_before_warning: 0,
+        failures: 0,
+        deregister_after: None,
+    };
+    Accepted::new(definition, health::Origin::Operator, false)
+}
+
+/// The minimum time between two queries of a watch.
+const PACE: Duration = Duration::from_millis(50);
+/// The delay after a failed query.
+const RETRY: Duration = Duration::from_secs(5);

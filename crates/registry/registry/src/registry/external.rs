@@ -1,0 +1,188 @@
+//! The operations on [shared records](crate::shared): external nodes, and forcing agents to leave.
+
+use super::{Registry, changed};
+use crate::contract::{Output, Topic};
+use crate::limits::{self, RECORD_MAX, RECORDS_MAX, Refused};
+use crate::model::{Key, Value};
+use crate::provider::{Write, ordinary, pack};
+use crate::shared::Pruned;
+use base::Time;
+use std::time::Duration;
+
+impl Registry {
+    /// Registers records that outlive this agent: they stay until any agent deregisters them.
+    /// Either all records are accepted or none.
+    ///
+    /// # Errors
+    /// If a record exceeds a limit.
+    pub fn register_external(
+        &mut self,
+        now: Time,
+        records: &[(Key, Value)],
+        out: &mut Vec<Output>,
+    ) -> Result<(), Refused> {
+        self.share(now, records, self.clock(now), out)
+    }
+
+    /// Turns this agent's own records with these keys into external records. Any other write of
+    /// such a record supersedes them.
+    pub fn make_external(&mut self, now: Time, keys: &[Key], out: &mut Vec<Output>) {
+        let (superseded, keys): (Vec<Key>, Vec<Key>) =
+            keys.iter().cloned().partition(|key| self.shared.knows(key));
+        let deletions = self.provider.deregister(self.replica.own(), &superseded);
+        self.write(now, deletions, out);
+        let records = keys.iter().filter_map(|key| Some((key.clone(), self.own(key)?)));
+        let records: Vec<(Key, Value)> = records.collect();
+        // If a limit is exceeded, the records stay this agent's own.
+        drop(self.share(now, &records, 0, out));
+    }
+
+    fn share(
+        &mut self,
+        now: Time,
+        records: &[(Key, Value)],
+        clock: u64,
+        out: &mut Vec<Output>,
+    ) -> Result<(), Refused> {
+        let mut writes = Vec::new();
+        for (key, value) in records {
+            limits::check(key, value)?;
+            let value = pack(value);
+            if value.len() > RECORD_MAX {
+                return Err(Refused::Large { bytes: value.len() });
+            }
+            writes.push(self.shared.set(key, &value, clock));
+        }
+        let new = records.iter().filter(|(key, _)| !self.shared.has(key)).count();
+        if new > 0 && self.shared.len() + new > RECORDS_MAX {
+            return Err(Refused::Records);
+        }
+        // The writes replace any ordinary records of this agent, which then no longer count.
+        let keys: Vec<Key> = records.iter().map(|(key, _)| key.clone()).collect();
+        self.provider.deregister(self.replica.own(), &keys);
+        self.write_shared(now, writes, out);
+        Ok(())
+    }
+
+    /// Deregisters an external record and the external records that depend on it, whichever agent
+    /// registered them. Returns whether there was any.
+    pub fn deregister_external(&mut self, now: Time, key: &Key, out: &mut Vec<Output>) -> bool {
+        let keys = self.directory.with_dependents(key).into_iter();
+        let keys = keys.filter(|key| self.shared.has(key));
+        let writes: Vec<Write> = keys.map(|key| self.shared.remove(key, self.clock(now))).collect();
+        let is_found = !writes.is_empty();
+        self.write_shared(now, writes, out);
+        is_found
+    }
+
+    /// Whether an external record with this key exists.
+    #[must_use]
+    pub fn is_external(&self, key: &Key) -> bool {
+        self.shared.has(key)
+    }
+
+    /// All external records.
+    pub fn external(&self) -> impl Iterator<Item = (Key, Value)> {
+        self.shared.records()
+    }
+
+    /// Removes the records of an agent that is not alive, on all agents, including those that are
+    /// down now. With `hides`, [`is_hidden`](Registry::is_hidden) becomes true for it. The agent
+    /// can still rejoin. Returns `false`, and does nothing, if the agent is alive.
+    pub fn prune(&mut self, now: Time, name: &str, hides: bool, out: &mut Vec<Output>) -> bool {
+        if name == self.name() || self.replica.alive().contains(name) {
+            return false;
+        }
+        let earlier = self.shared.pruned(name).map_or(0, |pruned| pruned.generation);
+        let generation = self.replica.generation_of(name).unwrap_or(0).max(earlier);
+        let pruned = Pruned { generation, is_hidden: hides || self.is_hidden(name) };
+        let write = self.shared.prune(name, pruned, self.clock(now));
+        self.write_shared(now, vec![write], out);
+        true
+    }
+
+    /// Whether an agent was pruned from the list of members, and has not rejoined.
+    #[must_use]
+    pub fn is_hidden(&self, name: &str) -> bool {
+        self.shared.pruned(name).is_some_and(|pruned| pruned.is_hidden) && !self.has_agent(name)
+    }
+
+    /// Whether this registry has the records of an agent with this name, or sees that agent alive.
+    #[must_use]
+    pub fn has_agent(&self, name: &str) -> bool {
+        self.replica.catalogue().get(name).is_some() || self.replica.alive().contains(name)
+    }
+
+    /// Whether this agent has written a shared record that possibly no peer has yet. An agent should
+    /// not leave then.
+    #[must_use]
+    pub fn has_unreplicated_writes(&self, now: Time) -> bool {
+        !self.replica.alive().is_empty() && self.unreplicated.is_some_and(|until| now < until)
+    }
+
+    fn write_shared(&mut self, now: Time, writes: Vec<Write>, out: &mut Vec<Output>) {
+        if !writes.is_empty() {
+            self.unreplicated = Some(now + REPLICATION_MAX);
+        }
+        self.write(now, writes, out);
+    }
+
+    /// Purges an agent if an operator has forced it to leave.
+    pub(super) fn enforce_prune(&mut self, now: Time, name: &str) -> Vec<Topic> {
+        let Some(Pruned { generation, .. }) = self.shared.pruned(name) else { return Vec::new() };
+        let mut changes = Vec::new();
+        self.replica.prune(now, name, generation, &mut changes);
+        self.take(now, changes)
+    }
+
+    /// Schedules a search for shared records without a live holder. Agents with later names wait
+    /// longer, so that usually only one agent copies a record.
+    pub(super) fn plan_tending(&mut self, now: Time) {
+        if self.shared.is_empty() || self.is_tending_soon {
+            return;
+        }
+        let rank = self.replica.alive().iter().take_while(|name| ***name < *self.name()).count();
+        self.next_tending = Some(now + TENDING_STEP * ((rank + 1).ilog2() + 1));
+        self.is_tending_soon = true;
+    }
+
+    /// Drops this agent's superseded copies, and copies the shared records of agents that are gone.
+    pub(super) fn tend(&mut self, now: Time, out: &mut Vec<Output>) {
+        let mut writes = self.shared.take_surplus();
+        if self.next_tending.is_some_and(|due| due <= now) {
+            // An agent that has just started does not know yet which holders are alive.
+            if self.replica.is_partial() {
+                self.next_tending = Some(now + TENDING_STEP);
+            } else {
+                let kept = u64::try_from(self.replica.config().dead_max.as_millis()).unwrap_or(0);
+                let oldest = self.clock(now).saturating_sub(kept);
+                let Registry { shared, replica, .. } = self;
+                writes.extend(shared.tend(&replica.config().name, replica.alive(), oldest));
+                self.next_tending = (!self.shared.is_empty()).then_some(now + TENDING_MAX);
+                self.is_tending_soon = false;
+            }
+        }
+        // This agent's ordinary record takes precedence, so another agent must be the holder.
+        writes.retain(|(key, ..)| ordinary(self.replica.own(), key).is_none());
+        if !writes.is_empty() {
+            let changes = self.replica.write(&writes, out);
+            changed(self.take(now, changes), out);
+        }
+        // Purging a pruned agent changes the state outside of the replica's own inputs.
+        self.replica.report_hash(out);
+    }
+
+    /// Milliseconds since 1970, derived from the generation with which this agent started.
+    fn clock(&self, now: Time) -> u64 {
+        let (at, generation) = self.started;
+        generation.saturating_add(u64::try_from(now.since(at).as_millis()).unwrap_or(0))
+    }
+}
+
+/// How long the first agent waits before it copies a record. The next two agents wait twice as
+/// long, the next four three times, and so on.
+const TENDING_STEP: Duration = Duration::from_secs(1);
+/// The interval between searches when nothing changes. These searches expire old markers.
+const TENDING_MAX: Duration = Duration::from_secs(600);
+/// After this time, gossip or anti-entropy has delivered a write to some peer.
+const REPLICATION_MAX: Duration = Duration::from_secs(4);

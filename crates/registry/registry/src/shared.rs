@@ -1,0 +1,240 @@
+//! Shared records: records that belong to the cluster instead of to one agent. They are the
+//! external nodes with their services and checks, and the list of agents that were forced to leave.
+//!
+//! Any agent may write a shared record. It appends a timestamp to the value, and stores the result
+//! among its own records. The write with the highest timestamp wins, and a removal is a write too.
+//! An agent that has the winning write among its records is a holder. When a write has no live
+//! holder, another agent copies it, with the same timestamp.
+//!
+//! Invariant: a shared record disappears only through a later write, never with its holder.
+//!
+//! Agents of the previous release ignore the timestamp and the removals. They see a shared record as a record
+//! of its holder, which drops its copy as soon as the write is superseded.
+
+use crate::catalogue::Change;
+use crate::model::{Key, Value};
+use crate::owner::{ChangeKind, Packed};
+use crate::provider::{Write, pack};
+use minicbor::{Decode, Encode};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The owner that queries report for external records.
+pub const EXTERNAL: &str = "(catalog)";
+
+/// The key of a shared write that is not an ordinary record. The numbers continue those of
+/// [`Key`] and [`Subject`](crate::Subject).
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) enum Marker {
+    /// The external record with this key was deregistered.
+    #[n(16)]
+    Removed(#[n(0)] Key),
+    /// The agent with this name was forced to leave. The value is a [`Pruned`].
+    #[n(17)]
+    Pruned(#[n(0)] String),
+}
+
+/// An operator's decision that an agent will not return.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Pruned {
+    /// The decision covers this generation of the agent and all earlier ones.
+    #[n(0)]
+    pub(crate) generation: u64,
+    /// Whether the agent is also omitted from the list of members.
+    #[n(1)]
+    pub(crate) is_hidden: bool,
+}
+
+/// The winning write of each shared record.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Shared {
+    /// By the encoded [`Key`] of an external record, or by the encoded [`Marker::Pruned`].
+    slots: BTreeMap<Packed, Slot>,
+    /// The number of external records that are not removed.
+    live: usize,
+    /// The keys of this agent's copies that are no longer needed.
+    surplus: BTreeSet<Packed>,
+}
+
+#[derive(Clone, Debug)]
+struct Slot {
+    /// Milliseconds since 1970, raised above the timestamp of the write that this one replaced.
+    stamp: u64,
+    /// The key under which holders store the write.
+    key: Packed,
+    /// The value, followed by the timestamp.
+    value: Packed,
+    is_marker: bool,
+    holders: Vec<Arc<str>>,
+}
+
+/// What a change means to the rest of the registry.
+#[derive(Debug, Default)]
+pub(crate) struct Effects {
+    /// Changes for the directory.
+    pub(crate) records: Vec<Change>,
+    /// Agents whose [`Pruned`] has changed.
+    pub(crate) pruned: Vec<String>,
+    /// Whether a write has lost or gained a holder.
+    pub(crate) is_reheld: bool,
+}
+
+impl Shared {
+    /// Applies a change of any owner's records. `me` is this agent's name.
+    pub(crate) fn apply(&mut self, change: Change, me: &str, effects: &mut Effects) {
+        let marker = minicbor::decode::<Marker>(&change.key).ok();
+        let id = match &marker {
+            Some(Marker::Removed(key)) => pack(key),
+            Some(Marker::Pruned(_)) | None => Arc::clone(&change.key),
+        };
+        if let Some(slot) = self.slots.get_mut(&id).filter(|slot| slot.key == change.key) {
+            slot.holders.retain(|holder| *holder != change.owner);
+            effects.is_reheld = true;
+        }
+        if *change.owner == *me {
+            self.surplus.remove(&change.key);
+        }
+        let stamped = match &change.what {
+            ChangeKind::Set { value, .. } => split(value).map(|(_, stamp)| (stamp, value.clone())),
+            ChangeKind::Deleted | ChangeKind::Vanished => None,
+        };
+        let Some((stamp, value)) = stamped else {
+            return effects.records.extend(marker.is_none().then_some(change));
+        };
+        let (key, holders) = (Arc::clone(&change.key), vec![Arc::clone(&change.owner)]);
+        let slot = Slot { stamp, key, value, is_marker: marker.is_some(), holders };
+        effects.is_reheld = true;
+        if self.merge(&id, slot, me) {
+            match marker {
+                Some(Marker::Pruned(name)) => effects.pruned.push(name),
+                Some(Marker::Removed(_)) | None => effects.records.push(self.change(id)),
+            }
+        }
+        // The owner may have had an ordinary record with this key.
+        effects.records.push(Change { what: ChangeKind::Deleted, ..change });
+    }
+
+    /// Returns whether `new` supersedes the known write.
+    fn merge(&mut self, id: &Packed, new: Slot, me: &str) -> bool {
+        let is_mine = |slot: &Slot| slot.holders.iter().any(|holder| **holder == *me);
+        if let Some(old) = self.slots.get_mut(id) {
+            let order = (new.stamp, new.is_marker, &new.value);
+            match order.cmp(&(old.stamp, old.is_marker, &old.value)) {
+                std::cmp::Ordering::Less => {
+                    self.surplus.extend(is_mine(&new).then_some(new.key));
+                    return false;
+                }
+                std::cmp::Ordering::Equal => {
+                    old.holders.extend(new.holders);
+                    return false;
+                }
+                std::cmp::Ordering::Greater => {
+                    self.surplus.extend(is_mine(old).then(|| Arc::clone(&old.key)));
+                    self.live -= usize::from(!old.is_marker);
+                }
+            }
+        }
+        self.live += usize::from(!new.is_marker);
+        self.slots.insert(Arc::clone(id), new);
+        true
+    }
+
+    /// The state of an external record, as a change for the directory.
+    fn change(&self, key: Packed) -> Change {
+        let slot = self.slots.get(&key).filter(|slot| !slot.is_marker);
+        let what = match slot.and_then(|slot| split(&slot.value)) {
+            Some((value, version)) => ChangeKind::Set { version, value: value.into() },
+            None => ChangeKind::Deleted,
+        };
+        Change { owner: EXTERNAL.into(), key, what }
+    }
+
+    /// The write that sets an external record to an encoded value.
+    pub(crate) fn set(&self, key: &Key, value: &[u8], clock: u64) -> Write {
+        let key = pack(key);
+        (Arc::clone(&key), Some(self.stamped(&key, value, clock)), 0)
+    }
+
+    /// The write that removes an external record.
+    pub(crate) fn remove(&self, key: Key, clock: u64) -> Write {
+        let value = self.stamped(&pack(&key), &pack(&0_u8), clock);
+        (pack(&Marker::Removed(key)), Some(value), 0)
+    }
+
+    /// The write that forces an agent to leave.
+    pub(crate) fn prune(&self, name: &str, pruned: Pruned, clock: u64) -> Write {
+        let key = pack(&Marker::Pruned(name.to_owned()));
+        (Arc::clone(&key), Some(self.stamped(&key, &pack(&pruned), clock)), 0)
+    }
+
+    fn stamped(&self, id: &[u8], value: &[u8], clock: u64) -> Packed {
+        let next = self.slots.get(id).map_or(0, |slot| slot.stamp.saturating_add(1));
+        [value, &pack(&clock.max(next))].concat().into()
+    }
+
+    pub(crate) fn pruned(&self, name: &str) -> Option<Pruned> {
+        if self.slots.is_empty() {
+            return None;
+        }
+        let slot = self.slots.get(&pack(&Marker::Pruned(name.to_owned())))?;
+        minicbor::decode(&slot.value).ok()
+    }
+
+    /// Whether an external record with this key exists.
+    pub(crate) fn has(&self, key: &Key) -> bool {
+        self.slots.get(&pack(key)).is_some_and(|slot| !slot.is_marker)
+    }
+
+    /// Whether an external record with this key exists or was removed.
+    pub(crate) fn knows(&self, key: &Key) -> bool {
+        self.slots.contains_key(&pack(key))
+    }
+
+    /// All external records.
+    pub(crate) fn records(&self) -> impl Iterator<Item = (Key, Value)> {
+        self.slots.values().filter(|slot| !slot.is_marker).filter_map(|slot| {
+            Some((minicbor::decode(&slot.key).ok()?, minicbor::decode(&slot.value).ok()?))
+        })
+    }
+
+    /// The number of external records.
+    pub(crate) fn len(&self) -> usize {
+        self.live
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.slots.is_empty()
+    }
+
+    /// The deletions of this agent's copies that a later write has superseded.
+    pub(crate) fn take_surplus(&mut self) -> Vec<Write> {
+        std::mem::take(&mut self.surplus).into_iter().map(|key| (key, None, 0)).collect()
+    }
+
+    /// The writes that leave each shared record with one live holder. Markers that are older than
+    /// `oldest` expire.
+    pub(crate) fn tend(&mut self, me: &str, alive: &BTreeSet<Arc<str>>, oldest: u64) -> Vec<Write> {
+        let mut writes = Vec::new();
+        self.slots.retain(|_, slot| {
+            let is_mine = slot.holders.iter().any(|holder| **holder == *me);
+            let first = slot.holders.iter().filter(|holder| alive.contains(*holder)).min();
+            let has_expired = slot.is_marker && slot.stamp < oldest;
+            if is_mine && (has_expired || first.is_some_and(|first| **first < *me)) {
+                writes.push((Arc::clone(&slot.key), None, 0));
+            } else if !is_mine && !has_expired && first.is_none() {
+                writes.push((Arc::clone(&slot.key), Some(Arc::clone(&slot.value)), 0));
+            }
+            !has_expired
+        });
+        writes
+    }
+}
+
+/// Splits the value of a shared write into the plain value and the timestamp. `None` for the value
+/// of an ordinary record.
+pub(crate) fn split(value: &[u8]) -> Option<(&[u8], u64)> {
+    let mut decoder = minicbor::Decoder::new(value);
+    decoder.skip().ok()?;
+    let plain = &value[..decoder.position()];
+    Some((plain, decoder.u64().ok()?))
+}

@@ -1,0 +1,153 @@
+//! External records, and agents that an operator forces to leave.
+
+use super::network::{Network, check, instance, name};
+use crate::model::{Key, Node, Status, Value};
+use crate::{Config, Presence, Registry};
+use base::{Rng, WallTime};
+use std::time::Duration;
+
+const SECONDS: Duration = Duration::from_secs(10);
+const HOUR: Duration = Duration::from_secs(3600);
+
+fn database(status: Status) -> Vec<(Key, Value)> {
+    let node = (Key::Node("db".into()), Value::Node(Node::default()));
+    vec![node, instance("db", "pg-1", "pg"), check("db", "up", Some("pg-1"), status)]
+}
+
+impl Network {
+    fn with(
+        &mut self,
+        agent: usize,
+        act: impl FnOnce(&mut Registry, base::Time, &mut Vec<crate::Output>),
+    ) {
+        let (now, mut out) = (self.now, Vec::new());
+        act(self.agent(agent), now, &mut out);
+        self.perform(agent, out);
+    }
+
+    fn register_database(&mut self, agent: usize, status: Status) {
+        self.with(agent, |it, now, out| it.register_external(now, &database(status), out).unwrap());
+    }
+
+    fn deregister_database(&mut self, agent: usize) {
+        self.with(agent, |it, now, out| {
+            assert!(it.deregister_external(now, &Key::Node("db".into()), out))
+        });
+    }
+
+    /// Stops an agent, and returns the function that restarts it from its saved state.
+    fn suspend(&mut self, agent: usize) -> impl FnOnce(&mut Network) + use<> {
+        let state = self.agent(agent).state(WallTime(0));
+        self.stop(agent, Presence::Failed);
+        move |network| {
+            let config = Config::new(&name(agent), network.now.as_millis());
+            let registry = Registry::resume(config, network.now, Rng::new(1), state, WallTime(0));
+            network.place(agent, registry);
+        }
+    }
+}
+
+fn three() -> Network {
+    let mut network = Network::new(3, 1, |_| {});
+    network.run(SECONDS);
+    network
+}
+
+#[test]
+fn external_service_outlives_every_agent_that_held_it() {
+    let mut network = three();
+    network.register_database(0, Status::Passing);
+    for (agent, presence) in [(0, Presence::Left), (1, Presence::Failed), (2, Presence::Left)] {
+        network.run(SECONDS);
+        network.stop(agent, presence);
+        network.run(12 * SECONDS);
+        network.start(agent);
+    }
+    network.run(HOUR);
+    (0..3).for_each(|agent| assert_eq!(network.offered(agent, "pg"), ["pg-1"]));
+}
+
+#[test]
+fn external_service_survives_a_quick_restart_of_its_holder_without_a_disk() {
+    let mut network = three();
+    network.register_database(2, Status::Passing);
+    network.run(SECONDS);
+    network.start(2);
+    network.run(HOUR);
+    (0..3).for_each(|agent| assert_eq!(network.offered(agent, "pg"), ["pg-1"]));
+    assert!(!network.agent(0).service("pg").instances[0].instance.is_vanished);
+}
+
+#[test]
+fn any_agent_updates_and_deregisters_an_external_service() {
+    let mut network = three();
+    network.register_database(0, Status::Passing);
+    network.run(SECONDS);
+    network.register_database(1, Status::Critical);
+    network.run(SECONDS);
+    assert!(network.offered(0, "pg").is_empty() && network.agent(0).node("db").1.is_some());
+    network.deregister_database(2);
+    network.run(SECONDS);
+    (0..3).for_each(|agent| assert!(network.agent(agent).node("db").1.is_none()));
+    network.register_database(0, Status::Passing);
+    network.run(SECONDS);
+    assert_eq!(network.offered(2, "pg"), ["pg-1"]);
+}
+
+#[test]
+fn returning_holder_does_not_restore_a_deregistered_service() {
+    let mut network = three();
+    network.register_database(0, Status::Passing);
+    network.run(SECONDS);
+    let resume = network.suspend(0);
+    network.deregister_database(1);
+    network.run(SECONDS);
+    network.stop(1, Presence::Left);
+    network.run(HOUR);
+    resume(&mut network);
+    network.run(HOUR);
+    assert!([0, 2].into_iter().all(|agent| network.agent(agent).external().count() == 0));
+}
+
+#[test]
+fn own_records_become_external_without_a_change_of_the_result() {
+    let mut network = three();
+    network.register(0, &database(Status::Passing));
+    network.run(SECONDS);
+    let keys: Vec<Key> = database(Status::Passing).into_iter().map(|(key, _)| key).collect();
+    network.with(0, |registry, now, out| registry.make_external(now, &keys, out));
+    assert_eq!(network.agent(0).all_own().count(), 1);
+    network.run(SECONDS);
+    network.deregister_database(1);
+    network.run(SECONDS);
+    (0..3).for_each(|agent| assert!(network.agent(agent).node("db").1.is_none()));
+}
+
+#[test]
+fn own_records_do_not_replace_a_later_external_write() {
+    let mut network = three();
+    network.register(0, &database(Status::Passing));
+    network.register_database(1, Status::Critical);
+    network.run(SECONDS);
+    let keys: Vec<Key> = database(Status::Passing).into_iter().map(|(key, _)| key).collect();
+    network.with(0, |registry, now, out| registry.make_external(now, &keys, out));
+    network.run(SECONDS);
+    assert!(network.offered(2, "pg").is_empty() && network.agent(0).all_own().count() == 1);
+}
+
+#[test]
+fn pruned_agent_disappears_at_once_and_is_not_restored_by_an_agent_that_was_down() {
+    let mut network = three();
+    let (resume, resume_pruned) = (network.suspend(1), network.suspend(2));
+    network.with(0, |registry, now, out| assert!(registry.prune(now, &name(2), true, out)));
+    assert!(network.agent(0).node(&name(2)).1.is_none() && network.agent(0).is_hidden(&name(2)));
+    network.suspend(0)(&mut network);
+    resume(&mut network);
+    network.run(SECONDS);
+    (0..2).for_each(|agent| assert!(network.agent(agent).node(&name(2)).1.is_none()));
+
+    resume_pruned(&mut network);
+    network.run(SECONDS);
+    assert!(network.agent(1).node(&name(2)).1.is_some() && !network.agent(1).is_hidden(&name(2)));
+    network.with(0, |registry, now, out| assert!(!registry.prune(now, &name(2), true, out)));
+}

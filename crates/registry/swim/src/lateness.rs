@@ -1,0 +1,67 @@
+//! Local stalls: a member whose own timers fire late must not blame its peers for the silence.
+//!
+//! After a stall the member drops its open probes and restarts its suspicion timers. A member on an
+//! overloaded host is late all the time, and would thus never finish a probe. After several short
+//! stalls in a row it therefore keeps its probes, and only extends its suspicions by the time lost.
+
+use crate::swim::{Swim, Timer};
+use base::Time;
+use std::time::Duration;
+
+/// The member's recent stalls.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Stalls {
+    /// When a stall was last noticed. Several inputs can arrive before the overdue timers fire, and
+    /// the same delay must count only once.
+    noticed: Time,
+    /// The number of short stalls with less than [`CALM`] between them.
+    in_a_row: u32,
+}
+
+impl Swim {
+    /// Detects a local stall, and discounts what the member has observed during it.
+    pub(crate) fn notice_lateness(&mut self, now: Time) {
+        let Some(due) = self.agenda.deadline() else { return };
+        if now.since(due) <= self.config.lateness {
+            return;
+        }
+        let Stalls { noticed, in_a_row } = self.stalls;
+        let lost = now.since(due.max(noticed));
+        let is_in_row = lost <= SHORT && due.since(noticed) < CALM;
+        let is_new = u32::from(lost > self.config.lateness);
+        let in_a_row = if is_in_row { in_a_row.saturating_add(is_new) } else { 0 };
+        self.stalls = Stalls { noticed: now, in_a_row };
+        self.counters.stalls += 1;
+        self.health.worse(1);
+        if in_a_row > EXCUSED_MAX {
+            self.suspicions.values_mut().for_each(|it| it.began = now.min(it.began + lost));
+        } else {
+            self.start_over(now);
+        }
+        for id in self.suspicions.keys().copied().collect::<Vec<_>>() {
+            self.plan_end(id);
+        }
+    }
+
+    fn start_over(&mut self, now: Time) {
+        for number in std::mem::take(&mut self.probes).into_keys() {
+            self.agenda.clear(Timer::Probe(number));
+        }
+        for number in std::mem::take(&mut self.errands).into_keys() {
+            self.agenda.clear(Timer::Errand(number));
+        }
+        self.stalled.clear();
+        self.expected.clear();
+        self.last_heard = now;
+        for suspicion in self.suspicions.values_mut() {
+            (suspicion.began, suspicion.is_witness) = (now, false);
+        }
+    }
+}
+
+/// How many stalls in a row restart the failure detector.
+const EXCUSED_MAX: u32 = 4;
+/// A longer stall always restarts the failure detector. Peers declare such a member dead anyway.
+const SHORT: Duration = Duration::from_secs(5);
+/// A member that is on time for this long can finish a probe and a suspicion between two stalls.
+const CALM: Duration = Duration::from_secs(10);

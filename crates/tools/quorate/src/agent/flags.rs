@@ -1,0 +1,237 @@
+//! Combines Quorate's flags with Consul's flags, environment and files into an agent's options.
+
+use super::interfaces;
+use agent::{Keyring, Login, Options, Pool, Wide};
+use clap::{Args, Command};
+use consul_config::{Config, Host, Loaded, Secret, Sources, flag_takes_next_argument};
+use quorate_client::Properties;
+use std::ffi::OsString;
+use std::fmt::Display;
+use std::net::{IpAddr, SocketAddr};
+use std::path::{Path, PathBuf};
+
+/// Quorate's own flags. They override Consul's flags and files.
+#[derive(Debug, Default, Args)]
+pub(super) struct Flags {
+    /// Node name of this agent, which must be unique in the datacenter [default: the host name]
+    #[arg(long, value_name = "NAME")]
+    name: Option<String>,
+    /// Datacenter of this agent; gossip from agents of other datacenters is ignored [default: dc1]
+    #[arg(long, value_name = "NAME")]
+    datacenter: Option<String>,
+    /// Address of an agent to join, through which all others are discovered; may be repeated
+    #[arg(long, value_name = "HOST[:PORT]")]
+    join: Vec<String>,
+    /// Address to listen on for traffic from other agents [default: 0.0.0.0]
+    #[arg(long, value_name = "IP")]
+    bind: Option<IpAddr>,
+    /// Gossip port, for traffic from other agents [default: 8301]
+    #[arg(long, value_name = "PORT")]
+    port: Option<u16>,
+    /// Address at which other agents can reach this agent, if it differs from --bind
+    #[arg(long, value_name = "IP")]
+    advertise: Option<IpAddr>,
+    /// Join the WAN pool that connects datacenters; enable this on a few agents in each datacenter
+    #[arg(long)]
+    wan: bool,
+    /// Address of an agent with --wan in another datacenter; may be repeated, and implies --wan
+    #[arg(long, value_name = "HOST[:PORT]")]
+    wan_join: Vec<String>,
+    /// WAN gossip port, for traffic from agents in other datacenters [default: 8302]
+    #[arg(long, value_name = "PORT")]
+    wan_port: Option<u16>,
+    /// File with the cluster's encryption keys, one per line; the first encrypts, and all are
+    /// accepted for decryption
+    #[arg(long, value_name = "FILE")]
+    keys: Option<PathBuf>,
+    /// Directory for persistent state, which is loaded on restart
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+    /// Metadata for this node; may be repeated
+    #[arg(long, value_name = "KEY=VALUE", value_parser = key_value)]
+    meta: Vec<(String, String)>,
+    /// File with service and health check definitions for this node, in Consul's format; may be
+    /// repeated
+    #[arg(long, value_name = "FILE")]
+    service: Vec<PathBuf>,
+    /// Allow the --service files to define health checks that run programs
+    #[arg(long)]
+    allow_programs: bool,
+    /// Address on which the HTTP API listens [default: 127.0.0.1:8500]
+    #[arg(long, value_name = "IP:PORT")]
+    http: Option<SocketAddr>,
+    #[command(flatten)]
+    protection: web::PortFlags,
+    /// Address on which the DNS server listens [default: 127.0.0.1:8600]
+    #[arg(long, value_name = "IP:PORT")]
+    dns: Option<SocketAddr>,
+    /// DNS domain under which the agent answers queries [default: consul]
+    #[arg(long, value_name = "DOMAIN")]
+    domain: Option<String>,
+    /// Ensemble to use for features that need a quorum, such as Consul's key-value store
+    #[arg(long, value_name = "HOST:PORT,…[/PATH]")]
+    ensemble: Option<String>,
+    /// Synchronize services in both directions between the registry and a znode in the ensemble;
+    /// the layout is curator or dubbo, as in curator:/services; may be repeated
+    #[arg(long, value_name = "LAYOUT:/PATH")]
+    bridge: Vec<agent::Bridge>,
+    /// A word of Consul's flags, as `with_consul_flags` passes it on.
+    #[arg(long, hide = true, allow_hyphen_values = true)]
+    consul_flag: Vec<OsString>,
+}
+
+fn key_value(text: &str) -> Result<(String, String), String> {
+    let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE")?;
+    Ok((key.trim().to_owned(), value.trim().to_owned()))
+}
+
+/// Wraps Consul's flags in the command line of `quorate agent`, because clap would read a word with
+/// one dash as a group of short flags. With two dashes, a flag that both programs have is Quorate's.
+pub(crate) fn with_consul_flags(words: Vec<OsString>) -> Vec<OsString> {
+    let is_flag = |word: &OsString| word.as_encoded_bytes().starts_with(b"-");
+    if words.get(1).is_none_or(|word| word != "agent") || !words.get(2).is_some_and(is_flag) {
+        return words;
+    }
+    let own = super::Arguments::augment_args(Command::new(""));
+    let is_consuls = |word: &str| match word.strip_prefix("--") {
+        Some(rest) => {
+            let name = rest.split('=').next();
+            consul_config::is_consul_flag(word)
+                && own.get_arguments().all(|it| it.get_long() != name)
+        }
+        None => word.starts_with('-') && word.len() > 2,
+    };
+    let mut is_value = false;
+    let wrap = |word: OsString| {
+        let was_value = std::mem::take(&mut is_value);
+        if !was_value && !is_consuls(&word.to_string_lossy()) {
+            return word;
+        }
+        is_value = !was_value && flag_takes_next_argument(&word);
+        ["--consul-flag=".as_ref(), word.as_os_str()].into_iter().collect()
+    };
+    words.into_iter().map(wrap).collect()
+}
+
+impl Flags {
+    /// Consul's flags and environment.
+    pub(super) fn sources(&self) -> Result<Sources, String> {
+        Sources::parse(&self.consul_flag, &|name| std::env::var(name).ok())
+            .map_err(|error| error.to_string())
+    }
+
+    /// Reads all files. Also returns a warning for each setting that has no effect.
+    pub(super) fn options(&self, sources: &Sources) -> Result<(Options, Vec<String>), String> {
+        let host = Host { interfaces: interfaces::all(), has_gossip_key: self.keys.is_some() };
+        let Loaded { config, warnings } = sources.load(&host).map_err(|error| error.to_string())?;
+        let mut warnings: Vec<String> = warnings.iter().map(ToString::to_string).collect();
+        let host_name = rustix::system::uname().nodename().to_string_lossy().into_owned();
+        let mut options = self.overriding(Options::from_consul(config, &host_name)?);
+        if !self.bridge.is_empty() && options.ensemble.is_none() {
+            return Err("--bridge needs --ensemble".to_owned());
+        }
+        options.keys = self.keyring(&options, &mut warnings)?;
+        options.login = login(&options.config)?;
+        Ok((options, warnings))
+    }
+
+    fn overriding(&self, mut base: Options) -> Options {
+        if self.wan || !self.wan_join.is_empty() {
+            let port = match base.config.ports.serf_wan {
+                Some(consul_config::Port::Number(port)) => port,
+                Some(consul_config::Port::Disabled) | None => Pool::Wide.port(),
+            };
+            let wide = base.wide.get_or_insert(Wide { port, join: Vec::new() });
+            wide.join.extend(self.wan_join.iter().cloned());
+        }
+        let listeners = |own: Option<SocketAddr>, base| own.map_or(base, |own| vec![own]);
+        Options {
+            name: self.name.clone().unwrap_or(base.name),
+            datacenter: self.datacenter.clone().unwrap_or(base.datacenter),
+            wide: base.wide.map(|wide| Wide { port: self.wan_port.unwrap_or(wide.port), ..wide }),
+            bind: (self.bind.unwrap_or(base.bind.ip()), self.port.unwrap_or(base.bind.port()))
+                .into(),
+            advertise: self.advertise.or(base.advertise),
+            join: [base.join, self.join.clone()].concat(),
+            meta: base.meta.into_iter().chain(self.meta.iter().cloned()).collect(),
+            data: self.data_dir.clone().or(base.data),
+            http: listeners(self.http, base.http),
+            protection: self.protection.clone(),
+            dns: listeners(self.dns, base.dns),
+            domain: self.domain.clone().unwrap_or(base.domain),
+            services: self.service.clone(),
+            runs_programs: self.allow_programs || base.runs_programs,
+            bridges: [base.bridges, self.bridge.clone()].concat(),
+            ensemble: self.ensemble.clone().or(base.ensemble),
+            ..base
+        }
+    }
+
+    /// The gossip keys. As in Consul, keys from a rotation take precedence over `encrypt`.
+    fn keyring(&self, options: &Options, warnings: &mut Vec<String>) -> Result<Keyring, String> {
+        let (config, rotated) =
+            (&options.config, options.data.as_ref().map(|it| it.join("keyring")));
+        let named = self.keys.as_ref().or(config.quorate.keys_file.as_ref());
+        if let Some(path) = named.or(rotated.as_ref().filter(|path| path.exists())) {
+            let text = std::fs::read_to_string(path).map_err(about(path))?;
+            if config.encrypt.as_ref().is_some_and(|key| !text.contains(&key.0)) {
+                warnings.push(format!(
+                    "encrypt: has no effect, because the keys are in {}",
+                    path.display()
+                ));
+            }
+            return Keyring::parse(&text, Some(path.clone())).map_err(about(path));
+        }
+        if let Some(Secret(key)) = &config.encrypt {
+            return Keyring::parse(key, rotated).map_err(|error| format!("encrypt: {error}"));
+        }
+        // Consul needs `encrypt` only at its first start, and gossip must stay encrypted without it.
+        let consuls =
+            config.data_dir.as_ref().map(|directory| directory.join("serf/local.keyring"));
+        let Some(path) = consuls.filter(|path| path.exists()) else {
+            return Ok(Keyring::default());
+        };
+        let text = std::fs::read(&path).map_err(about(&path))?;
+        let keys: Vec<String> = serde_json::from_slice(&text).map_err(about(&path))?;
+        Keyring::parse(&keys.join("\n"), rotated).map_err(about(&path))
+    }
+}
+
+fn login(config: &Config) -> Result<Login, String> {
+    let properties = config.quorate.ensemble_client_config.as_deref().map(Properties::read);
+    let identities = config.quorate.ensemble_auth_file.as_deref().map(commands::read_identities);
+    let identities = identities.transpose().map_err(|error| format!("{error:#}"))?;
+    Ok(Login {
+        properties: properties.transpose().map_err(|error| error.to_string())?,
+        identities: identities
+            .into_iter()
+            .flatten()
+            .map(|(scheme, it)| (scheme, Secret(it)))
+            .collect(),
+    })
+}
+
+/// Prefixes an error with a path.
+fn about<E: Display>(path: &Path) -> impl Fn(E) -> String {
+    move |error| format!("{}: {error}", path.display())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::with_consul_flags;
+
+    #[test]
+    fn only_consuls_flags_and_their_values_are_wrapped() {
+        let wrapped = |line: &str| {
+            let words = with_consul_flags(line.split(' ').map(Into::into).collect());
+            words.join(" ".as_ref()).to_string_lossy().replace("--consul-flag=", "+")
+        };
+        assert_eq!(
+            wrapped("q agent -dev -node -x --join a --config-dir d -bind=b --name n -typo -h"),
+            "q agent +-dev +-node +-x --join a +--config-dir +d +-bind=b --name n +-typo -h"
+        );
+        for unchanged in ["q agent why -node", "q serve -dev", "q agent"] {
+            assert_eq!(wrapped(unchanged), unchanged);
+        }
+    }
+}

@@ -1,0 +1,48 @@
+//! Lists this host's network interfaces, for the address templates in Consul's configuration.
+
+use consul_config::{Interface, Network};
+use nix::ifaddrs::getifaddrs;
+use nix::net::if_::InterfaceFlags;
+use nix::sys::socket::SockaddrStorage;
+use std::net::IpAddr;
+
+/// All interfaces that have an IP address. Empty if the system does not reveal them.
+pub(super) fn all() -> Vec<Interface> {
+    let routes = std::fs::read_to_string("/proc/net/route").unwrap_or_default();
+    let mut all: Vec<Interface> = Vec::new();
+    for entry in getifaddrs().into_iter().flatten() {
+        let Some((address, mask)) = ip(entry.address).zip(ip(entry.netmask)) else { continue };
+        let ones = match mask {
+            IpAddr::V4(mask) => mask.to_bits().count_ones(),
+            IpAddr::V6(mask) => mask.to_bits().count_ones(),
+        };
+        let (name, network) =
+            (entry.interface_name, Network { address, prefix_length: ones as u8 });
+        if let Some(known) = all.iter_mut().find(|known| known.name == name) {
+            known.addresses.push(network);
+            continue;
+        }
+        let flags = FLAGS.iter().filter(|(flag, _)| entry.flags.contains(*flag));
+        all.push(Interface {
+            addresses: vec![network],
+            flags: flags.map(|(_, name)| (*name).to_owned()).collect(),
+            has_default_route: routes.contains(&format!("\n{name}\t00000000\t")),
+            name,
+        });
+    }
+    all
+}
+
+fn ip(address: Option<SockaddrStorage>) -> Option<IpAddr> {
+    let address = address?;
+    let v4 = address.as_sockaddr_in().map(|address| address.ip().into());
+    v4.or(address.as_sockaddr_in6().map(|address| address.ip().into()))
+}
+
+const FLAGS: [(InterfaceFlags, &str); 5] = [
+    (InterfaceFlags::IFF_UP, "up"),
+    (InterfaceFlags::IFF_BROADCAST, "broadcast"),
+    (InterfaceFlags::IFF_LOOPBACK, "loopback"),
+    (InterfaceFlags::IFF_POINTOPOINT, "point-to-point"),
+    (InterfaceFlags::IFF_MULTICAST, "multicast"),
+];

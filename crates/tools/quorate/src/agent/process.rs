@@ -1,0 +1,159 @@
+//! The process of a running agent: its log, its signals, and reloads.
+
+use super::flags::Flags;
+use super::{BAD_ARGUMENTS, FAILURE, fail};
+use crate::logging::{self, Format, Logging, Rotation};
+use crate::notify;
+use crate::serve::raise_file_limit;
+use crate::signals::Signals;
+use agent::{Agent, Options, Wish};
+use clap::Args;
+use consul_config::{Config, Sources};
+use std::path::PathBuf;
+use std::process::ExitCode;
+use tokio::runtime::{Builder, Runtime};
+
+/// The flags for the log.
+#[derive(Debug, Args)]
+pub(super) struct LogFlags {
+    /// Log level: error, warn, info, debug, trace, or tracing directives [default: info]
+    #[arg(long, value_name = "LEVEL")]
+    log_level: Option<String>,
+    /// Log format [default: text]
+    #[arg(long, value_enum)]
+    log_format: Option<Format>,
+    /// Write the log to this file instead of stderr
+    #[arg(long, value_name = "PATH")]
+    log_file: Option<PathBuf>,
+    #[command(flatten)]
+    rotation: Rotation,
+}
+
+impl LogFlags {
+    fn level(&self, config: &Config) -> Option<String> {
+        let configured = config.log_level.map(|level| format!("{level:?}").to_lowercase());
+        self.log_level.clone().or(configured)
+    }
+
+    fn start(&self, config: &Config) -> Result<(), String> {
+        let in_directory =
+            |path: &PathBuf| match path.to_string_lossy().ends_with('/') || path.is_dir() {
+                true => path.join("quorate.log"),
+                false => path.clone(),
+            };
+        // In Consul, 0 keeps all rotated files and -1 keeps none.
+        let keep =
+            |files: i64| if files == 0 { LOGS_MAX } else { files.clamp(0, LOGS_MAX.into()) as u32 };
+        let is_json = config.log_json == Some(true);
+        logging::start(Logging {
+            level: self.level(config).as_deref(),
+            format: self.log_format.unwrap_or(if is_json { Format::Json } else { Format::Text }),
+            file: self.log_file.clone().or(config.log_file.as_ref().map(in_directory)),
+            audit_file: None,
+            rotation: Rotation {
+                size_max: config.log_rotate_bytes.map_or(self.rotation.size_max, i64::unsigned_abs),
+                keep: config.log_rotate_max_files.map_or(self.rotation.keep, keep),
+            },
+        })
+    }
+}
+
+/// Runs an agent until a signal or a client stops it.
+pub(super) fn serve(flags: &Flags, log: &LogFlags) -> ExitCode {
+    let loaded = flags.sources().and_then(|sources| {
+        let (options, warnings) = flags.options(&sources)?;
+        log.start(&options.config)?;
+        warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+        Ok((sources, options))
+    });
+    let (sources, options) = match loaded {
+        Ok(loaded) => loaded,
+        Err(text) => return fail(BAD_ARGUMENTS, &text),
+    };
+    let process = Process { flags, log, sources, config: options.config.clone() };
+    let end = process.live(options).map_or_else(
+        |text| {
+            tracing::error!("{text}");
+            ExitCode::from(FAILURE)
+        },
+        |()| ExitCode::SUCCESS,
+    );
+    logging::flush();
+    end
+}
+
+struct Process<'a> {
+    flags: &'a Flags,
+    log: &'a LogFlags,
+    sources: Sources,
+    /// The configuration at the start.
+    config: Config,
+}
+
+impl Process<'_> {
+    fn live(&self, options: Options) -> Result<(), String> {
+        let mut signals =
+            Signals::take(true).map_err(|error| format!("cannot handle signals: {error}"))?;
+        signals.reports_hangup = true;
+        raise_file_limit();
+        // Gossip gets its own worker thread, so that API requests never delay it.
+        let runtime = Builder::new_multi_thread().worker_threads(WORKERS).enable_all().build();
+        let runtime = runtime.map_err(|error| format!("cannot start threads: {error}"))?;
+        let name = options.name.clone();
+        let mut agent =
+            runtime.block_on(Agent::start(options)).map_err(|error| error.to_string())?;
+        if let Some(path) = &self.config.pid_file {
+            let written = std::fs::write(path, std::process::id().to_string());
+            written.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+        }
+        tracing::info!(http = ?agent.http, dns = ?agent.dns, "ready");
+        notify::tell("READY=1");
+        let leaves = loop {
+            match signals.wait_beside(agent.wish()) {
+                Ok("SIGHUP") => drop(self.reload(&runtime, &mut agent)),
+                Err(Wish::Reload(result)) => drop(result.send(self.reload(&runtime, &mut agent))),
+                Ok("SIGINT") => break Ok(self.config.skip_leave_on_interrupt != Some(true)),
+                Ok(_) => break Ok(self.config.leave_on_terminate != Some(false)),
+                Err(Wish::Leave) => break Ok(true),
+                Err(Wish::Refused(holder)) => {
+                    break Err(format!(
+                        "the agent at {holder} already has the node name {name:?}: give this agent another name, or stop that agent first"
+                    ));
+                }
+            }
+        };
+        signals.exit_at_next();
+        if leaves == Ok(true) {
+            tracing::info!("leaving");
+            runtime.block_on(agent.leave());
+        } else {
+            tracing::info!("stopping without leaving");
+            runtime.block_on(agent.stop());
+        }
+        // The handler of a watch may still be running.
+        runtime.shutdown_background();
+        drop(self.config.pid_file.as_ref().map(std::fs::remove_file));
+        leaves.map(drop)
+    }
+
+    fn reload(&self, runtime: &Runtime, agent: &mut Agent) -> Result<(), String> {
+        let reloaded = self.flags.options(&self.sources).and_then(|(options, warnings)| {
+            let (level, later) =
+                (self.log.level(&options.config), options.config.needs_restart(&self.config));
+            runtime.block_on(agent.reload(options)).map_err(|error| error.to_string())?;
+            warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+            later.iter().for_each(|key| tracing::warn!("{key}: the new value needs a restart"));
+            logging::set_level(level.as_deref())
+        });
+        match &reloaded {
+            Ok(()) => tracing::info!("reloaded the configuration"),
+            Err(error) => tracing::error!("cannot reload, so the old configuration stays: {error}"),
+        }
+        reloaded
+    }
+}
+
+/// One worker for gossip, and one for longer-running work.
+const WORKERS: usize = 2;
+/// The number of rotated log files that stands for all.
+const LOGS_MAX: u32 = 10_000;

@@ -1,0 +1,86 @@
+//! Crashes, duplicate names, and agents that leave.
+
+use super::Agent;
+use quorate_test::Server;
+use rustix::process::Signal;
+
+#[test]
+fn second_agent_with_a_name_is_refused_and_both_say_so() {
+    let seed = Agent::started("seed", "");
+    let first = Agent::started("web", &(seed.join() + "node_meta { which = \"first\" }"));
+    seed.shows("catalog/node/web", "first", true);
+    for join in [seed.join(), first.join()] {
+        let mut second = Agent::started("web", &join);
+        assert_eq!(second.end(), Some(1));
+        second.logs(&format!("127.0.0.1:{} already has the node name \"web\"", first.gossip));
+        first.logs(&format!("127.0.0.1:{}", second.gossip));
+        assert!(seed.get("catalog/node/WEB").contains("first"));
+    }
+}
+
+#[test]
+fn sessions_outlive_a_restart_of_their_agent_and_end_as_in_consul_without_it() {
+    let server = Server::with(&[("tickTime", "200"), ("maxSessionTimeout", "60000")]).unwrap();
+    let ensemble =
+        format!("quorate {{ ensemble = \"{}\", session_grace = \"6s\" }}\n", server.address());
+    let other = Agent::started("other", &ensemble);
+    let mut agent = Agent::started("a", &(ensemble + &other.join()));
+    agent.put("agent/check/register", r#"{"Name":"job","TTL":"10m","Status":"passing"}"#);
+    let checks = [("serf", r#"["serfHealth"]"#), ("job", r#"["job"]"#), ("plain", "[]")];
+    for (name, checks) in checks {
+        let created = agent.put("session/create", &format!(r#"{{"Checks":{checks}}}"#));
+        let id = created.split('"').nth(3).unwrap();
+        assert_eq!(agent.put(&format!("kv/{name}?acquire={id}"), ""), "true");
+    }
+    agent.stop(Signal::KILL);
+    agent.start();
+    // This session shows when the ZooKeeper session of a killed agent has expired.
+    let mut witness = Agent::started("witness", &agent.read("conf/more.hcl"));
+    witness.put("session/create", "");
+    witness.stop(Signal::KILL);
+    other.shows("session/list", "witness", false);
+    assert_eq!(other.get("kv/?recurse").matches("Session").count(), 3);
+
+    agent.put("agent/check/fail/job", "");
+    other.shows("kv/job", "Session", false);
+    agent.stop(Signal::KILL);
+    other.shows("kv/serf", "Session", false);
+    assert!(other.get("kv/plain").contains("Session"));
+    other.put("agent/force-leave/a", "");
+    assert!(!other.get("kv/plain").contains("Session"));
+}
+
+#[test]
+fn external_service_outlives_the_agent_that_registered_it() {
+    let stays = Agent::started("stays", "");
+    let mut leaves = Agent::started("leaves", &stays.join());
+    leaves.shows("catalog/nodes", "stays", true);
+    // The record is too large for a datagram, so the agent must wait for anti-entropy.
+    let tags = format!("{:?}", (0..9).map(|tag| format!("{tag:0200}")).collect::<Vec<_>>());
+    leaves.put(
+        "catalog/register",
+        &format!(r#"{{"Node":"x","Address":"h","Service":{{"Service":"db","Tags":{tags}}}}}"#),
+    );
+    leaves.stop(Signal::TERM);
+    stays.shows("catalog/nodes", "leaves", false);
+    stays.put("agent/force-leave/leaves?prune", "");
+    assert!(!(stays.get("catalog/nodes") + &stays.get("agent/members")).contains("leaves"));
+    assert!(stays.get("health/service/db?passing").contains(r#""Node":"x""#));
+    stays.put("catalog/deregister", r#"{"Node":"X"}"#);
+    assert!(stays.get("catalog/services").ends_with("{}"));
+}
+
+#[test]
+fn guard_is_visible_in_http_and_dns_and_can_be_switched_off() {
+    let agent = Agent::started("a", "");
+    let mut lost = Agent::started("b", &(agent.join() + "service { name = \"db\" }"));
+    agent.shows("health/service/db?passing", r#""Node":"b""#, true);
+    assert_eq!(agent.resolve("db.service.consul"), "NoError A:0");
+    lost.stop(Signal::KILL);
+    agent.shows("health/service/db?passing", "x-quorate-guard: 1 of 1 instances", true);
+    assert_eq!(agent.resolve("db.service.consul"), "NoError A:0 TXT:0");
+    agent.write("conf/more.hcl", "quorate { guard { enabled = false } }");
+    agent.put("agent/reload", "");
+    assert!(agent.get("health/service/db?passing").ends_with("[]"));
+    assert_eq!(agent.resolve("db.service.consul"), "NoError");
+}

@@ -1,0 +1,164 @@
+//! Tests `quorate agent` as a process, configured by Consul's files.
+
+mod access;
+mod configuration;
+mod failures;
+
+use crate::command;
+use rustix::process::{Pid, Signal, kill_process};
+use simple_dns::{CLASS, Name, Packet, Question, TYPE};
+use std::fs::{self, File};
+use std::io::{Read, Write};
+use std::net::{TcpStream, UdpSocket};
+use std::path::PathBuf;
+use std::process::Child;
+use std::time::{Duration, Instant};
+use test_env::free_port;
+
+/// An agent with its own directory, which has `conf`, `data` and `log`.
+struct Agent {
+    dir: tempfile::TempDir,
+    child: Option<Child>,
+    http: u16,
+    dns: u16,
+    gossip: u16,
+}
+
+impl Agent {
+    /// Writes the configuration of an agent, without starting it.
+    fn new(name: &str, more: &str) -> Agent {
+        let (dir, [http, dns, gossip]) =
+            (tempfile::tempdir().unwrap(), [(); 3].map(|()| free_port()));
+        fs::create_dir(dir.path().join("conf")).unwrap();
+        let agent = Agent { dir, child: None, http, dns, gossip };
+        let ports = format!("ports {{ http = {http}, dns = {dns}, serf_lan = {gossip} }}");
+        agent.write(
+            "conf/agent.hcl",
+            &format!(
+                "node_name = \"{name}\"\nbind_addr = \"127.0.0.1\"\ndata_dir = \"data\"\n{ports}"
+            ),
+        );
+        agent.write("conf/more.hcl", more);
+        agent
+    }
+
+    fn started(name: &str, more: &str) -> Agent {
+        let mut agent = Agent::new(name, more);
+        agent.start();
+        agent
+    }
+
+    /// The setting with which another agent joins this one.
+    fn join(&self) -> String {
+        format!("retry_join = [\"127.0.0.1:{}\"]\n", self.gossip)
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        fs::write(self.path(name), text).unwrap();
+    }
+
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.path(name)).unwrap_or_default()
+    }
+
+    fn start(&mut self) {
+        let mut command = command(&["agent", "-config-dir", "conf"]);
+        command.current_dir(self.dir.path()).stderr(File::create(self.path("log")).unwrap());
+        self.child = Some(command.spawn().unwrap());
+        self.logs(" ready ");
+    }
+
+    fn logs(&self, text: &str) {
+        eventually(text, || Some(self.read("log")).filter(|log| !log.contains(text)));
+    }
+
+    fn signal(&self, signal: Signal) {
+        kill_process(Pid::from_child(self.child.as_ref().unwrap()), signal).unwrap();
+    }
+
+    /// Waits for the process to exit, and returns its exit code.
+    fn end(&mut self) -> Option<i32> {
+        self.child.take().unwrap().wait().unwrap().code()
+    }
+
+    fn stop(&mut self, signal: Signal) {
+        self.signal(signal);
+        self.end();
+    }
+
+    /// Sends a request with these header lines, and returns the whole response.
+    fn send(&self, line: &str, headers: &str, body: &str) -> String {
+        let mut stream = TcpStream::connect(("127.0.0.1", self.http)).unwrap();
+        let head = format!(
+            "{line} HTTP/1.1\r\n{headers}Connection: close\r\nContent-Length: {}",
+            body.len()
+        );
+        stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        response
+    }
+
+    fn get(&self, path: &str) -> String {
+        self.send(&format!("GET /v1/{path}"), "", "")
+    }
+
+    /// A write that must succeed. Returns the body of the response.
+    fn put(&self, path: &str, body: &str) -> String {
+        let response = self.send(&format!("PUT /v1/{path}"), "", body);
+        assert!(response.starts_with("HTTP/1.1 200"), "{path}: {response}");
+        response.split_once("\r\n\r\n").unwrap().1.to_owned()
+    }
+
+    /// Waits until the response to a read contains `text`, or no longer does.
+    fn shows(&self, path: &str, text: &str, is_wanted: bool) {
+        eventually(text, || Some(self.get(path)).filter(|it| it.contains(text) != is_wanted));
+    }
+
+    /// Queries the addresses of a name. Returns the response code, then each answer and additional
+    /// record as its type and TTL.
+    fn resolve(&self, name: &str) -> String {
+        let mut query = Packet::new_query(7);
+        query.questions.push(Question::new(
+            Name::new(name).unwrap(),
+            TYPE::A.into(),
+            CLASS::IN.into(),
+            false,
+        ));
+        let (socket, mut buffer) = (UdpSocket::bind("127.0.0.1:0").unwrap(), [0; 512]);
+        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        socket.send_to(&query.build_bytes_vec().unwrap(), ("127.0.0.1", self.dns)).unwrap();
+        let length = socket.recv(&mut buffer).unwrap();
+        let response = Packet::parse(&buffer[..length]).unwrap();
+        assert_eq!(response.id(), 7);
+        let records = response.answers.iter().chain(&response.additional_records);
+        records.fold(format!("{:?}", response.rcode()), |all, it| {
+            format!("{all} {:?}:{}", it.rdata.type_code(), it.ttl)
+        })
+    }
+}
+
+impl Drop for Agent {
+    fn drop(&mut self) {
+        if self.child.is_some() {
+            self.stop(Signal::KILL);
+        }
+    }
+}
+
+/// Waits until `problem` returns `None`.
+#[track_caller]
+fn eventually(what: &str, problem: impl Fn() -> Option<String>) {
+    let until = Instant::now() + PATIENCE;
+    while let Some(problem) = problem() {
+        assert!(Instant::now() < until, "{what}: {problem}");
+        std::thread::sleep(Duration::from_millis(25));
+    }
+}
+
+/// A timeout that no test should reach.
+const PATIENCE: Duration = Duration::from_secs(60);
