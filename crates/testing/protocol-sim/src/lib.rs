@@ -7,6 +7,7 @@
 //! - The seed is the only source of randomness.
 //! - [`engines`] uses neither the service nor the tree, and its checker uses no code of any engine.
 
+pub mod agents;
 pub mod commit;
 pub mod engines;
 pub mod gossip;

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, missing_docs, unreachable_pub)]
 
+mod agents;
 mod commit;
 mod engines;
 mod gossip;

@@ -89,6 +89,8 @@ pub enum SimulationKind {
     Commit,
     /// Clusters of agents that detect failures by gossip (SWIM)
     Gossip,
+    /// Whole agents of the service registry: catalogue, checks, sessions and restarts
+    Agents,
     /// How fast gossip spreads an update in a large cluster, and at what cost
     GossipLatency,
     /// Members that choose one value with Basic Paxos
@@ -149,6 +151,11 @@ impl Arguments {
             }
             SimulationKind::Gossip => {
                 self.seeded(what, &protocol_sim::gossip::simulate, &|sum, failed| {
+                    format!("{} seeds, {failed} failed", sum.runs)
+                })
+            }
+            SimulationKind::Agents => {
+                self.seeded(what, &protocol_sim::agents::simulate, &|sum, failed| {
                     format!("{} seeds, {failed} failed", sum.runs)
                 })
             }

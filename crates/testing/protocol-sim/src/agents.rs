@@ -1,0 +1,28 @@
+//! Simulates whole agents of the service registry: membership, catalogue, checks, sessions and
+//! restarts from disk. They run on the hosts and the network of the [`gossip`](crate::gossip)
+//! simulator, and clients reach them through Consul's API.
+//!
+//! A run injects faults for a minute, and then all agents must converge. In the quiet cluster, a
+//! second agent then starts under a name that is in use, and an operator prunes a failed agent.
+//!
+//! | invariant | meaning |
+//! |---|---|
+//! | `guard` | no agent offers an instance whose own check it knows to be critical |
+//! | `restart` | a TTL check keeps its acknowledged status across a restart from disk |
+//! | `session.early` | a session ends only for a reason for which Consul would end it |
+//! | `session.late` | a session that is not renewed ends |
+//! | `convergence` | all agents list each running host with its address and its true health |
+//! | `external` | an external service exists everywhere until it is deregistered, and then nowhere |
+//! | `name` | the second agent with a name is refused, both report it, and no address changes |
+//! | `prune` | a pruned agent disappears everywhere, also for an agent that was down |
+//!
+//! The ensemble is a model: a map of sessions that every agent can always reach. The first host
+//! never crashes, and is the reaper.
+
+mod clients;
+mod process;
+mod run;
+mod sessions;
+
+pub use process::AgentProcess;
+pub use run::{Reached, Report, simulate};

@@ -1,0 +1,183 @@
+//! The clients of the agents, and the checks of what they see.
+
+use super::process::{AgentProcess, act, ask};
+use crate::gossip::Swarm;
+use crate::gossip::host::address;
+use base::{Rng, Time};
+use registry::Registry;
+use registry::model::Status;
+use registry::view::MEMBER_CHECK;
+use sim_kit::Violation;
+use std::time::Duration;
+
+/// The providers on all hosts, and the clients that register external services.
+#[derive(Debug)]
+pub(super) struct Clients {
+    /// The true health of each host's services.
+    pub(super) health: Vec<Status>,
+    /// For each host, the last acknowledged report of its TTL check.
+    pub(super) reported: Vec<Option<(Time, Status)>>,
+    /// The external nodes, which are named after their positions.
+    external: Vec<External>,
+    pub(super) guarded: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct External {
+    is_registered: bool,
+    /// Whether the first host has seen the last write. Before that, a wiped disk may lose it.
+    is_safe: bool,
+    /// Whether the first host has had the record. Only then does its absence prove a removal.
+    was_known: bool,
+}
+
+type Agents = Swarm<AgentProcess>;
+
+/// Queries the registry of an agent that is running.
+pub(super) fn query<T>(
+    swarm: &mut Agents,
+    at: usize,
+    query: impl FnOnce(&mut Registry) -> T,
+) -> Option<T> {
+    act(swarm, at, |agent, now, _| agent.registry(now, query))
+}
+
+impl Clients {
+    pub(super) fn new(hosts: usize) -> Clients {
+        Clients {
+            health: vec![Status::Passing; hosts],
+            reported: vec![None; hosts],
+            external: Vec::new(),
+            guarded: 0,
+        }
+    }
+
+    /// The number of external services that were registered.
+    pub(super) fn external(&self) -> u64 {
+        self.external.len() as u64
+    }
+
+    /// Lets a host's providers report, and register again if their agent has lost them.
+    pub(super) fn provide(&mut self, swarm: &mut Agents, at: usize, saves_all: bool) {
+        let status = self.health[at];
+        let verb = if status == Status::Passing { "pass" } else { "fail" };
+        if ask(swarm, at, "PUT", &format!("/v1/agent/check/{verb}/alive"), "").is_some() {
+            self.reported[at] = Some((swarm.now, status));
+        }
+        if query(swarm, at, |registry| registry.all_own().count()).is_some_and(|own| own < 5) {
+            let job = r#"{"Name":"job","Check":{"TCP":"localhost:1","Interval":"3s"}}"#;
+            ask(swarm, at, "PUT", "/v1/agent/service/register", job);
+        }
+        act(swarm, at, |agent, now, out| agent.tick(now, status, saves_all, out));
+    }
+
+    /// Registers a new external service through a random agent, or deregisters one.
+    pub(super) fn change_external(&mut self, swarm: &mut Agents, rng: &mut Rng) {
+        let at = rng.below(swarm.hosts.len() as u64) as usize;
+        let number = rng.below(2 * self.external.len() as u64 + 1) as usize;
+        if let Some(external) = self.external.get_mut(number) {
+            if query(swarm, at, |registry| has(registry, number)) == Some(true) {
+                ask(
+                    swarm,
+                    at,
+                    "PUT",
+                    "/v1/catalog/deregister",
+                    &format!(r#"{{"Node":"x{number}"}}"#),
+                );
+                let was_known = external.was_known;
+                *external = External { is_registered: false, is_safe: false, was_known };
+            }
+            return;
+        }
+        let node = self.external.len();
+        let body = format!(r#"{{"Node":"x{node}","Address":"h","Service":{{"Service":"db"}}}}"#);
+        if ask(swarm, at, "PUT", "/v1/catalog/register", &body).is_some() {
+            self.external.push(External { is_registered: true, is_safe: false, was_known: false });
+        }
+    }
+
+    /// Checks the invariants that hold at all times.
+    pub(super) fn check(&mut self, swarm: &mut Agents) -> Result<(), Violation> {
+        for at in 0..swarm.hosts.len() {
+            let views = query(swarm, at, |registry| ["web", "job"].map(|it| registry.service(it)));
+            for view in views.iter().flatten() {
+                self.guarded += u64::from(view.guard.is_some());
+                for instance in view.offered() {
+                    let mut own = instance.checks.iter().filter(|it| it.id != MEMBER_CHECK);
+                    if own.any(|it| it.check.status == Status::Critical) {
+                        let (service, node) = (&view.name, &instance.node.name);
+                        return Err(Violation::new(
+                            "guard",
+                            format!("host {at} offers {service} on {node}"),
+                        ));
+                    }
+                }
+            }
+        }
+        let found = query(swarm, 0, |registry| {
+            (0..self.external.len()).map(|it| has(registry, it)).collect::<Vec<_>>()
+        });
+        for (number, (external, exists)) in
+            self.external.iter_mut().zip(found.into_iter().flatten()).enumerate()
+        {
+            if external.is_safe && exists != external.is_registered {
+                return Err(Violation::new("external", format!("x{number} exists: {exists}")));
+            }
+            external.was_known |= exists;
+            external.is_safe |= external.was_known && exists == external.is_registered;
+        }
+        Ok(())
+    }
+
+    /// Checks the status of a host's TTL check right after a restart from its disk.
+    pub(super) fn check_restart(&self, swarm: &mut Agents, at: usize) -> Result<(), Violation> {
+        let Some((when, Status::Passing)) = self.reported[at] else { return Ok(()) };
+        let answer = ask(swarm, at, "GET", "/v1/agent/health/service/id/web", "");
+        let (is_passing, age) = (answer.is_some_and(|it| it.status == 200), swarm.now.since(when));
+        if is_passing != (age < Duration::from_secs(15)) {
+            return Err(Violation::new(
+                "restart",
+                format!("host {at} passes after {age:?}: {is_passing}"),
+            ));
+        }
+        Ok(())
+    }
+
+    /// The first difference between an agent's registry and the truth.
+    pub(super) fn difference(&self, swarm: &mut Agents) -> Option<String> {
+        let running: Vec<usize> = swarm.running().collect();
+        let truth: Vec<_> = running
+            .iter()
+            .map(|at| {
+                (swarm.hosts[*at].name.clone(), address(*at).ip().to_string(), self.health[*at])
+            })
+            .collect();
+        let external = |registry: &mut Registry| {
+            registry.service("db").offered().map(|it| it.node.name.clone()).collect::<Vec<_>>()
+        };
+        let expected = query(swarm, 0, |registry| (registry.hash(), external(registry)));
+        running.into_iter().find_map(|at| {
+            let found = query(swarm, at, |registry| {
+                let wrong = truth.iter().find(|(name, address, status)| {
+                    let instances =
+                        registry.node(name).1.map(|host| host.instances).unwrap_or_default();
+                    instances
+                        .iter()
+                        .filter(|it| it.address() == address && it.status == *status)
+                        .count()
+                        != 2
+                });
+                (wrong, Some((registry.hash(), external(registry))))
+            });
+            match found {
+                Some((None, state)) if state == expected => None,
+                Some((Some(wrong), _)) => Some(format!("host {at} does not list {wrong:?}")),
+                other => Some(format!("host {at} has {other:?}, and host 0 has {expected:?}")),
+            }
+        })
+    }
+}
+
+fn has(registry: &mut Registry, number: usize) -> bool {
+    registry.node(&format!("x{number}")).1.is_some_and(|host| !host.instances.is_empty())
+}

@@ -1,0 +1,193 @@
+//! The process of an agent: performs the commands of its state machine that do not concern gossip.
+
+use crate::gossip::Swarm;
+use crate::gossip::host::{Gossiper, address};
+use agent_core::{
+    AgentCore, Configuration, Output, Registration, Saved, SessionKeeper, Setup, Versions,
+};
+use base::{Machine, Time, WallTime};
+use consul::{Answer, Reply, Request};
+use health::{Finding, RunId};
+use registry::model::Status;
+use registry::{Registry, State};
+use std::collections::BTreeMap;
+use swim::{Input, Swim};
+
+/// A running agent.
+#[derive(Debug)]
+pub struct AgentProcess {
+    core: AgentCore,
+    pub(super) keeper: SessionKeeper,
+    /// The host's clock at the start, when the agent's own clock was zero.
+    origin: Time,
+    /// Commands for the network, from calls that were not gossip inputs.
+    pending: Vec<swim::Output>,
+    /// The checks that are running.
+    runs: Vec<RunId>,
+    /// What the files contain now.
+    disk: Disk,
+    saved: Versions,
+}
+
+/// The files of an agent.
+#[derive(Clone, Debug, Default)]
+pub struct Disk {
+    own: Saved,
+    /// The whole registry, which is saved less often.
+    all: Option<State>,
+}
+
+impl Gossiper for AgentProcess {
+    type Stored = Disk;
+
+    fn swim(&self) -> &Swim {
+        self.core.swim()
+    }
+
+    fn store(self, stored: &mut Disk) {
+        *stored = self.disk;
+    }
+
+    fn start(swarm: &mut Swarm<AgentProcess>, at: usize) {
+        swarm.trace.record(swarm.now, || sim_kit::Event::Started { member: at });
+        let (wall, host) = (swarm.now.as_millis(), &mut swarm.hosts[at]);
+        let (name, disk) = (&host.name, host.stored.clone());
+        let mut saved = disk.own.clone();
+        if let Some(mut all) = disk.all.clone() {
+            saved.state.inspect(|own| all.renew(name, own));
+            saved.state = Some(all);
+        }
+        let setup = Setup {
+            swim: swarm.config.clone(),
+            registry: registry::Config::new(name, wall + u64::from(host.life)),
+            address: address(at),
+            tags: BTreeMap::new(),
+            datacenter: "dc1".to_owned(),
+            id: String::new(),
+        };
+        let core = AgentCore::new(setup, saved, WallTime(wall.cast_signed()), swarm.rng.fork());
+        let (keeper, origin) = (SessionKeeper::new(name.clone()), host.clock.local(swarm.now));
+        let (pending, runs, saved) = (Vec::new(), Vec::new(), Versions::default());
+        host.launch(AgentProcess { core, keeper, origin, pending, runs, disk, saved });
+        let web = Registration { origin: String::new(), is_service: true, body: WEB.to_owned() };
+        let files = Configuration { definitions: vec![web], ..Configuration::default() };
+        act(swarm, at, |agent, now, out| {
+            agent.core.configure(now, &files, out).expect("the definition is valid");
+            agent.save_own(now);
+        });
+        swarm.give(at, Input::Join([0, 1].map(address).into()));
+    }
+
+    fn request(swarm: &mut Swarm<AgentProcess>, host: usize) {
+        ask(swarm, host, "PUT", "/v1/agent/check/pass/alive", "");
+    }
+}
+
+impl Machine for AgentProcess {
+    type Input = Input;
+    type Output = swim::Output;
+
+    fn handle(&mut self, now: Time, input: Input, out: &mut Vec<swim::Output>) {
+        let mut outputs = Vec::new();
+        self.core.handle(Time::ZERO + now.since(self.origin), input, &mut outputs);
+        self.perform(outputs);
+        out.append(&mut self.pending);
+    }
+
+    fn deadline(&self) -> Option<Time> {
+        self.core.deadline().map(|deadline| self.origin + deadline.since(Time::ZERO))
+    }
+}
+
+impl AgentProcess {
+    fn perform(&mut self, outputs: Vec<Output>) {
+        for output in outputs {
+            match output {
+                Output::Datagram { to, bytes } => {
+                    self.pending.push(swim::Output::Datagram { to, bytes })
+                }
+                Output::Ask(call) => self.pending.push(swim::Output::Ask(call)),
+                Output::Answer(call, bytes) => self.pending.push(swim::Output::Answer(call, bytes)),
+                Output::Event(event) => self.pending.push(swim::Output::Event(event)),
+                Output::Gone => self.pending.push(swim::Output::Gone),
+                Output::Run(run, _) => self.runs.push(run),
+                Output::Cancel(run) => self.runs.retain(|other| *other != run),
+                Output::Changed(_) | Output::Deregistered(_) | Output::Save => {}
+            }
+        }
+    }
+
+    /// Ends the running checks, and saves what the real host saves in the background.
+    pub(super) fn tick(
+        &mut self,
+        now: Time,
+        status: Status,
+        saves_all: bool,
+        out: &mut Vec<Output>,
+    ) {
+        for run in std::mem::take(&mut self.runs) {
+            self.core.end_run(now, run, Finding { status, output: String::new() }, out);
+        }
+        self.save_own(now);
+        if saves_all {
+            let wall = self.disk.own.state.as_ref().map_or(WallTime(0), |state| state.at);
+            self.disk.all = Some(self.registry(now, |registry| registry.state(wall)));
+        }
+    }
+
+    fn save_own(&mut self, now: Time) {
+        if std::mem::replace(&mut self.saved, self.core.versions()) != self.saved {
+            self.disk.own = self.core.unsaved(now);
+        }
+    }
+
+    /// Queries the registry.
+    pub(super) fn registry<T>(&mut self, now: Time, query: impl FnOnce(&mut Registry) -> T) -> T {
+        self.core.with_registry(now, &mut Vec::new(), |registry, _| query(registry))
+    }
+
+    /// The keeper's requests that are due.
+    pub(super) fn due(&mut self, now: Time) -> Vec<agent_core::Step> {
+        self.core.with_registry(now, &mut Vec::new(), |registry, _| self.keeper.due(now, registry))
+    }
+}
+
+/// Runs a closure on an agent, with that agent's time. `None` if the agent is down or paused.
+pub(super) fn act<T>(
+    swarm: &mut Swarm<AgentProcess>,
+    at: usize,
+    act: impl FnOnce(&mut AgentProcess, Time, &mut Vec<Output>) -> T,
+) -> Option<T> {
+    let host = Some(&mut swarm.hosts[at]).filter(|host| host.is_running())?;
+    let (local, agent, mut out) = (host.clock.local(swarm.now), host.swim.as_mut()?, Vec::new());
+    let result = act(agent, Time::ZERO + local.since(agent.origin), &mut out);
+    agent.perform(out);
+    // This sends the pending commands, and schedules the next wake-up.
+    swarm.give(at, Input::TimerExpired);
+    Some(result)
+}
+
+/// Sends an HTTP request to an agent. As on a real host, changed records are saved before the
+/// response, and the renewal of a TTL is saved later.
+pub(super) fn ask(
+    swarm: &mut Swarm<AgentProcess>,
+    at: usize,
+    method: &str,
+    target: &str,
+    body: &str,
+) -> Option<Answer> {
+    let request = Request::new(method, target, body.as_bytes()).expect("the target is valid");
+    act(swarm, at, |agent, now, out| {
+        let reply = agent.core.answer(now, &request, &mut Vec::new(), out);
+        if agent.saved != (Versions { local: agent.saved.local, ..agent.core.versions() }) {
+            agent.save_own(now);
+        }
+        match reply {
+            Reply::Now(answer) => answer,
+            Reply::Wait { .. } => unreachable!("no request has an index"),
+        }
+    })
+}
+
+/// The service in every agent's configuration file.
+const WEB: &str = r#"{"Name":"web","Check":{"CheckID":"alive","TTL":"15s"}}"#;

@@ -1,0 +1,288 @@
+//! One seeded run: faults, convergence, and then a duplicate name and a prune.
+
+use super::clients::{Clients, query};
+use super::process::{AgentProcess, ask};
+use super::sessions::Ensemble;
+use crate::gossip::host::{Gossiper, Power, address};
+use crate::gossip::{NotificationKind, Swarm};
+use base::{Rng, Time};
+use registry::model::Status;
+use sim_kit::packets::PacketNet;
+use sim_kit::{Command, Fault, Simulation, Violation, strikes};
+use std::fmt;
+use std::time::Duration;
+use swim::{Config, Event, Input};
+
+/// The result of one seed.
+pub type Report = sim_kit::Report<Reached>;
+
+/// Coverage counters, which show that the rare cases do occur.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Reached {
+    /// The number of runs.
+    pub runs: u64,
+    /// The number of faults injected.
+    pub faults: u64,
+    /// The number of restarts from disk.
+    pub restarts: u64,
+    /// How often a client found the guard active.
+    pub guarded: u64,
+    /// The number of external services.
+    pub external: u64,
+    /// The number of sessions created.
+    pub sessions: u64,
+    /// The number of sessions that an agent has ended.
+    pub ended: u64,
+}
+
+impl sim_kit::Counts for Reached {
+    fn add(&mut self, other: &Reached) {
+        sim_kit::add_fields!(self, other: runs faults restarts guarded external sessions ended);
+    }
+}
+
+impl fmt::Display for Reached {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Reached { faults, restarts, guarded, external, sessions, ended, .. } = self;
+        write!(f, "faults {faults}, restarts from disk {restarts}, guarded results {guarded}, ")?;
+        write!(f, "external services {external}, sessions {sessions}, of which ended {ended}")
+    }
+}
+
+/// Performs a run.
+#[must_use]
+pub fn simulate(mut input: sim_kit::Run) -> Report {
+    let mut rng = Rng::new(input.seed);
+    // The last host is a twin, which has the name of the third.
+    let agents = rng.between(4, 7) as usize;
+    let names = (0..agents).chain([ORIGINAL]).map(|number| format!("a{number}"));
+    let mut swarm = Swarm::new(Config::lan("dc1"), names, rng.next_u64());
+    input.parameters = format!("{agents} agents");
+    input.trace.name = |host| format!("host {host}");
+    swarm.trace = std::mem::take(&mut input.trace);
+    let starts =
+        (0..agents).map(|host| (swarm.now + Duration::from_millis(100) * host as u32, host));
+    let (starts, clients) = (starts.collect(), Clients::new(agents + 1));
+    let (ensemble, reached, next_tick) = (Ensemble::default(), Reached::default(), swarm.now);
+    let mut run = Run { rng, swarm, clients, ensemble, starts, next_tick, has_load: true, reached };
+    let violation = run.all(&mut input).err();
+    let Run { swarm, clients, ensemble, reached, .. } = run;
+    let (guarded, external) = (clients.guarded, clients.external());
+    let (sessions, ended) = (ensemble.created, ensemble.ended);
+    input.trace = swarm.trace;
+    let reached = Reached { runs: 1, guarded, external, sessions, ended, ..reached };
+    input.report(swarm.now, swarm.hash, violation, reached)
+}
+
+struct Run {
+    rng: Rng,
+    swarm: Swarm<AgentProcess>,
+    clients: Clients,
+    ensemble: Ensemble,
+    /// When hosts start.
+    starts: Vec<(Time, usize)>,
+    next_tick: Time,
+    /// Whether clients create sessions and external services.
+    has_load: bool,
+    reached: Reached,
+}
+
+type Checked = Result<(), Violation>;
+
+impl Run {
+    fn all(&mut self, input: &mut sim_kit::Run) -> Checked {
+        let (begin, second) = (self.swarm.now + 3 * SECOND, SECOND.as_nanos() as u64);
+        let mut plan = strikes::draw(&mut self.rng, &FAULTS, 4 * second, 60 * second);
+        input.select(&mut plan);
+        for strike in plan {
+            self.pass((begin + Duration::from_nanos(strike.at.0)).since(self.swarm.now))?;
+            self.reached.faults += 1;
+            self.strike(strike.fault, strike.seed)?;
+        }
+        self.has_load = false;
+        self.swarm.net.loss = 0;
+        self.pass(LASTS_MAX + 2 * SECOND)?;
+        self.swarm.net = PacketNet::default();
+        self.within("convergence", 90, |run| run.clients.difference(&mut run.swarm))?;
+        self.within("session.late", 40, |run| run.ensemble.overdue(run.swarm.now))?;
+        self.duplicate()?;
+        self.prune()
+    }
+
+    /// Advances time. Clients act and are checked once a second.
+    fn pass(&mut self, time: Duration) -> Checked {
+        let until = self.swarm.now + time;
+        loop {
+            let next = self.starts.iter().map(|(at, _)| *at).chain([self.next_tick, until]).min();
+            let next = next.unwrap_or(until).max(self.swarm.now);
+            while self.swarm.step(next) {}
+            for (_, host) in self.starts.extract_if(.., |(at, _)| *at <= next).collect::<Vec<_>>() {
+                self.start(host)?;
+            }
+            if self.next_tick <= next {
+                self.next_tick = next + SECOND;
+                self.tick()?;
+            }
+            if next == until {
+                return Ok(());
+            }
+        }
+    }
+
+    fn start(&mut self, host: usize) -> Checked {
+        if self.swarm.hosts[host].swim.is_some() {
+            return Ok(());
+        }
+        AgentProcess::start(&mut self.swarm, host);
+        self.reached.restarts += u64::from(self.clients.reported[host].is_some());
+        self.clients.check_restart(&mut self.swarm, host)
+    }
+
+    fn tick(&mut self) -> Checked {
+        let Run { rng, swarm, clients, ensemble, .. } = self;
+        // The keepers act first, so that they see the status that a restart has restored.
+        ensemble.tick(swarm, &clients.reported)?;
+        for host in 0..swarm.hosts.len() {
+            clients.provide(swarm, host, rng.one_in(10));
+        }
+        if self.has_load {
+            clients.change_external(swarm, rng);
+            ensemble.create(swarm, rng);
+        }
+        clients.check(swarm)
+    }
+
+    fn strike(&mut self, fault: Fault, seed: u64) -> Checked {
+        let (mut rng, twin) = (Rng::new(seed), self.swarm.hosts.len() - 1);
+        let member = rng.between(1, twin as u64 - 1) as usize;
+        let longest = if rng.one_in(2) { 2 * SECOND } else { LASTS_MAX };
+        let lasts = Duration::from_millis(rng.between(1, longest.as_millis() as u64));
+        let (now, name) = (self.swarm.now, self.swarm.hosts[member].name.clone());
+        if NETWORK_FAULTS.contains(&fault) {
+            return self.swarm.apply(Command::Inject { fault, member, lasts, seed }).map(drop);
+        }
+        self.swarm.trace.record(now, || sim_kit::Event::Fault { fault, member });
+        #[expect(clippy::wildcard_enum_match_arm, reason = "only `FAULTS` occur")]
+        match fault {
+            Fault::Kill => self.swarm.stop(member, Power::NoProcess),
+            Fault::PowerLoss => self.swarm.stop(member, Power::Off),
+            Fault::Wipe => {
+                self.swarm.stop(member, Power::Off);
+                (self.swarm.hosts[member].stored, self.clients.reported[member]) =
+                    Default::default();
+                self.ensemble.doom(&name, "alive");
+            }
+            Fault::Leave if self.swarm.hosts[member].is_running() => {
+                self.swarm.give(member, Input::Leave)
+            }
+            Fault::Pause => self.swarm.stall(member, lasts),
+            Fault::PacketLoss => self.swarm.net.loss = rng.below(200),
+            Fault::FailingChecks => {
+                let share = rng.below(101);
+                let status =
+                    |_| if rng.percent(share as _) { Status::Critical } else { Status::Passing };
+                self.clients.health = (0..=twin).map(status).collect();
+            }
+            Fault::DuplicateName => {
+                // If the twin takes the name over, it lacks the checks that the sessions depend on.
+                self.starts.push((now, twin));
+                self.ensemble.excuse(&self.swarm.hosts[twin].name);
+            }
+            _ => {}
+        }
+        self.starts.push((now + lasts + SECOND * u32::from(fault == Fault::Leave), member));
+        Ok(())
+    }
+
+    /// Fails if `problem` still finds something after this many seconds.
+    fn within(
+        &mut self,
+        rule: &'static str,
+        seconds: u32,
+        problem: impl Fn(&mut Run) -> Option<String>,
+    ) -> Checked {
+        let until = self.swarm.now + seconds * SECOND;
+        while let Some(problem) = problem(self) {
+            if self.swarm.now >= until {
+                return Err(Violation::new(rule, problem));
+            }
+            self.pass(SECOND)?;
+        }
+        Ok(())
+    }
+
+    /// Starts whichever of the two hosts with the same name is down.
+    fn duplicate(&mut self) -> Checked {
+        let mut pair = [ORIGINAL, self.swarm.hosts.len() - 1];
+        pair.sort_by_key(|host| self.swarm.hosts[*host].swim.is_none());
+        let ([first, second], name) = (pair, self.swarm.hosts[ORIGINAL].name.clone());
+        self.start(first)?;
+        self.within("convergence", 30, |run| run.clients.difference(&mut run.swarm))?;
+        self.pass(2 * SECOND)?;
+        self.swarm.said.clear();
+        self.start(second)?;
+        let expected = address(first).ip().to_string();
+        for _ in 0..20 {
+            self.pass(SECOND / 5)?;
+            for host in (0..self.swarm.hosts.len()).filter(|host| *host != second) {
+                let node = query(&mut self.swarm, host, |registry| registry.node(&name).1);
+                if node.is_some_and(|it| it.is_none_or(|it| it.node.node.address != expected)) {
+                    return Err(Violation::new("name", format!("host {host} has changed {name}")));
+                }
+            }
+        }
+        let reports = |host| {
+            let mut said = self.swarm.said.iter().filter(|said| said.by == host);
+            said.any(|said| matches!(said.what, NotificationKind::Event(Event::Conflict { .. })))
+        };
+        // An agent reports each rival's address only once.
+        let has_reported = reports(second)
+            && (reports(first) || self.swarm.hosts[second].life > 1 || first != ORIGINAL);
+        let runs = pair.map(|host| self.swarm.hosts[host].swim.is_some());
+        if !has_reported || runs != [true, false] {
+            return Err(Violation::new(
+                "name",
+                format!("running: {runs:?}, reported: {has_reported}"),
+            ));
+        }
+        Ok(())
+    }
+
+    /// Prunes a failed agent while another agent is down.
+    fn prune(&mut self) -> Checked {
+        let (absent, pruned) = (1, 3);
+        [absent, pruned].into_iter().for_each(|host| self.swarm.stop(host, Power::Off));
+        self.pass(8 * SECOND)?;
+        ask(&mut self.swarm, 0, "PUT", "/v1/agent/force-leave/a3?prune", "");
+        self.start(absent)?;
+        self.within("prune", 10, |run| {
+            let lists = |host: &usize| {
+                let mut get = |path| ask(&mut run.swarm, *host, "GET", path, "").map(|it| it.body);
+                let bodies = ["/v1/agent/members", "/v1/catalog/nodes"].map(&mut get);
+                bodies.iter().flatten().any(|body| String::from_utf8_lossy(body).contains("a3"))
+            };
+            (0..run.clients.health.len()).find(lists).map(|host| format!("host {host} lists it"))
+        })?;
+        self.within("convergence", 30, |run| run.clients.difference(&mut run.swarm))
+    }
+}
+
+/// The host whose name the twin has.
+const ORIGINAL: usize = 2;
+const SECOND: Duration = Duration::from_secs(1);
+/// The longest fault. It exceeds the TTL of checks and the grace period of sessions.
+const LASTS_MAX: Duration = Duration::from_secs(35);
+const NETWORK_FAULTS: [Fault; 3] = [Fault::Isolate, Fault::Halves, Fault::OneLink];
+const FAULTS: [Fault; 11] = [
+    Fault::Isolate,
+    Fault::Halves,
+    Fault::OneLink,
+    Fault::PacketLoss,
+    Fault::Kill,
+    Fault::PowerLoss,
+    Fault::Wipe,
+    Fault::Leave,
+    Fault::Pause,
+    Fault::FailingChecks,
+    Fault::DuplicateName,
+];

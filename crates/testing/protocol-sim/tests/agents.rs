@@ -1,0 +1,23 @@
+//! Seeded runs of whole agents.
+
+use protocol_sim::agents::{Reached, simulate};
+use sim_kit::{Counts, Run, Trace, explain, seeds};
+
+/// More seeds: `quorate sim agents`.
+#[test]
+fn agents_survive_faults() {
+    let mut all = Reached::default();
+    seeds::for_each(0..24, |seed| {
+        let report = simulate(Run::new(seed));
+        assert!(report.violation.is_none(), "{}", explain(&report, &simulate));
+        all.add(&report.counts);
+    });
+    let Reached { restarts, guarded, external, ended, .. } = all;
+    assert!(restarts > 50 && guarded > 50 && external > 300 && ended > 100, "{all}");
+}
+
+#[test]
+fn a_seed_gives_the_same_run_with_a_trace() {
+    let [plain, traced] = [0, 5].map(|lines| simulate(Run::with(1, None, Trace::last(lines))));
+    assert_eq!((traced.hash, traced.lines.len()), (plain.hash, 5));
+}
