@@ -29,7 +29,6 @@ DIFFERENCES = [
     Difference("^GET /v1/agent/members", r"body\[0\]\.Tags\..*", "tags of Consul's own servers"),
     Difference("^GET /v1/coordinate/(nodes|datacenters)", "body", "a single agent is at distance zero"),
     Difference("^GET /v1/agent/service/", r".*(ContentHash|contenthash)", "only compared with an earlier hash"),
-    Difference("^PUT /v1/agent/reload", "status", "there is no configuration to reload", (200, 501)),
     # Later versions of Consul behave like the agent.
     Difference("", r"header\.x-consul-(default-acl-policy|query-backend)", "later versions have it"),
     Difference("^GET /v1/agent", r".*\.(Datacenter|Interval|Timeout)", "later versions have it"),

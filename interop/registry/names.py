@@ -10,13 +10,13 @@ SECTIONS = ("answer", "authority", "additional")
 PATIENCE = 10.0
 
 
-def ask(port: int, name: str, kind: str) -> dict[str, object]:
+def ask(port: int, name: str, kind: str, address: str = "127.0.0.1") -> dict[str, object]:
     """The response code, flags and records of a response."""
     labels = b"".join(bytes([len(label)]) + label.encode() for label in name.split("."))
     query = struct.pack(">6H", 7, 0x100, 1, 0, 0, 0) + labels + b"\0" + struct.pack(">2H", KINDS[kind], 1)
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as asked:
         asked.settimeout(PATIENCE)
-        asked.sendto(query, ("127.0.0.1", port))
+        asked.sendto(query, (address, port))
         message = asked.recv(65535)
     _, flags, _, *counts = struct.unpack_from(">6H", message)
     found: dict[str, object] = {

@@ -13,7 +13,8 @@ import time
 from consul import Consul, ConsulException
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "support"))
-from harness import Tally, free_ports, running, serving, wait_until
+from fleet import ensemble
+from harness import Tally, free_ports, running, wait_until
 
 # Tries to acquire a lock that another client holds, reads and writes keys, and prints the results.
 NODE = """
@@ -38,12 +39,8 @@ ANSWERS = '[null,true,"größe",["from/node"],true,2,"node",true,2]'
 
 def agents(work: pathlib.Path, stack: contextlib.ExitStack, quorate: str) -> list[int]:
     """Starts a server, and two agents that store their keys in it. Returns the agents' API ports."""
-    server, *ports = free_ports(7)
-    (work / "zoo.cfg").write_text(
-        f"clientPort={server}\nclientPortAddress=127.0.0.1\ndataDir={work / 'data'}\ntickTime=500\n"
-        "admin.enableServer=false\n4lw.commands.whitelist=*\n"
-    )
-    stack.enter_context(serving(server, work / "server.log", quorate, "serve", work / "zoo.cfg"))
+    server = ensemble(work, stack, quorate)
+    ports = free_ports(6)
     for n, (gossip, api, names) in enumerate((ports[:3], ports[3:])):
         options = [f"--name=keeper-{n}", "--bind=127.0.0.1", f"--port={gossip}", f"--join=127.0.0.1:{ports[0]}"]
         options += [f"--http=127.0.0.1:{api}", f"--dns=127.0.0.1:{names}", f"--ensemble=127.0.0.1:{server}/apps/kv"]

@@ -116,6 +116,7 @@ fn full(commit: u64) -> Result<Vec<Step>> {
         step("docs", format!("RUSTDOCFLAGS='-D warnings' {docs}")),
         step("slow", "cargo xtask ignored slow").on(Binary::Test),
         step("upgrade", ".ci/previous-release && cargo xtask ignored upgrade").on(Binary::Test),
+        step("upgrade-agents", UPGRADE_AGENTS).on(Binary::Test),
         step("zookeeper-3.9", "cargo xtask ignored zookeeper-3.9").on(Binary::Test),
         step("helm", "interop/deployment/helm \"$QUORATE_BIN\"").on(Binary::Test),
     ];
@@ -160,6 +161,8 @@ fn release() -> impl Iterator<Item = Step> {
         step("release-tours", format!("interop/tours/serve {}", serve(""))),
         step("release-kazoo", format!("interop/kazoo-suite/run --ensemble {}", serve(""))),
         step("consul", "interop/registry/beside-consul \"$QUORATE_BIN\""),
+        step("consul-operations", "interop/registry/operations-beside-consul \"$QUORATE_BIN\""),
+        step("consul-move", "interop/registry/move-from-consul \"$QUORATE_BIN\""),
         step("sites", "interop/registry/sites \"$QUORATE_BIN\""),
         step("bench", format!("interop/bench/check --only {loads} {}", serve(""))),
     ]
@@ -194,7 +197,10 @@ impl Simulation {
     }
 }
 
-const SIMULATIONS: [Simulation; 15] = [
+const UPGRADE_AGENTS: &str = ".ci/previous-release && interop/registry/agents-upgrade \"$QUORATE_BIN\" \
+    \"${QUORATE_CACHE:-$HOME/.cache/quorate}/previous-release/quorate\"";
+
+const SIMULATIONS: [Simulation; 16] = [
     Simulation { name: "standalone", command: "standalone --quiet", seeds: 400 },
     Simulation { name: "members", command: "members", seeds: 1000 },
     Simulation { name: "members-totem", command: "members --engine totem", seeds: 1000 },
@@ -209,6 +215,7 @@ const SIMULATIONS: [Simulation; 15] = [
     Simulation { name: "engines-paxos", command: "engines --engine paxos", seeds: 400 },
     Simulation { name: "engines-totem", command: "engines --engine totem", seeds: 400 },
     Simulation { name: "gossip", command: "gossip", seeds: 1300 },
+    Simulation { name: "agents", command: "agents", seeds: 200 },
     Simulation { name: "synod", command: "synod", seeds: 6000 },
 ];
 
