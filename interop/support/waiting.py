@@ -13,6 +13,7 @@ class Waiting:
 
     def __init__(self) -> None:
         self.selector = selectors.DefaultSelector()
+        self.answered: list[socket.socket] = []
 
     def ask(self, connection: socket.socket, service: str, index: str) -> None:
         """Sends a blocking query with this index. The agent responds after the next change."""
@@ -21,7 +22,10 @@ class Waiting:
         self.selector.register(connection, selectors.EVENT_READ)
 
     def answers(self, seconds: float) -> list[float]:
-        """Returns the arrival times of the responses received before the timeout, and closes their connections."""
+        """Returns the arrival times of the responses received before the timeout.
+
+        The connections stay open as long as this object exists, as those of real clients do.
+        """
         times: list[float] = []
         end = time.monotonic() + seconds
         while self.selector.get_map() and (left := end - time.monotonic()) > 0:
@@ -31,5 +35,5 @@ class Waiting:
                 if not key.fileobj.recv(ANSWER_ROOM).startswith(b"HTTP/1.1 200"):
                     raise OSError("an agent rejected a blocking query")
                 self.selector.unregister(key.fileobj)
-                key.fileobj.close()
+                self.answered.append(key.fileobj)
         return times
