@@ -22,6 +22,8 @@ use std::fmt;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -69,9 +71,12 @@ struct Bank {
     front: Option<Front>,
     told: Sender<TransferStatus>,
     hired: usize,
+    /// The number of commits that the tellers have reported so far.
+    commits: Arc<AtomicUsize>,
 }
 
-/// Runs the bank workload for `time`.
+/// Runs the bank workload for at least `time`. Faults continue until more than [`COMMITS_MIN`]
+/// transfers have committed, so that a slow machine checks as much as a fast one.
 ///
 /// # Errors
 /// If money is lost or created, a reported outcome was wrong, or a transaction stays in doubt.
@@ -80,7 +85,8 @@ pub fn run(tellers: Tellers<'_>, time: Duration, seed: u64) -> Result<Report> {
     let (told, answers) = channel();
     let mut bank = Bank::open(tellers, told)?;
     let (end, mut faults) = (Instant::now() + time, 0);
-    while Instant::now() < end || faults < FAULTS_MIN {
+    while Instant::now() < end || faults < FAULTS_MIN || bank.commits() <= COMMITS_MIN {
+        ensure!(Instant::now() < end + OVERTIME_MAX, "only {} commits", bank.commits());
         thread::sleep(Duration::from_millis(rng.between(100, 1_500)));
         match &mut bank.front {
             Some(front) if faults % 2 == 1 => {
@@ -127,8 +133,9 @@ impl Bank {
         ensemble.start_all()?;
         ensemble.wait_for_all()?;
         let (tellers, program, front) = (Vec::new(), std::path::PathBuf::new(), None);
+        let commits = Arc::default();
         let mut bank =
-            Bank { postgres, mariadb, ensemble, tellers, program, front, told, hired: 0 };
+            Bank { postgres, mariadb, ensemble, tellers, program, front, told, hired: 0, commits };
         match kind {
             Tellers::Rust(program) => program.clone_into(&mut bank.program),
             Tellers::Python => {
@@ -140,6 +147,10 @@ impl Bank {
             bank.tellers.push(teller);
         }
         Ok(bank)
+    }
+
+    fn commits(&self) -> usize {
+        self.commits.load(Ordering::Relaxed)
     }
 
     fn servers(&self) -> String {
@@ -157,10 +168,11 @@ impl Bank {
         }
         let mut teller = teller.stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
         let lines = BufReader::new(teller.stdout.take().context("no output")?).lines();
-        let told = self.told.clone();
+        let (told, commits) = (self.told.clone(), Arc::clone(&self.commits));
         thread::spawn(move || {
             for line in lines.map_while(Result::ok) {
                 if let Some((transfer, outcome)) = line.split_once(' ') {
+                    commits.fetch_add(usize::from(outcome == "committed"), Ordering::Relaxed);
                     let (transfer, outcome) = (transfer.to_owned(), outcome.to_owned());
                     let _ = told.send(TransferStatus { transfer, outcome });
                 }
@@ -342,6 +354,10 @@ const ACCOUNTS: i64 = 20;
 const TELLERS: usize = 4;
 /// Ensures that even a short run includes each kind of server fault.
 const FAULTS_MIN: usize = 6;
+/// A run with no more commits than this says too little about the commit protocol.
+pub const COMMITS_MIN: usize = 100;
+/// How much longer than its nominal time a run may take to reach the minimums.
+const OVERTIME_MAX: Duration = Duration::from_secs(60);
 /// The session timeout, after which other tellers finish a dead teller's transfers.
 const SESSION: Duration = Duration::from_secs(4);
 /// Once a session has expired, no transaction may stay in doubt for longer than a sweep takes.

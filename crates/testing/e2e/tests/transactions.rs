@@ -14,7 +14,7 @@ fn run_bank(tellers: Tellers<'_>, seconds: u64) -> Result<()> {
     let time = Duration::from_secs(number_from("E2E_BANK_SECONDS", seconds));
     let report = bank::run(tellers, time, number_from("E2E_SEED", 1))?;
     eprintln!("{report}");
-    ensure!(report.committed > 100 && report.faults > 5, "{report}");
+    ensure!(report.committed > bank::COMMITS_MIN && report.faults > 5, "{report}");
     Ok(())
 }
 

@@ -57,7 +57,7 @@ fn different_labels_keep_clusters_apart() {
 }
 
 #[test]
-fn duplicate_name_waits_until_the_first_member_is_dead() {
+fn duplicate_name_is_refused_until_the_first_member_is_dead() {
     let mut swarm = settled(5);
     swarm.hosts.push(Host::new("m1".into()));
     swarm.start(5, &[0]);
@@ -68,8 +68,13 @@ fn duplicate_name_waits_until_the_first_member_is_dead() {
     let is_conflict =
         |what: &NotificationKind| matches!(what, NotificationKind::Event(Event::Conflict { .. }));
     assert!(swarm.said.iter().any(|said| is_conflict(&said.what)));
+    let stopped = swarm.said.iter().filter(|said| said.what == NotificationKind::Gone);
+    assert_eq!(stopped.map(|said| said.by).collect::<Vec<_>>(), [5]);
     swarm.stop(1, Power::Off);
     swarm.run(ms(30_000));
+    assert_eq!(living(&swarm), (4, 4));
+    swarm.start(5, &[0]);
+    agree(&mut swarm, ms(1_000));
     assert_eq!(address(&swarm), protocol_sim::gossip::host::address(5));
     assert_eq!(living(&swarm), (5, 5));
 }
