@@ -1,0 +1,70 @@
+// The words and symbols for times, roles, messages and requests, shared by all views.
+
+/** @import { Message, Operation, Recording, Tone } from "../types.js" */
+
+/**
+ * Each tone has a symbol, so that no view depends on colour alone.
+ * @type {Record<Tone, string>}
+ */
+export const SYMBOLS = {
+  leading: "★",
+  normal: "●",
+  unsettled: "▲",
+  done: "✓",
+  failed: "✕",
+  down: "■",
+};
+
+/** @param {number} micros */
+export const formatTime = (micros) => `${(micros / 1e6).toFixed(3)} s`;
+
+/** @param {number} micros */
+export function formatDuration(micros) {
+  if (micros >= 1e6) return `${Number((micros / 1e6).toFixed(micros < 1e7 ? 2 : 1))} s`;
+  return `${Number((micros / 1e3).toFixed(micros < 1e4 ? 2 : 0))} ms`;
+}
+
+/** @param {string} text */
+export const capitalize = (text) => text.charAt(0).toUpperCase() + text.slice(1);
+
+/**
+ * @param {string} text
+ * @param {number} length
+ */
+export const shorten = (text, length) =>
+  text.length > length ? `${text.slice(0, Math.max(1, length - 1))}…` : text;
+
+/**
+ * @param {Recording} recording
+ * @param {Message} message
+ */
+export const kindOf = (recording, message) =>
+  recording.kinds[recording.contents[message.content].kind];
+
+/**
+ * @param {Recording} recording
+ * @param {Message} message
+ */
+export function describeMessage(recording, message) {
+  const [from, to] = [recording.members[message.from], recording.members[message.to]];
+  return `${kindOf(recording, message).name} from ${from.name} to ${to.name}`;
+}
+
+/**
+ * What the client knows about its request at a time.
+ * @param {Operation} operation
+ * @param {number} time
+ */
+export const outcomeAt = ({ returned, outcome }, time) =>
+  returned === null || returned > time ? "pending" : outcome;
+
+/**
+ * @param {Operation} operation
+ * @param {number} time
+ */
+export function describeOperation(operation, time) {
+  const { request, result } = operation;
+  const outcome = outcomeAt(operation, time);
+  if (outcome === "pending") return `${request} …`;
+  return `${request} ${{ succeeded: "→", failed: "✕", unknown: "?" }[outcome]} ${result}`;
+}

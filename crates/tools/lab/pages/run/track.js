@@ -1,0 +1,160 @@
+// A recording with the indexes that answer questions about any moment quickly, however long the run.
+
+/** @import { Message, Recording, State, Verdict } from "../types.js" */
+import { kindOf } from "./format.js";
+import { changeAt, countUntil } from "./search.js";
+
+/** With more members than this, the views draw a swarm and not each member's details. */
+const CLUSTER_MAX = 24;
+/** The number of messages that share an entry in the index of end times. */
+const BLOCK = 64;
+
+/** @type {State} */
+const NOT_STARTED = {
+  role: "not started",
+  tone: "down",
+  about: "The process has not started yet.",
+  isPaused: false,
+  fields: [],
+  log: [],
+};
+
+export class Track {
+  /** @param {Recording} recording */
+  constructor(recording) {
+    const { messages, members, states } = recording;
+    this.recording = recording;
+    this.isSwarm = members.length > CLUSTER_MAX;
+    this.hasLogs = states.some((state) => state.log.length > 0);
+    /** The usual time that a message takes. */
+    this.latency = usualLatency(recording);
+    /** The number of routine messages before each index. */
+    this.routineBefore = new Uint32Array(messages.length + 1);
+    /** The latest end in each block. Messages are ordered by start, and some never end. */
+    this.blockEnds = new Float64Array(Math.ceil(messages.length / BLOCK));
+    messages.forEach((message, index) => {
+      const routine = Number(kindOf(recording, message).isRoutine);
+      this.routineBefore[index + 1] = this.routineBefore[index] + routine;
+      const block = Math.floor(index / BLOCK);
+      this.blockEnds[block] = Math.max(this.blockEnds[block], this.shownUntil(message));
+    });
+  }
+
+  /** @param {number} index */
+  isRoutine(index) {
+    return this.routineBefore[index + 1] > this.routineBefore[index];
+  }
+
+  /**
+   * When a message leaves the drawings. One that is dropped at once stays long enough to be seen.
+   * @param {Message} message
+   */
+  shownUntil({ sent, ended, isLost }) {
+    if (ended === null) return Infinity;
+    return isLost && ended === sent ? sent + this.latency : ended;
+  }
+
+  /**
+   * Whether a message spends most of its time waiting, as it does on a blocked link.
+   * @param {Message} message
+   */
+  isDelayed({ sent, ended }) {
+    return (ended ?? this.recording.end) - sent > 12 * this.latency;
+  }
+
+  /**
+   * The indexes of the messages that are shown at some time from `start` to `end`.
+   * @param {number} start
+   * @param {number} end
+   */
+  messagesBetween(start, end) {
+    const { messages } = this.recording;
+    const count = countUntil(messages, end, ({ sent }) => sent);
+    const found = [];
+    for (let first = 0; first < count; first += BLOCK) {
+      if (this.blockEnds[first / BLOCK] < start) continue;
+      for (let index = first; index < Math.min(count, first + BLOCK); index++) {
+        if (this.shownUntil(messages[index]) >= start) found.push(index);
+      }
+    }
+    return found;
+  }
+
+  /**
+   * @param {number} member
+   * @param {number} time
+   */
+  stateAt(member, time) {
+    const change = changeAt(this.recording.members[member].states, time);
+    return change ? this.recording.states[change[1]] : NOT_STARTED;
+  }
+
+  /**
+   * @param {number} member
+   * @param {number} time
+   */
+  timerAt(member, time) {
+    const [set, due] = changeAt(this.recording.members[member].timers, time) ?? [0, null];
+    return due === null || due < time || due <= set ? null : { set, due };
+  }
+
+  /** @param {number} time */
+  blockedAt(time) {
+    return changeAt(this.recording.blocked, time)?.[1];
+  }
+
+  /** All properties that are checked, the consistency models first. */
+  verdicts() {
+    return [...this.recording.consistency, ...this.recording.invariants];
+  }
+
+  /**
+   * The costs from `start` to `end`.
+   * @param {number} start
+   * @param {number} end
+   */
+  counters(start, end) {
+    const { messages, syncs, operations, outages, roundTrip } = this.recording;
+    const bounds = [start - 1, Math.max(start - 1, end)];
+    const [first, last] = bounds.map((time) => countUntil(messages, time, ({ sent }) => sent));
+    const [syncsBefore, syncsAfter] = bounds.map((time) => countUntil(syncs, time, ([at]) => at));
+    const routine = this.routineBefore[last] - this.routineBefore[first];
+    let [requests, waited] = [0, 0];
+    for (const { invoked, returned, outcome } of operations) {
+      if (invoked < start || returned === null || returned > end || outcome !== "succeeded")
+        continue;
+      requests += 1;
+      waited += returned - invoked;
+    }
+    const outage = outages?.reduce(
+      (sum, [from, to]) => sum + Math.max(0, Math.min(to, end) - Math.max(from, start)),
+      0,
+    );
+    return {
+      messages: last - first - routine,
+      routine,
+      syncs: syncsAfter - syncsBefore,
+      roundTrips: requests > 0 && roundTrip > 0 ? waited / requests / roundTrip : undefined,
+      outage,
+    };
+  }
+}
+
+/**
+ * The evidence against a property, if it exists by `time`.
+ * @param {Verdict} verdict
+ * @param {number} time
+ */
+export const violationAt = ({ violation }, time) =>
+  violation && violation.at <= time ? violation : null;
+
+/** @param {Recording} recording */
+function usualLatency({ messages, roundTrip }) {
+  if (roundTrip > 0) return roundTrip / 2;
+  const stride = Math.ceil(messages.length / 1000);
+  const sample = messages
+    .filter(({ sent, ended }, index) => index % stride === 0 && ended !== null && ended > sent)
+    .map(({ sent, ended }) => Number(ended) - sent)
+    .sort((a, b) => a - b);
+  return sample[sample.length >> 1] ?? 10_000;
+}

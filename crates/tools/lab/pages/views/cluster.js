@@ -1,0 +1,189 @@
+// The cluster at the cursor: servers on a ring with their roles and timers, clients beside it,
+// blocked links, and the messages in flight.
+
+/** @import { Actor } from "../types.js" */
+/** @import { Scene } from "./scene.js" */
+import { classes, h, useMemo, useSize } from "../kit/view.js";
+import { SYMBOLS, shorten } from "../run/format.js";
+import { clamp } from "../run/search.js";
+import { flights } from "./flights.js";
+import { arrowhead, cross, LabelSpace, selectedIndex, textWidth } from "./scene.js";
+import { Swarm } from "./swarm.js";
+
+/**
+ * Where a member is drawn, the top of its captions, and how many lines and characters they may have.
+ * @typedef {{ x: number, y: number, radius: number, isAbove: boolean, lines: number,
+ *   letters: number }} Place
+ */
+
+const LINE = 13;
+
+/** @param {{ scene: Scene }} props */
+export function Cluster({ scene }) {
+  const [ref, size] = useSize();
+  const drawing = size.width > 0 && h(scene.track.isSwarm ? Swarm : Ring, { scene, size });
+  return h("div", { ref, class: "canvas cluster" }, drawing);
+}
+
+/** @param {{ scene: Scene, size: import("../kit/view.js").Size }} props */
+function Ring({ scene, size: { width, height } }) {
+  const { track, cursor } = scene;
+  const { members } = track.recording;
+  const places = useMemo(() => arrange(members, width, height), [members, width, height]);
+  const blocked = track.blockedAt(cursor);
+  const links = useMemo(() => blockedLinks(blocked ?? [], places), [blocked, places]);
+  const space = new LabelSpace();
+  const nodes = places.map((place, index) => member(scene, index, place, space, width));
+  return h(
+    "svg",
+    { class: "drawing", viewBox: `0 0 ${width} ${height}`, role: "group", "aria-label": "Cluster" },
+    h("g", null, links),
+    flights(scene, places, space),
+    h("g", null, nodes),
+  );
+}
+
+/**
+ * Puts the servers on an ellipse, and the other members in a column or a row, whichever leaves the
+ * ellipse rounder.
+ * @param {Actor[]} members
+ * @param {number} width
+ * @param {number} height
+ * @returns {Place[]}
+ */
+function arrange(members, width, height) {
+  const servers = members.filter(({ kind }) => kind === "server");
+  const others = members.filter(({ kind }) => kind !== "server");
+  const isWide = width > 1.15 * height;
+  const left = isWide && others.length > 0 ? 72 : 0;
+  const bottom = !isWide && others.length > 0 ? 66 : 0;
+  const room = Math.min(width - left, height - bottom);
+  const radius = clamp((room * 0.42) / Math.max(6, servers.length), 11, 24);
+  const lines = room > 250 && servers.length <= 7 ? 2 : 1;
+  const margin = radius + 9 + lines * LINE;
+
+  const first = servers.length === 2 ? Math.PI : -Math.PI / 2;
+  const angles = servers.map((_, at) => first + (2 * Math.PI * at) / servers.length);
+  // A ring with an odd number of members is flat at the bottom, and can be drawn larger.
+  const depth = servers.length > 2 ? Math.max(...angles.map(Math.sin)) : 1;
+  const spanY = (height - bottom - 2 * margin) / (1 + depth);
+  const radiusX = Math.min((width - left) / 2 - 52, spanY * 1.6);
+  const radiusY = Math.min(spanY, radiusX * 1.2);
+  const centreY = margin + radiusY + ((spanY - radiusY) * (1 + depth)) / 2;
+
+  return members.map((each) => {
+    const at = servers.indexOf(each);
+    if (at >= 0) {
+      const [cos, sin] = servers.length > 1 ? [Math.cos(angles[at]), Math.sin(angles[at])] : [0, 0];
+      const [x, y] = [(left + width) / 2 + radiusX * cos, centreY + radiusY * sin];
+      return { x, y, radius, isAbove: sin < -0.1, lines, letters: servers.length > 5 ? 15 : 19 };
+    }
+    const gap = (isWide ? height - 16 : width) / others.length;
+    const along = gap * (others.indexOf(each) + 0.5);
+    const [x, y] = isWide ? [38, along] : [along, height - 46];
+    const letters = Math.floor((isWide ? 84 : gap) / 7);
+    const fit = isWide ? clamp(Math.floor((gap - 34) / LINE), 0, 2) : letters < 6 ? 0 : 2;
+    return { x, y, radius: clamp(gap / 2 - 3, 7, 13), isAbove: false, lines: fit, letters };
+  });
+}
+
+/**
+ * @param {Scene} scene
+ * @param {number} index
+ * @param {Place} place
+ * @param {LabelSpace} space
+ * @param {number} width
+ */
+function member(scene, index, place, space, width) {
+  const { track, cursor } = scene;
+  const { id, name, kind } = track.recording.members[index];
+  const state = track.stateAt(index, cursor);
+  const { x, y, radius } = place;
+  const isServer = kind === "server";
+  const isSelected = selectedIndex(scene, "member") === index;
+  const select = () => scene.onSelect({ type: "member", index });
+  space.reserve({ x, y, width: 2 * radius, height: 2 * radius });
+
+  const role = state.isPaused ? `‖ paused ${state.role}` : `${SYMBOLS[state.tone]} ${state.role}`;
+  const captions = [role, state.fields[0]?.join(" ")].slice(0, place.lines).filter(Boolean);
+  const gap = radius + (isServer ? 7 : 2);
+  const top = place.isAbove ? -gap - captions.length * LINE : gap;
+  const texts = captions.map((caption, line) => {
+    const text = shorten(caption, place.letters + (line === 0 && isServer ? 4 : 0));
+    const half = textWidth(text, 11) / 2;
+    const offset = clamp(x, half + 2, width - half - 2) - x;
+    const baseline = top + line * LINE + 10;
+    space.reserve({ x: x + offset, y: y + baseline - 4, width: 2 * half, height: LINE });
+    return h(
+      "text",
+      { class: line === 0 ? "role halo" : "detail halo", x: offset, y: baseline },
+      text,
+    );
+  });
+  const side = { x: -radius, y: -radius, width: 2 * radius, height: 2 * radius, rx: 5 };
+  const fontSize = Math.min(radius * (isServer ? 0.85 : 1), (2.8 * radius) / id.length);
+  return h(
+    "g",
+    {
+      key: index,
+      class: classes("member", kind, `tone-${state.tone}`, state.isPaused && "paused"),
+      transform: `translate(${x} ${y})`,
+      role: "button",
+      tabindex: 0,
+      "aria-label": `${name}: ${state.isPaused ? "paused " : ""}${state.role}`,
+      "aria-pressed": isSelected,
+      onClick: select,
+      onKeyDown: (event) => {
+        if (event.key !== "Enter" && event.key !== " ") return;
+        event.preventDefault();
+        select();
+      },
+    },
+    h("circle", { class: "aura", r: radius + 9 }),
+    isServer ? h("circle", { class: "body", r: radius }) : h("rect", { class: "body", ...side }),
+    isServer && state.tone !== "down" && timerArc(track.timerAt(index, cursor), cursor, radius + 4),
+    h("text", { class: "id", y: fontSize * 0.36, "font-size": fontSize }, id),
+    texts,
+  );
+}
+
+/**
+ * The share of a timer that remains.
+ * @param {{ set: number, due: number } | null} timer
+ * @param {number} cursor
+ * @param {number} radius
+ */
+function timerArc(timer, cursor, radius) {
+  if (!timer) return null;
+  const full = 2 * Math.PI * radius;
+  const left = (full * (timer.due - cursor)) / (timer.due - timer.set);
+  return h("circle", {
+    class: "timer",
+    r: radius,
+    transform: "rotate(-90)",
+    "stroke-dasharray": `${left} ${full}`,
+  });
+}
+
+/**
+ * One dashed line for each pair of members, with an arrow if only one direction is blocked.
+ * @param {[number, number][]} blocked
+ * @param {Place[]} places
+ */
+function blockedLinks(blocked, places) {
+  const keys = new Set(blocked.map(String));
+  return blocked.map(([from, to]) => {
+    const isMutual = keys.has(String([to, from]));
+    if (isMutual && from >= to) return null;
+    const [a, b] = [places[from], places[to]];
+    const [x, y] = [(a.x + b.x) / 2, (a.y + b.y) / 2];
+    const angle = Math.atan2(b.y - a.y, b.x - a.x);
+    return h(
+      "g",
+      { class: classes("blocked", !isMutual && "one-way") },
+      h("line", { x1: a.x, y1: a.y, x2: isMutual ? b.x : x, y2: isMutual ? b.y : y }),
+      cross(x, y),
+      !isMutual && arrowhead(x - 7 * Math.cos(angle), y - 7 * Math.sin(angle), angle),
+    );
+  });
+}

@@ -1,0 +1,114 @@
+// The messages in flight in the cluster view.
+
+/** @import { Message } from "../types.js" */
+/** @import { Track } from "../run/track.js" */
+/** @import { Place } from "./cluster.js" */
+/** @import { LabelSpace, Scene } from "./scene.js" */
+import { classes, h } from "../kit/view.js";
+import { describeMessage, kindOf } from "../run/format.js";
+import { cross, selectedIndex, textWidth } from "./scene.js";
+
+/** The share of its way after which a delayed message waits. */
+const WAITING_POINT = 0.3;
+
+/**
+ * Draws one marker for each place on a link, with a count where several messages wait together.
+ * @param {Scene} scene
+ * @param {Place[]} places
+ * @param {LabelSpace} space
+ */
+export function flights(scene, places, space) {
+  const { track, cursor } = scene;
+  const selected = selectedIndex(scene, "message");
+  /** @type {Map<string, { index: number, share: number, count: number }>} */
+  const markers = new Map();
+  for (const index of track.messagesBetween(cursor, cursor)) {
+    const message = track.recording.messages[index];
+    if (message.from === message.to) continue;
+    const share = progress(track, message, cursor);
+    const isFaint = track.isRoutine(index) && !scene.timeline.showsRoutine;
+    const key = `${message.from} ${message.to} ${Math.round(share * 20)} ${isFaint}`;
+    const marker = markers.get(key) ?? { index, share, count: 0 };
+    if (index === selected) marker.index = index;
+    marker.count += 1;
+    markers.set(key, marker);
+  }
+  return h(
+    "g",
+    null,
+    [...markers.values()].map((marker) => flight(scene, marker, places, space)),
+  );
+}
+
+/**
+ * The share of its way that a message has covered. A lost message gets halfway.
+ * @param {Track} track
+ * @param {Message} message
+ * @param {number} time
+ */
+function progress(track, message, time) {
+  const end = track.shownUntil(message);
+  const goal = message.isLost ? 0.5 : 1;
+  const elapsed = time - message.sent;
+  if (end !== Infinity && !track.isDelayed(message)) {
+    return end > message.sent ? (goal * elapsed) / (end - message.sent) : goal;
+  }
+  const move = track.latency / 2;
+  const leaving = Math.max(0, 1 - (end - time) / move);
+  return WAITING_POINT * Math.min(1, elapsed / move) + (goal - WAITING_POINT) * leaving;
+}
+
+/**
+ * @param {Scene} scene
+ * @param {{ index: number, share: number, count: number }} marker
+ * @param {Place[]} places
+ * @param {LabelSpace} space
+ */
+function flight(scene, { index, share, count }, places, space) {
+  const { recording } = scene.track;
+  const message = recording.messages[index];
+  const [from, to] = [places[message.from], places[message.to]];
+  const angle = Math.atan2(to.y - from.y, to.x - from.x);
+  const [cos, sin] = [Math.cos(angle), Math.sin(angle)];
+  // Messages keep to the right, so that a request and its response do not overlap.
+  const point = (/** @type {number} */ distance) => ({
+    x: from.x + distance * cos - 5 * sin,
+    y: from.y + distance * sin + 5 * cos,
+  });
+  const first = from.radius + 12;
+  const last = Math.hypot(to.x - from.x, to.y - from.y) - to.radius - 12;
+  const [start, end, { x, y }] = [first - 8, last + 8, first + share * (last - first)].map(point);
+
+  const isSelected = selectedIndex(scene, "message") === index;
+  const isFaint = scene.track.isRoutine(index) && !scene.timeline.showsRoutine && !isSelected;
+  const isWaiting = share === WAITING_POINT && scene.track.isDelayed(message);
+  const isLost = message.isLost && (share > 0.4 || message.ended === message.sent);
+  const text = `${kindOf(recording, message).name}${count > 1 ? ` +${count - 1}` : ""}`;
+  const box = { x, width: textWidth(text, 11), height: 13 };
+  const offset = isFaint ? undefined : [-15, 15].find((dy) => space.claim({ ...box, y: y + dy }));
+  return h(
+    "g",
+    {
+      key: index,
+      class: classes(
+        "message",
+        isFaint && "faint",
+        isWaiting && "waiting",
+        isLost && "lost",
+        isSelected && "selected",
+      ),
+      onClick: () => scene.onSelect({ type: "message", index }),
+    },
+    h("title", null, `${describeMessage(recording, message)}${isWaiting ? ", waiting" : ""}`),
+    !isFaint && h("line", { class: "route", x1: start.x, y1: start.y, x2: end.x, y2: end.y }),
+    h("circle", { class: "target", cx: x, cy: y, r: 12 }),
+    isLost
+      ? cross(x, y)
+      : h("path", {
+          class: "packet",
+          d: "M-7 -5h8l7 5l-7 5h-8z",
+          transform: `translate(${x} ${y}) rotate(${(angle * 180) / Math.PI}) scale(${isFaint ? 0.6 : 1})`,
+        }),
+    offset !== undefined && h("text", { class: "name halo", x, y: y + offset + 4 }, text),
+  );
+}

@@ -1,0 +1,149 @@
+// The clients' history up to the cursor: each request is a bar from its invocation to its result.
+// Only the order of these events matters for consistency, so the bars are as long as their labels
+// need, and two bars overlap exactly if the requests were concurrent.
+
+/** @import { Operation } from "../types.js" */
+/** @import { Scene } from "./scene.js" */
+import { classes, h, useLayoutEffect, useSize } from "../kit/view.js";
+import { describeOperation, outcomeAt, shorten } from "../run/format.js";
+import { clamp, countUntil } from "../run/search.js";
+import { violationAt } from "../run/track.js";
+import { selectedIndex, textWidth } from "./scene.js";
+
+/** Older requests are left out, unless they prove a violation. */
+const REQUESTS_MAX = 60;
+
+/** @typedef {{ index: number, text: string, left: number, right: number, row: number }} Bar */
+
+/** @param {{ scene: Scene, verdict: string }} props `verdict` names the preferred property. */
+export function History({ scene, verdict }) {
+  const { track, cursor } = scene;
+  const { operations, members } = track.recording;
+  const [ref, { width, height, scale }] = useSize();
+  const violated = track.verdicts().filter((each) => violationAt(each, cursor));
+  const shown = violated.find(({ name }) => name === verdict) ?? violated[0];
+  const proof = shown?.violation?.operations ?? [];
+  const count = countUntil(operations, cursor, ({ invoked }) => invoked);
+  const recent = Array.from({ length: Math.min(count, REQUESTS_MAX) }, (_, at) => count - 1 - at);
+  const indexes = [...new Set([...recent, ...proof])].sort((a, b) => a - b);
+  const { bars, clients, length } = arrange(operations, indexes, cursor);
+
+  const gutter = 14 + Math.max(0, ...clients.map((each) => textWidth(members[each].name, 11)));
+  const gap = clamp(height / Math.max(1, clients.length), 22, 38);
+  const [fullWidth, fullHeight] = [
+    Math.max(width, gutter + length),
+    Math.max(height, gap * clients.length),
+  ];
+  const end = Math.max(
+    0,
+    ...bars.filter(({ index }) => proof.includes(index)).map(({ right }) => right),
+  );
+  const right = gutter + (end > 0 ? end + 12 : length);
+  useLayoutEffect(() => ref.current?.scrollTo({ left: (right - width) * scale }), [right, width]);
+
+  const lanes = clients.map((client, row) => {
+    const y = gap * (row + 0.5);
+    return [
+      h("line", { class: "grid", x1: gutter, x2: fullWidth, y1: y, y2: y }),
+      h("text", { class: "lane-name", x: gutter - 6, y: y + 4 }, members[client].name),
+    ];
+  });
+  const boxes = bars.map(({ index, text, left, right, row }) =>
+    h(
+      "g",
+      {
+        key: index,
+        class: classes(
+          "operation",
+          outcomeAt(operations[index], cursor),
+          proof.includes(index) && "proof",
+          index === selectedIndex(scene, "operation") && "selected",
+        ),
+        transform: `translate(${gutter + left} ${gap * (row + 0.5)})`,
+        onClick: () => scene.onSelect({ type: "operation", index }),
+      },
+      h(
+        "title",
+        null,
+        `${members[operations[index].client].name}: ${describeOperation(operations[index], cursor)}`,
+      ),
+      h("rect", { y: -10, width: right - left, height: 20, rx: 5 }),
+      h("text", { x: 6, y: 4 }, text),
+    ),
+  );
+  const drawing = h(
+    "svg",
+    {
+      class: "drawing",
+      viewBox: `0 0 ${fullWidth} ${fullHeight}`,
+      style: { width: `${fullWidth * scale}px`, height: `${fullHeight * scale}px` },
+      role: "img",
+      "aria-label": `History: ${bars
+        .slice(-8)
+        .map(({ text }) => text)
+        .join("; ")}`,
+    },
+    h("g", null, lanes),
+    h("g", null, boxes),
+  );
+  const label = `History of ${track.recording.title}`;
+  return h(
+    "div",
+    { class: "history" },
+    shown &&
+      h("p", { class: "evidence" }, h("b", null, `✕ ${shown.name}: `), shown.violation?.text),
+    h(
+      "div",
+      { ref, class: "canvas", tabIndex: 0, role: "group", "aria-label": label },
+      bars.length > 0
+        ? width > 0 && drawing
+        : h("p", { class: "empty" }, "No client has sent a request yet."),
+    ),
+  );
+}
+
+/**
+ * Sweeps over the invocations and results in order. A client with several requests in progress gets
+ * several rows; `clients` has the client of each row.
+ * @param {Operation[]} operations
+ * @param {number[]} indexes
+ * @param {number} cursor
+ */
+function arrange(operations, indexes, cursor) {
+  /** @type {Bar[]} */
+  const bars = indexes.map((index) => {
+    const text = shorten(describeOperation(operations[index], cursor), 38);
+    return { index, text, left: 0, right: 0, row: 0 };
+  });
+  const events = bars.flatMap((bar) => {
+    const { invoked, returned } = operations[bar.index];
+    const end = returned === null || returned > cursor ? cursor + 1 : returned;
+    // At equal times, earlier requests return before later ones start.
+    return [
+      { bar, time: invoked, isStart: true },
+      { bar, time: end, isStart: false },
+    ];
+  });
+  /** @type {{ client: number, bars: Bar[], isBusy: boolean }[]} */
+  const rows = [];
+  let x = 0;
+  for (const { bar, isStart } of events.sort((a, b) => a.time - b.time)) {
+    const { client } = operations[bar.index];
+    if (isStart) {
+      const free = rows.find((each) => each.client === client && !each.isBusy);
+      const row = free ?? { client, bars: /** @type {Bar[]} */ ([]), isBusy: true };
+      if (!free) rows.push(row);
+      row.isBusy = true;
+      row.bars.push(bar);
+      bar.left = x;
+    } else {
+      for (const row of rows) if (row.bars.at(-1) === bar) row.isBusy = false;
+      x = Math.max(x, bar.left + textWidth(bar.text, 11) + 12);
+      bar.right = x;
+    }
+    x += 8;
+  }
+  rows.sort((a, b) => a.client - b.client);
+  for (const [at, row] of rows.entries()) for (const bar of row.bars) bar.row = at;
+  return { bars, clients: rows.map(({ client }) => client), length: x };
+}

@@ -1,0 +1,113 @@
+// The first screen: the first lesson already running, the lessons by topic, and the sandboxes.
+
+/** @import { Run } from "../main.js" */
+import { Fragment, h, useMemo, useStable } from "../kit/view.js";
+import { IconButton } from "../kit/widgets.js";
+import { formatLink } from "../run/link.js";
+import { usePlayer } from "../run/player.js";
+import { sandboxScript } from "../run/script.js";
+import { Timeline } from "../run/timeline.js";
+import { Track } from "../run/track.js";
+import { Cluster } from "./cluster.js";
+import { Header, ModelBadge } from "./header.js";
+
+/** @param {{ run: Run, isBusy: boolean }} props */
+export function Home({ run, isBusy }) {
+  const { catalog } = run;
+  const { lessons, systems } = catalog;
+  const topics = [...new Set(lessons.map(({ topic }) => topic))];
+  const sandbox = (/** @type {(typeof systems)[number]} */ system) =>
+    formatLink({ run: sandboxScript(catalog, system) });
+  const introduction = h(
+    "div",
+    { class: "introduction" },
+    h("h1", null, "Watch distributed protocols work. Then break them."),
+    h(
+      "p",
+      null,
+      "Crash a leader, split the network, step back in time, and compare two protocols under the " +
+        "same faults. Except for the labelled teaching models, this is the code that Quorate ships, " +
+        "on a simulated network.",
+    ),
+    h(
+      "div",
+      { class: "row" },
+      h("a", { class: "button primary", href: formatLink(run.source) }, "Start the first lesson"),
+      h("a", { class: "button", href: sandbox(systems[0]) }, "Open a sandbox"),
+    ),
+  );
+  return h(
+    Fragment,
+    null,
+    h(Header, { isBusy }),
+    h(
+      "main",
+      { class: "home" },
+      h("div", { class: "hero" }, introduction, h(Preview, { run })),
+      h("h2", null, `${lessons.length} lessons`),
+      h(
+        "div",
+        { class: "topics" },
+        topics.map((topic) =>
+          h(
+            "section",
+            { class: "panel" },
+            h("h3", null, topic),
+            lessons
+              .filter((lesson) => lesson.topic === topic)
+              .map((lesson) => card(lesson, formatLink({ lesson: lesson.id }))),
+          ),
+        ),
+      ),
+      h("h2", null, "Sandboxes"),
+      h(
+        "div",
+        { class: "sandboxes" },
+        systems.map((system) => card(system, sandbox(system))),
+      ),
+    ),
+  );
+}
+
+/**
+ * @param {{ title: string, about: string, isModel: boolean }} summary
+ * @param {string} href
+ */
+function card({ title, about, isModel }, href) {
+  return h(
+    "a",
+    { class: "card", href },
+    h("b", null, title),
+    isModel && h(ModelBadge, null),
+    h("span", { class: "about" }, about),
+  );
+}
+
+/**
+ * Plays the first lesson once, without its pauses.
+ * @param {{ run: Run }} props
+ */
+function Preview({ run: { catalog, source, playback, opening } }) {
+  const track = useMemo(() => new Track(playback.recordings[0]), [playback]);
+  const timeline = useMemo(() => new Timeline(playback, [track], { showsRoutine: false }), [track]);
+  const { cursor, isPlaying, toggle } = usePlayer(timeline, [], opening);
+  const onSelect = useStable(() => location.assign(formatLink(source, cursor)));
+  const chapter = playback.chapters.find(({ end }) => end >= cursor) ?? playback.chapters.at(-1);
+  return h(
+    "section",
+    { class: "panel preview", "aria-label": "The first lesson" },
+    h(
+      "div",
+      { class: "bar" },
+      h("h2", null, catalog.lessons[0].title),
+      h(IconButton, {
+        icon: isPlaying ? "pause" : "play",
+        label: isPlaying ? "Pause" : "Play",
+        class: "quiet",
+        onClick: toggle,
+      }),
+    ),
+    h(Cluster, { scene: { track, timeline, cursor, selected: null, onSelect } }),
+    h("p", null, chapter?.caption),
+  );
+}

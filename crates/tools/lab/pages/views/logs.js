@@ -1,0 +1,91 @@
+// The members' logs at the cursor, one above the other, with the stage of each entry.
+
+/** @import { Entry, Stage } from "../types.js" */
+/** @import { Scene } from "./scene.js" */
+import { h, useLayoutEffect, useRef } from "../kit/view.js";
+import { SYMBOLS } from "../run/format.js";
+
+/** @type {Record<Stage, { symbol: string, about: string }>} */
+const STAGES = {
+  logged: { symbol: "○", about: "Written, but a power loss may still undo that" },
+  durable: { symbol: "◐", about: "Synced to the disk" },
+  committed: { symbol: "●", about: "The member knows that the entry is final" },
+  applied: { symbol: "✓", about: "Applied to the state that clients read" },
+};
+
+/** @param {{ scene: Scene }} props */
+export function Logs({ scene: { track, cursor, onSelect } }) {
+  const rows = track.recording.members
+    .map((member, index) => ({ member, index, state: track.stateAt(index, cursor) }))
+    .filter(({ member, state }) => member.kind === "server" || state.log.length > 0);
+  const offsets = align(rows.map(({ state }) => state.log));
+  const columns = Math.max(1, ...rows.map(({ state }, at) => offsets[at] + state.log.length));
+
+  const ref = useRef(/** @type {HTMLDivElement | null} */ (null));
+  const newest = rows.map(({ state }) => state.log.at(-1)?.position).join();
+  useLayoutEffect(() => ref.current?.scrollTo({ left: ref.current.scrollWidth }), [newest]);
+
+  const body = rows.map(({ member, index, state }, at) => {
+    const name = h(
+      "button",
+      {
+        type: "button",
+        class: `plain tone-${state.tone}`,
+        title: state.role,
+        onClick: () => onSelect({ type: "member", index }),
+      },
+      h("span", { class: "symbol", "aria-hidden": true }, SYMBOLS[state.tone]),
+      member.name,
+    );
+    const cells = Array.from({ length: columns }, (_, column) => {
+      const entry = state.log[column - offsets[at]];
+      return h("td", null, entry && cell(entry));
+    });
+    return h("tr", { key: index }, h("th", { scope: "row" }, name), cells);
+  });
+  const legend = Object.entries(STAGES).map(([stage, { symbol, about }]) =>
+    h("span", { class: `entry ${stage}`, title: about }, `${symbol} ${stage}`),
+  );
+  return h(
+    "div",
+    { class: "logs" },
+    h(
+      "div",
+      { ref, class: "scrolls" },
+      h("table", { "aria-label": "Logs" }, h("tbody", null, body)),
+    ),
+    h("div", { class: "stages" }, legend),
+  );
+}
+
+/** @param {Entry} entry */
+function cell({ position, text, stage }) {
+  return h(
+    "span",
+    { class: `entry ${stage}`, title: `${position} ${text}: ${stage}` },
+    h("span", { role: "img", "aria-label": stage }, STAGES[stage].symbol),
+    h("small", null, position),
+    h("b", null, text),
+  );
+}
+
+/**
+ * Finds the first column of each log. A state has only the last entries of its log, so logs are
+ * shifted until the entries with the same position are in the same column.
+ * @param {Entry[][]} logs
+ */
+function align(logs) {
+  /** @type {Map<string, number>} */
+  const columns = new Map();
+  const offsets = logs.map(() => 0);
+  const longestFirst = [...logs.keys()].sort((a, b) => logs[b].length - logs[a].length);
+  for (const row of longestFirst) {
+    const shared = logs[row].findIndex(({ position }) => columns.has(position));
+    if (shared >= 0) offsets[row] = Number(columns.get(logs[row][shared].position)) - shared;
+    logs[row].forEach(({ position }, at) => {
+      if (!columns.has(position)) columns.set(position, offsets[row] + at);
+    });
+  }
+  const least = Math.min(0, ...offsets);
+  return offsets.map((offset) => offset - least);
+}

@@ -1,0 +1,101 @@
+// The form above a sandbox: the system, its settings, the seed, and a second system to compare.
+
+/** @import { Opening } from "../run/player.js" */
+/** @import { Catalog, Playback, Script, SystemSummary } from "../types.js" */
+import { h } from "../kit/view.js";
+import { Choice } from "../kit/widgets.js";
+import { formatSystem, parseSystem, sandboxScript } from "../run/script.js";
+
+/** @param {{ catalog: Catalog, playback: Playback, onChange: (script: Script, opening: Opening) => void }} props */
+export function Setup({ catalog, playback: { script, ready, recordings }, onChange }) {
+  const [first, second] = script.systems.map((text) => parseSystem(catalog, text));
+  const system = first.summary;
+  if (!system) {
+    const text = `${script.systems.join(" and ")}, seed ${script.seed}.`;
+    const remark = recordings[0].controls.length === 0 && " A replay accepts no commands.";
+    return h("p", { class: "panel setup" }, text, remark);
+  }
+  const restart = (/** @type {Partial<Script>} */ changes) =>
+    onChange({ ...script, ...changes, check: null }, { at: ready, plays: "toLastEvent" });
+  const find = (/** @type {string} */ id) => catalog.systems.find((each) => each.id === id);
+  const options = (/** @type {SystemSummary[]} */ systems) =>
+    systems.map(({ id, title }) => [id, title]);
+
+  const onSystem = (/** @type {string} */ id) => {
+    const next = find(id) ?? system;
+    // Only the systems of one family understand the commands given so far.
+    if (next.family !== system.family)
+      return restart({ ...sandboxScript(catalog, next), seed: script.seed });
+    restart({ systems: [formatSystem(next, first.settings), ...script.systems.slice(1)] });
+  };
+  const onVersus = (/** @type {string} */ id) => {
+    const versus = find(id);
+    restart({
+      systems: [script.systems[0], ...(versus ? [formatSystem(versus, first.settings)] : [])],
+    });
+  };
+  /** The inputs for the settings of one side. */
+  const settingsOf = (/** @type {number} */ side) => {
+    const { summary, settings } = [first, second][side] ?? {};
+    return summary?.settings.map(({ name, label, min, max, default: fallback }) => {
+      const onValue = (/** @type {string} */ value) => {
+        const systems = [...script.systems];
+        systems[side] = formatSystem(summary, new Map(settings).set(name, value));
+        restart({ systems });
+      };
+      const value = settings?.get(name) ?? String(fallback);
+      const key = `${side} ${summary.id} ${name}`;
+      const input = h("input", {
+        type: "number",
+        required: true,
+        min,
+        max,
+        value: value,
+        onChange: whenValid(onValue),
+      });
+      return h("label", { key, class: "field" }, h("span", null, label), input);
+    });
+  };
+  const seed = h("input", {
+    type: "text",
+    class: "seed",
+    inputMode: "numeric",
+    required: true,
+    pattern: "\\d{1,20}",
+    title: "A whole number",
+    value: script.seed,
+    onChange: whenValid((value) => restart({ seed: value })),
+  });
+  const family = catalog.systems.filter((each) => each.family === system.family);
+  return h(
+    "section",
+    { class: "panel setup", "aria-label": "Sandbox" },
+    h(Choice, {
+      label: "System",
+      value: system.id,
+      options: options(catalog.systems),
+      onChange: onSystem,
+    }),
+    settingsOf(0),
+    h(Choice, {
+      label: "Compare with",
+      value: second?.summary?.id ?? "",
+      options: [["", "nothing"], ...options(family)],
+      onChange: onVersus,
+    }),
+    settingsOf(1),
+    h("label", { class: "field" }, h("span", null, "Seed"), seed),
+    !second && h("span", { class: "hint", title: system.about }, system.about),
+  );
+}
+
+/**
+ * Passes on an input's value if it is valid, and otherwise lets the browser explain why it is not.
+ * @param {(value: string) => void} onValue
+ * @returns {(event: { currentTarget: HTMLInputElement }) => void}
+ */
+function whenValid(onValue) {
+  return ({ currentTarget }) => {
+    if (currentTarget.reportValidity()) onValue(currentTarget.value);
+  };
+}

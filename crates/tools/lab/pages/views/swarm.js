@@ -1,0 +1,151 @@
+// The cluster view for hundreds of members. The members change rarely and are SVG, so they can be
+// clicked and exported; the messages change in every frame and are painted on a canvas above them.
+
+/** @import { Size } from "../kit/view.js" */
+/** @import { State } from "../types.js" */
+/** @import { Scene } from "./scene.js" */
+import { classes, Fragment, h, useLayoutEffect, useMemo, useRef } from "../kit/view.js";
+import { SYMBOLS } from "../run/format.js";
+import { selectedIndex } from "./scene.js";
+
+/** A single message is too quick to see here, so it leaves a trail for this many microseconds. */
+const TRAIL = 120_000;
+const TRAILS_MAX = 600;
+const LEGEND_LINE = 16;
+
+/** @typedef {{ x: number, y: number }} Point */
+
+/** @param {{ scene: Scene, size: Size }} props */
+export function Swarm({ scene, size }) {
+  const { track, cursor, onSelect } = scene;
+  const { members } = track.recording;
+  const { width, height } = size;
+  const { points, radius } = useMemo(
+    () => grid(members.length, width, height - 2 * LEGEND_LINE - 6),
+    [members, width, height],
+  );
+  const blocked = track.blockedAt(cursor);
+  const cutOff = useMemo(() => minority(blocked ?? []), [blocked]);
+  const states = members.map((_, index) => track.stateAt(index, cursor));
+  const selected = selectedIndex(scene, "member");
+  const look = states.map(({ role, tone, isPaused }) => role + tone + isPaused).join();
+
+  const drawing = useMemo(() => {
+    const nodes = states.map((state, index) =>
+      h(
+        "g",
+        {
+          class: classes("member", `tone-${state.tone}`, index === selected && "selected"),
+          transform: `translate(${points[index].x} ${points[index].y})`,
+          onClick: () => onSelect({ type: "member", index }),
+        },
+        h("title", null, `${members[index].name}: ${state.role}`),
+        h("circle", { class: "aura", r: radius * 1.6 }),
+        cutOff.has(index) && h("circle", { class: "cut-off", r: radius * 1.3 }),
+        h("circle", { class: "body", r: radius }),
+        h("text", { class: "id", y: radius * 0.4, "font-size": radius * 1.15 }, symbol(state)),
+      ),
+    );
+    const counts = census(states, cutOff.size);
+    const label = `Cluster: ${counts.map(({ text }) => text).join(", ")}`;
+    const columns = Math.max(2, Math.ceil(counts.length / 2));
+    const legend = counts.map(({ mark, tone, text }, at) => {
+      const x = 10 + ((at % columns) * (width - 20)) / columns;
+      const y = height - 6 - LEGEND_LINE * (1 - Math.floor(at / columns));
+      return h("text", { class: `legend tone-${tone}`, x, y }, h("tspan", null, mark), ` ${text}`);
+    });
+    const viewBox = `0 0 ${width} ${height}`;
+    return h(
+      "svg",
+      { class: "drawing swarm", viewBox, role: "img", "aria-label": label },
+      nodes,
+      legend,
+    );
+  }, [look, points, cutOff, selected]);
+
+  const canvas = useRef(/** @type {HTMLCanvasElement | null} */ (null));
+  useLayoutEffect(() => {
+    if (canvas.current) paintTrails(canvas.current, scene, points, size);
+  }, [cursor, scene.timeline, points]);
+  return h(Fragment, null, h("canvas", { ref: canvas }), drawing);
+}
+
+/** @param {State} state */
+const symbol = ({ isPaused, tone }) => (isPaused ? "‖" : tone === "normal" ? "" : SYMBOLS[tone]);
+
+/**
+ * @param {number} count
+ * @param {number} width
+ * @param {number} height
+ */
+function grid(count, width, height) {
+  const columns = Math.ceil(Math.sqrt((count * width) / height));
+  const [stepX, stepY] = [(width - 16) / columns, (height - 4) / Math.ceil(count / columns)];
+  const points = Array.from({ length: count }, (_, index) => ({
+    x: 8 + stepX * ((index % columns) + 0.5),
+    y: 4 + stepY * (Math.floor(index / columns) + 0.5),
+  }));
+  return { points, radius: Math.min(stepX, stepY) * 0.34 };
+}
+
+/**
+ * The members on the smaller side of blocked links, which cannot reach more members than the other
+ * end. Drawing each of some ten thousand links would show nothing.
+ * @param {[number, number][]} blocked
+ */
+function minority(blocked) {
+  /** @type {number[]} */
+  const degrees = [];
+  for (const link of blocked) for (const end of link) degrees[end] = (degrees[end] ?? 0) + 1;
+  return new Set(
+    blocked.map(([a, b]) =>
+      degrees[a] === degrees[b] ? Math.min(a, b) : degrees[a] > degrees[b] ? a : b,
+    ),
+  );
+}
+
+/**
+ * @param {State[]} states
+ * @param {number} cutOff
+ */
+function census(states, cutOff) {
+  const roles = [...new Map(states.map(({ role, tone }) => [role, tone]))].sort();
+  const counts = roles.map(([role, tone]) => ({
+    mark: SYMBOLS[tone],
+    tone,
+    text: `${states.filter((state) => state.role === role).length} ${role}`,
+  }));
+  return cutOff > 0
+    ? [...counts, { mark: "◌", tone: "failed", text: `${cutOff} cut off` }]
+    : counts;
+}
+
+/**
+ * @param {HTMLCanvasElement} canvas
+ * @param {Scene} scene
+ * @param {Point[]} points
+ * @param {Size} size
+ */
+function paintTrails(canvas, { track, timeline, cursor }, points, { width, height, scale }) {
+  const ratio = scale * devicePixelRatio;
+  // Setting the size also clears the canvas.
+  canvas.width = width * ratio;
+  canvas.height = height * ratio;
+  const context = canvas.getContext("2d");
+  if (!context) return;
+  context.scale(ratio, ratio);
+  for (const index of track.messagesBetween(cursor - TRAIL, cursor).slice(-TRAILS_MAX)) {
+    const message = track.recording.messages[index];
+    const [from, to] = [points[message.from], points[message.to]];
+    const age = Math.max(0, cursor - (message.ended ?? cursor)) / TRAIL;
+    const share = message.isLost ? 0.5 : 1;
+    const isFaint = track.isRoutine(index) && !timeline.showsRoutine;
+    // These two colours suit both themes, so a change of the theme needs no new frame.
+    context.strokeStyle = message.isLost ? "#d55e00" : "#7b8aa0";
+    context.globalAlpha = Math.max(0, 1 - age) * (isFaint ? 0.15 : 0.7);
+    context.beginPath();
+    context.moveTo(from.x, from.y);
+    context.lineTo(from.x + (to.x - from.x) * share, from.y + (to.y - from.y) * share);
+    context.stroke();
+  }
+}

@@ -1,0 +1,176 @@
+// A browser tab, operated as a reader operates it, and the runner that gives each test a new one.
+
+/** @import { BrowserContextOptions, Page } from "playwright-core" */
+/** @import { Lab } from "./harness.js" */
+import assert from "node:assert/strict";
+import { formatLink, parseLink } from "../../../crates/tools/lab/pages/run/link.js";
+import { sandboxScript } from "../../../crates/tools/lab/pages/run/script.js";
+import { requireTool } from "./harness.js";
+
+export { formatLink, sandboxScript };
+
+export const TABLET = { width: 820, height: 1180 };
+
+export class Reader {
+  /**
+   * @param {Lab} lab
+   * @param {BrowserContextOptions} [options]
+   */
+  static async start(lab, options) {
+    const context = await lab.browser.newContext({
+      viewport: { width: 1280, height: 720 },
+      ...options,
+    });
+    context.setDefaultTimeout(30_000);
+    return new Reader(lab, await context.newPage());
+  }
+
+  /**
+   * @param {Lab} lab
+   * @param {Page} page
+   */
+  constructor(lab, page) {
+    this.lab = lab;
+    this.page = page;
+    /**
+     * Console errors, exceptions and requests to other places.
+     * @type {string[]}
+     */
+    this.problems = [];
+    page.on("pageerror", (error) => this.problems.push(String(error.stack)));
+    page.on("console", (message) => {
+      // Chromium logs each response with status 4xx, and a refused script gets one.
+      const isRefusal =
+        message.location().url === `${lab.url}api` && /status of 4/.test(message.text());
+      if (message.type() === "error" && !isRefusal) this.problems.push(message.text());
+    });
+    page.context().on("request", (request) => {
+      const url = request.url();
+      if (!url.startsWith(lab.url) && !url.startsWith("blob:"))
+        this.problems.push(`requested ${url}`);
+    });
+  }
+
+  /**
+   * Loads a link, and waits for its screen.
+   * @param {string} fragment
+   */
+  async open(fragment) {
+    // Otherwise only the fragment would change, and the old screen would satisfy the wait.
+    if (this.page.url() !== "about:blank") await this.page.goto("about:blank");
+    await this.page.goto(this.lab.url + fragment);
+    await this.page.locator(".cluster svg, [role=alert]").first().waitFor();
+  }
+
+  /**
+   * The script of a system's sandbox.
+   * @param {string} id
+   */
+  sandbox(id) {
+    const system = this.lab.catalog.systems.find((each) => each.id === id);
+    assert(system, `no system ${id}`);
+    return sandboxScript(this.lab.catalog, system);
+  }
+
+  /** @param {string | RegExp} name */
+  button(name) {
+    return this.page.getByRole("button", { name, exact: true });
+  }
+
+  /** @param {string} name */
+  tab(name) {
+    return this.page.getByRole("tab", { name, exact: true });
+  }
+
+  /** @param {string[]} keys */
+  async press(...keys) {
+    for (const key of keys) await this.page.keyboard.press(key);
+  }
+
+  async cursor() {
+    const duration = await this.page.locator(".clock").getAttribute("datetime");
+    return Number(duration?.replace(/\D/g, ""));
+  }
+
+  /** @param {number} time */
+  async cursorReaches(time) {
+    await this.page.locator(`.clock[datetime="PT${(time / 1e6).toFixed(6)}S"]`).waitFor();
+  }
+
+  /** The script in the address bar. */
+  async script() {
+    const source = parseLink(await this.page.evaluate(() => location.hash))?.source;
+    assert(source && "run" in source, "the address holds no script");
+    return source.run;
+  }
+
+  /**
+   * Performs an action that runs another script, and returns that script once its run is shown.
+   * @param {() => Promise<unknown>} action
+   */
+  async rerun(action) {
+    const { page } = this;
+    const isApi = (/** @type {{ url: () => string }} */ response) =>
+      response.url().endsWith("/api");
+    await Promise.all([page.waitForResponse(isApi), action()]);
+    await page.locator('main[aria-busy="false"]').waitFor();
+    assert.deepEqual(await page.getByRole("alert").allTextContents(), []);
+    return this.script();
+  }
+
+  /** Fails on any violation of axe-core's rules. */
+  async checkAccessibility() {
+    const { page } = this;
+    if (!(await page.evaluate(() => "axe" in window)))
+      await page.evaluate(requireTool("axe-core").source);
+    /** @type {import("axe-core").AxeResults} */
+    const { violations } = await page.evaluate('axe.run({ resultTypes: ["violations"] })');
+    const found = violations.map(
+      ({ id, nodes }) => `${id}: ${nodes[0].html} ${nodes[0].failureSummary}`,
+    );
+    assert.deepEqual(found, []);
+  }
+
+  /** Fails if the page scrolls, or a drawing has a coordinate that is not a number. */
+  async checkLayout() {
+    const faults = await this.page.evaluate(() => {
+      const { scrollWidth, scrollHeight } = document.documentElement;
+      return {
+        scrolls: scrollWidth > innerWidth || scrollHeight > innerHeight,
+        invalid: [...document.querySelectorAll(".drawing")].some(({ innerHTML }) =>
+          /NaN|undefined|Infinity/.test(innerHTML),
+        ),
+      };
+    });
+    assert.deepEqual(faults, { scrolls: false, invalid: false });
+  }
+}
+
+/** @typedef {{ name: string, options?: BrowserContextOptions, body: (reader: Reader) => Promise<void> }} Test */
+
+/**
+ * Runs the tests one after another, prints the totals and sets the exit code.
+ * @param {Lab} lab
+ * @param {Test[]} tests
+ */
+export async function runTests(lab, tests) {
+  let failed = 0;
+  for (const { name, options, body } of tests) {
+    const started = performance.now();
+    const reader = await Reader.start(lab, options);
+    try {
+      await body(reader);
+      assert.deepEqual(reader.problems, []);
+      console.log(`ok    ${name} (${((performance.now() - started) / 1000).toFixed(1)} s)`);
+    } catch (error) {
+      failed += 1;
+      console.log(
+        `FAIL  ${name}\n${error instanceof Error ? error.stack : error}`,
+        ...reader.problems,
+      );
+    }
+    await reader.page.context().close();
+  }
+  console.log(`${tests.length - failed} passed, ${failed} failed`);
+  process.exitCode = failed > 0 ? 1 : 0;
+}

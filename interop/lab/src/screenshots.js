@@ -1,0 +1,40 @@
+// Saves a picture of the first screen, of each chapter's end and of each sandbox.
+
+import { join } from "node:path";
+import { parseArgs } from "node:util";
+import { requireUsage, withLab } from "./harness.js";
+import { formatLink, Reader, TABLET } from "./reader.js";
+
+const { values, positionals } = parseArgs({
+  options: { dark: { type: "boolean" }, tablet: { type: "boolean" } },
+  allowPositionals: true,
+});
+const [binary, directory, ...names] = positionals;
+requireUsage(directory, "screenshots QUORATE DIRECTORY [--dark] [--tablet] [NAME...]");
+
+await withLab(binary, async (lab) => {
+  const reader = await Reader.start(lab, {
+    colorScheme: values.dark ? "dark" : "light",
+    reducedMotion: "reduce",
+    ...(values.tablet && { viewport: TABLET }),
+  });
+  const save = async (/** @type {string} */ name, /** @type {string} */ fragment) => {
+    if (names.length > 0 && !names.some((part) => name.includes(part))) return;
+    await reader.open(fragment);
+    const path = join(directory, `${name}.png`);
+    await reader.page.screenshot({ path, fullPage: true });
+    console.log(path);
+  };
+  await save("home", "");
+  for (const { id } of lab.catalog.lessons) {
+    const { chapters } = await lab.play({ lesson: id });
+    for (const [at, { end }] of chapters.entries()) {
+      await save(`lesson-${id}-${at + 1}`, formatLink({ lesson: id }, end));
+    }
+  }
+  for (const { id, until } of lab.catalog.systems) {
+    await save(`sandbox-${id}`, formatLink({ run: reader.sandbox(id) }, until));
+  }
+  for (const problem of reader.problems) console.error(problem);
+  process.exitCode = reader.problems.length > 0 ? 1 : 0;
+});

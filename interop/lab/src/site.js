@@ -1,0 +1,127 @@
+// Serves the static site on loopback below a path prefix, and compares it with the binary.
+
+/** @import { AddressInfo } from "node:net" */
+/** @import { Request } from "../../../crates/tools/lab/pages/types.js" */
+/** @import { Test } from "./reader.js" */
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { readFile } from "node:fs/promises";
+import { createServer } from "node:http";
+import { extname, join } from "node:path";
+import { requireUsage, withLab } from "./harness.js";
+import { formatLink, runTests, sandboxScript } from "./reader.js";
+
+const PREFIX = "/courses/laboratory/";
+const POLICY =
+  "default-src 'self'; script-src 'self' 'wasm-unsafe-eval'; img-src 'self' data: blob:";
+/** @type {Record<string, string>} */
+const TYPES = {
+  ".html": "text/html",
+  ".js": "text/javascript",
+  ".css": "text/css",
+  ".svg": "image/svg+xml",
+};
+/** A module with the laboratory's exports, whose functions all execute `unreachable`. */
+const TRAPPING_MODULE = Buffer.concat([
+  Buffer.from(
+    "0061736d01000000 0106016001 7f017f 03020100 0503010001 071b02".replaceAll(" ", ""),
+    "hex",
+  ),
+  Buffer.from("\x06memory\x02\x00\x0erequest_buffer\x00\x00", "latin1"),
+  Buffer.from("0a05010300000b", "hex"),
+]);
+
+const [binary, directory, ...rest] = process.argv.slice(2);
+requireUsage(directory && rest.length === 0, "site QUORATE SITE_DIRECTORY");
+
+/** Served in place of lab.wasm while it is set. */
+let substitute = /** @type {Buffer | undefined} */ (undefined);
+const server = createServer(async (request, response) => {
+  const { pathname } = new URL(request.url ?? "", "http://127.0.0.1");
+  const name = pathname.slice(PREFIX.length) || "index.html";
+  const file =
+    pathname.startsWith(PREFIX) && (await readFile(join(directory, name)).catch(() => false));
+  if (!file) return response.writeHead(404).end();
+  const type = TYPES[extname(name)] ?? "application/octet-stream";
+  response.writeHead(200, { "content-type": type, "content-security-policy": POLICY });
+  return response.end(name === "lab.wasm" && substitute ? substitute : file);
+});
+await once(server.listen(0, "127.0.0.1"), "listening");
+const url = `http://127.0.0.1:${/** @type {AddressInfo} */ (server.address()).port}${PREFIX}`;
+
+/** @type {Test} */
+const works = {
+  name: "the site plays a lesson, branches and refuses an invalid link",
+  async body(reader) {
+    const { page } = reader;
+    await reader.open("");
+    await page.locator(".preview .message").first().waitFor({ state: "attached" });
+    await page.getByRole("link", { name: "Open a sandbox" }).click();
+    await page.getByRole("slider").press("End");
+    await reader.button(/^Run:/).click();
+    await page.waitForURL(/check=.*at=\d*1$/);
+    await reader.open("#lesson=missing");
+    await page.getByRole("alert").filter({ hasText: "missing" }).waitFor();
+  },
+};
+
+/** @type {Test} */
+const traps = {
+  name: "a trap gets a message, and so does the next one",
+  async body(reader) {
+    substitute = TRAPPING_MODULE;
+    try {
+      await reader.open(formatLink({ lesson: "any" }));
+      const alert = reader.page.getByRole("alert").filter({ hasText: "The simulation crashed" });
+      await alert.waitFor();
+      await reader.button("Try again").click();
+      await alert.waitFor();
+    } finally {
+      substitute = undefined;
+    }
+  },
+};
+
+/**
+ * @param {string} name
+ * @param {Request[]} requests
+ * @returns {Test}
+ */
+function sameHashes(name, requests) {
+  return {
+    name: `${requests.length} ${name} have the same hash in WebAssembly as in the binary`,
+    options: { reducedMotion: "reduce" },
+    async body(reader) {
+      await reader.open("");
+      const differing = [];
+      for (const request of requests) {
+        const { check } = (await reader.lab.play(request)).script;
+        assert(check);
+        const inBrowser = await reader.page.evaluate(
+          async ({ host, request }) =>
+            (await (await import(host)).fetchPlayback(request)).script.check,
+          { host: `${url}run/host.js`, request },
+        );
+        if (inBrowser !== check) differing.push(JSON.stringify(request));
+      }
+      assert.deepEqual(differing, []);
+    },
+  };
+}
+
+await withLab(binary, async (lab) => {
+  const { catalog } = lab;
+  await runTests({ ...lab, url }, [
+    works,
+    traps,
+    sameHashes(
+      "lessons",
+      catalog.lessons.map(({ id }) => ({ lesson: id })),
+    ),
+    sameHashes(
+      "sandboxes",
+      catalog.systems.map((system) => ({ run: sandboxScript(catalog, system) })),
+    ),
+  ]);
+});
+server.close();
