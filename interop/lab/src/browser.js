@@ -13,7 +13,7 @@ requireUsage(binary && (isAll || !option) && rest.length === 0, "browser QUORATE
 
 await withLab(binary, async (lab) => {
   const { lessons, systems } = lab.catalog;
-  const sample = [lessons[0], lessons[lessons.length >> 1], lessons[lessons.length - 1]];
+  const sample = lessons.filter((_, at) => at % Math.ceil(lessons.length / 3) === 0);
   await runTests(lab, [
     ...playbackTests,
     ...viewTests,

@@ -13,8 +13,8 @@ export const commandTests = [
     async body(reader) {
       const { page, lab } = reader;
       const lesson = lab.catalog.lessons[0].id;
-      const { chapters, script, ready, recordings } = await lab.play({ lesson });
-      const at = Math.max(ready, chapters[0].end);
+      const { chapters, script, recordings } = await lab.play({ lesson });
+      const at = chapters[0].end;
       const [{ id, name }] = recordings[0].members;
       await reader.open(formatLink({ lesson }, at));
       await reader.press("m");

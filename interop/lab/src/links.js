@@ -4,13 +4,13 @@
 import assert from "node:assert/strict";
 import { formatLink } from "./reader.js";
 
-const MARKUP = "<img/src=x/id=planted>";
+const MARKUP = "<img/src=x>";
 
 /** @type {Test[]} */
 export const linkTests = [
   {
     name: "a copied link restores the run and the cursor, and an outdated one warns",
-    options: { permissions: ["clipboard-read", "clipboard-write"] },
+
     async body(reader) {
       const { page, lab } = reader;
       await reader.open(formatLink({ run: reader.sandbox("raft") }, 0));
@@ -19,7 +19,7 @@ export const linkTests = [
       await reader.button("Copy link").click();
       await reader.button("Copied").waitFor();
       const link = await page.evaluate(() => navigator.clipboard.readText());
-      await reader.open(link.slice(lab.url.length));
+      await reader.load(link.slice(lab.url.length));
       await reader.cursorReaches(cursor);
       assert.equal(await page.locator(".warning").count(), 0);
 

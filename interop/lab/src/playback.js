@@ -13,7 +13,7 @@ export const playbackTests = [
       const { page, lab } = reader;
       await reader.open("");
       await page.locator(".preview .message").first().waitFor({ state: "attached" });
-      await reader.button("Pause").click();
+      await reader.button("Pause playback").click();
       assert.equal(await page.locator(".topics a").count(), lab.catalog.lessons.length);
       assert.equal(await page.locator(".sandboxes a").count(), lab.catalog.systems.length);
       await reader.checkAccessibility();
@@ -47,7 +47,7 @@ export const playbackTests = [
       await reader.cursorReaches(0);
       await reader.button("Play").click();
       await page.locator('.clock:not([datetime="PT0.000000S"])').waitFor();
-      await reader.button("Pause").click();
+      await reader.button("Pause playback").click();
       await page.getByRole("slider").fill("10000");
       await reader.cursorReaches(run.until);
       const longer = await reader.rerun(() => reader.button("Run longer").click());
@@ -70,7 +70,7 @@ export const playbackTests = [
       await reader.press("+", "+", "-");
       assert.equal(await page.getByLabel("Speed").inputValue(), "2");
       await reader.press("Space");
-      await reader.button("Pause").waitFor();
+      await reader.button("Pause playback").waitFor();
       await reader.press("k");
       await reader.button("Play").waitFor();
 
@@ -96,7 +96,7 @@ export function lessonTest({ id, title, isModel }, colorScheme) {
       const { page } = reader;
       const { chapters } = await reader.lab.play({ lesson: id });
       await reader.open(formatLink({ lesson: id }));
-      assert.equal(await reader.button("Pause").count(), 0);
+      assert.equal(await reader.button("Pause playback").count(), 0);
       assert.equal(await page.locator("h1").textContent(), title);
       assert.equal((await page.getByText("Teaching model", { exact: true }).count()) > 0, isModel);
       await reader.button("Replay this chapter").click();

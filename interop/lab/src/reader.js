@@ -1,4 +1,4 @@
-// A browser tab, operated as a reader operates it, and the runner that gives each test a new one.
+// A browser tab, operated as a reader operates it, and the runner of the tests.
 
 /** @import { BrowserContextOptions, Page } from "playwright-core" */
 /** @import { Lab } from "./harness.js" */
@@ -9,6 +9,7 @@ import { requireTool } from "./harness.js";
 
 export { formatLink, sandboxScript };
 
+const PROJECTOR = { width: 1280, height: 720 };
 export const TABLET = { width: 820, height: 1180 };
 
 export class Reader {
@@ -18,10 +19,11 @@ export class Reader {
    */
   static async start(lab, options) {
     const context = await lab.browser.newContext({
-      viewport: { width: 1280, height: 720 },
+      viewport: PROJECTOR,
+      permissions: ["clipboard-read", "clipboard-write"],
       ...options,
     });
-    context.setDefaultTimeout(30_000);
+    context.setDefaultTimeout(Number(process.env.T ?? 30_000));
     return new Reader(lab, await context.newPage());
   }
 
@@ -52,14 +54,35 @@ export class Reader {
   }
 
   /**
-   * Loads a link, and waits for its screen.
+   * Loads the page anew with a link.
+   * @param {string} fragment
+   */
+  async load(fragment) {
+    if (this.page.url() !== "about:blank") await this.page.goto("about:blank");
+    await this.page.goto(this.lab.url + fragment);
+  }
+
+  /**
+   * Follows a valid link, and waits for its screen.
    * @param {string} fragment
    */
   async open(fragment) {
-    // Otherwise only the fragment would change, and the old screen would satisfy the wait.
-    if (this.page.url() !== "about:blank") await this.page.goto("about:blank");
-    await this.page.goto(this.lab.url + fragment);
-    await this.page.locator(".cluster svg, [role=alert]").first().waitFor();
+    const { page } = this;
+    if (page.url() === "about:blank") await this.load(fragment);
+    else await this.#follow(fragment);
+    await page.locator(".cluster svg").first().waitFor();
+  }
+
+  /** @param {string} fragment */
+  async #follow(fragment) {
+    const { page } = this;
+    // An invalid link discards the old screen and its state, in less time than a reload takes.
+    await page.evaluate(() => {
+      delete document.documentElement.dataset.theme;
+      location.hash = "reset";
+    });
+    await page.locator(".notice").waitFor();
+    await page.evaluate((fragment) => location.assign(fragment || "#"), fragment);
   }
 
   /**
@@ -155,9 +178,13 @@ export class Reader {
  */
 export async function runTests(lab, tests) {
   let failed = 0;
+  // The tests share one tab, since a new one costs more than most tests.
+  const reader = await Reader.start(lab);
   for (const { name, options, body } of tests) {
     const started = performance.now();
-    const reader = await Reader.start(lab, options);
+    const { viewport, colorScheme = "light", reducedMotion = "no-preference" } = options ?? {};
+    await reader.page.setViewportSize(viewport ?? PROJECTOR);
+    await reader.page.emulateMedia({ colorScheme, reducedMotion });
     try {
       await body(reader);
       assert.deepEqual(reader.problems, []);
@@ -169,7 +196,7 @@ export async function runTests(lab, tests) {
         ...reader.problems,
       );
     }
-    await reader.page.context().close();
+    reader.problems = [];
   }
   console.log(`${tests.length - failed} passed, ${failed} failed`);
   process.exitCode = failed > 0 ? 1 : 0;

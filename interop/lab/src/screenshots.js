@@ -27,7 +27,10 @@ await withLab(binary, async (lab) => {
   };
   await save("home", "");
   for (const { id } of lab.catalog.lessons) {
-    const { chapters } = await lab.play({ lesson: id });
+    const { chapters } = await lab.play({ lesson: id }).catch((error) => {
+      reader.problems.push(error.message);
+      return { chapters: [] };
+    });
     for (const [at, { end }] of chapters.entries()) {
       await save(`lesson-${id}-${at + 1}`, formatLink({ lesson: id }, end));
     }

@@ -60,7 +60,7 @@ const works = {
     await page.getByRole("slider").press("End");
     await reader.button(/^Run:/).click();
     await page.waitForURL(/check=.*at=\d*1$/);
-    await reader.open("#lesson=missing");
+    await reader.load("#lesson=missing");
     await page.getByRole("alert").filter({ hasText: "missing" }).waitFor();
   },
 };
@@ -71,7 +71,7 @@ const traps = {
   async body(reader) {
     substitute = TRAPPING_MODULE;
     try {
-      await reader.open(formatLink({ lesson: "any" }));
+      await reader.load(formatLink({ lesson: "any" }));
       const alert = reader.page.getByRole("alert").filter({ hasText: "The simulation crashed" });
       await alert.waitFor();
       await reader.button("Try again").click();
@@ -92,7 +92,7 @@ function sameHashes(name, requests) {
     name: `${requests.length} ${name} have the same hash in WebAssembly as in the binary`,
     options: { reducedMotion: "reduce" },
     async body(reader) {
-      await reader.open("");
+      await reader.load("");
       const differing = [];
       for (const request of requests) {
         const { check } = (await reader.lab.play(request)).script;

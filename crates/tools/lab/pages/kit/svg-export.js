@@ -39,7 +39,10 @@ export function downloadSvg(drawing, name) {
   const background = document.createElementNS(drawing.namespaceURI, "rect");
   background.setAttribute("width", "100%");
   background.setAttribute("height", "100%");
-  background.setAttribute("fill", getComputedStyle(drawing).backgroundColor);
+  background.setAttribute(
+    "fill",
+    getComputedStyle(drawing.closest(".panel") ?? document.body).backgroundColor,
+  );
   background.setAttribute("stroke", "none");
   copy.prepend(background);
 

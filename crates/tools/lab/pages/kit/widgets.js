@@ -1,7 +1,7 @@
 // Generic components in the look of look.css. None of them knows about the laboratory.
 
 /** @import { ComponentChildren } from "../vendor/preact.js" */
-import { classes, h, useLayoutEffect, useRef, useSize, useState } from "./view.js";
+import { classes, h, useLayoutEffect, useRef, useSize, useState, useWindowEvent } from "./view.js";
 
 /** Outlines on a grid of 16 by 16. Fonts differ too much to rely on their symbols for buttons. */
 const ICONS = {
@@ -133,6 +133,29 @@ export function Dialog({ title, onClose, children }) {
     { ref, "aria-label": title, onClose },
     h("div", { class: "bar" }, h("h2", null, title), close),
     children,
+  );
+}
+
+/**
+ * A panel that drops down from its label, and closes on Escape or a click elsewhere.
+ * @param {{ label: string, children?: ComponentChildren }} props
+ */
+export function Dropdown({ label, children }) {
+  const ref = useRef(/** @type {HTMLDetailsElement | null} */ (null));
+  useWindowEvent("pointerdown", (event) => {
+    if (ref.current && !event.composedPath().includes(ref.current)) ref.current.open = false;
+  });
+  /** @param {KeyboardEvent & { currentTarget: HTMLDetailsElement }} event */
+  const onKeyDown = ({ key, currentTarget }) => {
+    if (key !== "Escape") return;
+    currentTarget.querySelector("summary")?.focus();
+    currentTarget.open = false;
+  };
+  return h(
+    "details",
+    { ref, class: "dropdown", onKeyDown },
+    h("summary", null, label),
+    h("div", { class: "panel" }, children),
   );
 }
 

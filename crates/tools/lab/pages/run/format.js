@@ -1,6 +1,6 @@
 // The words and symbols for times, roles, messages and requests, shared by all views.
 
-/** @import { Message, Operation, Recording, Tone } from "../types.js" */
+/** @import { Actor, Message, Operation, Recording, Tone } from "../types.js" */
 
 /**
  * Each tone has a symbol, so that no view depends on colour alone.
@@ -16,7 +16,7 @@ export const SYMBOLS = {
 };
 
 /** @param {number} micros */
-export const formatTime = (micros) => `${(micros / 1e6).toFixed(3)} s`;
+export const formatTime = (micros, digits = 3) => `${(micros / 1e6).toFixed(digits)} s`;
 
 /** @param {number} micros */
 export function formatDuration(micros) {
@@ -33,6 +33,13 @@ export const capitalize = (text) => text.charAt(0).toUpperCase() + text.slice(1)
  */
 export const shorten = (text, length) =>
   text.length > length ? `${text.slice(0, Math.max(1, length - 1))}…` : text;
+
+/**
+ * A member's name for a narrow column. It keeps the id, which is what tells members apart.
+ * @param {Actor} member
+ */
+export const shortName = ({ id, name }) =>
+  name.length > 13 ? `${shorten(name.split(" ")[0], 12 - id.length)} ${id}` : name;
 
 /**
  * @param {Recording} recording

@@ -6,8 +6,8 @@ import { prefersReducedMotion, useLayoutEffect, useStable, useState } from "../k
 import { clamp } from "./search.js";
 
 export const SPEEDS = [0.25, 0.5, 1, 2, 4, 16];
-/** A chapter with very many messages plays faster, so that it takes at most this many ms. */
-const CHAPTER_MAX = 16_000;
+/** A chapter's speed is adjusted, so that it takes about this many milliseconds. */
+const [CHAPTER_MIN, CHAPTER_MAX] = [2_000, 18_000];
 
 /**
  * How a run opens: where the cursor is, and whether it plays. A run that plays `toLastEvent` stops
@@ -44,7 +44,8 @@ export function usePlayer(timeline, chapters, opening) {
     const chapter = chapters.find(({ end }) => end === motion.stop);
     const { pace } = timeline;
     const length = chapter ? pace.positionOf(chapter.end) - pace.positionOf(chapter.start) : 0;
-    const rate = speed * Math.max(1, length / CHAPTER_MAX);
+    const rate =
+      speed * (chapter ? Math.max(0.3, length / clamp(length, CHAPTER_MIN, CHAPTER_MAX)) : 1);
     return animate(timeline, cursor, motion.stop, rate, (time) =>
       // A frame that was requested before a pause or a jump must not undo it.
       store((old) =>

@@ -7,9 +7,14 @@
 import { clamp, countUntil } from "./search.js";
 
 /** In a swarm, rounds of gossip matter and single messages do not. */
-const SWARM_UNIT = 200_000;
+const SWARM_UNIT = 20_000;
 /** A stretch without events is idle if it is longer than this many units. */
 const IDLE = 2.5;
+
+/** The diagram of a short run is stretched towards this width. */
+const DIAGRAM_MIN = 400;
+/** The largest share of the scrubber for a sandbox's startup, which is often its busiest part. */
+const STARTUP_SHARE = 0.15;
 
 /** A piecewise linear, increasing map from time to a position. */
 export class Axis {
@@ -63,16 +68,46 @@ export class Timeline {
 
     const times = distinct(steps.concat(bends), this.start, this.end);
     const least = unit === SWARM_UNIT ? 0 : 1;
+    const widthOf = (/** @type {number} */ duration) =>
+      duration > this.idle ? 56 : Math.max(2 * least, 70 * Math.min(1.5, duration / unit));
+    const zoom = clamp(DIAGRAM_MIN / new Axis(times, widthOf).length, 1, 2);
     /** Positions in a diagram, in drawing units. */
-    this.space = new Axis(times, (duration) =>
-      duration > this.idle ? 56 : Math.max(2 * least, 60 * Math.min(1.5, duration / unit)),
-    );
+    this.space = new Axis(times, (duration) => zoom * widthOf(duration));
     /** Positions in the playback, in milliseconds at normal speed. */
     this.pace = new Axis(times, (duration) =>
       duration > this.idle
         ? Math.min(1400, 350 + 130 * Math.log2(duration / this.idle))
-        : Math.max(10 * least, 550 * Math.min(1.3, duration / unit)),
+        : Math.max(10 * least, 550 * Math.min(1.3, duration / unit) ** (least ? 0.8 : 1)),
     );
+    const startup = chapters.length === 0 ? this.pace.positionOf(ready) : 0;
+    const share = Math.min(STARTUP_SHARE, startup / this.pace.length);
+    /** Corresponding positions of the playback and the scrubber. */
+    this.scrubber =
+      startup > 0 && startup < this.pace.length
+        ? { paces: [0, startup, this.pace.length], shares: [0, share, 1] }
+        : { paces: [0, this.pace.length], shares: [0, 1] };
+  }
+
+  /**
+   * The position of a time on the scrubber, from 0 to 1.
+   * @param {number} time
+   */
+  shareOf(time) {
+    return interpolate(this.scrubber.paces, this.scrubber.shares, this.pace.positionOf(time));
+  }
+
+  /** @param {number} share */
+  timeAtShare(share) {
+    return this.pace.timeAt(interpolate(this.scrubber.shares, this.scrubber.paces, share));
+  }
+
+  /**
+   * Whether a time is inside a compressed stretch.
+   * @param {number} time
+   */
+  isIdleAt(time) {
+    const before = this.stepBefore(time + 1);
+    return before < time && this.stepAfter(time) - before > this.idle;
   }
 
   /** @param {number} time */
@@ -95,7 +130,7 @@ export class Timeline {
  * @param {number[]} bends
  */
 function collectTimes(track, showsRoutine, steps, bends) {
-  const { messages, notes, members, operations, blocked } = track.recording;
+  const { messages, notes, operations, blocked } = track.recording;
   messages.forEach((message, index) => {
     if (!showsRoutine && track.isRoutine(index)) return;
     const { sent, ended } = message;
@@ -109,7 +144,8 @@ function collectTimes(track, showsRoutine, steps, bends) {
   for (const [at] of blocked) steps.push(at);
   for (const { invoked, returned } of operations) steps.push(invoked, returned ?? invoked);
   for (const { violation } of track.verdicts()) if (violation) steps.push(violation.at);
-  for (const member of members) for (const [at] of member.states) steps.push(at);
+  for (const { at, isRoutine } of track.changes.flat())
+    if (showsRoutine || !isRoutine) steps.push(at);
 }
 
 /**
@@ -124,8 +160,8 @@ function distinct(times, start, end) {
 }
 
 /**
- * @param {Float64Array} from
- * @param {Float64Array} to
+ * @param {ArrayLike<number>} from
+ * @param {ArrayLike<number>} to
  * @param {number} value
  */
 function interpolate(from, to, value) {

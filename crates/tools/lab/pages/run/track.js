@@ -1,6 +1,6 @@
 // A recording with the indexes that answer questions about any moment quickly, however long the run.
 
-/** @import { Message, Recording, State, Verdict } from "../types.js" */
+/** @import { Actor, Message, Recording, State, Verdict } from "../types.js" */
 import { kindOf } from "./format.js";
 import { changeAt, countUntil } from "./search.js";
 
@@ -8,6 +8,11 @@ import { changeAt, countUntil } from "./search.js";
 const CLUSTER_MAX = 24;
 /** The number of messages that share an entry in the index of end times. */
 const BLOCK = 64;
+
+/** A change of state is routine if a member makes exactly that change this often. */
+const REPETITIONS = 3;
+
+/** @typedef {{ at: number, state: State, isRoutine: boolean }} Change */
 
 /** @type {State} */
 const NOT_STARTED = {
@@ -28,6 +33,8 @@ export class Track {
     this.hasLogs = states.some((state) => state.log.length > 0);
     /** The usual time that a message takes. */
     this.latency = usualLatency(recording);
+    /** The changes of each member's state. */
+    this.changes = members.map((member) => changesOf(member, states));
     /** The number of routine messages before each index. */
     this.routineBefore = new Uint32Array(messages.length + 1);
     /** The latest end in each block. Messages are ordered by start, and some never end. */
@@ -90,6 +97,19 @@ export class Track {
   }
 
   /**
+   * The changes of a member's role. Without the routine ones, a member that keeps receiving and
+   * passing on a token appears in the role that it has without the token.
+   * @param {number} member
+   * @param {{ showsRoutine: boolean }} options
+   */
+  phases(member, { showsRoutine }) {
+    const look = (/** @type {State} */ { role, tone, isPaused }) => role + tone + isPaused;
+    return this.changes[member]
+      .filter(({ state, isRoutine }) => showsRoutine || !isRoutine || state.tone !== "leading")
+      .filter(({ state }, at, all) => at === 0 || look(state) !== look(all[at - 1].state));
+  }
+
+  /**
    * @param {number} member
    * @param {number} time
    */
@@ -147,6 +167,22 @@ export class Track {
  */
 export const violationAt = ({ violation }, time) =>
   violation && violation.at <= time ? violation : null;
+
+/**
+ * @param {Actor} member
+ * @param {State[]} states
+ * @returns {Change[]}
+ */
+function changesOf({ states: changes }, states) {
+  const keys = changes.map(([, state], at) => (changes[at - 1]?.[1] ?? -1) * states.length + state);
+  const counts = new Map();
+  for (const key of keys) counts.set(key, (counts.get(key) ?? 0) + 1);
+  return changes.map(([at, state], order) => ({
+    at,
+    state: states[state],
+    isRoutine: counts.get(keys[order]) >= REPETITIONS,
+  }));
+}
 
 /** @param {Recording} recording */
 function usualLatency({ messages, roundTrip }) {

@@ -58,7 +58,7 @@ function arrange(members, width, height) {
   const left = isWide && others.length > 0 ? 72 : 0;
   const bottom = !isWide && others.length > 0 ? 66 : 0;
   const room = Math.min(width - left, height - bottom);
-  const radius = clamp((room * 0.42) / Math.max(6, servers.length), 11, 24);
+  const radius = clamp((room * 0.42) / Math.max(6, servers.length), 11, 26);
   const lines = room > 250 && servers.length <= 7 ? 2 : 1;
   const margin = radius + 9 + lines * LINE;
 
@@ -97,7 +97,12 @@ function arrange(members, width, height) {
 function member(scene, index, place, space, width) {
   const { track, cursor } = scene;
   const { id, name, kind } = track.recording.members[index];
-  const state = track.stateAt(index, cursor);
+  // While the player hurries through an idle stretch, routine changes would only flicker.
+  const { timeline } = scene;
+  const state = track.stateAt(
+    index,
+    timeline.isIdleAt(cursor) ? timeline.stepBefore(cursor) : cursor,
+  );
   const { x, y, radius } = place;
   const isServer = kind === "server";
   const isSelected = selectedIndex(scene, "member") === index;
@@ -128,6 +133,14 @@ function member(scene, index, place, space, width) {
       key: index,
       class: classes("member", kind, `tone-${state.tone}`, state.isPaused && "paused"),
       transform: `translate(${x} ${y})`,
+    },
+    isServer ? h("circle", { class: "body", r: radius }) : h("rect", { class: "body", ...side }),
+    isServer && state.tone !== "down" && timerArc(track.timerAt(index, cursor), cursor, radius + 4),
+    h("text", { class: "id", y: fontSize * 0.36, "font-size": fontSize, "aria-hidden": true }, id),
+    h("g", { "aria-hidden": true }, texts),
+    h("circle", {
+      class: "aura",
+      r: radius + 8,
       role: "button",
       tabindex: 0,
       "aria-label": `${name}: ${state.isPaused ? "paused " : ""}${state.role}`,
@@ -138,12 +151,7 @@ function member(scene, index, place, space, width) {
         event.preventDefault();
         select();
       },
-    },
-    h("circle", { class: "aura", r: radius + 9 }),
-    isServer ? h("circle", { class: "body", r: radius }) : h("rect", { class: "body", ...side }),
-    isServer && state.tone !== "down" && timerArc(track.timerAt(index, cursor), cursor, radius + 4),
-    h("text", { class: "id", y: fontSize * 0.36, "font-size": fontSize }, id),
-    texts,
+    }),
   );
 }
 

@@ -2,7 +2,7 @@
 
 /** @import { Track } from "../run/track.js" */
 /** @import { Actor, Argument, Control, Script } from "../types.js" */
-import { h, useState } from "../kit/view.js";
+import { h, useLayoutEffect, useRef, useState } from "../kit/view.js";
 import { Choice, IconButton, Toggle } from "../kit/widgets.js";
 import { accepts, defaultArguments, expandRanges, ROLES } from "../run/controls.js";
 import { formatTime } from "../run/format.js";
@@ -31,6 +31,10 @@ export function Commands({
 }) {
   const { controls } = track.recording;
   const [verb, setVerb] = useState("");
+  const ref = useRef(/** @type {HTMLDivElement | null} */ (null));
+  useLayoutEffect(() => {
+    if (verb) ref.current?.querySelector("form")?.scrollIntoView({ block: "nearest" });
+  }, [verb]);
   const open = controls.find((control) => control.verb === verb) ?? controls[0];
   const roles =
     script.systems.length > 1 && track.recording.states.some(({ tone }) => tone === "leading")
@@ -67,7 +71,7 @@ export function Commands({
   });
   return h(
     "div",
-    { class: "commands scrolls" },
+    { ref, class: "commands scrolls" },
     groups,
     h(
       "div",
@@ -163,7 +167,7 @@ function Input({ label, type, track, value, onChange }) {
   const roles = type === "client" || track.isSwarm ? [] : ROLES;
   if (type === "server" || type === "client" || type === "member") {
     const options = members.map(({ id, name }) => [id, name]);
-    for (const role of roles) options.push([role, role === "leader" ? "the leader" : "a follower"]);
+    if (roles.length > 0) options.push(...[...roles, "down"].map((role) => [role, role]));
     return h(Choice, { label, value, options, onChange });
   }
   if (type === "servers" && !track.isSwarm) {

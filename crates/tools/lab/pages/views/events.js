@@ -53,18 +53,16 @@ export function Events({ scene: { track, timeline, cursor, onSelect }, onSeek })
  * @param {Timeline} timeline
  */
 function listEvents(track, { start, showsRoutine }) {
-  const { notes, members, states, operations, messages } = track.recording;
+  const { notes, members, operations, messages } = track.recording;
   /** @type {Entry[]} */
   const entries = notes.map(({ at }, index) => ({ type: "note", index, at }));
   operations.forEach(({ returned, invoked }, index) => {
     entries.push({ type: "operation", index, at: returned ?? invoked });
   });
-  members.forEach(({ kind, states: changes }, index) => {
+  members.forEach(({ kind }, index) => {
     if (kind !== "server") return;
-    changes.forEach(([at, state], order) => {
-      if (order > 0 && states[state].role !== states[changes[order - 1][1]].role)
-        entries.push({ type: "member", index, at });
-    });
+    for (const { at } of track.phases(index, { showsRoutine }).slice(1))
+      entries.push({ type: "member", index, at });
   });
   messages.forEach(({ sent }, index) => {
     if (showsRoutine || !track.isRoutine(index)) entries.push({ type: "message", index, at: sent });
@@ -86,11 +84,11 @@ function describe(track, { type, index, at }) {
     return { symbol: message.isLost ? "✕" : "·", kind: "sent", text };
   }
   if (type === "member") {
-    const { role, tone } = track.stateAt(index, at);
+    const { role, tone, isPaused } = track.stateAt(index, at);
     return {
       symbol: SYMBOLS[tone],
       kind: `tone-${tone}`,
-      text: `${capitalize(members[index].name)}: ${role}`,
+      text: `${capitalize(members[index].name)}: ${isPaused ? "paused" : role}`,
     };
   }
   if (type === "operation") {

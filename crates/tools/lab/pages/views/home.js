@@ -1,7 +1,7 @@
 // The first screen: the first lesson already running, the lessons by topic, and the sandboxes.
 
 /** @import { Run } from "../main.js" */
-import { Fragment, h, useMemo, useStable } from "../kit/view.js";
+import { Fragment, h, useEffect, useMemo, useStable, useState } from "../kit/view.js";
 import { IconButton } from "../kit/widgets.js";
 import { formatLink } from "../run/link.js";
 import { usePlayer } from "../run/player.js";
@@ -10,6 +10,9 @@ import { Timeline } from "../run/timeline.js";
 import { Track } from "../run/track.js";
 import { Cluster } from "./cluster.js";
 import { Header, ModelBadge } from "./header.js";
+
+/** For how many milliseconds the preview rests after a chapter. */
+const READING_TIME = 3_000;
 
 /** @param {{ run: Run, isBusy: boolean }} props */
 export function Home({ run, isBusy }) {
@@ -21,7 +24,7 @@ export function Home({ run, isBusy }) {
   const introduction = h(
     "div",
     { class: "introduction" },
-    h("h1", null, "Watch distributed protocols work. Then break them."),
+    h("h1", null, "Watch distributed protocols work.", h("br", null), "Then break them."),
     h(
       "p",
       null,
@@ -84,15 +87,26 @@ function card({ title, about, isModel }, href) {
 }
 
 /**
- * Plays the first lesson once, without its pauses.
+ * Plays the first lesson once, and goes on by itself after each chapter.
  * @param {{ run: Run }} props
  */
 function Preview({ run: { catalog, source, playback, opening } }) {
   const track = useMemo(() => new Track(playback.recordings[0]), [playback]);
   const timeline = useMemo(() => new Timeline(playback, [track], { showsRoutine: false }), [track]);
-  const { cursor, isPlaying, toggle } = usePlayer(timeline, [], opening);
+  const { chapters } = playback;
+  const { cursor, chapter, isPlaying, toggle } = usePlayer(timeline, chapters, opening);
+  const [wantsToPlay, setWantsToPlay] = useState(isPlaying);
+  const isRunning = wantsToPlay && cursor < chapters[chapters.length - 1].end;
+  useEffect(() => {
+    if (isPlaying || !isRunning) return;
+    const timer = setTimeout(toggle, READING_TIME);
+    return () => clearTimeout(timer);
+  }, [isPlaying, isRunning, cursor]);
+  const onToggle = () => {
+    setWantsToPlay(!isRunning);
+    if (isPlaying === isRunning) toggle();
+  };
   const onSelect = useStable(() => location.assign(formatLink(source, cursor)));
-  const chapter = playback.chapters.find(({ end }) => end >= cursor) ?? playback.chapters.at(-1);
   return h(
     "section",
     { class: "panel preview", "aria-label": "The first lesson" },
@@ -101,13 +115,13 @@ function Preview({ run: { catalog, source, playback, opening } }) {
       { class: "bar" },
       h("h2", null, catalog.lessons[0].title),
       h(IconButton, {
-        icon: isPlaying ? "pause" : "play",
-        label: isPlaying ? "Pause" : "Play",
+        icon: isRunning ? "pause" : "play",
+        label: isRunning ? "Pause playback" : "Play",
         class: "quiet",
-        onClick: toggle,
+        onClick: onToggle,
       }),
     ),
     h(Cluster, { scene: { track, timeline, cursor, selected: null, onSelect } }),
-    h("p", null, chapter?.caption),
+    h("p", null, chapters[chapter].caption),
   );
 }

@@ -92,8 +92,8 @@ function message({ track: { recording } }, index) {
     about,
     fields: [
       ...recording.contents[content].fields,
-      ["sent", `${formatTime(sent)} by ${members[0].name}`],
-      [isLost ? "lost" : "arrives", ended === null ? "not in this run" : formatTime(ended)],
+      ["sent", `${formatTime(sent, 6)} by ${members[0].name}`],
+      [isLost ? "lost" : "arrives", ended === null ? "not in this run" : formatTime(ended, 6)],
     ],
     members,
   };
@@ -107,7 +107,7 @@ function operation({ track: { recording }, cursor }, index) {
   /** @type {[string, string][]} */
   const fields = [
     ["client", recording.members[client].name],
-    ["sent", formatTime(invoked)],
+    ["sent", formatTime(invoked, 6)],
   ];
   if (outcome !== "pending")
     fields.push(["result", result], ["took", formatDuration(Number(returned) - invoked)]);
@@ -118,7 +118,7 @@ function operation({ track: { recording }, cursor }, index) {
 function note({ track: { recording } }, index) {
   const { at, kind, text, member } = recording.notes[index];
   /** @type {[string, string][]} */
-  const fields = [["time", formatTime(at)]];
+  const fields = [["time", formatTime(at, 6)]];
   if (member !== null) fields.push(["member", recording.members[member].name]);
   return { title: NOTES[kind], about: text, fields, members: [] };
 }

@@ -83,7 +83,7 @@ function align(logs) {
     const shared = logs[row].findIndex(({ position }) => columns.has(position));
     if (shared >= 0) offsets[row] = Number(columns.get(logs[row][shared].position)) - shared;
     logs[row].forEach(({ position }, at) => {
-      if (!columns.has(position)) columns.set(position, offsets[row] + at);
+      if (position && !columns.has(position)) columns.set(position, offsets[row] + at);
     });
   }
   const least = Math.min(0, ...offsets);

@@ -31,7 +31,8 @@ export const selectedIndex = ({ selected }, type) =>
  * @param {string} text
  * @param {number} fontSize
  */
-export const textWidth = (text, fontSize) => text.length * fontSize * 0.6;
+export const textWidth = (text, fontSize) =>
+  fontSize * (0.6 * text.length + 0.12 * (text.match(/[A-Z]/g)?.length ?? 0));
 
 /** Hands out the space of a drawing to labels, so that none covers another. */
 export class LabelSpace {

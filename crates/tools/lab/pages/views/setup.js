@@ -3,18 +3,15 @@
 /** @import { Opening } from "../run/player.js" */
 /** @import { Catalog, Playback, Script, SystemSummary } from "../types.js" */
 import { h } from "../kit/view.js";
-import { Choice } from "../kit/widgets.js";
+import { Choice, Dropdown } from "../kit/widgets.js";
 import { formatSystem, parseSystem, sandboxScript } from "../run/script.js";
 
 /** @param {{ catalog: Catalog, playback: Playback, onChange: (script: Script, opening: Opening) => void }} props */
-export function Setup({ catalog, playback: { script, ready, recordings }, onChange }) {
+export function Setup({ catalog, playback: { script, ready }, onChange }) {
   const [first, second] = script.systems.map((text) => parseSystem(catalog, text));
   const system = first.summary;
-  if (!system) {
-    const text = `${script.systems.join(" and ")}, seed ${script.seed}.`;
-    const remark = recordings[0].controls.length === 0 && " A replay accepts no commands.";
-    return h("p", { class: "panel setup" }, text, remark);
-  }
+  // The replay of a seed has nothing to set.
+  if (!system) return null;
   const restart = (/** @type {Partial<Script>} */ changes) =>
     onChange({ ...script, ...changes, check: null }, { at: ready, plays: "toLastEvent" });
   const find = (/** @type {string} */ id) => catalog.systems.find((each) => each.id === id);
@@ -37,24 +34,33 @@ export function Setup({ catalog, playback: { script, ready, recordings }, onChan
   /** The inputs for the settings of one side. */
   const settingsOf = (/** @type {number} */ side) => {
     const { summary, settings } = [first, second][side] ?? {};
-    return summary?.settings.map(({ name, label, min, max, default: fallback }) => {
-      const onValue = (/** @type {string} */ value) => {
-        const systems = [...script.systems];
-        systems[side] = formatSystem(summary, new Map(settings).set(name, value));
-        restart({ systems });
-      };
-      const value = settings?.get(name) ?? String(fallback);
-      const key = `${side} ${summary.id} ${name}`;
-      const input = h("input", {
-        type: "number",
-        required: true,
-        min,
-        max,
-        value: value,
-        onChange: whenValid(onValue),
-      });
-      return h("label", { key, class: "field" }, h("span", null, label), input);
-    });
+    const inputs =
+      summary?.settings.map(({ name, label, min, max, default: fallback }) => {
+        const onValue = (/** @type {string} */ value) => {
+          const systems = [...script.systems];
+          systems[side] = formatSystem(summary, new Map(settings).set(name, value));
+          restart({ systems });
+        };
+        const value = settings?.get(name) ?? String(fallback);
+        const key = `${side} ${summary.id} ${name}`;
+        const input = h("input", {
+          type: "number",
+          required: true,
+          min,
+          max,
+          value: value,
+          onChange: whenValid(onValue),
+        });
+        return h("label", { key, class: "field" }, h("span", null, label), input);
+      }) ?? [];
+    // The form must stay one line high, or the views lose their room.
+    const shown = second ? 0 : inputs.length <= 2 ? 2 : 1;
+    const more = h(
+      Dropdown,
+      { label: shown > 0 ? "More settings" : "Settings" },
+      inputs.slice(shown),
+    );
+    return [inputs.slice(0, shown), inputs.length > shown && more];
   };
   const seed = h("input", {
     type: "text",

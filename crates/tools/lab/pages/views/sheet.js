@@ -2,7 +2,7 @@
 // arrows, and commands as flags.
 
 /** @import { VNode } from "../vendor/preact.js" */
-/** @import { Track } from "../run/track.js" */
+/** @import { Change } from "../run/track.js" */
 /** @import { Scene } from "./scene.js" */
 import { classes, h } from "../kit/view.js";
 import {
@@ -12,6 +12,7 @@ import {
   kindOf,
   SYMBOLS,
   shorten,
+  shortName,
 } from "../run/format.js";
 import { countUntil } from "../run/search.js";
 import { arrowhead, cross, LabelSpace, selectedIndex, textWidth } from "./scene.js";
@@ -25,7 +26,7 @@ const LEAD = 160;
 
 /**
  * A member's lane. The member is -1 for the lane that all members without their own share.
- * @typedef {{ member: number, label: string, y: number }} Lane
+ * @typedef {{ member: number, label: string, y: number, phases: Change[] }} Lane
  */
 /**
  * @typedef {object} Sheet
@@ -41,13 +42,14 @@ const LEAD = 160;
 /**
  * Gives each member a lane. If there is not enough room, it prefers the selected member, then those
  * that commands concern, then servers.
- * @param {Track} track
+ * @param {Scene} scene
  * @param {number} room
- * @param {number} selected
  * @param {number} height
  * @returns {Lane[]}
  */
-export function chooseLanes({ recording: { members, notes } }, room, selected, height) {
+export function chooseLanes(scene, room, height) {
+  const { members, notes } = scene.track.recording;
+  const selected = selectedIndex(scene, "member");
   let shown = members.map((_, index) => index);
   if (members.length > room) {
     const named = notes.flatMap(({ kind, member }) => (kind === "command" ? (member ?? []) : []));
@@ -60,7 +62,8 @@ export function chooseLanes({ recording: { members, notes } }, room, selected, h
   const gap = (height - TOP - 10) / shown.length;
   return shown.map((member, at) => ({
     member,
-    label: members[member]?.name ?? `${members.length - shown.length + 1} others`,
+    label: member < 0 ? `${members.length - shown.length + 1} others` : shortName(members[member]),
+    phases: member < 0 ? [] : scene.track.phases(member, scene.timeline),
     y: TOP + 6 + gap * (at + 0.5),
   }));
 }
@@ -107,7 +110,7 @@ export function drawSheet(scene, lanes, left, width, height) {
  */
 function place({ space }, labels, { text, kind, x, ys }) {
   const width = textWidth(text, 10.5);
-  const y = ys.find((y) => space.claim({ x: x + width / 2, y, width, height: 11 }));
+  const y = ys.find((y) => space.claim({ x: x + width / 2, y, width: width + 4, height: 11 }));
   if (y !== undefined) labels.push(h("text", { class: `label halo ${kind}`, x, y: y + 3.5 }, text));
 }
 
@@ -150,23 +153,17 @@ function drawTimes({ scene: { timeline }, start, end, height, xOf }) {
  * @param {Lane} lane
  * @param {VNode[]} labels
  */
-function drawLane(sheet, { member, y }, labels) {
+function drawLane(sheet, { member, y, phases }, labels) {
   const { scene, start, end, xOf } = sheet;
   const { track } = scene;
   const base = h("line", { class: "grid", x1: xOf(start), x2: xOf(end), y1: y, y2: y });
   if (member < 0) return [base];
-  const { states: changes, kind } = track.recording.members[member];
-  const phases = [{ at: start, state: track.stateAt(member, start) }];
-  const [first, last] = [start, end].map((time) => countUntil(changes, time, ([at]) => at));
-  for (const [at, index] of changes.slice(first, last)) {
-    const [old, state] = [phases[phases.length - 1].state, track.recording.states[index]];
-    if (old.role !== state.role || old.tone !== state.tone || old.isPaused !== state.isPaused) {
-      phases.push({ at, state });
-    }
-  }
-  return phases.map(({ at, state: { role, tone, isPaused } }, index) => {
-    const [x1, x2] = [xOf(at), xOf(phases[index + 1]?.at ?? end)];
-    if (kind === "server" && (index > 0 || at === scene.timeline.start) && x2 - x1 > 12) {
+  const { kind } = track.recording.members[member];
+  const [first, last] = [start, end].map((time) => countUntil(phases, time, ({ at }) => at));
+  const shown = phases.slice(Math.max(0, first - 1), last);
+  return shown.map(({ at, state: { role, tone, isPaused } }, index) => {
+    const [x1, x2] = [xOf(Math.max(start, at)), xOf(shown[index + 1]?.at ?? end)];
+    if (kind === "server" && (at >= start || start === scene.timeline.start) && x2 - x1 > 12) {
       const text = isPaused ? "‖ paused" : `${SYMBOLS[tone]} ${role}`;
       place(sheet, labels, { text, kind: `phase tone-${tone}`, x: x1 + 3, ys: [y - 9] });
     }
@@ -198,13 +195,18 @@ function drawMessages(sheet, labels) {
     const isCutShort = message.isLost || message.ended === null;
     const x2 = xOf(track.shownUntil(message));
     const y2 = y1 + (yOf(message.to) - y1) * (isCutShort ? 0.55 : 1);
+    const gap = Math.sign(y2 - y1) * (lanes[1].y - lanes[0].y);
+    const { d, angle } = route({ x1, y1, x2, y2 }, gap);
     const { name } = kindOf(recording, message);
     // A broadcast and the responses to it each get one label.
     const group = `${name} ${Math.round((message.sent - timeline.start) / (timeline.idle / 4))}`;
     if (!named.has(group) && message.sent >= start) {
       named.add(group);
-      const ys = [0.5, 0.25, 0.75].map((share) => y1 + (y2 - y1) * share);
-      const x = x1 + Math.min(30, (x2 - x1) / 2) - textWidth(name, 10.5) / 2;
+      // Between two lanes, a label covers neither.
+      const ys = [0.5, 1.5, 0.25, 0.75]
+        .map((share) => y1 + gap * share)
+        .filter((y) => (y - y1) / (y2 - y1) < 1);
+      const x = x1 + Math.min(60, ((x2 - x1) * gap) / (y2 - y1) / 2) - textWidth(name, 10.5) / 2;
       if (!track.isSwarm) place(sheet, labels, { text: name, kind: "name", x, ys });
     }
     return h(
@@ -213,7 +215,7 @@ function drawMessages(sheet, labels) {
         key: index,
         class: classes(
           "arrow",
-          track.isRoutine(index) && "routine",
+          (track.isRoutine(index) || track.isSwarm) && "routine",
           message.isLost && "lost",
           track.isDelayed(message) && "waiting",
           index === selected && "selected",
@@ -221,13 +223,28 @@ function drawMessages(sheet, labels) {
         onClick: () => scene.onSelect({ type: "message", index }),
       },
       h("title", null, describeMessage(recording, message)),
-      h("line", { class: "target", x1, y1, x2, y2 }),
-      h("line", { class: "shaft", x1, y1, x2, y2 }),
-      message.isLost
-        ? cross(x2, y2)
-        : !isCutShort && arrowhead(x2, y2, Math.atan2(y2 - y1, x2 - x1)),
+      h("path", { class: "target", d }),
+      h("path", { class: "shaft", d }),
+      message.isLost ? cross(x2, y2) : !isCutShort && arrowhead(x2, y2, angle),
     );
   });
+}
+
+/**
+ * The path of an arrow, and its direction at the tip. A straight arrow of great length would hide
+ * its sender's lane, so it leaves the lane at once, and waits beside it.
+ * @param {{ x1: number, y1: number, x2: number, y2: number }} ends
+ * @param {number} gap The distance to the next lane in the arrow's direction.
+ */
+function route({ x1, y1, x2, y2 }, gap) {
+  if (x2 - x1 < 240) return { d: `M${x1} ${y1}L${x2} ${y2}`, angle: Math.atan2(y2 - y1, x2 - x1) };
+  const y = y1 + 0.3 * gap;
+  // Browsers compute every dash of a line, even far outside the window.
+  const [from, to] = [Math.max(x1, -2000), Math.min(x2, 6000)];
+  return {
+    d: `M${from} ${y1}L${from + 20} ${y}H${to - 40}L${to} ${y2}`,
+    angle: Math.atan2(y2 - y, 40),
+  };
 }
 
 /**

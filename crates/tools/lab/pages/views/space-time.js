@@ -3,7 +3,6 @@
 
 /** @import { Scene } from "./scene.js" */
 import { h, useLayoutEffect, useMemo, useSize, useState } from "../kit/view.js";
-import { shorten } from "../run/format.js";
 import { clamp } from "../run/search.js";
 import { selectedIndex, textWidth } from "./scene.js";
 import { chooseLanes, drawSheet, TOP } from "./sheet.js";
@@ -13,6 +12,7 @@ const STRIDE = 240;
 /** The space before the first and after the last event. */
 const PADDING = 24;
 const LANE_MIN = 13;
+const SWARM_LANES = 8;
 
 /** @param {{ scene: Scene }} props */
 export function SpaceTime({ scene }) {
@@ -20,24 +20,22 @@ export function SpaceTime({ scene }) {
   const [ref, { width, height, scale }] = useSize();
   const [scrolled, setScrolled] = useState(0);
   const focus = selectedIndex(scene, "member");
-  const lanes = useMemo(
-    () =>
-      chooseLanes(
-        track,
-        Math.floor((height - TOP) / (track.isSwarm ? 26 : LANE_MIN)),
-        focus,
-        height,
-      ),
-    [track, height, focus],
+  const room = Math.min(
+    track.isSwarm ? SWARM_LANES : Infinity,
+    Math.floor((height - TOP) / LANE_MIN),
   );
-  const gutter = 12 + Math.max(...lanes.map(({ label }) => textWidth(shorten(label, 13), 11)));
+  const lanes = useMemo(() => chooseLanes(scene, room, height), [timeline, height, focus]);
+  const gutter = 16 + Math.max(...lanes.map(({ label }) => textWidth(label, 11)));
   const visible = width - gutter;
   const here = timeline.space.positionOf(cursor) + PADDING;
 
   useLayoutEffect(() => {
     const element = ref.current;
-    if (!element) return;
-    const wanted = clamp(element.scrollLeft / scale, here - 0.75 * visible, here - 0.25 * visible);
+    if (!element || width === 0) return;
+    const left = element.scrollLeft / scale;
+    // After a jump the window shows mostly the past; after a step it moves only as far as it must.
+    const isJump = here < left || here > left + visible;
+    const wanted = clamp(left, here - 0.82 * visible, here - (isJump ? 0.82 : 0.25) * visible);
     element.scrollLeft = wanted * scale;
     setScrolled(element.scrollLeft / scale);
   }, [here, timeline, visible]);
@@ -57,7 +55,7 @@ export function SpaceTime({ scene }) {
         y: y + 4,
         onClick: () => member >= 0 && scene.onSelect({ type: "member", index: member }),
       },
-      shorten(label, 13),
+      label,
     ),
   );
   const drawing = h(
@@ -66,6 +64,8 @@ export function SpaceTime({ scene }) {
       class: "drawing",
       viewBox: `0 0 ${width} ${height}`,
       style: { width: `${width * scale}px` },
+      // The measured height is rounded, and the drawing must not be centred because of that.
+      preserveAspectRatio: "none",
       role: "img",
       "aria-label": "Space-time diagram. The event list has the same content as text.",
     },

@@ -176,7 +176,9 @@ function VerdictChips({ scene: { track, cursor }, isBrief, onVerdict }) {
   return h(
     "div",
     { class: "verdict-chips" },
-    named.map((each) => chip(each.name, !violated.includes(each), each.name)),
+    named.map((each) =>
+      chip(each.name.replace(/ consistency$/, ""), !violated.includes(each), each.name),
+    ),
     moreViolated > 0 && chip(`${moreViolated} more`, false),
     moreHolding > 0 && chip(`${moreHolding} ${noun}`, true),
   );

@@ -1,5 +1,5 @@
 // The cluster view for hundreds of members. The members change rarely and are SVG, so they can be
-// clicked and exported; the messages change in every frame and are painted on a canvas above them.
+// clicked and exported; the messages change in every frame and are painted on a canvas behind them.
 
 /** @import { Size } from "../kit/view.js" */
 /** @import { State } from "../types.js" */
@@ -9,7 +9,7 @@ import { SYMBOLS } from "../run/format.js";
 import { selectedIndex } from "./scene.js";
 
 /** A single message is too quick to see here, so it leaves a trail for this many microseconds. */
-const TRAIL = 120_000;
+const TRAIL = 50_000;
 const TRAILS_MAX = 600;
 const LEGEND_LINE = 16;
 
@@ -43,7 +43,7 @@ export function Swarm({ scene, size }) {
         h("circle", { class: "aura", r: radius * 1.6 }),
         cutOff.has(index) && h("circle", { class: "cut-off", r: radius * 1.3 }),
         h("circle", { class: "body", r: radius }),
-        h("text", { class: "id", y: radius * 0.4, "font-size": radius * 1.15 }, symbol(state)),
+        inscription(state, members[index].id, radius),
       ),
     );
     const counts = census(states, cutOff.size);
@@ -70,8 +70,17 @@ export function Swarm({ scene, size }) {
   return h(Fragment, null, h("canvas", { ref: canvas }), drawing);
 }
 
-/** @param {State} state */
-const symbol = ({ isPaused, tone }) => (isPaused ? "‖" : tone === "normal" ? "" : SYMBOLS[tone]);
+/**
+ * There is room for only one of the symbol and the id, and an ordinary member needs no symbol.
+ * @param {State} state
+ * @param {string} id
+ * @param {number} radius
+ */
+function inscription({ isPaused, tone }, id, radius) {
+  const text = isPaused ? "‖" : tone === "normal" ? id : SYMBOLS[tone];
+  const size = radius * (text === id ? 0.85 : 1.15);
+  return h("text", { class: "id", y: size * 0.36, "font-size": size }, text);
+}
 
 /**
  * @param {number} count

@@ -16,17 +16,17 @@ const RESOLUTION = 10_000;
  */
 export function Transport({ player, timeline, playback, onRoutine, onExtend }) {
   const { cursor, isPlaying } = player;
-  const { pace } = timeline;
+
   const marks = useMemo(() => marksOf(playback, timeline), [timeline]);
   const scrubber = h("input", {
     type: "range",
     min: 0,
     max: RESOLUTION,
-    value: Math.round((RESOLUTION * pace.positionOf(cursor)) / pace.length),
+    value: Math.round(RESOLUTION * timeline.shareOf(cursor)),
     "aria-label": "Time",
     "aria-valuetext": formatTime(cursor),
     onInput: (event) =>
-      player.seek(pace.timeAt((pace.length * event.currentTarget.valueAsNumber) / RESOLUTION)),
+      player.seek(timeline.timeAtShare(event.currentTarget.valueAsNumber / RESOLUTION)),
   });
   return h(
     "section",
@@ -39,7 +39,7 @@ export function Transport({ player, timeline, playback, onRoutine, onExtend }) {
     }),
     h(IconButton, {
       icon: isPlaying ? "pause" : "play",
-      label: isPlaying ? "Pause" : "Play",
+      label: isPlaying ? "Pause playback" : "Play",
       class: "primary play",
       onClick: player.toggle,
     }),
@@ -71,12 +71,12 @@ export function Transport({ player, timeline, playback, onRoutine, onExtend }) {
  * @param {Playback} playback
  * @param {Timeline} timeline
  */
-function marksOf({ chapters, recordings }, { pace, start }) {
+function marksOf({ chapters, recordings }, timeline) {
   /** Marks that would coincide are drawn once, which bounds their number. */
   const marks = new Map();
   const mark = (/** @type {string} */ kind, /** @type {number} */ time) => {
-    const left = `${Math.round((400 * pace.positionOf(time)) / pace.length) / 4}%`;
-    if (time >= start) marks.set(kind + left, h("i", { class: kind, style: { left } }));
+    const left = `${Math.round(400 * timeline.shareOf(time)) / 4}%`;
+    if (time >= timeline.start) marks.set(kind + left, h("i", { class: kind, style: { left } }));
   };
   for (const { end } of chapters) mark("chapter", end);
   for (const { notes, invariants, consistency } of recordings) {

@@ -60,9 +60,8 @@ export function Workbench({ run, isBusy, refusal, onChange, onDismiss }) {
   });
   // The cursor moves onto the command, so that a second command adds to it and does not replace it.
   const onCommand = useStable((/** @type {string} */ text) => {
-    const at = Math.max(cursor, ready);
-    change(branch(catalog, script, at, text), {
-      at: at + 1,
+    change(branch(catalog, script, cursor, text), {
+      at: cursor + 1,
       plays: playsCommands ? "toLastEvent" : "no",
     });
   });
@@ -178,7 +177,7 @@ export function Workbench({ run, isBusy, refusal, onChange, onDismiss }) {
       chapters.length > 0
         ? h(Caption, { chapters, player, next: catalog.lessons[lesson + 1], onTakeOver: takeOver })
         : setup,
-      playback.warnings.map((text) => h("p", { class: "warning", role: "status" }, text)),
+      warningsOf(run).map((text) => h("p", { class: "warning", role: "status" }, text)),
       refusal &&
         h(
           "div",
@@ -244,6 +243,17 @@ function useAddress({ source }, { cursor, isPlaying }, isBusy) {
     return () => clearTimeout(timer);
   }, [source, cursor, isPlaying, isBusy]);
   return link;
+}
+
+/**
+ * The laboratory's warnings, and why the command that the reader has just given had no effect.
+ * @param {Run} run
+ */
+function warningsOf({ playback: { warnings, recordings }, opening }) {
+  const refused = recordings.flatMap(({ notes }) =>
+    notes.filter(({ kind, at }) => kind === "refused" && at === opening.at),
+  );
+  return [...new Set([...warnings, ...refused.map(({ text }) => text)])];
 }
 
 /**
