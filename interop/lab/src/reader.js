@@ -23,7 +23,7 @@ export class Reader {
       permissions: ["clipboard-read", "clipboard-write"],
       ...options,
     });
-    context.setDefaultTimeout(Number(process.env.T ?? 30_000));
+    context.setDefaultTimeout(60_000);
     return new Reader(lab, await context.newPage());
   }
 

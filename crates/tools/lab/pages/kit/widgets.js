@@ -181,10 +181,10 @@ export function VirtualList({ label, count, rowHeight, current, row }) {
   const visible = Math.ceil(height / rowHeight);
   useLayoutEffect(() => {
     const list = ref.current;
-    if (!list) return;
+    if (!list || height === 0) return;
     const offset = current * pixels - list.scrollTop;
     if (offset < 0 || offset > list.clientHeight - 2 * pixels) {
-      list.scrollTop = (current - Math.max(0, visible - 3)) * pixels;
+      list.scrollTop = (current - Math.floor(visible * 0.7)) * pixels;
     }
     setTop(Math.floor(list.scrollTop / pixels));
   }, [current, count, height]);

@@ -70,8 +70,10 @@ export const outcomeAt = ({ returned, outcome }, time) =>
  * @param {number} time
  */
 export function describeOperation(operation, time) {
-  const { request, result } = operation;
-  const outcome = outcomeAt(operation, time);
-  if (outcome === "pending") return `${request} …`;
-  return `${request} ${{ succeeded: "→", failed: "✕", unknown: "?" }[outcome]} ${result}`;
+  const isPending = outcomeAt(operation, time) === "pending";
+  return `${operation.request} ${isPending ? "…" : describeResult(operation)}`;
 }
+
+/** @param {Operation} operation */
+export const describeResult = ({ outcome, result }) =>
+  `${{ succeeded: "→", failed: "✕", unknown: "?" }[outcome]} ${result}`;

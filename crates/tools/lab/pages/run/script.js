@@ -1,6 +1,7 @@
-// Derives scripts from one another. A changed script never keeps the hash of the old run.
+// Reads scripts, and derives them from one another.
+// A changed script never keeps the hash of the old run.
 
-/** @import { Catalog, Script, SystemSummary } from "../types.js" */
+/** @import { Catalog, Playback, Script, SystemSummary } from "../types.js" */
 
 /** By how much to extend a run of a system that has no sandbox. */
 const EXTENSION = 10_000_000;
@@ -38,6 +39,26 @@ export function formatSystem(system, settings) {
       ({ name, min, max }) => `${name}=${Math.min(max, Math.max(min, Number(settings.get(name))))}`,
     );
   return [system.id, ...words].join(" ");
+}
+
+/**
+ * The names of the systems; if these are equal, with the settings in which the systems differ.
+ * @param {Catalog} catalog
+ * @param {Playback} playback
+ */
+export function titlesOf(catalog, { recordings, script }) {
+  const titles = recordings.map(({ title }) => title);
+  if (titles[0] !== titles[1]) return titles;
+  const [left, right] = script.systems.map((text) => {
+    const { summary, settings } = parseSystem(catalog, text);
+    return (summary?.settings ?? []).map(
+      (each) => `${each.name}=${settings.get(each.name) ?? each.default}`,
+    );
+  });
+  const differences = [left, right].map((words) =>
+    words.filter((_, at) => left[at] !== right[at]).join(", "),
+  );
+  return titles.map((title, side) => `${title}, ${differences[side] || ["left", "right"][side]}`);
 }
 
 /** @param {string} command */

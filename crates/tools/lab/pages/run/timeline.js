@@ -67,9 +67,10 @@ export class Timeline {
     this.steps = distinct(steps, this.start, this.end);
 
     const times = distinct(steps.concat(bends), this.start, this.end);
-    const least = unit === SWARM_UNIT ? 0 : 1;
+    // Brief durations get more than their share, except in a swarm, where nearly all are brief.
+    const [least, bend] = tracks.some(({ isSwarm }) => isSwarm) ? [0, 1] : [1, 0.8];
     const widthOf = (/** @type {number} */ duration) =>
-      duration > this.idle ? 56 : Math.max(2 * least, 70 * Math.min(1.5, duration / unit));
+      duration > this.idle ? 56 : Math.max(2 * least, 66 * Math.min(1.5, duration / unit) ** bend);
     const zoom = clamp(DIAGRAM_MIN / new Axis(times, widthOf).length, 1, 2);
     /** Positions in a diagram, in drawing units. */
     this.space = new Axis(times, (duration) => zoom * widthOf(duration));
@@ -77,7 +78,7 @@ export class Timeline {
     this.pace = new Axis(times, (duration) =>
       duration > this.idle
         ? Math.min(1400, 350 + 130 * Math.log2(duration / this.idle))
-        : Math.max(10 * least, 550 * Math.min(1.3, duration / unit) ** (least ? 0.8 : 1)),
+        : Math.max(10 * least, 550 * Math.min(1.3, duration / unit) ** bend),
     );
     const startup = chapters.length === 0 ? this.pace.positionOf(ready) : 0;
     const share = Math.min(STARTUP_SHARE, startup / this.pace.length);

@@ -1,6 +1,6 @@
 // A recording with the indexes that answer questions about any moment quickly, however long the run.
 
-/** @import { Actor, Message, Recording, State, Verdict } from "../types.js" */
+/** @import { Actor, Chapter, Message, Recording, State, Verdict } from "../types.js" */
 import { kindOf } from "./format.js";
 import { changeAt, countUntil } from "./search.js";
 
@@ -11,6 +11,7 @@ const BLOCK = 64;
 
 /** A change of state is routine if a member makes exactly that change this often. */
 const REPETITIONS = 3;
+const FEATURED_MAX = 60;
 
 /** @typedef {{ at: number, state: State, isRoutine: boolean }} Change */
 
@@ -25,8 +26,11 @@ const NOT_STARTED = {
 };
 
 export class Track {
-  /** @param {Recording} recording */
-  constructor(recording) {
+  /**
+   * @param {Recording} recording
+   * @param {Chapter[]} chapters
+   */
+  constructor(recording, chapters) {
     const { messages, members, states } = recording;
     this.recording = recording;
     this.isSwarm = members.length > CLUSTER_MAX;
@@ -35,6 +39,8 @@ export class Track {
     this.latency = usualLatency(recording);
     /** The changes of each member's state. */
     this.changes = members.map((member) => changesOf(member, states));
+    /** The routine messages that a lesson is about. */
+    this.featured = new Set(chapters.flatMap((chapter) => featuredIn(recording, chapter)));
     /** The number of routine messages before each index. */
     this.routineBefore = new Uint32Array(messages.length + 1);
     /** The latest end in each block. Messages are ordered by start, and some never end. */
@@ -47,9 +53,12 @@ export class Track {
     });
   }
 
-  /** @param {number} index */
+  /**
+   * Whether a message is hidden together with the heartbeats.
+   * @param {number} index
+   */
   isRoutine(index) {
-    return this.routineBefore[index + 1] > this.routineBefore[index];
+    return this.routineBefore[index + 1] > this.routineBefore[index] && !this.featured.has(index);
   }
 
   /**
@@ -167,6 +176,27 @@ export class Track {
  */
 export const violationAt = ({ violation }, time) =>
   violation && violation.at <= time ? violation : null;
+
+/**
+ * The routine messages of a chapter whose caption names their kind, such as Totem's token, unless
+ * there are too many to follow.
+ * @param {Recording} recording
+ * @param {Chapter} chapter
+ */
+function featuredIn(recording, { start, end, caption }) {
+  const { messages } = recording;
+  const words = new Set(caption.toLowerCase().split(/\W+/));
+  const [first, last] = [start - 1, end].map((time) =>
+    countUntil(messages, time, ({ sent }) => sent),
+  );
+  const found = Array.from({ length: Math.max(0, last - first) }, (_, at) => first + at).filter(
+    (index) => {
+      const { name, isRoutine } = kindOf(recording, messages[index]);
+      return isRoutine && words.has(name.toLowerCase());
+    },
+  );
+  return found.length <= FEATURED_MAX ? found : [];
+}
 
 /**
  * @param {Actor} member

@@ -56,7 +56,7 @@ function arrange(members, width, height) {
   const others = members.filter(({ kind }) => kind !== "server");
   const isWide = width > 1.15 * height;
   const left = isWide && others.length > 0 ? 72 : 0;
-  const bottom = !isWide && others.length > 0 ? 66 : 0;
+  const bottom = !isWide && others.length > 0 ? 66 + clamp((height - 320) / 2, 0, 34) : 0;
   const room = Math.min(width - left, height - bottom);
   const radius = clamp((room * 0.42) / Math.max(6, servers.length), 11, 26);
   const lines = room > 250 && servers.length <= 7 ? 2 : 1;
@@ -110,7 +110,11 @@ function member(scene, index, place, space, width) {
   space.reserve({ x, y, width: 2 * radius, height: 2 * radius });
 
   const role = state.isPaused ? `‖ paused ${state.role}` : `${SYMBOLS[state.tone]} ${state.role}`;
-  const captions = [role, state.fields[0]?.join(" ")].slice(0, place.lines).filter(Boolean);
+  // If a field is too long, its value matters more than its name.
+  const [field] = state.fields.map(
+    ([key, value]) => `${shorten(key, Math.max(5, place.letters - value.length - 1))} ${value}`,
+  );
+  const captions = [role, field].slice(0, place.lines).filter(Boolean);
   const gap = radius + (isServer ? 7 : 2);
   const top = place.isAbove ? -gap - captions.length * LINE : gap;
   const texts = captions.map((caption, line) => {

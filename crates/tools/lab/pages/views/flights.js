@@ -54,7 +54,11 @@ function progress(track, message, time) {
     return end > message.sent ? (goal * elapsed) / (end - message.sent) : goal;
   }
   const move = track.latency / 2;
-  const leaving = Math.max(0, 1 - (end - time) / move);
+  // A message may arrive the moment that its link heals, and must not be seen to cross it earlier.
+  const isHeld = track
+    .blockedAt(time)
+    ?.some(([from, to]) => from === message.from && to === message.to);
+  const leaving = isHeld ? 0 : Math.max(0, 1 - (end - time) / move);
   return WAITING_POINT * Math.min(1, elapsed / move) + (goal - WAITING_POINT) * leaving;
 }
 
@@ -84,8 +88,19 @@ function flight(scene, { index, share, count }, places, space) {
   const isWaiting = share === WAITING_POINT && scene.track.isDelayed(message);
   const isLost = message.isLost && (share > 0.4 || message.ended === message.sent);
   const text = `${kindOf(recording, message).name}${count > 1 ? ` +${count - 1}` : ""}`;
-  const box = { x, width: textWidth(text, 11), height: 13 };
-  const offset = isFaint ? undefined : [-15, 15].find((dy) => space.claim({ ...box, y: y + dy }));
+  // Next to a member there is no room for the label, so it may move towards the middle of the way.
+  const spots = [0, 0.4, 0.8].flatMap((pull) => {
+    const spot = point(first + (share + pull * (0.5 - share)) * (last - first));
+    return [-15, 15].map((offset) => ({
+      x: spot.x,
+      y: spot.y + offset,
+      width: textWidth(text, 11),
+      height: 13,
+    }));
+  });
+  // A partition holds the same message on many links, and one label is enough for them.
+  const isNamed = isWaiting && !space.isFirst(text);
+  const label = !isFaint && !isNamed && spots.find((spot) => space.claim(spot));
   return h(
     "g",
     {
@@ -109,6 +124,6 @@ function flight(scene, { index, share, count }, places, space) {
           d: "M-7 -5h8l7 5l-7 5h-8z",
           transform: `translate(${x} ${y}) rotate(${(angle * 180) / Math.PI}) scale(${isFaint ? 0.6 : 1})`,
         }),
-    offset !== undefined && h("text", { class: "name halo", x, y: y + offset + 4 }, text),
+    label && h("text", { class: "name halo", x: label.x, y: label.y + 4 }, text),
   );
 }

@@ -4,7 +4,7 @@
 
 /** @import { Operation } from "../types.js" */
 /** @import { Scene } from "./scene.js" */
-import { classes, h, useLayoutEffect, useSize } from "../kit/view.js";
+import { classes, h, useLayoutEffect, useSize, useState } from "../kit/view.js";
 import { describeOperation, outcomeAt, shorten } from "../run/format.js";
 import { clamp, countUntil } from "../run/search.js";
 import { violationAt } from "../run/track.js";
@@ -15,13 +15,17 @@ const REQUESTS_MAX = 60;
 
 /** @typedef {{ index: number, text: string, left: number, right: number, row: number }} Bar */
 
-/** @param {{ scene: Scene, verdict: string }} props `verdict` names the preferred property. */
+/** @param {{ scene: Scene, verdict: string }} props `verdict` names the property to prove. */
 export function History({ scene, verdict }) {
   const { track, cursor } = scene;
   const { operations, members } = track.recording;
   const [ref, { width, height, scale }] = useSize();
+  const [scrolled, setScrolled] = useState(0);
   const violated = track.verdicts().filter((each) => violationAt(each, cursor));
-  const shown = violated.find(({ name }) => name === verdict) ?? violated[0];
+  // Unless the reader has chosen one, the newest violation is shown.
+  const shown =
+    violated.find(({ name }) => name === verdict) ??
+    violated.sort((a, b) => Number(b.violation?.at) - Number(a.violation?.at))[0];
   const proof = shown?.violation?.operations ?? [];
   const count = countUntil(operations, cursor, ({ invoked }) => invoked);
   const recent = Array.from({ length: Math.min(count, REQUESTS_MAX) }, (_, at) => count - 1 - at);
@@ -41,13 +45,18 @@ export function History({ scene, verdict }) {
   const right = gutter + (end > 0 ? end + 12 : length);
   useLayoutEffect(() => ref.current?.scrollTo({ left: (right - width) * scale }), [right, width]);
 
-  const lanes = clients.map((client, row) => {
-    const y = gap * (row + 0.5);
-    return [
-      h("line", { class: "grid", x1: gutter, x2: fullWidth, y1: y, y2: y }),
-      h("text", { class: "lane-name", x: gutter - 6, y: y + 4 }, members[client].name),
-    ];
-  });
+  const ys = clients.map((_, row) => gap * (row + 0.5));
+  const lanes = ys.map((y) =>
+    h("line", { class: "grid", x1: gutter, x2: fullWidth, y1: y, y2: y }),
+  );
+  const names = h(
+    "g",
+    { transform: `translate(${Math.min(scrolled, fullWidth - width)} 0)` },
+    h("rect", { class: "gutter", width: gutter - 2, height: fullHeight }),
+    clients.map((client, row) =>
+      h("text", { class: "lane-name", x: gutter - 6, y: ys[row] + 4 }, members[client].name),
+    ),
+  );
   const boxes = bars.map(({ index, text, left, right, row }) =>
     h(
       "g",
@@ -85,16 +94,29 @@ export function History({ scene, verdict }) {
     },
     h("g", null, lanes),
     h("g", null, boxes),
+    names,
   );
   const label = `History of ${track.recording.title}`;
   return h(
     "div",
     { class: "history" },
     shown &&
-      h("p", { class: "evidence" }, h("b", null, `✕ ${shown.name}: `), shown.violation?.text),
+      h(
+        "p",
+        { class: "evidence" },
+        h("b", null, `✕ Violates “${shown.name}”. `),
+        shown.violation?.text,
+      ),
     h(
       "div",
-      { ref, class: "canvas", tabIndex: 0, role: "group", "aria-label": label },
+      {
+        ref,
+        class: "canvas",
+        tabIndex: 0,
+        role: "group",
+        "aria-label": label,
+        onScroll: (event) => setScrolled(event.currentTarget.scrollLeft / scale),
+      },
       bars.length > 0
         ? width > 0 && drawing
         : h("p", { class: "empty" }, "No client has sent a request yet."),

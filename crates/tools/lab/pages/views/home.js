@@ -91,7 +91,7 @@ function card({ title, about, isModel }, href) {
  * @param {{ run: Run }} props
  */
 function Preview({ run: { catalog, source, playback, opening } }) {
-  const track = useMemo(() => new Track(playback.recordings[0]), [playback]);
+  const track = useMemo(() => new Track(playback.recordings[0], playback.chapters), [playback]);
   const timeline = useMemo(() => new Timeline(playback, [track], { showsRoutine: false }), [track]);
   const { chapters } = playback;
   const { cursor, chapter, isPlaying, toggle } = usePlayer(timeline, chapters, opening);

@@ -39,7 +39,13 @@ export function Logs({ scene: { track, cursor, onSelect } }) {
     );
     const cells = Array.from({ length: columns }, (_, column) => {
       const entry = state.log[column - offsets[at]];
-      return h("td", null, entry && cell(entry));
+      return h(
+        "td",
+        null,
+        entry
+          ? cell(entry)
+          : column === 0 && state.log.length === 0 && h("span", { class: "hint" }, "empty"),
+      );
     });
     return h("tr", { key: index }, h("th", { scope: "row" }, name), cells);
   });

@@ -38,6 +38,12 @@ export const textWidth = (text, fontSize) =>
 export class LabelSpace {
   /** @type {{ x: number, y: number, width: number, height: number }[]} */
   #taken = [];
+  #texts = new Set();
+
+  /** Whether this is the first call with this text. */
+  isFirst(/** @type {string} */ text) {
+    return !this.#texts.has(text) && Boolean(this.#texts.add(text));
+  }
 
   /** Takes the box with this centre and size if it is free, and returns whether it was. */
   claim(/** @type {{ x: number, y: number, width: number, height: number }} */ box) {

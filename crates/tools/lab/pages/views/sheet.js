@@ -6,27 +6,29 @@
 /** @import { Scene } from "./scene.js" */
 import { classes, h } from "../kit/view.js";
 import {
-  describeMessage,
+  describeResult,
   formatDuration,
   formatTime,
-  kindOf,
   SYMBOLS,
   shorten,
   shortName,
 } from "../run/format.js";
 import { countUntil } from "../run/search.js";
-import { arrowhead, cross, LabelSpace, selectedIndex, textWidth } from "./scene.js";
+import { drawMessages } from "./arrows.js";
+import { LabelSpace, selectedIndex, textWidth } from "./scene.js";
 
 /** The height of the time axis above the lanes. */
 export const TOP = 18;
-/** More arrows than this would be a solid area, and slow to draw. */
-const ARROWS_MAX = 400;
 /** Labels are placed from this far before the sheet, so that neighbouring sheets mostly agree. */
 const LEAD = 160;
 
 /**
  * A member's lane. The member is -1 for the lane that all members without their own share.
  * @typedef {{ member: number, label: string, y: number, phases: Change[] }} Lane
+ */
+/**
+ * A label starts at `x`, at the first of the heights `ys` that is free; otherwise it is left out.
+ * @typedef {{ text: string, kind: string, x: number, ys: number[] }} Label
  */
 /**
  * @typedef {object} Sheet
@@ -36,7 +38,7 @@ const LEAD = 160;
  * @property {number} end
  * @property {number} height
  * @property {(time: number) => number} xOf
- * @property {LabelSpace} space
+ * @property {(label: Label) => void} label
  */
 
 /**
@@ -78,6 +80,9 @@ export function chooseLanes(scene, room, height) {
  */
 export function drawSheet(scene, lanes, left, width, height) {
   const axis = scene.timeline.space;
+  const space = new LabelSpace();
+  /** @type {VNode[]} */
+  const labels = [];
   /** @type {Sheet} */
   const sheet = {
     scene,
@@ -86,32 +91,26 @@ export function drawSheet(scene, lanes, left, width, height) {
     end: axis.timeAt(left + width + LEAD / 2),
     height,
     xOf: (time) => axis.positionOf(time) - left,
-    space: new LabelSpace(),
+    label({ text, kind, x, ys }) {
+      const length = textWidth(text, 10.5);
+      const y = ys.find((y) =>
+        space.claim({ x: x + length / 2, y, width: length + 4, height: 11 }),
+      );
+      if (y !== undefined)
+        labels.push(h("text", { class: `label halo ${kind}`, x, y: y + 3.5 }, text));
+    },
   };
-  /** @type {VNode[]} */
-  const labels = [];
   // The order of these calls is the labels' priority.
-  const flags = drawNotes(sheet, labels);
-  const bands = lanes.map((lane) => drawLane(sheet, lane, labels));
-  const arrows = drawMessages(sheet, labels);
+  const flags = drawNotes(sheet);
+  labelResults(sheet);
+  const bands = lanes.map((lane) => drawLane(sheet, lane));
+  const arrows = drawMessages(sheet);
   const layers = [drawTimes(sheet), bands, arrows, flags, labels];
   return h(
     "g",
     null,
     layers.map((layer) => h("g", null, layer)),
   );
-}
-
-/**
- * Adds a label that starts at `x`, at the first of the heights that is free.
- * @param {Sheet} sheet
- * @param {VNode[]} labels
- * @param {{ text: string, kind: string, x: number, ys: number[] }} label
- */
-function place({ space }, labels, { text, kind, x, ys }) {
-  const width = textWidth(text, 10.5);
-  const y = ys.find((y) => space.claim({ x: x + width / 2, y, width: width + 4, height: 11 }));
-  if (y !== undefined) labels.push(h("text", { class: `label halo ${kind}`, x, y: y + 3.5 }, text));
 }
 
 /**
@@ -151,9 +150,8 @@ function drawTimes({ scene: { timeline }, start, end, height, xOf }) {
 /**
  * @param {Sheet} sheet
  * @param {Lane} lane
- * @param {VNode[]} labels
  */
-function drawLane(sheet, { member, y, phases }, labels) {
+function drawLane(sheet, { member, y, phases }) {
   const { scene, start, end, xOf } = sheet;
   const { track } = scene;
   const base = h("line", { class: "grid", x1: xOf(start), x2: xOf(end), y1: y, y2: y });
@@ -165,7 +163,7 @@ function drawLane(sheet, { member, y, phases }, labels) {
     const [x1, x2] = [xOf(Math.max(start, at)), xOf(shown[index + 1]?.at ?? end)];
     if (kind === "server" && (at >= start || start === scene.timeline.start) && x2 - x1 > 12) {
       const text = isPaused ? "‖ paused" : `${SYMBOLS[tone]} ${role}`;
-      place(sheet, labels, { text, kind: `phase tone-${tone}`, x: x1 + 3, ys: [y - 9] });
+      sheet.label({ text, kind: `phase tone-${tone}`, x: x1 + 3, ys: [y - 9] });
     }
     const name = classes("band", kind, `tone-${tone}`, isPaused && "paused");
     return h("line", { class: name, x1, x2, y1: y, y2: y }, h("title", null, role));
@@ -174,84 +172,8 @@ function drawLane(sheet, { member, y, phases }, labels) {
 
 /**
  * @param {Sheet} sheet
- * @param {VNode[]} labels
  */
-function drawMessages(sheet, labels) {
-  const { scene, lanes, start, end, xOf } = sheet;
-  const { track, timeline } = scene;
-  const { recording } = track;
-  const heights = new Map(lanes.map(({ member, y }) => [member, y]));
-  const yOf = (/** @type {number} */ member) => heights.get(member) ?? heights.get(-1) ?? 0;
-  const selected = selectedIndex(scene, "message");
-  const shown = track.messagesBetween(start, end).filter((index) => {
-    const { from, to } = recording.messages[index];
-    const isHidden = !timeline.showsRoutine && track.isRoutine(index) && index !== selected;
-    return !isHidden && yOf(from) !== yOf(to);
-  });
-  const named = new Set();
-  return shown.slice(-ARROWS_MAX).map((index) => {
-    const message = recording.messages[index];
-    const [x1, y1] = [xOf(message.sent), yOf(message.from)];
-    const isCutShort = message.isLost || message.ended === null;
-    const x2 = xOf(track.shownUntil(message));
-    const y2 = y1 + (yOf(message.to) - y1) * (isCutShort ? 0.55 : 1);
-    const gap = Math.sign(y2 - y1) * (lanes[1].y - lanes[0].y);
-    const { d, angle } = route({ x1, y1, x2, y2 }, gap);
-    const { name } = kindOf(recording, message);
-    // A broadcast and the responses to it each get one label.
-    const group = `${name} ${Math.round((message.sent - timeline.start) / (timeline.idle / 4))}`;
-    if (!named.has(group) && message.sent >= start) {
-      named.add(group);
-      // Between two lanes, a label covers neither.
-      const ys = [0.5, 1.5, 0.25, 0.75]
-        .map((share) => y1 + gap * share)
-        .filter((y) => (y - y1) / (y2 - y1) < 1);
-      const x = x1 + Math.min(60, ((x2 - x1) * gap) / (y2 - y1) / 2) - textWidth(name, 10.5) / 2;
-      if (!track.isSwarm) place(sheet, labels, { text: name, kind: "name", x, ys });
-    }
-    return h(
-      "g",
-      {
-        key: index,
-        class: classes(
-          "arrow",
-          (track.isRoutine(index) || track.isSwarm) && "routine",
-          message.isLost && "lost",
-          track.isDelayed(message) && "waiting",
-          index === selected && "selected",
-        ),
-        onClick: () => scene.onSelect({ type: "message", index }),
-      },
-      h("title", null, describeMessage(recording, message)),
-      h("path", { class: "target", d }),
-      h("path", { class: "shaft", d }),
-      message.isLost ? cross(x2, y2) : !isCutShort && arrowhead(x2, y2, angle),
-    );
-  });
-}
-
-/**
- * The path of an arrow, and its direction at the tip. A straight arrow of great length would hide
- * its sender's lane, so it leaves the lane at once, and waits beside it.
- * @param {{ x1: number, y1: number, x2: number, y2: number }} ends
- * @param {number} gap The distance to the next lane in the arrow's direction.
- */
-function route({ x1, y1, x2, y2 }, gap) {
-  if (x2 - x1 < 240) return { d: `M${x1} ${y1}L${x2} ${y2}`, angle: Math.atan2(y2 - y1, x2 - x1) };
-  const y = y1 + 0.3 * gap;
-  // Browsers compute every dash of a line, even far outside the window.
-  const [from, to] = [Math.max(x1, -2000), Math.min(x2, 6000)];
-  return {
-    d: `M${from} ${y1}L${from + 20} ${y}H${to - 40}L${to} ${y2}`,
-    angle: Math.atan2(y2 - y, 40),
-  };
-}
-
-/**
- * @param {Sheet} sheet
- * @param {VNode[]} labels
- */
-function drawNotes(sheet, labels) {
+function drawNotes(sheet) {
   const { scene, lanes, start, end, height, xOf } = sheet;
   const { notes } = scene.track.recording;
   const [first, last] = [start - 1, end].map((time) => countUntil(notes, time, ({ at }) => at));
@@ -263,7 +185,7 @@ function drawNotes(sheet, labels) {
     const [x, y] = [xOf(at), lane?.y ?? TOP + 5];
     if (kind !== "report") {
       const ys = lane ? [y + 10, y - 9] : [y, y + 11];
-      place(sheet, labels, { text: shorten(text, 30), kind: `flag ${kind}`, x: x + 7, ys });
+      sheet.label({ text: shorten(text, 30), kind: `flag ${kind}`, x: x + 7, ys });
     }
     flags.push(
       h(
@@ -278,4 +200,25 @@ function drawNotes(sheet, labels) {
     );
   }
   return flags;
+}
+
+/**
+ * Writes each result on its client's lane. The text ends at the result's time, so that all of it is
+ * in the past when the cursor rests there.
+ * @param {Sheet} sheet
+ */
+function labelResults({ scene, lanes, start, end, xOf, label }) {
+  for (const operation of scene.track.recording.operations) {
+    const { client, returned, outcome } = operation;
+    if (returned === null || returned < start || returned > Math.min(end, scene.cursor)) continue;
+    const y = lanes.find(({ member }) => member === client)?.y;
+    if (y === undefined) continue;
+    const text = shorten(describeResult(operation), 24);
+    label({
+      text,
+      kind: `result ${outcome}`,
+      x: xOf(returned) - textWidth(text, 11),
+      ys: [y + 9, y - 9],
+    });
+  }
 }

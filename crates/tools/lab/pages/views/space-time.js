@@ -41,9 +41,12 @@ export function SpaceTime({ scene }) {
   }, [here, timeline, visible]);
 
   const origin = Math.floor(scrolled / STRIDE) * STRIDE;
+  const results = track.recording.operations.filter(
+    ({ returned }) => returned !== null && returned <= cursor,
+  ).length;
   const sheet = useMemo(
     () => width > 0 && drawSheet(scene, lanes, origin - PADDING, visible + STRIDE, height),
-    [timeline, lanes, origin, visible, selected?.type, selected?.index],
+    [timeline, lanes, origin, visible, results, selected?.type, selected?.index],
   );
   const x = Math.max(gutter - 2, gutter + here - scrolled);
   const labels = lanes.map(({ label, y, member }) =>
@@ -70,12 +73,13 @@ export function SpaceTime({ scene }) {
       "aria-label": "Space-time diagram. The event list has the same content as text.",
     },
     h("g", { transform: `translate(${gutter + origin - scrolled} 0)` }, sheet),
-    h("rect", { class: "future", x, y: TOP, width: Math.max(0, width - x), height }),
+    cursor < timeline.end &&
+      h("rect", { class: "future", x, y: TOP, width: Math.max(0, width - x), height }),
     h("line", { class: "cursor", x1: x, x2: x, y1: TOP - 2, y2: height }),
     h("rect", { class: "gutter", width: gutter, height }),
     labels,
   );
-  const total = Math.max(width, gutter + timeline.space.length + 3 * PADDING);
+  const total = Math.max(width, gutter + timeline.space.length + PADDING + 0.18 * visible);
   return h(
     "div",
     {

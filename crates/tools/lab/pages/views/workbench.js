@@ -9,7 +9,7 @@ import { Fragment, h, useEffect, useMemo, useStable, useState } from "../kit/vie
 import { Choice, IconButton, Tabs } from "../kit/widgets.js";
 import { formatLink } from "../run/link.js";
 import { usePlayer } from "../run/player.js";
-import { branch, extend } from "../run/script.js";
+import { branch, extend, titlesOf } from "../run/script.js";
 import { Timeline } from "../run/timeline.js";
 import { Track } from "../run/track.js";
 import { Caption } from "./caption.js";
@@ -43,7 +43,10 @@ export function Workbench({ run, isBusy, refusal, onChange, onDismiss }) {
   const [showsHelp, setShowsHelp] = useState(false);
   const [chosenTab, setTab] = useState("");
   const [verdict, setVerdict] = useState("");
-  const tracks = useMemo(() => playback.recordings.map((each) => new Track(each)), [playback]);
+  const tracks = useMemo(
+    () => playback.recordings.map((each) => new Track(each, chapters)),
+    [playback],
+  );
   const timeline = useMemo(
     () => new Timeline(playback, tracks, { showsRoutine }),
     [tracks, showsRoutine],
@@ -100,7 +103,7 @@ export function Workbench({ run, isBusy, refusal, onChange, onDismiss }) {
     selected: at === side ? selected : null,
     onSelect: selectors[at],
   }));
-  const titles = titlesOf(run);
+  const titles = titlesOf(catalog, playback);
   const isCompared = tracks.length > 1;
   const stages = scenes.map((scene, at) => {
     const onVerdict = (/** @type {string} */ name) => {
@@ -131,9 +134,9 @@ export function Workbench({ run, isBusy, refusal, onChange, onDismiss }) {
       isCompared &&
         tab !== COMMANDS &&
         h(Choice, {
-          label: "Of",
+          label: "Side",
           value: String(side),
-          options: titles.map((title, at) => [String(at), title]),
+          options: titles.map((title, at) => [String(at), `${["left", "right"][at]}: ${title}`]),
           onChange: (value) => select(Number(value), null),
         }),
       h(
@@ -254,18 +257,6 @@ function warningsOf({ playback: { warnings, recordings }, opening }) {
     notes.filter(({ kind, at }) => kind === "refused" && at === opening.at),
   );
   return [...new Set([...warnings, ...refused.map(({ text }) => text)])];
-}
-
-/**
- * The names of the systems; with their settings if the names alone are equal.
- * @param {Run} run
- */
-function titlesOf({ playback: { recordings, script } }) {
-  const titles = recordings.map(({ title }) => title);
-  if (titles[0] !== titles[1]) return titles;
-  return titles.map(
-    (title, at) => `${title} (${script.systems[at].split(" ").slice(1).join(", ") || "default"})`,
-  );
 }
 
 /** @param {{ link: () => string }} props */
