@@ -169,7 +169,10 @@ export class Reader {
   }
 }
 
-/** @typedef {{ name: string, options?: BrowserContextOptions, body: (reader: Reader) => Promise<void> }} Test */
+/**
+ * @typedef {{ name: string, options?: BrowserContextOptions,
+ *   body: (reader: Reader) => Promise<void> }} Test
+ */
 
 /**
  * Runs the tests one after another, prints the totals and sets the exit code.

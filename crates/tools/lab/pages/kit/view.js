@@ -16,7 +16,8 @@ export { Fragment, render } from "../vendor/preact.js";
 
 /**
  * Creates an element. Preact's own signature accepts misspelled tags and attributes.
- * @type {<T extends Tag>(tag: T, props: Props<T> | null, ...children: ComponentChildren[]) => VNode}
+ * @type {<T extends Tag>(tag: T, props: Props<T> | null,
+ *   ...children: ComponentChildren[]) => VNode}
  */
 export const h = /** @type {never} */ (createElement);
 

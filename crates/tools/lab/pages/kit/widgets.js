@@ -49,7 +49,8 @@ export function IconButton({ icon, label, onClick, isUnavailable, class: extra }
 
 /**
  * A row of tabs, between which the arrow keys move.
- * @param {{ label: string, names: string[], current: string, onChange: (name: string) => void }} props
+ * @param {{ label: string, names: string[], current: string,
+ *   onChange: (name: string) => void }} props
  */
 export function Tabs({ label, names, current, onChange }) {
   /** @param {KeyboardEvent & { currentTarget: HTMLElement }} event */
@@ -96,7 +97,10 @@ export function Choice({ label, value, options, onChange }) {
   );
 }
 
-/** @param {{ label: string, isOn: boolean, onChange: (isOn: boolean) => void, class?: string }} props */
+/**
+ * @param {{ label: string, isOn: boolean, onChange: (isOn: boolean) => void,
+ *   class?: string }} props
+ */
 export function Toggle({ label, isOn, onChange, class: extra }) {
   return h(
     "label",

@@ -49,7 +49,8 @@ export function defaultArguments(control, { members }, preferred, roles = []) {
 export function quickCommands(recording, members) {
   return recording.controls
     .filter((control, order) => {
-      // Only the first commands, such as write and read, are worth a guess at their other arguments.
+      // Only the first commands, such as write and read, are worth a guess at their other
+      // arguments.
       const others =
         control.arguments.filter(([, type]) => type !== "milliseconds").length - members.length;
       if (others > 0 && order >= 2) return false;

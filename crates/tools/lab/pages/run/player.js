@@ -1,4 +1,5 @@
-// The cursor, and the animation that moves it along the timeline. No frame is requested while paused.
+// The cursor, and the animation that moves it along the timeline. No frame is requested while
+// paused.
 
 /** @import { Chapter } from "../types.js" */
 /** @import { Timeline } from "./timeline.js" */

@@ -1,6 +1,6 @@
-// The steps of a run, and two axes that stretch its time. A message takes milliseconds and a timeout
-// takes seconds, so neither a diagram nor the playback can be linear: both are proportional to time
-// while members are busy, and compress the idle stretches between.
+// The steps of a run, and two axes that stretch its time. A message takes milliseconds and a
+// timeout takes seconds, so neither a diagram nor the playback can be linear: both are proportional
+// to time while members are busy, and compress the idle stretches between.
 
 /** @import { Playback } from "../types.js" */
 /** @import { Track } from "./track.js" */

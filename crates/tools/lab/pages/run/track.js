@@ -1,4 +1,5 @@
-// A recording with the indexes that answer questions about any moment quickly, however long the run.
+// A recording with the indexes that answer questions about any moment quickly, however long the
+// run.
 
 /** @import { Actor, Chapter, Message, Recording, State, Verdict } from "../types.js" */
 import { kindOf } from "./format.js";

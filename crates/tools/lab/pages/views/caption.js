@@ -6,7 +6,10 @@ import { classes, h } from "../kit/view.js";
 import { Icon, IconButton } from "../kit/widgets.js";
 import { formatLink } from "../run/link.js";
 
-/** @param {{ chapters: Chapter[], player: Player, next?: LessonSummary, onTakeOver: () => void }} props */
+/**
+ * @param {{ chapters: Chapter[], player: Player, next?: LessonSummary,
+ *   onTakeOver: () => void }} props
+ */
 export function Caption({ chapters, player, next, onTakeOver }) {
   const { chapter, cursor, openChapter } = player;
   const { caption, end } = chapters[chapter];

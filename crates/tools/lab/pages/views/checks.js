@@ -6,7 +6,10 @@ import { h } from "../kit/view.js";
 import { formatTime } from "../run/format.js";
 import { violationAt } from "../run/track.js";
 
-/** @param {{ scene: Scene, onSeek: (time: number) => void, onVerdict: (name: string) => void }} props */
+/**
+ * @param {{ scene: Scene, onSeek: (time: number) => void,
+ *   onVerdict: (name: string) => void }} props
+ */
 export function Checks({ scene: { track, cursor }, onSeek, onVerdict }) {
   const item = (/** @type {Verdict} */ verdict) => {
     const { name, about, violation } = verdict;

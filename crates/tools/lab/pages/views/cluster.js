@@ -11,7 +11,8 @@ import { arrowhead, cross, LabelSpace, selectedIndex, textWidth } from "./scene.
 import { Swarm } from "./swarm.js";
 
 /**
- * Where a member is drawn, the top of its captions, and how many lines and characters they may have.
+ * Where a member is drawn, the top of its captions, and how many lines and characters they may
+ * have.
  * @typedef {{ x: number, y: number, radius: number, isAbove: boolean, lines: number,
  *   letters: number }} Place
  */

@@ -1,4 +1,5 @@
-// The commands that a system accepts, as forms built from their descriptions, and the script so far.
+// The commands that a system accepts, as forms built from their descriptions, and the script so
+// far.
 
 /** @import { Track } from "../run/track.js" */
 /** @import { Actor, Argument, Control, Script } from "../types.js" */
@@ -161,7 +162,10 @@ function Form({ control, track, member, roles, onCommand }) {
   );
 }
 
-/** @param {{ label: string, type: Argument, track: Track, value: string, onChange: (word: string) => void }} props */
+/**
+ * @param {{ label: string, type: Argument, track: Track, value: string,
+ *   onChange: (word: string) => void }} props
+ */
 function Input({ label, type, track, value, onChange }) {
   const members = track.recording.members.filter((member) => accepts(type, member));
   const roles = type === "client" || track.isSwarm ? [] : ROLES;

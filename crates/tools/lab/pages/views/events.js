@@ -1,4 +1,5 @@
-// The events of a run as a list that follows the cursor. It is also how a keyboard reaches messages.
+// The events of a run as a list that follows the cursor. It is also how a keyboard reaches
+// messages.
 
 /** @import { Timeline } from "../run/timeline.js" */
 /** @import { Track } from "../run/track.js" */

@@ -19,13 +19,10 @@ const REQUESTS_MAX = 60;
 export function History({ scene, verdict }) {
   const { track, cursor } = scene;
   const { operations, members } = track.recording;
-  const [ref, { width, height, scale }] = useSize();
+  const [ref, size] = useSize();
+  const { width, scale } = size;
   const [scrolled, setScrolled] = useState(0);
-  const violated = track.verdicts().filter((each) => violationAt(each, cursor));
-  // Unless the reader has chosen one, the newest violation is shown.
-  const shown =
-    violated.find(({ name }) => name === verdict) ??
-    violated.sort((a, b) => Number(b.violation?.at) - Number(a.violation?.at))[0];
+  const shown = provenViolation(scene, verdict);
   const proof = shown?.violation?.operations ?? [];
   const count = countUntil(operations, cursor, ({ invoked }) => invoked);
   const recent = Array.from({ length: Math.min(count, REQUESTS_MAX) }, (_, at) => count - 1 - at);
@@ -33,18 +30,64 @@ export function History({ scene, verdict }) {
   const { bars, clients, length } = arrange(operations, indexes, cursor);
 
   const gutter = 14 + Math.max(0, ...clients.map((each) => textWidth(members[each].name, 11)));
+  const ends = bars.filter(({ index }) => proof.includes(index)).map(({ right }) => right);
+  const right = gutter + (ends.length > 0 ? Math.max(...ends) + 12 : length);
+  useLayoutEffect(() => ref.current?.scrollTo({ left: (right - width) * scale }), [right, width]);
+
+  const drawing = draw(scene, { bars, clients, length, proof, gutter, scrolled }, size);
+  const label = `History of ${track.recording.title}`;
+  return h(
+    "div",
+    { class: "history" },
+    shown &&
+      h(
+        "p",
+        { class: "evidence" },
+        h("b", null, `✕ Violates “${shown.name}”. `),
+        shown.violation?.text,
+      ),
+    h(
+      "div",
+      {
+        ref,
+        class: "canvas",
+        tabIndex: 0,
+        role: "group",
+        "aria-label": label,
+        onScroll: (event) => setScrolled(event.currentTarget.scrollLeft / scale),
+      },
+      bars.length > 0
+        ? width > 0 && drawing
+        : h("p", { class: "empty" }, "No client has sent a request yet."),
+    ),
+  );
+}
+
+/**
+ * The violated property that the reader has chosen, or else the one that was violated last.
+ * @param {Scene} scene
+ * @param {string} chosen
+ */
+function provenViolation({ track, cursor }, chosen) {
+  const violated = track.verdicts().filter((each) => violationAt(each, cursor));
+  violated.sort((a, b) => Number(b.violation?.at) - Number(a.violation?.at));
+  return violated.find(({ name }) => name === chosen) ?? violated.at(0);
+}
+
+/**
+ * @param {Scene} scene
+ * @param {ReturnType<typeof arrange> & { proof: number[], gutter: number,
+ *   scrolled: number }} layout
+ * @param {import("../kit/view.js").Size} size
+ */
+function draw(scene, { bars, clients, length, proof, gutter, scrolled }, { width, height, scale }) {
+  const { cursor } = scene;
+  const { operations, members } = scene.track.recording;
   const gap = clamp(height / Math.max(1, clients.length), 22, 38);
   const [fullWidth, fullHeight] = [
     Math.max(width, gutter + length),
     Math.max(height, gap * clients.length),
   ];
-  const end = Math.max(
-    0,
-    ...bars.filter(({ index }) => proof.includes(index)).map(({ right }) => right),
-  );
-  const right = gutter + (end > 0 ? end + 12 : length);
-  useLayoutEffect(() => ref.current?.scrollTo({ left: (right - width) * scale }), [right, width]);
-
   const ys = clients.map((_, row) => gap * (row + 0.5));
   const lanes = ys.map((y) =>
     h("line", { class: "grid", x1: gutter, x2: fullWidth, y1: y, y2: y }),
@@ -80,7 +123,7 @@ export function History({ scene, verdict }) {
       h("text", { x: 6, y: 4 }, text),
     ),
   );
-  const drawing = h(
+  return h(
     "svg",
     {
       class: "drawing",
@@ -95,32 +138,6 @@ export function History({ scene, verdict }) {
     h("g", null, lanes),
     h("g", null, boxes),
     names,
-  );
-  const label = `History of ${track.recording.title}`;
-  return h(
-    "div",
-    { class: "history" },
-    shown &&
-      h(
-        "p",
-        { class: "evidence" },
-        h("b", null, `✕ Violates “${shown.name}”. `),
-        shown.violation?.text,
-      ),
-    h(
-      "div",
-      {
-        ref,
-        class: "canvas",
-        tabIndex: 0,
-        role: "group",
-        "aria-label": label,
-        onScroll: (event) => setScrolled(event.currentTarget.scrollLeft / scale),
-      },
-      bars.length > 0
-        ? width > 0 && drawing
-        : h("p", { class: "empty" }, "No client has sent a request yet."),
-    ),
   );
 }
 

@@ -7,7 +7,9 @@ import { Fields, IconButton } from "../kit/widgets.js";
 import { quickCommands } from "../run/controls.js";
 import { capitalize, formatDuration, formatTime, kindOf, outcomeAt } from "../run/format.js";
 
-/** @typedef {{ title: string, about: string, fields: [string, string][], members: Actor[] }} Details */
+/**
+ * @typedef {{ title: string, about: string, fields: [string, string][], members: Actor[] }} Details
+ */
 
 const OUTCOMES = {
   pending: "The client still waits for the result.",
@@ -22,7 +24,10 @@ const NOTES = {
   violation: "Violation",
 };
 
-/** @param {{ scene: Scene, item: Item, onCommand: (text: string) => void, onClose: () => void }} props */
+/**
+ * @param {{ scene: Scene, item: Item, onCommand: (text: string) => void,
+ *   onClose: () => void }} props
+ */
 export function Inspector({ scene, item, onCommand, onClose }) {
   const { title, about, fields, members } = { member, message, operation, note }[item.type](
     scene,

@@ -6,7 +6,10 @@ import { h } from "../kit/view.js";
 import { Choice, Dropdown } from "../kit/widgets.js";
 import { formatSystem, parseSystem, sandboxScript } from "../run/script.js";
 
-/** @param {{ catalog: Catalog, playback: Playback, onChange: (script: Script, opening: Opening) => void }} props */
+/**
+ * @param {{ catalog: Catalog, playback: Playback,
+ *   onChange: (script: Script, opening: Opening) => void }} props
+ */
 export function Setup({ catalog, playback: { script, ready }, onChange }) {
   const [first, second] = script.systems.map((text) => parseSystem(catalog, text));
   const system = first.summary;
@@ -31,37 +34,13 @@ export function Setup({ catalog, playback: { script, ready }, onChange }) {
       systems: [script.systems[0], ...(versus ? [formatSystem(versus, first.settings)] : [])],
     });
   };
-  /** The inputs for the settings of one side. */
-  const settingsOf = (/** @type {number} */ side) => {
-    const { summary, settings } = [first, second][side] ?? {};
-    const inputs =
-      summary?.settings.map(({ name, label, min, max, default: fallback }) => {
-        const onValue = (/** @type {string} */ value) => {
-          const systems = [...script.systems];
-          systems[side] = formatSystem(summary, new Map(settings).set(name, value));
-          restart({ systems });
-        };
-        const value = settings?.get(name) ?? String(fallback);
-        const key = `${side} ${summary.id} ${name}`;
-        const input = h("input", {
-          type: "number",
-          required: true,
-          min,
-          max,
-          value: value,
-          onChange: whenValid(onValue),
-        });
-        return h("label", { key, class: "field" }, h("span", null, label), input);
-      }) ?? [];
-    // The form must stay one line high, or the views lose their room.
-    const shown = second ? 0 : inputs.length <= 2 ? 2 : 1;
-    const more = h(
-      Dropdown,
-      { label: shown > 0 ? "More settings" : "Settings" },
-      inputs.slice(shown),
-    );
-    return [inputs.slice(0, shown), inputs.length > shown && more];
-  };
+  const settingsOf = (/** @type {number} */ side) =>
+    h(Settings, {
+      catalog,
+      systems: script.systems,
+      side,
+      onChange: (systems) => restart({ systems }),
+    });
   const seed = h("input", {
     type: "text",
     class: "seed",
@@ -93,6 +72,38 @@ export function Setup({ catalog, playback: { script, ready }, onChange }) {
     h("label", { class: "field" }, h("span", null, "Seed"), seed),
     !second && h("span", { class: "hint", title: system.about }, system.about),
   );
+}
+
+/**
+ * The inputs for the settings of one side. Most are in a drop-down panel, since the views would
+ * lose their room to a form of several lines.
+ * @param {{ catalog: Catalog, systems: string[], side: number,
+ *   onChange: (systems: string[]) => void }} props
+ */
+function Settings({ catalog, systems, side, onChange }) {
+  const { summary, settings } = parseSystem(catalog, systems[side] ?? "");
+  if (!summary) return null;
+  const inputs = summary.settings.map(({ name, label, min, max, default: fallback }) => {
+    const onValue = whenValid((value) =>
+      onChange(systems.with(side, formatSystem(summary, new Map(settings).set(name, value)))),
+    );
+    const value = settings.get(name) ?? String(fallback);
+    const input = h("input", {
+      type: "number",
+      required: true,
+      min,
+      max,
+      value,
+      onChange: onValue,
+    });
+    return h("label", { key: name, class: "field" }, h("span", null, label), input);
+  });
+  const shown = systems.length > 1 ? 0 : inputs.length <= 2 ? 2 : 1;
+  const label = shown > 0 ? "More settings" : "Settings";
+  return [
+    inputs.slice(0, shown),
+    inputs.length > shown && h(Dropdown, { label }, inputs.slice(shown)),
+  ];
 }
 
 /**

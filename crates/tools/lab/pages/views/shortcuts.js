@@ -1,10 +1,10 @@
 // The keyboard shortcuts of the workbench, and the dialog that lists them.
 
-/** @import { Player } from "../run/player.js" */
-/** @import { Timeline } from "../run/timeline.js" */
-import { h, useWindowEvent } from "../kit/view.js";
-import { Dialog, Fields } from "../kit/widgets.js";
+/** @import { Desk } from "./desk.js" */
+import { Fragment, h, useState, useWindowEvent } from "../kit/view.js";
+import { Dialog, Fields, IconButton } from "../kit/widgets.js";
 import { SPEEDS } from "../run/player.js";
+import { COMMANDS } from "./desk.js";
 
 /** @type {[string, string][]} */
 const SHORTCUTS = [
@@ -22,12 +22,18 @@ const SHORTCUTS = [
 ];
 
 /**
- * @param {Player} player
- * @param {Timeline} timeline
- * @param {{ takeOver: () => void, toggleRoutine: () => void, showHelp: () => void,
- *   deselect: () => void, selectMember: (step: number) => void }} actions
+ * Handles the shortcuts, and shows the button that lists them.
+ * @param {{ desk: Desk }} props
  */
-export function useShortcuts(player, timeline, actions) {
+export function Keyboard({ desk }) {
+  const { player, timeline, side, selected, select } = desk;
+  const [showsHelp, setShowsHelp] = useState(false);
+  const showHelp = () => setShowsHelp(true);
+  const selectMember = (/** @type {number} */ step) => {
+    const count = desk.scenes[side].track.recording.members.length;
+    const current = selected?.type === "member" ? selected.index : step > 0 ? -1 : 0;
+    select(side, { type: "member", index: (current + step + count) % count });
+  };
   const changeSpeed = (/** @type {number} */ step) =>
     player.setSpeed(SPEEDS[SPEEDS.indexOf(player.speed) + step] ?? player.speed);
   useWindowEvent("keydown", (event) => {
@@ -44,17 +50,42 @@ export function useShortcuts(player, timeline, actions) {
       "-": () => changeSpeed(-1),
       "+": () => changeSpeed(1),
       "=": () => changeSpeed(1),
-      h: actions.toggleRoutine,
-      m: () => actions.selectMember(event.shiftKey ? -1 : 1),
-      c: actions.takeOver,
-      escape: actions.deselect,
-      "?": actions.showHelp,
+      h: () => desk.setShowsRoutine(!timeline.showsRoutine),
+      m: () => selectMember(event.shiftKey ? -1 : 1),
+      c: () => takeOver(desk),
+      escape: () => select(side, null),
+      "?": showHelp,
     };
     const action = keys[event.key?.toLowerCase()];
     if (!action || isTaken(event)) return;
     event.preventDefault();
     action();
   });
+  const onClose = () => setShowsHelp(false);
+  return h(
+    Fragment,
+    null,
+    h(IconButton, {
+      icon: "keyboard",
+      label: "Keyboard shortcuts",
+      class: "quiet",
+      onClick: showHelp,
+    }),
+    showsHelp &&
+      h(Dialog, { title: "Keyboard shortcuts", onClose }, h(Fields, { fields: SHORTCUTS })),
+  );
+}
+
+/**
+ * Pauses, and moves the focus to the commands once they are shown.
+ * @param {Desk} desk
+ */
+export function takeOver({ player, setTab }) {
+  player.seek(player.cursor);
+  setTab(COMMANDS);
+  requestAnimationFrame(() =>
+    document.querySelector(".commands")?.querySelector("button")?.focus(),
+  );
 }
 
 /**
@@ -66,9 +97,4 @@ function isTaken({ target, key, defaultPrevented, ctrlKey, metaKey, altKey }) {
   if (!(target instanceof Element)) return false;
   if (target.closest("dialog, select, input:not([type=range], [type=checkbox])")) return true;
   return key === " " && target.matches("button, summary, [type=checkbox]");
-}
-
-/** @param {{ onClose: () => void }} props */
-export function Shortcuts({ onClose }) {
-  return h(Dialog, { title: "Keyboard shortcuts", onClose }, h(Fields, { fields: SHORTCUTS }));
 }

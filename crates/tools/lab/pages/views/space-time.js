@@ -49,18 +49,6 @@ export function SpaceTime({ scene }) {
     [timeline, lanes, origin, visible, results, selected?.type, selected?.index],
   );
   const x = Math.max(gutter - 2, gutter + here - scrolled);
-  const labels = lanes.map(({ label, y, member }) =>
-    h(
-      "text",
-      {
-        class: member === focus && member >= 0 ? "lane-name selected" : "lane-name",
-        x: gutter - 6,
-        y: y + 4,
-        onClick: () => member >= 0 && scene.onSelect({ type: "member", index: member }),
-      },
-      label,
-    ),
-  );
   const drawing = h(
     "svg",
     {
@@ -77,7 +65,7 @@ export function SpaceTime({ scene }) {
       h("rect", { class: "future", x, y: TOP, width: Math.max(0, width - x), height }),
     h("line", { class: "cursor", x1: x, x2: x, y1: TOP - 2, y2: height }),
     h("rect", { class: "gutter", width: gutter, height }),
-    labels,
+    laneNames(scene, lanes, gutter),
   );
   const total = Math.max(width, gutter + timeline.space.length + PADDING + 0.18 * visible);
   return h(
@@ -95,5 +83,26 @@ export function SpaceTime({ scene }) {
       },
     },
     h("div", { style: { width: `${total * scale}px` } }, width > 0 && drawing),
+  );
+}
+
+/**
+ * @param {Scene} scene
+ * @param {import("./sheet.js").Lane[]} lanes
+ * @param {number} gutter
+ */
+function laneNames(scene, lanes, gutter) {
+  const focus = selectedIndex(scene, "member");
+  return lanes.map(({ label, y, member }) =>
+    h(
+      "text",
+      {
+        class: member === focus && member >= 0 ? "lane-name selected" : "lane-name",
+        x: gutter - 6,
+        y: y + 4,
+        onClick: () => member >= 0 && scene.onSelect({ type: "member", index: member }),
+      },
+      label,
+    ),
   );
 }

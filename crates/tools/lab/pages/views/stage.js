@@ -141,7 +141,7 @@ function Counters({ scene: { track, cursor }, ready }) {
     counters.map(([name, value, about]) =>
       h(
         "div",
-        { title: `${about}, since startup ended` },
+        { title: `${about}, from the start of the lesson or the end of startup` },
         h("dt", null, name),
         h("dd", null, value ?? "–"),
       ),
