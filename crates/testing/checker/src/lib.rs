@@ -13,6 +13,7 @@
 //!   a broken connection the last frames may be missing, but none in between.
 
 mod configuration;
+pub mod consistency;
 mod counts;
 mod errors;
 mod judge;
