@@ -149,20 +149,6 @@ pub(crate) fn accept_frame(
     (frame, written.expect("`frame` calls the closure").run(run))
 }
 
-/// A human-readable description of the messages in these frames.
-#[must_use]
-#[allow(clippy::wildcard_enum_match_arm)] // the others are short
-pub fn show(bytes: &Bytes) -> String {
-    let of = |run: &Run| format!("{}..{} in {}", run.first, run.last(), run.ballot);
-    let show = |message: &Message| match message {
-        Message::Accept { chosen, run } => format!("Accept {}, chosen {chosen}; ", of(run)),
-        Message::Report { ballot, run } => format!("Report to {ballot}: {}; ", of(run)),
-        Message::Learned { run } => format!("Learned {}; ", of(run)),
-        other => format!("{other:?}; "),
-    };
-    Message::decode_all(bytes).iter().map(show).collect()
-}
-
 /// A claim about the sender's disk, which must be true when the frame is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Claim {

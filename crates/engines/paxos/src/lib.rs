@@ -80,11 +80,12 @@ pub mod synod;
 #[cfg(test)]
 mod tests;
 mod value;
+mod view;
 
 pub use ballot::{Ballot, Highest};
 pub use config::{CHOSEN, Config, Durable, HISTORY, NODE, ROUND};
 pub use engine::Paxos;
-pub use frames::{Claim, claims, show};
+pub use frames::{Claim, claims};
 pub use leader::Replication;
 pub use log::{DeliveryPosition, Mark, beginning};
 pub use members::{Members, QuorumError};
@@ -94,6 +95,7 @@ pub use replication::{Difference, Profile, Relations};
 pub use run::{Run, each_item};
 pub use status::{Role, Status};
 pub use value::{Payload, Value};
+pub use view::{decode, show};
 
 /// The former name of [`DeliveryPosition`].
 #[deprecated(note = "renamed to `DeliveryPosition`")]

@@ -119,19 +119,6 @@ pub(crate) fn put_append<'e>(
     }
 }
 
-/// A human-readable description of the messages in these frames.
-#[must_use]
-pub fn show(bytes: &Bytes) -> String {
-    let show = |message: Message| {
-        let Message::Append { term, prev_index, prev_term, commit, entries } = message else {
-            return format!("{message:?}; ");
-        };
-        let count = entries.len();
-        format!("Append {term}: {count} after {prev_index}/{prev_term}, commit {commit}; ")
-    };
-    Message::decode_all(bytes).into_iter().map(show).collect()
-}
-
 /// A frame's claim that some data is durable on the sender's disk. The claim must be true when the
 /// frame is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

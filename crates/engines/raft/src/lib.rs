@@ -62,16 +62,18 @@ mod progress;
 mod search;
 mod snapshot;
 mod status;
+mod view;
 
 #[cfg(test)]
 mod tests;
 
 pub use config::{Config, Durable, HISTORY, TERM, VOTE, VOTE_TERM};
 pub use engine::Raft;
-pub use frames::{Promise, promises, show};
+pub use frames::{Promise, promises};
 pub use progress::Replication;
 pub use replication::Corrupt;
 pub(crate) use replication::log;
 pub use replication::{Configuration, ConfigurationError, Lease, Limits, MEMBERS_MAX, PEERS};
 pub use replication::{Difference, Profile, Relations};
 pub use status::{Role, Status};
+pub use view::{decode, show};

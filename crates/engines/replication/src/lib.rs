@@ -33,6 +33,7 @@ mod retention;
 mod search;
 mod service;
 mod state_transfer;
+pub mod view;
 mod window;
 
 pub use admission::{Admission, LOST, Profile, founding_registers};

@@ -46,6 +46,7 @@ mod tests;
 #[cfg(test)]
 pub(crate) mod transcript;
 mod transport;
+mod view;
 
 pub use config::{Config, Durable, EPOCH, HISTORY, RING, Transport};
 pub use frames::reread;
@@ -53,6 +54,7 @@ pub use replication::{Difference, Profile, Relations};
 pub use settings::Evidence;
 pub use status::{Role, Status};
 pub use transport::DATAGRAMS;
+pub use view::decode;
 
 use crate::contract::{self, Event};
 use crate::{Ring, RingId};

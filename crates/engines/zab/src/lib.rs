@@ -36,6 +36,7 @@ mod reconfiguration;
 mod safeguards;
 mod show;
 mod status;
+mod view;
 
 #[cfg(test)]
 mod tests;
@@ -45,6 +46,7 @@ pub use engine::Zab;
 pub use identity::ENSEMBLE_ID;
 pub use safeguards::Safeguards;
 pub use status::{Marks, Reconfigurable};
+pub use view::decode;
 
 use broadcast::Channel;
 

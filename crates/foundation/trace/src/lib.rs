@@ -10,6 +10,7 @@
 mod audit;
 mod ensemble;
 mod notice;
+pub mod view;
 
 pub use audit::{Actor, Audit, Operation, Outcome};
 pub use ensemble::{Ensemble, SyncMethod};

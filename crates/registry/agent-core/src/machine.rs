@@ -123,6 +123,12 @@ impl AgentCore {
         &self.swim
     }
 
+    /// The registry, for reads that change nothing.
+    #[must_use]
+    pub fn registry(&self) -> &Registry {
+        &self.registry
+    }
+
     /// Runs a closure that reads or modifies the registry. Changes are gossiped at once.
     pub fn with_registry<T>(
         &mut self,

@@ -38,6 +38,11 @@ pub(crate) struct Siblings<V> {
 }
 
 impl Context {
+    /// Each actor with its counter.
+    pub fn iter(&self) -> impl Iterator<Item = (Actor, u64)> {
+        self.0.iter().map(|(actor, count)| (*actor, *count))
+    }
+
     /// Whether this context includes every write that `other` includes.
     #[must_use]
     pub fn covers(&self, other: &Context) -> bool {

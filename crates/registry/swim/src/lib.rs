@@ -93,6 +93,7 @@ mod swim;
 #[cfg(test)]
 mod tests;
 mod transitions;
+pub mod view;
 mod wire;
 
 pub use config::{Config, Patience};

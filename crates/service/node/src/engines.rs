@@ -214,6 +214,11 @@ pub trait MemberEngine:
         None
     }
 
+    /// The member's role in the engine's own terms; `None` if the engine does not describe it.
+    fn view(&self) -> Option<trace::view::RoleView> {
+        None
+    }
+
     /// Whether this member is looking for a leader or, in a leaderless engine, for a quorum. It may
     /// then serve only reads, if the configuration allows that.
     fn is_looking(&self) -> bool {

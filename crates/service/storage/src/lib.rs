@@ -20,6 +20,7 @@ mod epoch;
 mod error;
 pub mod journal;
 mod log;
+#[cfg(unix)]
 mod machine;
 mod mark;
 mod names;
@@ -45,6 +46,7 @@ pub use log::{
     ReadOptions, SyncDone, SyncJob, Tail, TxnLog, last_logged, padded_size, read_entries,
     record_checksum, truncate_log,
 };
+#[cfg(unix)]
 pub use machine::{DirLock, LockError, StdDisk, StdFile, unsynced_names};
 pub use mark::{INITIALIZE, has_mark, is_database_lost, mark_database, mark_lost};
 pub use names::{

@@ -24,5 +24,5 @@ mod process;
 mod run;
 mod sessions;
 
-pub use process::AgentProcess;
+pub use process::{AgentProcess, NOTED, annotate, ask};
 pub use run::{Reached, Report, simulate};

@@ -21,6 +21,7 @@ pub mod judge;
 mod manual;
 mod seeds;
 mod stores;
+mod view;
 mod world;
 mod worst_cases;
 

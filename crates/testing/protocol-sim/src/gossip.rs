@@ -17,6 +17,7 @@ mod manual;
 pub mod measure;
 mod run;
 mod swarm;
+mod view;
 
 pub use run::{Reached, Report, simulate};
 pub use swarm::{Notification, NotificationKind, Swarm, Traffic};

@@ -8,6 +8,7 @@ mod checker;
 mod cluster;
 mod manual;
 mod run;
+mod view;
 
 pub use checker::Checker;
 pub use cluster::{Cluster, Envelope, Host};

@@ -65,7 +65,9 @@ fn a_message_keeps_its_id_from_sending_to_delivery() -> Result<(), Violation> {
 
     world.run_for(Duration::from_millis(50))?;
     let events: Vec<Event> = world.trace().take_events().into_iter().map(|it| it.1).collect();
-    assert!(events.contains(&Event::Sent { id: held.id, from: leader, to: blocked }));
+    let content = raft::decode(&held.bytes);
+    assert_eq!(content[0].name, "Append");
+    assert!(events.contains(&Event::Sent { id: held.id, from: leader, to: blocked, content }));
     assert!(events.contains(&Event::Delivered { id: free.id }));
     assert!(!events.contains(&Event::Delivered { id: held.id }));
     assert!(world.in_flight().contains(&held));
@@ -120,12 +122,16 @@ fn a_trace_does_not_change_a_run_and_faults_can_be_left_out() {
         let seed = (0..20).find(|seed| simulate(Run::new(*seed)).faults.len() > 1).unwrap();
         let traced = simulate(Run::with(seed, None, Trace::last(5)));
         assert_eq!((traced.hash, traced.lines.len()), (simulate(Run::new(seed)).hash, 5));
+        let observed = simulate(Run::with(seed, None, Trace::observed(|_, _| {})));
+        assert_eq!(observed.hash, traced.hash);
         let one = simulate(Run::with(seed, Some(vec![1]), Trace::default()));
         assert_eq!(one.faults, traced.faults[1..2]);
         assert_ne!(one.hash, traced.hash);
     }
     check(engines::simulate::<RaftSubject>);
     check(gossip::simulate);
+    check(protocol_sim::agents::simulate);
+    check(protocol_sim::synod::simulate);
     check(|run| commit::run_seed(Protocol::Replicated, false, run));
     check(commit::run_applications);
 }

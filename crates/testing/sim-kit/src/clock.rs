@@ -40,6 +40,11 @@ impl Clock {
         (self.reads, self.since, self.rate) = (self.local(now), now, rate);
     }
 
+    /// Moves the clock forward to `local`, unless it reads that or later.
+    pub fn jump_to(&mut self, now: Time, local: Time) {
+        self.jump(now, local.since(self.local(now)));
+    }
+
     /// Moves the clock forward by this much.
     pub fn jump(&mut self, now: Time, ahead: Duration) {
         (self.reads, self.since) = (self.local(now) + ahead, now);

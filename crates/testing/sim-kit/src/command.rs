@@ -16,12 +16,20 @@ pub enum Command {
     Block { links: Vec<(usize, usize)>, lasts: Option<Duration> },
     /// Removes a block from links.
     Unblock { links: Vec<(usize, usize)> },
+    /// Delays the messages in flight on a link. A connection also delays the messages after them.
+    Hold { from: usize, to: usize, lasts: Duration },
+    /// Loses the messages in flight between two members, and resets their connections.
+    Break { between: [usize; 2] },
     /// Multiplies the latency of a link by `factor`.
     SlowLink { from: usize, to: usize, factor: u64, lasts: Option<Duration> },
     /// Sets the rate of a member's clock, in units of [`UNIT`].
     ClockRate { member: usize, rate: u64, lasts: Option<Duration> },
     /// Moves a member's clock forward.
     ClockJump { member: usize, ahead: Duration },
+    /// Moves a member's clock forward to its next timer.
+    FireTimer { member: usize },
+    /// Stops a member and empties its disk.
+    Wipe { member: usize },
     /// Cuts the power of a member.
     PowerLoss { member: usize },
     /// Starts a member that is down.
@@ -57,9 +65,14 @@ impl Command {
                 links.iter().all(|(from, to)| *from.max(to) < size)
             }
             Command::SlowLink { from, to, factor, .. } => from.max(to) < size && factor > 0,
+            Command::Hold { from, to, .. } | Command::Break { between: [from, to] } => {
+                from.max(to) < size
+            }
             Command::ClockRate { member, rate, .. } => member < size && rate > 0,
             Command::Inject { member, .. }
             | Command::ClockJump { member, .. }
+            | Command::FireTimer { member }
+            | Command::Wipe { member }
             | Command::PowerLoss { member }
             | Command::Start { member }
             | Command::Pause { member, .. }

@@ -1,9 +1,11 @@
 //! The trace of a run: typed events, and their text form.
 
+use crate::view::MemberView;
 use crate::{Command, Fault};
 use base::Time;
 use std::collections::VecDeque;
 use std::io::Write;
+use trace::view::{self, MessageView};
 
 /// Something that happened in a simulation. Members are given by index.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,10 +19,20 @@ pub enum Event {
     Started { member: usize },
     /// A member's process ended.
     Stopped { member: usize },
-    /// A member sent a message.
-    Sent { id: u64, from: usize, to: usize },
-    /// A message arrived completely. A lost message has no such event.
+    /// A member sent something in one write. `content` is empty if it cannot be decoded.
+    Sent { id: u64, from: usize, to: usize, content: Vec<MessageView> },
+    /// A message arrived completely.
     Delivered { id: u64 },
+    /// A message in flight will never arrive.
+    Lost { id: u64 },
+    /// The network dropped a message as soon as it was sent.
+    Dropped { from: usize, to: usize, content: Vec<MessageView> },
+    /// All blocks of links were removed.
+    Healed,
+    /// A member's disk completed a sync.
+    Synced { member: usize },
+    /// A member may have changed. Only an observer gets this event: see [`Trace::observed`].
+    State { member: usize, view: Box<MemberView> },
     /// The production code reported an event, such as a new leader.
     Protocol { member: usize, event: trace::Event },
     /// Further text for debugging.
@@ -39,6 +51,7 @@ enum Sink {
     Off,
     Last(VecDeque<(Time, Event)>, usize),
     Written(Box<dyn Write>),
+    Observed(Box<dyn FnMut(Time, Event)>),
 }
 
 impl Default for Trace {
@@ -67,6 +80,25 @@ impl Trace {
         Trace { sink: Sink::Written(to), ..Trace::default() }
     }
 
+    /// Passes each event to `observer` as it happens, and also the states of the members.
+    #[must_use]
+    pub fn observed(observer: impl FnMut(Time, Event) + 'static) -> Trace {
+        Trace { sink: Sink::Observed(Box::new(observer)), ..Trace::default() }
+    }
+
+    /// Whether the trace has an observer, which needs [`Trace::state`] after each change of a member.
+    #[must_use]
+    pub fn is_observed(&self) -> bool {
+        matches!(self.sink, Sink::Observed(_))
+    }
+
+    /// Adds an [`Event::State`].
+    pub fn state(&mut self, now: Time, member: usize, view: MemberView) {
+        if let Sink::Observed(observer) = &mut self.sink {
+            observer(now, Event::State { member, view: Box::new(view) });
+        }
+    }
+
     /// Whether events are kept or written.
     #[must_use]
     pub fn is_on(&self) -> bool {
@@ -88,6 +120,7 @@ impl Trace {
     fn push(&mut self, now: Time, event: Event) {
         match &mut self.sink {
             Sink::Off => {}
+            Sink::Observed(observer) => observer(now, event),
             Sink::Last(events, max) => {
                 if events.len() == *max {
                     events.pop_front();
@@ -117,7 +150,16 @@ fn line(at: Time, event: &Event, name: fn(usize) -> String) -> String {
         Event::Command(command) => format!("{command:?}"),
         Event::Started { member } => format!("{} starts", name(*member)),
         Event::Stopped { member } => format!("{} stops", name(*member)),
-        Event::Sent { id, from, to } => format!("{} sends #{id} to {}", name(*from), name(*to)),
+        Event::Sent { id, from, to, content } => {
+            format!("{} sends #{id} to {}: {}", name(*from), name(*to), view::line(content))
+        }
+        Event::Dropped { from, to, content } => {
+            format!("dropped from {} to {}: {}", name(*from), name(*to), view::line(content))
+        }
+        Event::Lost { id } => format!("#{id} is lost"),
+        Event::Healed => "the network heals".to_owned(),
+        Event::Synced { member } => format!("{} syncs its disk", name(*member)),
+        Event::State { member, view } => format!("{} is {view:?}", name(*member)),
         Event::Delivered { id } => format!("#{id} arrives"),
         Event::Protocol { member, event } => format!("{} {event}", name(*member)),
         Event::Detail(text) => text.clone(),

@@ -11,6 +11,7 @@
 //! | [`Fault`], [`Command`], [`strikes`] | the kinds of faults, their effects, and seeded plans |
 //! | [`Simulation`] | stepping a simulator from outside, and reading its state |
 //! | [`Trace`] | typed events, and their text form |
+//! | [`view`] | the states of members, for an observer such as the laboratory |
 //! | [`Run`], [`Report`], [`Campaign`] | running seeds, replaying and minimizing them |
 //! | `cluster` (a cargo feature) | a scripted cluster for the unit tests of engines |
 //!
@@ -40,6 +41,7 @@ mod run;
 pub mod seeds;
 mod simulation;
 pub mod strikes;
+pub mod view;
 
 pub use campaign::{Campaign, SeedReport};
 pub use checker::Violation;

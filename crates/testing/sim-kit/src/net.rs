@@ -8,10 +8,10 @@
 
 mod faults;
 mod pipe;
+mod tracing;
 mod udp;
 
 use crate::chance::{around, between};
-use crate::{InFlight, Trace};
 use base::{Rng, Time};
 use broadcast::{Addresses, Channel, LinkId};
 use bytes::Bytes;
@@ -19,6 +19,7 @@ pub use pipe::Packet;
 use pipe::Pipe;
 use std::collections::BTreeMap;
 use std::time::Duration;
+pub use tracing::Decoder;
 use udp::Udp;
 pub use udp::{DatagramFaults, GROUP};
 
@@ -143,6 +144,11 @@ pub struct Net {
     pub datagrams: u64,
     messages: u64,
     log: Vec<crate::Event>,
+    /// The channel and the bytes of each message in `log` that was sent.
+    payloads: Vec<Option<(Channel, Bytes)>>,
+    /// Whether the network avoids random effects that would distract a reader: latencies vary
+    /// little, and a peer notices a broken connection after one latency.
+    pub is_steady: bool,
 }
 
 impl Net {
@@ -168,6 +174,8 @@ impl Net {
             datagrams: 0,
             messages: 0,
             log: Vec::new(),
+            payloads: Vec::new(),
+            is_steady: false,
         }
     }
 
@@ -248,7 +256,7 @@ impl Net {
         self.next += 1;
         self.conns.insert(id, conn);
         self.links[member].insert(link, (id, 0));
-        let delay = around(rng, self.manners.latency);
+        let delay = self.usual_latency(rng);
         self.due.push((delay, Event::Dialed { conn: id }));
     }
 
@@ -309,7 +317,16 @@ impl Net {
 
     fn latency(&self, from: usize, to: usize, rng: &mut Rng) -> Duration {
         let factor = self.slow[self.pair(from, to)];
-        around(rng, self.manners.latency) * factor as u32
+        self.usual_latency(rng) * factor as u32
+    }
+
+    fn usual_latency(&self, rng: &mut Rng) -> Duration {
+        let mean = self.manners.latency;
+        if self.is_steady {
+            between(rng, mean * 19 / 20, mean * 21 / 20)
+        } else {
+            around(rng, mean)
+        }
     }
 
     /// Sends bytes from a member on a connection. They are dropped if the connection is closed.
@@ -340,8 +357,11 @@ impl Net {
             return;
         }
         let (from, to) = (conn.ends[side].member, conn.ends[1 - side].member);
-        let delay = self.latency(from, to, rng) + later;
-        let message = if let Packet::Bytes(_) = packet { self.sent(from, to) } else { 0 };
+        let (delay, channel) = (self.latency(from, to, rng) + later, conn.channel);
+        let message = match &packet {
+            Packet::Bytes(bytes) => self.sent(from, to, Some((channel, bytes.clone()))),
+            Packet::End(_) => 0,
+        };
         let pipe =
             &mut self.conns.get_mut(&id).expect("the connection was found above").pipes[side];
         if let Some(at) = pipe.push(now + delay, message, packet) {
@@ -361,7 +381,7 @@ impl Net {
             self.conns.remove(&id);
             return;
         }
-        conn.pipes[1 - side].clear();
+        conn.pipes[1 - side].clear(&mut self.log);
         self.push(now, (id, side), Packet::End("closed by the peer"), Duration::ZERO, rng);
         self.forget(id);
     }
@@ -379,13 +399,17 @@ impl Net {
     /// after a long delay.
     fn abandon(&mut self, now: Time, id: u64, side: usize, rng: &mut Rng) {
         let NetConfig { patience, latency, .. } = self.manners;
-        let lost = rng.one_in(2);
-        let late = if rng.one_in(4) { patience * 3 } else { latency };
+        let mut lost = rng.one_in(2);
+        let mut late = if rng.one_in(4) { patience * 3 } else { latency };
+        if let Some(Conn { ends, .. }) = self.conns.get(&id).filter(|_| self.is_steady) {
+            // Data on a blocked link has not left the sender, which can no longer retransmit it.
+            (lost, late) = (self.blocks(ends[side].member, ends[1 - side].member), Duration::ZERO);
+        }
         let Some(conn) = self.conns.get_mut(&id) else { return };
         conn.ends[side].alive = false;
-        conn.pipes[1 - side].clear();
+        conn.pipes[1 - side].clear(&mut self.log);
         if lost {
-            conn.pipes[side].clear();
+            conn.pipes[side].clear(&mut self.log);
         }
         let other = conn.ends[1 - side];
         if !conn.up {
@@ -411,7 +435,7 @@ impl Net {
         let (from, to) = (conn.ends[side].member, conn.ends[1 - side]);
         conn.pipes[side].flowing = false;
         if !to.alive {
-            conn.pipes[side].clear();
+            conn.pipes[side].clear(&mut self.log);
             return None;
         }
         if self.blocks(from, to.member) {
@@ -446,37 +470,6 @@ impl Net {
         if let Some(at) = conn.pipes[side].flow_again() {
             self.due.push((at.since(now), Event::Flow { conn: id, side }));
         }
-    }
-
-    /// The messages and datagrams in flight. `describe` summarizes a whole message.
-    pub fn in_flight(&self, describe: &dyn Fn(Channel, &Bytes) -> String) -> Vec<InFlight> {
-        let mut all = self.udp.in_flight();
-        for conn in self.conns.values() {
-            for (side, pipe) in conn.pipes.iter().enumerate() {
-                let (from, to) = (conn.ends[side].member, conn.ends[1 - side].member);
-                for queued in pipe.iter() {
-                    let Packet::Bytes(bytes) = queued.packet.clone() else { continue };
-                    let summary = (!queued.is_rest).then(|| describe(conn.channel, &bytes));
-                    let (id, arrives, summary) =
-                        (queued.id, queued.at, summary.unwrap_or_default());
-                    all.push(InFlight { id, from, to, arrives, bytes, summary });
-                }
-            }
-        }
-        all.sort_by_key(|message| message.id);
-        all
-    }
-
-    /// Records in `trace` which messages were sent and delivered since the last call.
-    pub fn record(&mut self, now: Time, trace: &mut Trace) {
-        self.log.drain(..).for_each(|event| trace.record(now, || event));
-    }
-
-    /// Assigns an id to a message that is being sent.
-    fn sent(&mut self, from: usize, to: usize) -> u64 {
-        self.messages += 1;
-        self.log.push(crate::Event::Sent { id: self.messages, from, to });
-        self.messages
     }
 
     /// Schedules the arrival of all data that was held up by a block.

@@ -1,7 +1,7 @@
 //! A network of single packets, which can be lost, duplicated, reordered or blocked.
 
-use crate::Command;
-use base::Rng;
+use crate::{Command, Event, Queue, Trace};
+use base::{Rng, Time};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -39,6 +39,30 @@ impl Default for PacketNet {
     }
 }
 
+/// Performs a command that holds or loses messages in flight. Returns `false` for any other command.
+///
+/// `link` gives the sender and the receiver of an event that is a message. The event's number is the
+/// message's id.
+pub fn disturb<E>(
+    (now, command): (Time, &Command),
+    events: &mut Queue<E>,
+    trace: &mut Trace,
+    link: impl Fn(&E) -> Option<(usize, usize)>,
+) -> bool {
+    if let Command::Hold { from, to, lasts } = *command {
+        events.postpone(now + lasts, |event| link(event) == Some((from, to)));
+    } else if let Command::Break { between: [a, b] } = *command {
+        let is_between = |event: &E| link(event).is_some_and(|it| it == (a, b) || it == (b, a));
+        events
+            .remove(is_between)
+            .into_iter()
+            .for_each(|id| trace.record(now, || Event::Lost { id }));
+    } else {
+        return false;
+    }
+    true
+}
+
 /// The retransmission timeout of an established connection.
 const RETRANSMIT_TIMEOUT: Duration = Duration::from_millis(200);
 /// The retransmission timeout of a connection's first packet.
@@ -52,7 +76,7 @@ impl PacketNet {
         if let Command::Block { links, .. } = command {
             self.blocked.extend(links);
         } else if let Command::Unblock { links } = command {
-            self.blocked.retain(|link| !links.contains(link));
+            links.iter().for_each(|link| _ = self.blocked.remove(link));
         } else {
             return false;
         }

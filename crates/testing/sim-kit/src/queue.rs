@@ -42,6 +42,24 @@ impl<E> Queue<E> {
         self.events.iter().map(|((at, number), event)| (*at, *number, event))
     }
 
+    /// The number of the next event; 0 if there is none.
+    #[must_use]
+    pub fn next_number(&self) -> u64 {
+        self.events.first_key_value().map_or(0, |((_, number), _)| *number)
+    }
+
+    /// Moves the matching events that are due before `until` to that time. They keep their numbers.
+    pub fn postpone(&mut self, until: Time, matches: impl Fn(&E) -> bool) {
+        let early = self.events.extract_if(..(until, 0), |_, event| matches(event));
+        let moved: Vec<_> = early.map(|((_, number), event)| ((until, number), event)).collect();
+        self.events.extend(moved);
+    }
+
+    /// Removes the matching events, and returns their numbers.
+    pub fn remove(&mut self, matches: impl Fn(&E) -> bool) -> Vec<u64> {
+        self.events.extract_if(.., |_, event| matches(event)).map(|((_, it), _)| it).collect()
+    }
+
     /// Removes the events for which `keep` returns `false`.
     pub fn retain(&mut self, keep: impl Fn(&E) -> bool) {
         self.events.retain(|_, event| keep(event));

@@ -3,6 +3,7 @@
 
 use crate::client::{Phase, Seen};
 use crate::events::{Event, Link, Owner, Step, World};
+use crate::view::Direction;
 use base::Time;
 use checker::{Fate, Op, Violation};
 use std::collections::VecDeque;
@@ -138,6 +139,7 @@ impl World {
     }
 
     pub(crate) fn send_to_server(&mut self, id: u32, bytes: Vec<u8>) {
+        self.show_sending((id, Direction::ToServer), &bytes);
         for piece in self.pieces(bytes) {
             let delay = self.latency();
             let Some(link) = self.links.get_mut(&id) else { return };
@@ -150,6 +152,7 @@ impl World {
 
     pub(crate) fn send_to_client(&mut self, id: u32, bytes: Vec<u8>) {
         self.note("out", u64::from(id), 0, &bytes);
+        self.show_sending((id, Direction::ToClient), &bytes);
         for piece in self.pieces(bytes) {
             let delay = self.latency();
             let Some(link) = self.links.get_mut(&id) else { return };
@@ -162,13 +165,16 @@ impl World {
     }
 
     fn latency(&mut self) -> Duration {
+        if self.net.is_steady {
+            return crate::sandbox::CLIENT_LATENCY;
+        }
         let high = *self.rng.pick(&[50, 50, 200, 3000]);
         self.between(Duration::from_micros(10), Duration::from_micros(high))
     }
 
     /// Usually returns the bytes whole, and sometimes splits them in two at a random offset.
     fn pieces(&mut self, bytes: Vec<u8>) -> Vec<Vec<u8>> {
-        if bytes.len() < 2 || !self.rng.one_in(4) {
+        if bytes.len() < 2 || self.net.is_steady || !self.rng.one_in(4) {
             return vec![bytes];
         }
         let cut = self.rng.between(1, bytes.len() as u64 - 1) as usize;
@@ -188,6 +194,7 @@ impl World {
         link.in_flight -= bytes.len();
         let (owner, connection, member) = (link.owner, link.connection, link.member);
         let up = link.client_up && !link.is_deaf;
+        self.show_arrival((id, Direction::ToClient), bytes.len(), up);
         match owner {
             Owner::App(app) if up => self.app_receives(app, id, &bytes)?,
             Owner::Client(index) if up && self.clients[index].link() == Some(id) => {
@@ -298,7 +305,7 @@ impl World {
         let Some(link) = self.links.get_mut(&id) else { return };
         link.client_up = false;
         let sent = link.to_server_at.max(self.now);
-        let delay = if self.rng.one_in(4) { 800 } else { 1 };
+        let delay = if self.rng.one_in(4) && !self.net.is_steady { 800 } else { 1 };
         let delay = self.around(Duration::from_millis(delay));
         // Bytes in flight arrive before the server sees the close.
         self.schedule_at(sent + delay, Event::ServerLost { link: id });

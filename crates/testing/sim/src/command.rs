@@ -1,13 +1,12 @@
 //! The command line of the simulators: runs many seeds, or replays one with its trace.
 
 use crate::exploring::ExploreArgs;
-use crate::options::Options;
-use crate::report::Reached;
-use crate::{commits, gossip, members_damaged, members_over, options, outages, recipes, simulate};
+use crate::replay::Replay;
+use crate::simulator::{Simulator, Use, engine_named};
+use crate::{commits, gossip, outages};
 use broadcast::EngineKind;
 use clap::builder::PossibleValuesParser;
 use clap::{Args, ValueEnum};
-use protocol_sim::engines::{self, PaxosSubject, RaftSubject, TotemSubject, ZabSubject};
 use sim_kit::{Campaign, Counts, Report, Run, Trace, minimize};
 use std::io::{BufWriter, Write};
 use std::process::ExitCode;
@@ -39,6 +38,9 @@ pub struct Arguments {
     /// With --replay: write every event to this file, or to standard output if no file is given
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-")]
     trace: Option<String>,
+    /// With --replay: show the run in the laboratory, in a browser
+    #[arg(long, requires = "replay", conflicts_with_all = ["minimize", "trace", "lines"])]
+    open: bool,
     /// With --replay: print the last N events
     #[arg(long, value_name = "N", default_value_t = 0)]
     lines: usize,
@@ -98,14 +100,32 @@ pub enum SimulationKind {
 }
 
 #[derive(Clone, Debug)]
-struct Indices(Vec<usize>);
+pub(crate) struct Indices(pub(crate) Vec<usize>);
 
-fn indices(text: &str) -> Result<Indices, String> {
+pub(crate) fn indices(text: &str) -> Result<Indices, String> {
     if text == "none" {
         return Ok(Indices(Vec::new()));
     }
     let index = |word: &str| word.parse().map_err(|_| format!("{word:?} is not a fault's number"));
     text.split(',').map(index).collect::<Result<_, _>>().map(Indices)
+}
+
+/// Runs the seeds that the command line selects.
+struct Seeds<'a> {
+    arguments: &'a Arguments,
+    what: SimulationKind,
+}
+
+impl Use for Seeds<'_> {
+    type Output = Result<bool, String>;
+
+    fn with<C: Counts>(
+        self,
+        simulate: &(dyn Fn(Run) -> Report<C> + Sync),
+        last_line: &dyn Fn(&C, usize) -> String,
+    ) -> Self::Output {
+        self.arguments.seeded(self.what, simulate, last_line)
+    }
 }
 
 impl Arguments {
@@ -122,77 +142,41 @@ impl Arguments {
         }
     }
 
+    /// The seed to show in the laboratory, if the command line has `--open`.
+    #[must_use]
+    pub fn to_open(&self, default: SimulationKind) -> Option<Replay> {
+        let seed = self.replay.filter(|_| self.open)?;
+        let strikes = self.strikes.as_ref().map(|Indices(only)| only.clone());
+        Some(Replay { simulator: self.simulator(self.what.unwrap_or(default)), seed, strikes })
+    }
+
+    fn simulator(&self, what: SimulationKind) -> Simulator {
+        let engine = engine_named(&self.engine).expect("the command line accepts only these names");
+        let (damage, recipe, protocol) = (self.damage, self.recipe.clone(), self.protocol);
+        Simulator { what, engine, damage, recipe, protocol }
+    }
+
     /// Returns whether all invariants held.
     fn simulate(&self, what: SimulationKind) -> Result<bool, String> {
-        let engine = self.engine();
-        match what {
-            SimulationKind::Standalone => self.servers(what, &options),
-            SimulationKind::Members if self.damage && engine == EngineKind::Zab => {
-                self.servers(what, &members_damaged)
-            }
-            SimulationKind::Members => self.servers(what, &|seed| members_over(engine, seed)),
-            SimulationKind::Recipes => {
-                self.servers(what, &|seed| recipes(seed, engine, self.recipe.as_deref()))
-            }
-            SimulationKind::Engines => {
-                let simulate = match engine {
-                    EngineKind::Zab => engines::simulate::<ZabSubject>,
-                    EngineKind::Raft => engines::simulate::<RaftSubject>,
-                    EngineKind::Paxos => engines::simulate::<PaxosSubject>,
-                    EngineKind::Totem => engines::simulate::<TotemSubject>,
-                };
-                self.seeded(what, &simulate, &|_, failed| format!("{failed} failed"))
-            }
-            SimulationKind::Commit => {
-                if self.replay.is_none() && !self.quiet {
-                    print!("{}", self.protocol.worst_cases());
-                }
-                self.seeded(what, &|run| self.protocol.simulate(run), &|_, n| format!("{n} failed"))
-            }
-            SimulationKind::Gossip => {
-                self.seeded(what, &protocol_sim::gossip::simulate, &|sum, failed| {
-                    format!("{} seeds, {failed} failed", sum.runs)
-                })
-            }
-            SimulationKind::Agents => {
-                self.seeded(what, &protocol_sim::agents::simulate, &|sum, failed| {
-                    format!("{} seeds, {failed} failed", sum.runs)
-                })
-            }
-            SimulationKind::Synod => {
-                self.seeded(what, &protocol_sim::synod::simulate, &|sum, failed| {
-                    format!("{} seeds, {failed} failed", sum.runs)
-                })
-            }
-            SimulationKind::GossipLatency => {
-                print!("{}", self.cluster.measure(self.seed.unwrap_or(1))?);
-                Ok(true)
-            }
-            SimulationKind::Explore => self.exploration.of(engine),
-            SimulationKind::Outages => {
-                outages::print();
-                Ok(true)
-            }
+        if self.open {
+            return Err("only `quorate sim` has the laboratory".to_owned());
         }
-    }
-
-    fn engine(&self) -> EngineKind {
-        let named = EngineKind::ALL.into_iter().find(|engine| engine.name() == self.engine);
-        named.expect("the command line accepts only these names")
-    }
-
-    fn servers(
-        &self,
-        what: SimulationKind,
-        draw: &(dyn Fn(u64) -> Options + Sync),
-    ) -> Result<bool, String> {
-        let simulate = |run: Run| {
-            let options = draw(run.seed);
-            simulate(run, options)
-        };
-        self.seeded(what, &simulate, &|Reached { runs, refused_starts, .. }, failed| {
-            format!("{runs} seeds, {failed} failed, {refused_starts} ended in a refused start")
-        })
+        let simulator = self.simulator(what);
+        if what == SimulationKind::Commit && self.replay.is_none() && !self.quiet {
+            print!("{}", self.protocol.worst_cases());
+        }
+        if let Some(result) = simulator.with(Seeds { arguments: self, what }) {
+            return result;
+        }
+        if what == SimulationKind::Explore {
+            return self.exploration.of(simulator.engine);
+        }
+        if what == SimulationKind::GossipLatency {
+            print!("{}", self.cluster.measure(self.seed.unwrap_or(1))?);
+        } else {
+            outages::print();
+        }
+        Ok(true)
     }
 
     /// Runs many seeds of a simulator, or replays one. `last_line` formats the summary from the
@@ -261,7 +245,7 @@ impl Arguments {
             words.push(format!("--protocol {}", name_of(&self.protocol)));
         }
         words.extend(
-            (self.engine() != EngineKind::Zab).then(|| format!("--engine {}", self.engine)),
+            (self.engine != EngineKind::NAMES[0]).then(|| format!("--engine {}", self.engine)),
         );
         words.extend(self.recipe.iter().map(|recipe| format!("--recipe {recipe}")));
         words.extend(self.damage.then(|| "--damage".to_owned()));
@@ -269,7 +253,7 @@ impl Arguments {
     }
 }
 
-fn name_of(value: &impl ValueEnum) -> String {
+pub(crate) fn name_of(value: &impl ValueEnum) -> String {
     value.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
 }
 

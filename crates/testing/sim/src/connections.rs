@@ -2,6 +2,7 @@
 //! per connection.
 
 use crate::events::{Event, Step, World};
+use crate::view::Direction;
 use base::{ConnectionId, SessionId};
 use keeper::{Ask, Connection, Desk, Frame, Frames, Ids, Origin};
 use node::Served;
@@ -52,11 +53,12 @@ impl World {
     pub(crate) fn at_server(&mut self, id: u32) -> Step {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         let bytes = link.to_server.pop_front().unwrap_or_default();
-        if !link.server_up {
+        let (member, connection, is_up) = (link.member, link.connection, link.server_up);
+        self.show_arrival((id, Direction::ToServer), bytes.len(), is_up);
+        if !is_up {
             return Ok(());
         }
-        let member = link.member;
-        let (Some(connection), Some(host)) = (link.connection, &mut self.sites[member].host) else {
+        let (Some(connection), Some(host)) = (connection, &mut self.sites[member].host) else {
             return Ok(());
         };
         let Some(wire) = host.wires.get_mut(&connection) else { return Ok(()) };

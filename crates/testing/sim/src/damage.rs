@@ -71,8 +71,9 @@ impl World {
                 disk.inner().install(&path, &text);
             }
         }
-        site.disk = disk;
+        (site.disk, site.slots) = (disk, None);
         site.forget();
+        self.show_loss(member, false);
     }
 
     /// Checks the reason why a member refused to start on its corrupt disk, then replaces the disk.

@@ -16,9 +16,10 @@ use crate::report::{Reached, Report};
 use crate::scaling::Files;
 use crate::shown::SeenZxids;
 use crate::site::Site;
+use crate::view::Observer;
 use base::{ConnectionId, NodeId, Rng, Time, WallTime};
 use broadcast::LinkId;
-use checker::{Connection, Frame, History, ModelConfig, SeenTree, Violation};
+use checker::{SeenTree, Violation};
 use sim_kit::chance;
 use sim_kit::hash::{hash_bytes, mix};
 use sim_kit::net::{self, Net};
@@ -189,6 +190,8 @@ pub(crate) struct World {
     /// Whether a caller steps the simulation. A crashed member then stays down until the caller
     /// starts it.
     pub(crate) is_manual: bool,
+    /// What only an observer of the trace needs.
+    pub(crate) observer: Observer,
     hash: u64,
     pub(crate) run: Run,
 }
@@ -247,6 +250,7 @@ impl World {
             reached: Reached::default(),
             has_ended: false,
             is_manual: false,
+            observer: Observer::default(),
             hash: 0xcbf2_9ce4_8422_2325,
             run,
             options,
@@ -295,7 +299,10 @@ impl World {
         };
         self.now = at;
         self.reached.events += 1;
-        self.take(event).map(|()| true)
+        let touched = self.run.trace.is_observed().then(|| self.touched_by(&event));
+        let result = self.take(event);
+        touched.into_iter().for_each(|process| self.show_processes(process));
+        result.map(|()| true)
     }
 
     fn take(&mut self, event: Event) -> Step {
@@ -356,7 +363,7 @@ impl World {
     }
 
     /// The member, if any, whose process must be running for the event to take effect.
-    fn target(&self, event: &Event) -> Option<usize> {
+    pub(crate) fn target(&self, event: &Event) -> Option<usize> {
         match event {
             Event::Accept { link } | Event::ToServer { link } | Event::ServerLost { link } => {
                 Some(self.links.get(link)?.member)
@@ -386,44 +393,6 @@ impl World {
             Owner::App(app) => Some(app),
             Owner::Client(_) => None,
         }
-    }
-
-    /// Applies the decided entries to the model, and compares the result with what the clients saw.
-    fn judge(&mut self) -> Step {
-        if let Some(program) = &self.program {
-            // The model does not know what recipe clients have sent, so their program does its own
-            // checks.
-            return program.judge(&self.ledger.changes_of_recipes());
-        }
-        for client in &mut self.clients {
-            client.disconnected(checker::Fate::Broken);
-        }
-        let connections = self.clients.iter_mut().flat_map(|client| client.history.drain(..));
-        let mut trees = std::mem::take(&mut self.trees);
-        trees.retain(|tree| self.ledger.is_known(tree.zxid));
-        trees.sort_by_key(|tree| tree.zxid);
-        // A read-only server exposes the last entries of its log, which may never be decided.
-        // Connections that saw such entries cannot be checked.
-        let ledger = &self.ledger;
-        let is_void = |c: &Connection| {
-            c.read_only && !c.frames.iter().all(|frame| ledger.is_known(zxid_of(frame)))
-        };
-        let connections: Vec<Connection> = connections.filter(|c| c.session != 0).collect();
-        let (void, connections): (Vec<_>, Vec<_>) = connections.into_iter().partition(is_void);
-        self.reached.void_reads += void.len() as u64;
-        let history = History {
-            connections,
-            commits: self.ledger.commits(),
-            trees,
-            configuration: self.options.configuration(),
-            edits: self.files.as_ref().map_or_else(Vec::new, |files| files.edits.clone()),
-        };
-        let local_sessions = self.options.local_sessions() != keeper::LocalSessions::Off;
-        let ttl_nodes = self.options.ttl_nodes;
-        let may_enable_ttl_nodes = self.sites[0].keeper_config.owners.extended_types;
-        let config = ModelConfig { ttl_nodes, may_enable_ttl_nodes, local_sessions };
-        self.reached.judged = checker::judge(&history, config)?;
-        Ok(())
     }
 
     pub(crate) fn wall(&self, member: usize) -> WallTime {
@@ -472,13 +441,6 @@ impl World {
             1 => Compression::Gzip,
             _ => Compression::Snappy,
         }
-    }
-}
-
-/// The zxid of a frame; 0 for an event without one.
-fn zxid_of(frame: &Frame) -> i64 {
-    match frame {
-        Frame::Reply { zxid, .. } | Frame::Event { zxid, .. } => (*zxid).max(0),
     }
 }
 

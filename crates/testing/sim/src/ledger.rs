@@ -77,7 +77,7 @@ impl Ledger {
     }
 
     /// The zxid of the entry with this key.
-    fn zxid_of(&self, key: i64) -> i64 {
+    pub(crate) fn zxid_of(&self, key: i64) -> i64 {
         if self.by_terms { key & 0xffff_ffff } else { key }
     }
 
@@ -252,6 +252,11 @@ impl Ledger {
     /// The key of the entry before this one; 0 for the first one.
     pub(crate) fn before(&self, key: i64) -> i64 {
         self.entries.get(&key).map_or(0, |entry| entry.before)
+    }
+
+    /// Whether the entry with this key is decided.
+    pub(crate) fn is_decided(&self, key: i64) -> bool {
+        self.order.contains(&key)
     }
 
     /// Whether an epoch starts at this zxid.

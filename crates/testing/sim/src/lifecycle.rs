@@ -372,6 +372,7 @@ impl World {
         self.net.abandon_all(self.now, member, &mut self.rng);
         self.plan_net();
         self.lose_clients(member);
+        self.show_loss(member, true);
         if self.rng.percent(if self.options.has(Fault::RecoveryCrash) { 30 } else { 0 }) {
             self.sites[member].recovery_fuse = Some(self.rng.below(8));
         }
@@ -389,7 +390,7 @@ impl World {
             self.links.iter().filter(|(_, link)| is_up(link)).map(|(id, _)| *id).collect();
         for id in up {
             // Bytes that were sent may still arrive, or be lost with the connection.
-            let keeps = self.rng.percent(50);
+            let keeps = self.rng.percent(50) || self.net.is_steady;
             let Some(link) = self.links.get_mut(&id) else { continue };
             link.server_up = false;
             link.client_up &= keeps;

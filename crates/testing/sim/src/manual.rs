@@ -5,7 +5,7 @@ use crate::ensemble_faults::FaultStep;
 use crate::events::{Event, World};
 use crate::options::Options;
 use crate::site::Site;
-use base::{Rng, Time, Zxid};
+use base::{Machine, Rng, Time, Zxid};
 use sim_kit::{Command, Fault, InFlight, MemberState, Process, Run, Simulation, Trace, Violation};
 use std::time::Duration;
 
@@ -59,7 +59,7 @@ impl Simulation for World {
 
     /// Only messages between servers are listed, not those of clients.
     fn in_flight(&self) -> Vec<InFlight> {
-        self.net.in_flight(&|_, _| String::new())
+        self.net.in_flight(&|channel, frame| self.options.decode(channel, frame))
     }
 
     fn trace(&mut self) -> &mut Trace {
@@ -84,8 +84,28 @@ impl Simulation for World {
             Command::PowerLoss { member } => self.crash(member, true),
             Command::Start { member } => self.start(member)?,
             Command::Pause { member, lasts } => self.pause(member, lasts),
+            Command::Hold { from, to, lasts } => {
+                return self.apply(Command::Block { links: vec![(from, to)], lasts: Some(lasts) });
+            }
+            Command::Break { between } => {
+                self.net.break_between(self.now, between, &mut self.rng);
+                self.plan_net();
+            }
+            Command::FireTimer { member } => {
+                let site = &mut self.sites[member];
+                let Some(due) = site.host.as_ref().and_then(|host| host.member.deadline()) else {
+                    return Ok(false);
+                };
+                site.clock.jump_to(self.now, due);
+                self.wake_for_deadline(member);
+            }
+            Command::Wipe { member } => {
+                self.crash(member, true);
+                self.replace_disk(member, true);
+            }
             Command::Request { .. } | Command::Inject { .. } => return Ok(false),
         }
+        self.show_processes(None);
         Ok(true)
     }
 

@@ -10,6 +10,7 @@ use node::{Input, Output, Recorder, SnapshotSender};
 use sim_kit::net::{self, LinkEvent, LinkNotice};
 use std::time::Duration;
 use storage::RecoveryOptions;
+use trace::view::MessageView;
 use trace::{Ensemble, Event as Happened, SyncMethod};
 
 /// A state transfer in progress on a link, and the outputs for that link that must wait until the
@@ -29,7 +30,8 @@ pub(crate) enum Read {
 impl World {
     /// Moves the network's pending events into the event queue.
     pub(crate) fn plan_net(&mut self) {
-        self.net.record(self.now, &mut self.run.trace);
+        let decode = |channel, frame: &_| self.options.decode(channel, frame);
+        self.net.record(self.now, &mut self.run.trace, &decode);
         for (delay, event) in std::mem::take(&mut self.net.due) {
             self.schedule(delay, Event::Net(event));
         }
@@ -163,6 +165,9 @@ impl World {
         let gone = if piece.is_none() { sources.remove(&link) } else { None };
         if let Some(bytes) = piece {
             self.net.send(self.now, (member, link), bytes, &mut self.rng);
+            // These bytes are not framed, so the engine's decoder would misread them.
+            let piece = || MessageView::new("Snapshot data", "A part of the sender's whole tree.");
+            self.net.record(self.now, &mut self.run.trace, &|_, _| vec![piece()]);
             self.plan_net();
             let delay = self.between(Duration::ZERO, Duration::from_millis(2));
             self.schedule_act(delay, member, Action::Piece { link });

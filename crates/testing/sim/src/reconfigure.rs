@@ -211,11 +211,11 @@ fn id(site: &Site) -> i64 {
     site.node.0.cast_signed()
 }
 
-fn server(id: i64, votes: bool) -> (i64, String) {
+pub(crate) fn server(id: i64, votes: bool) -> (i64, String) {
     let role = if votes { "participant" } else { "observer" };
     (id, format!("10.0.0.{id}:2888:3888:{role};0.0.0.0:2181"))
 }
 
-const OPERATOR: &str = "super:secret";
+pub(crate) const OPERATOR: &str = "super:secret";
 /// The maximum number of reconfigurations queued for the operator.
 const CHANGES_MAX: usize = 3;

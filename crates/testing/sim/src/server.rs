@@ -112,7 +112,8 @@ impl World {
         }
         host.committing = true;
         let slow = self.now < site.slow_sync_until;
-        let (low, high) = if slow { (50, 2000) } else { (0, 3) };
+        let usual = if self.net.is_steady { (2, 2) } else { (0, 3) };
+        let (low, high) = if slow { (50, 2000) } else { usual };
         let delay = self.between(Duration::from_millis(low), Duration::from_millis(high));
         if slow {
             let site = &mut self.sites[member];
@@ -140,6 +141,7 @@ impl World {
         match outcome {
             Ok(Progress::Durable(upto)) => {
                 site.synced();
+                self.show_sync(member);
                 self.do_chores(member)?;
                 self.note("durable", member as u64, upto.0, &[]);
                 if self.boundary(member)? {
@@ -312,6 +314,7 @@ impl World {
                 return Err(Violation::new("disk.silence", what));
             }
             self.logged(member, logged)?;
+            self.show_requests(member, &output);
             if let Output::BeginInstall { at } = &output {
                 // When the engine orders requests, the received snapshot may be newer than the
                 // sender announced.
@@ -385,6 +388,7 @@ impl World {
         }
         let Some(commit) = new else { return Ok(()) };
         self.show(|| format!("{commit:x?}"));
+        self.show_transaction(self.ledger.key(term, at), record);
         self.check_ttls(record)?;
         if let Work::Open { .. } = commit.work {
             self.heard.insert(commit.session, self.now);

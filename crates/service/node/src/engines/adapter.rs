@@ -26,6 +26,10 @@ macro_rules! delegate {
             Self::members_in_force(self)
         }
 
+        fn view(&self) -> trace::view::RoleView {
+            Self::view(self)
+        }
+
         fn relations(&self) -> replication::Relations {
             Self::relations(self)
         }

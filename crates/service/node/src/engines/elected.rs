@@ -20,6 +20,7 @@ use keeper::Members;
 use replication::{Configuration, ConfigurationError, Profile, Relations};
 use std::collections::BTreeMap;
 use std::fmt;
+use trace::view::RoleView;
 use trace::{Ensemble, Event};
 use tree::Tree;
 use wire::quorum::{Membership, PeerState, Server, Status};
@@ -66,6 +67,9 @@ pub(super) trait JournalEngine:
 
     /// The member's current status. It copies the configuration.
     fn standing(&self) -> EngineStatus;
+
+    /// As [`MemberEngine::view`].
+    fn view(&self) -> RoleView;
 
     /// The leader, if the member knows one. This may be the member itself.
     fn leader(&self) -> Option<NodeId>;
@@ -305,6 +309,10 @@ impl<E: JournalEngine> MemberEngine for Elected<E> {
         let synced = synced.map(|(node, _)| node.0.cast_signed());
         let synced = synced.chain([self.me.0.cast_signed()]).collect();
         Some(Members { committed, last_seen, synced, knows_groups: false })
+    }
+
+    fn view(&self) -> Option<RoleView> {
+        Some(self.engine.view())
     }
 
     fn status(&self) -> Option<Status> {

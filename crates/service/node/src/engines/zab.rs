@@ -68,6 +68,10 @@ impl MemberEngine for Zab {
         self.state_replaced(shown(tree));
     }
 
+    fn view(&self) -> Option<trace::view::RoleView> {
+        Some(Zab::view(self))
+    }
+
     fn status(&self) -> Option<Status> {
         Some(Zab::status(self))
     }

@@ -14,6 +14,18 @@ impl<S: Shared> Member<S> {
         self.engine.status()
     }
 
+    /// The member's role in its engine's own terms; `None` on a standalone server.
+    #[must_use]
+    pub fn view(&self) -> Option<trace::view::RoleView> {
+        self.engine.view()
+    }
+
+    /// The members of this member's ring; `None` unless the engine is Totem.
+    #[must_use]
+    pub fn ring_members(&self) -> Option<Vec<NodeId>> {
+        Some(self.engine.replica()?.status().members)
+    }
+
     /// The member's ensemble identity, and the settings in which it differs from other members.
     /// `None` on a standalone server.
     #[must_use]

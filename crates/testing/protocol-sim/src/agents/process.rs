@@ -9,9 +9,10 @@ use base::{Machine, Time, WallTime};
 use consul::{Answer, Reply, Request};
 use health::{Finding, RunId};
 use registry::model::Status;
-use registry::{Registry, State};
+use registry::{Note, Notes, Registry, State, Subject};
 use std::collections::BTreeMap;
 use swim::{Input, Swim};
+use trace::view::{Fields, list};
 
 /// A running agent.
 #[derive(Debug)]
@@ -80,6 +81,20 @@ impl Gossiper for AgentProcess {
 
     fn request(swarm: &mut Swarm<AgentProcess>, host: usize) {
         ask(swarm, host, "PUT", "/v1/agent/check/pass/alive", "");
+    }
+
+    fn fields(&self) -> Fields {
+        let registry = self.core.registry();
+        let Notes { notes, context, .. } = registry.notes(&Subject::Service(NOTED.to_owned()));
+        let mut fields = vec![("registry hash", format!("{:04x}", registry.hash() as u16))];
+        if !notes.is_empty() {
+            let mut texts: Vec<_> = notes.into_iter().map(|note| note.text).collect();
+            texts.sort_unstable();
+            let vector =
+                context.iter().map(|(actor, count)| format!("{:03x}:{count}", actor.0 & 0xfff));
+            fields.splice(..0, [("overrides", list(texts)), ("version vector", list(vector))]);
+        }
+        fields
     }
 }
 
@@ -168,8 +183,8 @@ pub(super) fn act<T>(
 }
 
 /// Sends an HTTP request to an agent. As on a real host, changed records are saved before the
-/// response, and the renewal of a TTL is saved later.
-pub(super) fn ask(
+/// response, and the renewal of a TTL is saved later. `None` if the agent is down or paused.
+pub fn ask(
     swarm: &mut Swarm<AgentProcess>,
     at: usize,
     method: &str,
@@ -189,5 +204,19 @@ pub(super) fn ask(
     })
 }
 
+/// Writes a note on the service [`NOTED`] at an agent, which replaces the notes that this agent knows.
+/// `None` if the agent is down or paused, or refuses the note.
+pub fn annotate(swarm: &mut Swarm<AgentProcess>, at: usize, note: Note) -> Option<()> {
+    let subject = Subject::Service(NOTED.to_owned());
+    act(swarm, at, |agent, now, out| {
+        agent.core.with_registry(now, out, |registry, out| {
+            let (seen, mut session) = (registry.notes(&subject).context, Default::default());
+            registry.annotate(now, &subject, note, &seen, &mut session, out).ok()
+        })
+    })?
+}
+
+/// The service whose notes an observer of the trace sees.
+pub const NOTED: &str = "shop";
 /// The service in every agent's configuration file.
 const WEB: &str = r#"{"Name":"web","Check":{"CheckID":"alive","TTL":"15s"}}"#;

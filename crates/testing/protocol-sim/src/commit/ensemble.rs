@@ -52,6 +52,17 @@ impl EnsembleMember {
         self.life += 1;
     }
 
+    /// The outcome that this member knows to be chosen.
+    pub(crate) fn chosen(&self) -> Option<Outcome> {
+        self.synod.chosen().map(|value| decode(value))
+    }
+
+    /// The outcome for which this member has voted durably.
+    pub(crate) fn vote(&self) -> Option<Outcome> {
+        let Record::Acceptor { vote, .. } = &self.disk.record else { return None };
+        vote.as_ref().map(|vote| decode(&vote.value))
+    }
+
     pub(crate) fn life(&self) -> u32 {
         self.life
     }

@@ -1,10 +1,60 @@
 //! A transaction as a [`Simulation`], which a caller steps and injects faults into.
 
-use crate::commit::world::{COORDINATOR, Event, World, describe_message, name};
+use crate::commit::world::{COORDINATOR, Event, Role, World, name};
 use atomic_commit::{Input, Stage};
-use base::Time;
+use base::{Machine, NodeId, Time};
+use sim_kit::packets;
 use sim_kit::{Command, InFlight, MemberState, Process, Simulation, Trace, Violation};
 use std::time::Duration;
+
+impl World {
+    /// The time on a process's clock.
+    pub(super) fn local(&self, id: NodeId) -> Time {
+        self.clocks.get(&id).map_or(self.now, |clock| clock.local(self.now))
+    }
+
+    /// The next timer of a running process, on its own clock.
+    fn deadline(&self, id: NodeId) -> Option<Time> {
+        match self.processes.get(&id) {
+            Some(process) => match process.role.as_ref()? {
+                Role::Coordinator(machine) => machine.deadline(),
+                Role::Participant(machine) => machine.deadline(),
+            },
+            None => self.keepers.get(&id).filter(|_| !self.down.contains(&id))?.deadline(),
+        }
+    }
+
+    /// When a process handles its next timer.
+    pub(super) fn wakes_at(&self, id: NodeId) -> Option<Time> {
+        let deadline = self.deadline(id)?;
+        let at = self.clocks.get(&id).map_or(deadline, |clock| clock.world(deadline));
+        Some(self.paused.get(&id).map_or(at, |until| at.max(*until)))
+    }
+}
+
+impl Event {
+    /// The sender and the receiver, if this is the arrival of a message.
+    pub(super) fn link(&self) -> Option<(NodeId, NodeId)> {
+        match *self {
+            Event::Arrives { from, to, .. }
+            | Event::Proposed { from, to, .. }
+            | Event::Told { from, to, .. }
+            | Event::Synod { from, to, .. } => Some((from, to)),
+            Event::Command(_)
+            | Event::Resumes(_)
+            | Event::Synced { .. }
+            | Event::SynodSynced { .. } => None,
+        }
+    }
+
+    /// The process that handles this event.
+    pub(super) fn target(&self) -> Option<NodeId> {
+        if let Event::Synced { by, .. } | Event::SynodSynced { by, .. } = *self {
+            return Some(by);
+        }
+        self.link().map(|(_, to)| to)
+    }
+}
 
 impl Simulation for World {
     /// The stage of a running participant.
@@ -25,22 +75,14 @@ impl Simulation for World {
 
     fn member_state(&self, member: usize) -> MemberState<Option<Stage>> {
         let id = self.ids()[member];
-        let process = Process::of(!self.down.contains(&id), false);
+        let process = Process::of(!self.down.contains(&id), self.paused.contains_key(&id));
         MemberState { name: name(id), process, state: self.stage(id) }
     }
 
     fn in_flight(&self) -> Vec<InFlight> {
         let message = |(arrives, id, event): (Time, u64, &Event)| {
-            let (from, to, summary) = match event {
-                Event::Arrives { from, to, message } => (from, to, describe_message(*message)),
-                Event::Proposed { from, to, outcome } => (from, to, format!("propose {outcome:?}")),
-                Event::Told { from, to, outcome } => (from, to, format!("chosen {outcome:?}")),
-                Event::Synod { from, to, message } => (from, to, format!("{message:?}")),
-                Event::Command(_) | Event::Synced { .. } | Event::SynodSynced { .. } => {
-                    return None;
-                }
-            };
-            let (from, to) = (self.index(*from), self.index(*to));
+            let ((from, to), summary) = (event.link()?, event.view()?.name.to_lowercase());
+            let (from, to) = (self.index(from), self.index(to));
             Some(InFlight { id, from, to, arrives, bytes: bytes::Bytes::new(), summary })
         };
         self.events.iter().filter_map(message).collect()
@@ -63,8 +105,26 @@ impl Simulation for World {
             Command::Start { member } => self.restart(self.ids()[member]),
             Command::Request { member: 0 } => self.give(COORDINATOR, Input::Begin),
             Command::Request { member } => self.give(self.ids()[member], Input::GiveUp),
-            _ => return Ok(self.net.perform(command)),
+            Command::Pause { member, lasts } => {
+                let id = self.ids()[member];
+                self.paused.insert(id, self.now + lasts);
+                self.events.push(self.now + lasts, Event::Resumes(id));
+            }
+            Command::FireTimer { member } => {
+                let id = self.ids()[member];
+                let Some(due) = self.deadline(id) else { return Ok(false) };
+                self.clocks.entry(id).or_default().jump_to(self.now, due);
+            }
+            _ => {
+                let ids = self.ids();
+                let index = |id| ids.iter().position(|it| *it == id);
+                let link = |event: &Event| event.link().and_then(|(a, b)| index(a).zip(index(b)));
+                let (events, trace) = (&mut self.events, &mut self.trace);
+                let is_done = packets::disturb((self.now, command), events, trace, link);
+                return Ok(is_done || self.net.perform(command));
+            }
         }
+        self.show_members();
         Ok(true)
     }
 

@@ -2,11 +2,13 @@
 
 use crate::commit::ensemble::{ENSEMBLE_MEMBERS, EnsembleEffect, EnsembleMember};
 use crate::commit::judge::{Facts, check};
+use crate::commit::view::describe_message;
 use atomic_commit::{
     Config, Coordinator, Input, Message, Outcome, Output, Participant, Protocol, Record, Stage,
 };
 use base::{Lsn, Machine, NodeId, Rng, Time};
 use paxos::synod;
+use sim_kit::clock::Clock;
 use sim_kit::disk::RecordDisk;
 use sim_kit::hash::mix;
 use sim_kit::packets::PacketNet;
@@ -34,27 +36,31 @@ pub struct World {
     /// The first invariant violation.
     pub breach: Option<Violation>,
     config: Config,
-    processes: BTreeMap<NodeId, Process>,
-    keepers: BTreeMap<NodeId, EnsembleMember>,
+    pub(super) processes: BTreeMap<NodeId, Process>,
+    pub(super) keepers: BTreeMap<NodeId, EnsembleMember>,
+    /// The clocks that a command has moved forward.
+    pub(super) clocks: BTreeMap<NodeId, Clock>,
+    /// The processes that a command has paused, each with the end of its pause.
+    pub(super) paused: BTreeMap<NodeId, Time>,
     pub(super) down: BTreeSet<NodeId>,
     pub(super) events: Queue<Event>,
     answer: Option<Outcome>,
 }
 
-struct Process {
-    role: Option<Role>,
-    disk: RecordDisk<Option<Record>, Held>,
+pub(super) struct Process {
+    pub(super) role: Option<Role>,
+    pub(super) disk: RecordDisk<Option<Record>, Held>,
     life: u32,
 }
 
-enum Role {
+pub(super) enum Role {
     Coordinator(Coordinator),
     Participant(Participant),
 }
 
 /// An output that is held back until a write is durable.
 #[derive(Clone, Copy, Debug)]
-enum Held {
+pub(super) enum Held {
     Send(NodeId, Message),
     Answer(Outcome),
 }
@@ -62,6 +68,7 @@ enum Held {
 #[derive(Debug)]
 pub(super) enum Event {
     Command(Command),
+    Resumes(NodeId),
     Arrives { from: NodeId, to: NodeId, message: Message },
     Synced { by: NodeId, life: u32, lsn: Lsn },
     Proposed { from: NodeId, to: NodeId, outcome: Outcome },
@@ -98,6 +105,8 @@ impl World {
             } else {
                 BTreeMap::new()
             },
+            clocks: BTreeMap::new(),
+            paused: BTreeMap::new(),
             down: BTreeSet::new(),
             events: Queue::default(),
             answer: None,
@@ -179,6 +188,7 @@ impl World {
             return;
         }
         self.trace_line(|| format!("{} crashes", name(id)));
+        self.paused.remove(&id);
         if let Some(process) = self.processes.get_mut(&id) {
             process.disk.crash_randomly(&mut self.rng);
             (process.role, process.life) = (None, process.life + 1);
@@ -220,16 +230,16 @@ impl World {
         }
     }
 
-    fn reaches(&self, from: NodeId, to: NodeId) -> bool {
+    pub(super) fn reaches(&self, from: NodeId, to: NodeId) -> bool {
         self.net.is_open(self.index(from), self.index(to)) && !self.down.contains(&to)
     }
 
     /// Feeds an input to a process and performs its outputs.
     pub fn give(&mut self, id: NodeId, input: Input) {
-        let mut out = Vec::new();
+        let (mut out, now) = (Vec::new(), self.local(id));
         match self.processes.get_mut(&id).and_then(|process| process.role.as_mut()) {
-            Some(Role::Coordinator(machine)) => machine.handle(self.now, input, &mut out),
-            Some(Role::Participant(machine)) => machine.handle(self.now, input, &mut out),
+            Some(Role::Coordinator(machine)) => machine.handle(now, input, &mut out),
+            Some(Role::Participant(machine)) => machine.handle(now, input, &mut out),
             None => return,
         }
         out.into_iter().for_each(|output| self.perform(id, output));
@@ -275,7 +285,9 @@ impl World {
 
     /// Sends a message over the network, which may lose it.
     fn carry(&mut self, from: NodeId, to: NodeId, event: Event) {
-        if !self.net.loses(&mut self.rng) && self.reaches(from, to) {
+        let is_carried = !self.net.loses(&mut self.rng) && self.reaches(from, to);
+        self.show_sending(&event, is_carried);
+        if is_carried {
             let takes = self.takes(self.slowest.0);
             self.plan(takes, event);
         }
@@ -291,28 +303,25 @@ impl World {
 
     /// Runs the next event that is due by `until`. Returns whether there was one.
     pub fn step(&mut self, until: Time) -> bool {
-        let due = self.processes.iter().filter_map(|(id, process)| {
-            let deadline = match process.role.as_ref()? {
-                Role::Coordinator(machine) => machine.deadline(),
-                Role::Participant(machine) => machine.deadline(),
-            };
-            Some((deadline?, *id))
-        });
-        let lives = |id: &NodeId| !self.down.contains(id);
-        let keepers = self.keepers.iter().filter(|(id, _)| lives(id));
-        let keepers = keepers.filter_map(|(id, keeper)| Some((keeper.deadline()?, *id)));
-        let due = due.chain(keepers).min().filter(|(at, _)| *at <= until);
+        for (id, until) in &self.paused {
+            self.events.postpone(*until, |event| event.target() == Some(*id));
+        }
+        let ids = self.processes.keys().chain(self.keepers.keys());
+        let due = ids.filter_map(|id| Some((self.wakes_at(*id)?, *id)));
+        let (due, number) = (due.min().filter(|(at, _)| *at <= until), self.events.next_number());
         let next = self.events.pop(due.map_or(until, |(at, _)| at));
         match (next, due) {
             (Some((at, event)), _) => {
                 self.now = self.now.max(at);
+                self.show_arrival(number, &event);
                 self.handle_event(event);
             }
             (_, Some((at, id))) => {
                 self.now = self.now.max(at);
+                let now = self.local(id);
                 match self.keepers.get_mut(&id) {
                     Some(keeper) => {
-                        let wants = keeper.give(self.now, synod::Input::TimerExpired);
+                        let wants = keeper.give(now, synod::Input::TimerExpired);
                         self.perform_effects(id, wants);
                     }
                     None => self.give(id, Input::TimerExpired),
@@ -324,6 +333,7 @@ impl World {
             }
         }
         self.judge();
+        self.show_members();
         true
     }
 
@@ -334,8 +344,12 @@ impl World {
     }
 
     fn handle_event(&mut self, event: Event) {
+        let now = event.target().map_or(self.now, |id| self.local(id));
         match event {
             Event::Command(command) => drop(self.apply(command)),
+            Event::Resumes(id) => {
+                _ = self.paused.extract_if(id..=id, |_, it| *it <= self.now).count()
+            }
             Event::Arrives { from, to, message } if self.reaches(from, to) => {
                 self.trace_line(|| {
                     format!("{} -> {}: {}", name(from), name(to), describe_message(message))
@@ -352,7 +366,7 @@ impl World {
             }
             Event::Proposed { from, to, outcome } if self.reaches(from, to) => {
                 let keeper = self.keepers.get_mut(&to).expect("there is an ensemble");
-                let wants = keeper.propose(self.now, from, outcome);
+                let wants = keeper.propose(now, from, outcome);
                 self.perform_effects(to, wants);
             }
             Event::Told { from, to, outcome } if self.reaches(from, to) => {
@@ -364,14 +378,14 @@ impl World {
             }
             Event::Synod { from, to, message } if self.reaches(from, to) => {
                 let keeper = self.keepers.get_mut(&to).expect("there is an ensemble");
-                let wants = keeper.give(self.now, synod::Input::Received { from, message });
+                let wants = keeper.give(now, synod::Input::Received { from, message });
                 self.perform_effects(to, wants);
             }
             Event::SynodSynced { by, lsn, life } => {
                 let is_same = self.keepers.get(&by).is_some_and(|keeper| keeper.life() == life);
                 if is_same && !self.down.contains(&by) {
                     let keeper = self.keepers.get_mut(&by).expect("the process exists");
-                    let wants = keeper.synced(self.now, lsn);
+                    let wants = keeper.synced(now, lsn);
                     self.perform_effects(by, wants);
                 }
             }
@@ -430,35 +444,10 @@ pub fn name(id: NodeId) -> String {
     }
 }
 
-const fn shown(outcome: Outcome) -> &'static str {
+pub(super) const fn shown(outcome: Outcome) -> &'static str {
     match outcome {
         Outcome::Commit => "commit",
         Outcome::Abort => "abort",
-    }
-}
-
-pub(super) fn describe_message(message: Message) -> String {
-    match message {
-        Message::Prepare => "prepare".to_owned(),
-        Message::Vote(true) => "yes".to_owned(),
-        Message::Vote(false) => "no".to_owned(),
-        Message::PreCommit => "pre-commit".to_owned(),
-        Message::PreCommitted => "noted".to_owned(),
-        Message::Decision(outcome) => shown(outcome).to_owned(),
-        Message::Done => "done".to_owned(),
-        Message::Inquiry => "outcome inquiry".to_owned(),
-        Message::Tells(stage) => match stage {
-            Stage::Working => "state: not voted".to_owned(),
-            Stage::Prepared => "state: in doubt".to_owned(),
-            Stage::PreCommitted => "state: pre-committed".to_owned(),
-            Stage::Finished(outcome) => format!(
-                "state: {}ed",
-                match outcome {
-                    Outcome::Commit => "committ",
-                    Outcome::Abort => "abort",
-                }
-            ),
-        },
     }
 }
 

@@ -46,7 +46,8 @@ impl<S: Subject> World<S> {
 
     /// Moves the network's pending events into the event queue.
     pub(crate) fn plan_net(&mut self) {
-        self.net.record(self.now, &mut self.run.trace);
+        let decode = |channel, frame: &_| self.subject.decode(channel, frame);
+        self.net.record(self.now, &mut self.run.trace, &decode);
         for (delay, event) in std::mem::take(&mut self.net.due) {
             self.schedule(delay, Event::Net(event));
         }

@@ -230,7 +230,10 @@ impl<S: Subject> World<S> {
         };
         self.now = at;
         self.counts.steps += 1;
-        self.dispatch(event).map(|()| true)
+        let target = self.run.trace.is_observed().then(|| self.target(&event));
+        let result = self.dispatch(event);
+        target.into_iter().for_each(|member| self.show_members(member));
+        result.map(|()| true)
     }
 
     fn dispatch(&mut self, event: Event) -> Step {

@@ -464,7 +464,8 @@ fn show_output<S: Subject>(subject: &S, links: &BTreeMap<LinkId, Link>, output: 
         return shortened(format!("{output:?}"));
     };
     let channel = links.get(link).map_or(Channel(0), |link| link.channel);
-    format!("Send {link:?} [{}] {after:?} {}", frame.len(), subject.show(channel, frame))
+    let content = trace::view::line(&subject.decode(channel, frame));
+    format!("Send {link:?} [{}] {after:?} {content}", frame.len())
 }
 
 /// The maximum length of a trace line, in bytes.

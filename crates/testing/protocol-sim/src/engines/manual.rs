@@ -6,6 +6,7 @@ use crate::engines::options::Options;
 use crate::engines::subject::{Observation, Setup, Subject};
 use base::{Rng, Time, Zxid};
 use broadcast::View;
+use sim_kit::view::MemberView;
 use sim_kit::{Command, Fault, InFlight, MemberState, Process, Run, Simulation, Trace, Violation};
 use std::time::Duration;
 
@@ -31,6 +32,19 @@ pub fn manual<S: Subject>(setup: Setup, seed: u64) -> impl Simulation<State = En
     world.is_manual = true;
     world.begin();
     world
+}
+
+impl<S: Subject> World<S> {
+    /// Shows one member, or all, to the observer of the trace.
+    pub(super) fn show_members(&mut self, only: Option<usize>) {
+        for member in only.map_or(0..self.members.len(), |member| member..member + 1) {
+            let (host, is_paused) = (&self.members[member].host, self.members[member].paused);
+            let role = host.engine.as_ref().map(|engine| self.subject.view(engine));
+            let role = role.map(|role| role.with(&[("applied", &host.state.last)]));
+            let view = MemberView { is_paused, ..MemberView::new("member", host.node.0, role) };
+            self.run.trace.state(self.now, member, view);
+        }
+    }
 }
 
 impl<S: Subject> Simulation for World<S> {
@@ -60,7 +74,7 @@ impl<S: Subject> Simulation for World<S> {
     }
 
     fn in_flight(&self) -> Vec<InFlight> {
-        self.net.in_flight(&|channel, frame| self.subject.show(channel, frame))
+        self.net.in_flight(&|channel, frame| self.subject.decode(channel, frame))
     }
 
     fn trace(&mut self) -> &mut Trace {
@@ -92,7 +106,16 @@ impl<S: Subject> Simulation for World<S> {
                 self.next_id += 1;
                 self.want(member, &[self.next_id - 1])?;
             }
-            Command::Inject { .. } => return Ok(false),
+            Command::Hold { from, to, lasts } => {
+                return self.apply(Command::Block { links: vec![(from, to)], lasts: Some(lasts) });
+            }
+            Command::Break { between } => {
+                self.net.break_between(self.now, between, &mut self.rng);
+                self.plan_net();
+            }
+            Command::FireTimer { .. } | Command::Wipe { .. } | Command::Inject { .. } => {
+                return Ok(false);
+            }
         }
         Ok(true)
     }

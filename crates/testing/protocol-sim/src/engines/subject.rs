@@ -15,6 +15,7 @@ use bytes::Bytes;
 use sim_kit::Fault;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use trace::view::{MessageView, RoleClass, RoleView};
 
 /// The numbers that an engine persists, by name.
 pub type Registers = BTreeMap<&'static str, i64>;
@@ -333,9 +334,14 @@ pub trait Subject: Clone + Send + Sync + 'static {
         Some(letter.clone())
     }
 
-    /// Describes a frame in a trace.
-    fn show(&self, _channel: Channel, _frame: &Bytes) -> String {
-        String::new()
+    /// Decodes a frame for a trace.
+    fn decode(&self, _channel: Channel, _frame: &Bytes) -> Vec<MessageView> {
+        Vec::new()
+    }
+
+    /// The engine's role, for an observer of the trace.
+    fn view(&self, _engine: &Self::Engine) -> RoleView {
+        RoleView::new(RoleClass::Normal, "running", "Its engine does not describe its role.")
     }
 
     /// Describes the parameters drawn, in one line.

@@ -11,6 +11,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use swim::{Config, Input, Output, Record, State, Swim};
+use trace::view::Fields;
 
 /// The state of a host and its process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +42,11 @@ pub trait Gossiper: Machine<Input = Input, Output = Output> + Debug + Sized {
 
     /// Performs a request of a client on a host.
     fn request(swarm: &mut Swarm<Self>, host: usize);
+
+    /// What an observer of the trace sees of the program, besides its view of the members.
+    fn fields(&self) -> Fields {
+        Vec::new()
+    }
 }
 
 impl Gossiper for Swim {
@@ -61,8 +67,13 @@ impl Gossiper for Swim {
     }
 
     fn request(swarm: &mut Swarm, host: usize) {
-        let bytes = swarm.events().to_string().into();
+        let bytes = Bytes::from(swarm.events().to_string());
+        swarm.latest = Some(bytes.clone());
+        for (at, it) in swarm.hosts.iter_mut().enumerate() {
+            it.is_informed = at == host;
+        }
         swarm.give(host, Input::Spread { subject: 0, bytes });
+        swarm.show_members();
     }
 }
 
@@ -85,6 +96,8 @@ pub struct Host<G: Gossiper = Swim> {
     pub clock: Clock,
     /// The time of the next scheduled wake-up.
     pub wakes_at: Option<Time>,
+    /// Whether the member has the broadcast that [`Gossiper::request`] started last.
+    pub(super) is_informed: bool,
 }
 
 /// The address of a host.
@@ -121,6 +134,7 @@ impl<G: Gossiper> Host<G> {
             inbox: VecDeque::new(),
             clock: Clock::default(),
             wakes_at: None,
+            is_informed: false,
         }
     }
 
@@ -144,7 +158,7 @@ impl<G: Gossiper> Host<G> {
         if let Some(program) = self.swim.take() {
             program.store(&mut self.stored);
         }
-        self.power = power;
+        (self.power, self.is_informed) = (power, false);
         self.inbox.clear();
         self.wakes_at = None;
     }

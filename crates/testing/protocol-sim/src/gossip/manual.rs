@@ -2,7 +2,8 @@
 
 use crate::gossip::host::{Gossiper, Power, host_at};
 use crate::gossip::swarm::{Swarm, SwarmEvent};
-use base::Time;
+use base::{Machine, Time};
+use sim_kit::packets;
 use sim_kit::{Command, InFlight, MemberState, Process, Simulation, Trace, Violation};
 use std::time::Duration;
 use swim::{Input, Name, State};
@@ -36,11 +37,9 @@ impl<G: Gossiper> Simulation for Swarm<G> {
     /// Only datagrams are listed, not the exchanges over TCP.
     fn in_flight(&self) -> Vec<InFlight> {
         let datagram = |(arrives, id, event): (Time, u64, &SwarmEvent)| {
-            let SwarmEvent::Arrives(to, _, Input::Datagram { from, bytes }) = event else {
-                return None;
-            };
-            let (from, bytes) = (host_at(*from)?, bytes.clone());
-            Some(InFlight { id, from, to: *to, arrives, bytes, summary: String::new() })
+            let SwarmEvent::Arrives(.., Input::Datagram { bytes, .. }) = event else { return None };
+            let ((from, to), summary) = (link(event)?, swim::view::datagram(bytes)?.to_string());
+            Some(InFlight { id, from, to, arrives, bytes: bytes.clone(), summary })
         };
         self.events.iter().filter_map(datagram).collect()
     }
@@ -62,6 +61,21 @@ impl<G: Gossiper> Simulation for Swarm<G> {
                 self.hosts[member].jump(self.now, ahead);
                 self.plan_wake(member);
             }
+            Command::Hold { .. } | Command::Break { .. } => {
+                packets::disturb((self.now, command), &mut self.events, &mut self.trace, link);
+            }
+            Command::FireTimer { member } => {
+                let host = &mut self.hosts[member];
+                let Some(due) = host.swim.as_ref().and_then(Machine::deadline) else {
+                    return Ok(false);
+                };
+                host.clock.jump_to(self.now, due);
+                self.plan_wake(member);
+            }
+            Command::Wipe { member } => {
+                self.stop(member, Power::Off);
+                self.hosts[member].stored = G::Stored::default();
+            }
             Command::PowerLoss { member } => self.stop(member, Power::Off),
             Command::Start { member } if self.hosts[member].swim.is_some() => {}
             Command::Start { member } => G::start(self, member),
@@ -75,4 +89,10 @@ impl<G: Gossiper> Simulation for Swarm<G> {
     fn defer(&mut self, delay: Duration, command: Command) {
         self.events.push(self.now + delay, SwarmEvent::Command(command));
     }
+}
+
+/// The sender and the receiver, if the event is the arrival of a datagram.
+fn link(event: &SwarmEvent) -> Option<(usize, usize)> {
+    let SwarmEvent::Arrives(to, _, Input::Datagram { from, .. }) = event else { return None };
+    Some((host_at(*from)?, *to))
 }

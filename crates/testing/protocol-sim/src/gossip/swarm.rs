@@ -36,6 +36,8 @@ pub struct Swarm<G: Gossiper = Swim> {
     /// If `Some`, collects the members that have had an input since the list was last cleared.
     pub touched: Option<Vec<usize>>,
     pub(crate) trace: Trace,
+    /// The broadcast that [`Gossiper::request`] started last.
+    pub(super) latest: Option<Bytes>,
     pub(super) events: Queue<SwarmEvent>,
     connections: BTreeMap<u64, Connection>,
     last_connection: u64,
@@ -115,14 +117,20 @@ impl Swarm {
     #[must_use]
     pub fn settled(config: Config, members: usize, seed: u64) -> Swarm {
         let mut swarm = Swarm::numbered(config, members, seed);
-        (0..members).for_each(|host| swarm.start(host, &[]));
-        let all: Vec<_> =
-            (0..members).map(|host| Arc::new(swarm.member(host).me().clone())).collect();
-        for host in 0..members {
-            swarm.give(host, Input::Remember(all.clone()));
-            swarm.said.clear();
-        }
+        swarm.start_settled();
         swarm
+    }
+
+    /// Starts all members, and tells each of all others.
+    pub fn start_settled(&mut self) {
+        let members = self.hosts.len();
+        (0..members).for_each(|host| self.start(host, &[]));
+        let all: Vec<_> =
+            (0..members).map(|host| Arc::new(self.member(host).me().clone())).collect();
+        for host in 0..members {
+            self.give(host, Input::Remember(all.clone()));
+            self.said.clear();
+        }
     }
 
     /// Starts the member of a host. `seeds` are host indexes.
@@ -149,6 +157,7 @@ impl<G: Gossiper> Swarm<G> {
             hash: seed,
             touched: None,
             trace: Trace::default(),
+            latest: None,
             events: Queue::default(),
             connections: BTreeMap::new(),
             last_connection: 0,
@@ -159,6 +168,7 @@ impl<G: Gossiper> Swarm<G> {
     pub fn stop(&mut self, host: usize, power: Power) {
         self.trace.record(self.now, || sim_kit::Event::Stopped { member: host });
         self.hosts[host].stop(power);
+        self.show_member(host);
     }
 
     /// Pauses a process for this duration.
@@ -167,6 +177,7 @@ impl<G: Gossiper> Swarm<G> {
             let until = self.now + time;
             self.hosts[host].power = Power::Stalled(until);
             self.events.push(until, SwarmEvent::Resumes(host, self.hosts[host].life));
+            self.show_member(host);
         }
     }
 
@@ -197,8 +208,7 @@ impl<G: Gossiper> Swarm<G> {
     /// false.
     pub fn step(&mut self, until: Time) -> bool {
         // Only the trace needs the event's number.
-        let next = self.trace.is_on().then(|| self.events.iter().next()).flatten();
-        let number = next.map_or(0, |(_, number, _)| number);
+        let id = if self.trace.is_on() { self.events.next_number() } else { 0 };
         let Some((at, event)) = self.events.pop(until) else {
             self.now = until;
             return false;
@@ -209,13 +219,11 @@ impl<G: Gossiper> Swarm<G> {
             SwarmEvent::Wakes(host) => self.wake(host),
             SwarmEvent::Resumes(host, life) => self.resume(host, life),
             SwarmEvent::Arrives(host, life, input) => {
-                if let Input::Datagram { .. } = input {
-                    self.trace.record(at, || sim_kit::Event::Delivered { id: number });
-                }
+                self.record_arrival(id, self.hosts[host].life == life && self.has_process(host));
                 self.arrive(host, life, input);
             }
             SwarmEvent::Dialled(id) => self.dialled(id),
-            SwarmEvent::Asked(id) => self.asked(id),
+            SwarmEvent::Asked(connection) => self.asked(connection, id),
             SwarmEvent::Fails(id, silence) => self.fail(id, silence),
         }
         true
@@ -275,6 +283,7 @@ impl<G: Gossiper> Swarm<G> {
             self.perform(host, output);
         }
         self.plan_wake(host);
+        self.show_member(host);
     }
 
     pub(crate) fn plan_wake(&mut self, host: usize) {
@@ -293,7 +302,10 @@ impl<G: Gossiper> Swarm<G> {
             Output::Ask(call) => self.dial(by, call),
             Output::Answer(call, bytes) => self.answer(call, bytes),
             Output::Event(event) => self.notify(by, NotificationKind::Event(event)),
-            Output::Heard(bytes) => self.notify(by, NotificationKind::Heard(bytes)),
+            Output::Heard(bytes) => {
+                self.hosts[by].is_informed |= self.latest.as_ref() == Some(&bytes);
+                self.notify(by, NotificationKind::Heard(bytes));
+            }
             Output::Knows { .. } => {}
             // Simulated hosts echo each request.
             Output::Asked { call, bytes } => self.give(by, Input::Answer(call, bytes)),
@@ -318,11 +330,25 @@ impl<G: Gossiper> Swarm<G> {
         self.traffic.largest = self.traffic.largest.max(bytes.len());
         self.hash = mix(self.hash, hash_bytes(&bytes) ^ self.now.0);
         let Some(to) = to.filter(|to| *to < self.hosts.len()) else { return };
-        for delay in self.net.datagram(from, to, &mut self.rng) {
+        let content = || swim::view::datagram(&bytes).into_iter().collect();
+        let mut delays = self.net.datagram(from, to, &mut self.rng).peekable();
+        if delays.peek().is_none() {
+            self.trace.record(self.now, || sim_kit::Event::Dropped {
+                from,
+                to,
+                content: content(),
+            });
+        }
+        for delay in delays {
             let input = Input::Datagram { from: address(from), bytes: bytes.clone() };
             let life = self.hosts[to].life;
             let id = self.events.push(self.now + delay, SwarmEvent::Arrives(to, life, input));
-            self.trace.record(self.now, || sim_kit::Event::Sent { id, from, to });
+            self.trace.record(self.now, || sim_kit::Event::Sent {
+                id,
+                from,
+                to,
+                content: content(),
+            });
         }
     }
 
@@ -357,19 +383,35 @@ impl<G: Gossiper> Swarm<G> {
             Power::Running | Power::Stalled(_) => {
                 connection.is_open = true;
                 let takes = back + self.net.packet(false, &mut self.rng);
-                self.events.push(self.now + takes, SwarmEvent::Asked(id));
+                let id = self.events.push(self.now + takes, SwarmEvent::Asked(id));
+                self.trace.record(self.now, || {
+                    let content = swim::view::request(&connection.call.bytes).into_iter().collect();
+                    sim_kit::Event::Sent { id, from: connection.asker.0, to, content }
+                });
             }
         }
     }
 
-    fn asked(&mut self, id: u64) {
-        let Some(connection) = self.connections.get(&id) else { return };
+    fn asked(&mut self, id: u64, message: u64) {
+        let Some(connection) = self.connections.get(&id) else {
+            return self.record_arrival(message, false);
+        };
         let to = host_at(connection.call.to).expect("the connection was dialled");
-        if self.connects(connection.asker.0, to) {
-            let (from, bytes) = (address(connection.asker.0), connection.call.bytes.clone());
-            let input = Input::Asked { call: CallId(id), from, bytes };
+        let (from, bytes) = (connection.asker.0, connection.call.bytes.clone());
+        self.record_arrival(message, self.connects(from, to) && self.has_process(to));
+        if self.connects(from, to) {
+            let input = Input::Asked { call: CallId(id), from: address(from), bytes };
             self.arrive(to, self.hosts[to].life, input);
         }
+    }
+
+    fn has_process(&self, host: usize) -> bool {
+        self.hosts[host].swim.is_some()
+    }
+
+    fn record_arrival(&mut self, id: u64, is_received: bool) {
+        use sim_kit::Event::{Delivered, Lost};
+        self.trace.record(self.now, || if is_received { Delivered { id } } else { Lost { id } });
     }
 
     fn answer(&mut self, call: CallId, bytes: Bytes) {
@@ -377,8 +419,13 @@ impl<G: Gossiper> Swarm<G> {
         self.traffic.connection_bytes += bytes.len() as u64;
         let takes = self.net.packet(false, &mut self.rng);
         let (host, life) = connection.asker;
-        let input = Input::Answered { call: connection.call.id, answer: Ok(bytes) };
-        self.events.push(self.now + takes, SwarmEvent::Arrives(host, life, input));
+        let input = Input::Answered { call: connection.call.id, answer: Ok(bytes.clone()) };
+        let id = self.events.push(self.now + takes, SwarmEvent::Arrives(host, life, input));
+        self.trace.record(self.now, || {
+            let from = host_at(connection.call.to).expect("the connection was dialled");
+            let content = swim::view::response(&bytes).into_iter().collect();
+            sim_kit::Event::Sent { id, from, to: host, content }
+        });
     }
 
     fn fail(&mut self, id: u64, silence: Option<Silence>) {

@@ -5,6 +5,7 @@ use super::manual::Scheduled;
 use base::{Machine, NodeId, Rng, Time};
 use bytes::Bytes;
 use paxos::synod::{Config, Input, Message, Output, Record, Synod};
+use sim_kit::clock::Clock;
 use sim_kit::disk::RecordDisk;
 use sim_kit::hash::{hash_bytes, mix};
 use sim_kit::packets::PacketNet;
@@ -34,6 +35,9 @@ pub struct Host {
     pub is_slow: bool,
     /// How often the member has reported the chosen value.
     pub learned: usize,
+    pub(super) clock: Clock,
+    /// The member handles no message and no timer before this time.
+    pub(super) paused_until: Time,
 }
 
 /// The members of one decision. Its methods take node IDs, which start at 1.
@@ -55,6 +59,13 @@ pub struct Cluster {
     pub(super) trace: Trace,
     /// A hash of the times of all inputs, and of all messages sent.
     pub(super) hash: u64,
+}
+
+impl Host {
+    /// When the member handles its next timer.
+    pub(super) fn wakes_at(&self) -> Option<Time> {
+        Some(self.clock.world(self.synod.as_ref()?.deadline()?).max(self.paused_until))
+    }
 }
 
 impl Cluster {
@@ -82,6 +93,8 @@ impl Cluster {
             disk: RecordDisk::new(Record::FIRST),
             is_slow: false,
             learned: 0,
+            clock: Clock::default(),
+            paused_until: Time::ZERO,
         };
         let mut cluster = Cluster {
             now: Time::ZERO,
@@ -111,6 +124,7 @@ impl Cluster {
             let rng = Rng::new(host.seed);
             host.synod = Some(Synod::recover(host.config.clone(), host.disk.record.clone(), rng));
             self.trace.record(self.now, || Event::Started { member: index(id) });
+            self.show_member(index(id));
         }
     }
 
@@ -119,6 +133,8 @@ impl Cluster {
         self.host(id).disk.crash(0);
         if self.host(id).synod.take().is_some() {
             self.trace.record(self.now, || Event::Stopped { member: index(id) });
+            self.host(id).paused_until = Time::ZERO;
+            self.show_member(index(id));
         }
     }
 
@@ -140,7 +156,7 @@ impl Cluster {
         self.trace.detail(self.now, || format!("{id} handles {input:?}"));
         self.hash = mix(mix(self.hash, self.now.0), id);
         let mut out = Vec::new();
-        synod.handle(self.now, input, &mut out);
+        synod.handle(host.clock.local(self.now), input, &mut out);
         for output in out {
             match output {
                 Output::Persist { lsn, record } => host.disk.writes.append(lsn, record),
@@ -162,6 +178,7 @@ impl Cluster {
         if !host.is_slow {
             self.sync(id, usize::MAX);
         }
+        self.show_member(index(id));
     }
 
     /// Makes a member's oldest `count` pending records durable. The disk keeps only the last of
@@ -175,6 +192,7 @@ impl Cluster {
         }
         if let Some(lsn) = last {
             let released = disk.sync(lsn);
+            self.trace.record(self.now, || Event::Synced { member: index(id) });
             self.handle_and_send(id, Input::Durable(lsn), released);
         }
     }
@@ -199,7 +217,7 @@ impl Cluster {
     /// The earliest deadline, and the member that has it.
     #[must_use]
     pub fn next_deadline(&self) -> Option<(Time, u64)> {
-        let deadline = |(host, id): (&Host, u64)| Some((host.synod.as_ref()?.deadline()?, id));
+        let deadline = |(host, id): (&Host, u64)| Some((host.wakes_at()?, id));
         self.hosts.iter().zip(1..).filter_map(deadline).min()
     }
 

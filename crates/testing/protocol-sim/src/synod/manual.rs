@@ -1,17 +1,23 @@
 //! A decision as a [`Simulation`], which a caller steps and injects faults into.
 
 use super::cluster::{Cluster, Envelope, index};
-use base::Time;
+use base::{Machine, Time};
 use bytes::Bytes;
 use paxos::synod::Record;
+use sim_kit::packets;
 use sim_kit::{Command, Event, InFlight, MemberState, Process, Simulation, Trace, Violation};
 use std::time::Duration;
 
 /// An event in the cluster's queue.
 #[derive(Debug)]
 pub(super) enum Scheduled {
-    Message { id: u64, envelope: Envelope },
+    Message {
+        id: u64,
+        envelope: Envelope,
+    },
     Command(Command),
+    /// The pause of the member with this index ends.
+    Resumes(usize),
 }
 
 impl Cluster {
@@ -19,9 +25,14 @@ impl Cluster {
     fn transmit(&mut self) -> Result<(), Violation> {
         for envelope in std::mem::take(&mut self.sent) {
             let (from, to) = (index(envelope.from), index(envelope.to));
-            for delay in self.net.datagram(from, to, &mut self.rng) {
+            let content = || vec![envelope.message.view()];
+            let mut delays = self.net.datagram(from, to, &mut self.rng).peekable();
+            if delays.peek().is_none() {
+                self.trace.record(self.now, || Event::Dropped { from, to, content: content() });
+            }
+            for delay in delays {
                 let (id, envelope) = (self.events.added() + 1, envelope.clone());
-                self.trace.record(self.now, || Event::Sent { id, from, to });
+                self.trace.record(self.now, || Event::Sent { id, from, to, content: content() });
                 self.events.push(self.now + delay, Scheduled::Message { id, envelope });
             }
         }
@@ -39,15 +50,21 @@ impl Simulation for Cluster {
 
     fn step(&mut self, until: Time) -> Result<bool, Violation> {
         self.transmit()?;
+        for (member, host) in self.hosts.iter().enumerate() {
+            self.events.postpone(host.paused_until, |it| link(it).is_some_and(|it| it.1 == member));
+        }
         let timer = self.next_deadline().map(|(at, _)| at).filter(|at| *at <= until);
         if let Some((at, event)) = self.events.pop(timer.unwrap_or(until)) {
             self.now = self.now.max(at);
             match event {
                 Scheduled::Message { id, envelope } => {
-                    self.trace.record(self.now, || Event::Delivered { id });
+                    let is_up = self.hosts[index(envelope.to)].synod.is_some();
+                    let event = || if is_up { Event::Delivered { id } } else { Event::Lost { id } };
+                    self.trace.record(self.now, event);
                     self.deliver(envelope);
                 }
                 Scheduled::Command(command) => _ = self.apply(command)?,
+                Scheduled::Resumes(member) => self.show_member(member),
             }
         } else if timer.is_some() {
             self.expire();
@@ -67,7 +84,7 @@ impl Simulation for Cluster {
         let chosen = host.synod.as_ref().and_then(|synod| synod.chosen().cloned());
         MemberState {
             name: (member + 1).to_string(),
-            process: Process::of(host.synod.is_some(), false),
+            process: Process::of(host.synod.is_some(), self.now < host.paused_until),
             state: (host.disk.record.clone(), chosen),
         }
     }
@@ -76,7 +93,7 @@ impl Simulation for Cluster {
         let message = |(arrives, _, event): (Time, u64, &Scheduled)| {
             let Scheduled::Message { id, envelope } = event else { return None };
             let (from, to) = (index(envelope.from), index(envelope.to));
-            let (bytes, summary) = (envelope.message.encode(), format!("{:?}", envelope.message));
+            let (bytes, summary) = (envelope.message.encode(), envelope.message.view().to_string());
             Some(InFlight { id: *id, from, to, arrives, bytes, summary })
         };
         self.events.iter().filter_map(message).collect()
@@ -96,7 +113,28 @@ impl Simulation for Cluster {
             Command::Request { member } => {
                 self.propose(id(member), &format!("value {}", id(member)));
             }
-            _ => return Ok(self.net.perform(command)),
+            Command::Wipe { member } => {
+                self.crash(id(member));
+                self.hosts[member].disk.record = Record::Lost;
+                self.show_member(member);
+            }
+            Command::Pause { member, lasts } => {
+                self.hosts[member].paused_until = self.now + lasts;
+                self.events.push(self.now + lasts, Scheduled::Resumes(member));
+                self.show_member(member);
+            }
+            Command::FireTimer { member } => {
+                let host = &mut self.hosts[member];
+                let Some(due) = host.synod.as_ref().and_then(Machine::deadline) else {
+                    return Ok(false);
+                };
+                host.clock.jump_to(self.now, due);
+            }
+            _ => {
+                let (events, trace) = (&mut self.events, &mut self.trace);
+                let is_done = packets::disturb((self.now, command), events, trace, link);
+                return Ok(is_done || self.net.perform(command));
+            }
         }
         self.transmit().map(|()| true)
     }
@@ -104,4 +142,10 @@ impl Simulation for Cluster {
     fn defer(&mut self, delay: Duration, command: Command) {
         self.events.push(self.now + delay, Scheduled::Command(command));
     }
+}
+
+/// The sender and the receiver, if the event is the arrival of a message.
+fn link(event: &Scheduled) -> Option<(usize, usize)> {
+    let Scheduled::Message { envelope, .. } = event else { return None };
+    Some((index(envelope.from), index(envelope.to)))
 }

@@ -137,6 +137,7 @@ impl Chaos {
             self.cluster.sent.push(envelope.clone());
         }
         if !(self.rng.percent(self.loss) && self.admits(Fault::PacketLoss, envelope.to)) {
+            self.cluster.show_delivery(&envelope);
             self.cluster.deliver(envelope);
         }
     }

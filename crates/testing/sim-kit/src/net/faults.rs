@@ -1,6 +1,6 @@
 //! Faults of the network: blocked and slow links, and connections that are reset.
 
-use super::{DatagramFaults, Net, Packet, Pipe};
+use super::{Conn, DatagramFaults, Net, Packet};
 use crate::Command;
 use base::{Rng, Time};
 use std::time::Duration;
@@ -49,17 +49,34 @@ impl Net {
     /// Removes all blocks, slowdowns and datagram faults. Held data flows again only after
     /// [`Net::reflow_all`].
     pub fn unblock_all(&mut self) {
+        self.log.push(crate::Event::Healed);
         self.blocked.fill(0);
         self.slow.fill(1);
         self.datagram_faults = DatagramFaults::default();
     }
 
+    /// Whether data flows in both directions between two members.
+    #[must_use]
+    pub fn connects(&self, one: usize, other: usize) -> bool {
+        !self.blocks(one, other) && !self.blocks(other, one)
+    }
+
+    /// Breaks all connections between two members.
+    pub fn break_between(&mut self, now: Time, [one, other]: [usize; 2], rng: &mut Rng) {
+        let is_between = |conn: &Conn| {
+            let members = conn.ends.map(|end| end.member);
+            members == [one, other] || members == [other, one]
+        };
+        let ids = self.conns.iter().filter(|(_, conn)| is_between(conn)).map(|(id, _)| *id);
+        ids.collect::<Vec<_>>().into_iter().for_each(|id| self.break_conn(now, id, rng));
+    }
+
     /// Breaks a connection. Data in flight is lost, and both sides get a reset.
     pub fn break_conn(&mut self, now: Time, id: u64, rng: &mut Rng) {
-        let patience = self.manners.patience;
+        let patience = if self.is_steady { Duration::ZERO } else { self.manners.patience };
         let late = [0, 1].map(|_| if rng.one_in(4) { patience } else { Duration::ZERO });
         let Some(conn) = self.conns.get_mut(&id).filter(|conn| conn.up) else { return };
-        conn.pipes.iter_mut().for_each(Pipe::clear);
+        conn.pipes.iter_mut().for_each(|pipe| pipe.clear(&mut self.log));
         for (side, late) in late.into_iter().enumerate() {
             self.push(now, (id, side), Packet::End("connection reset"), late, rng);
         }

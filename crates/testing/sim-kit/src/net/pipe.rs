@@ -36,8 +36,9 @@ pub(super) struct Pipe {
 
 impl Pipe {
     /// Drops all data in flight.
-    pub(super) fn clear(&mut self) {
-        self.queue.clear();
+    pub(super) fn clear(&mut self, log: &mut Vec<Event>) {
+        let messages = self.queue.drain(..).filter(|it| matches!(it.packet, Packet::Bytes(_)));
+        log.extend(messages.map(|it| Event::Lost { id: it.id }));
     }
 
     /// Adds a packet that arrives at `at` at the earliest. Returns the time for which the caller

@@ -117,7 +117,7 @@ impl Net {
                 let times = if rng.below(1000) < late { rng.between(2, 100) } else { 1 };
                 let delay = self.latency(from, to, rng) * times as u32;
                 self.datagrams += 1;
-                let (id, arrives) = (self.sent(from, to), now + delay);
+                let (id, arrives) = (self.sent(from, to, None), now + delay);
                 let (bytes, summary) = (bytes.clone(), String::new());
                 let datagram = InFlight { id, from, to, arrives, bytes, summary };
                 self.fly(delay, to, Flying::Datagram(datagram));

@@ -75,6 +75,9 @@ impl World {
         // or no client could keep a lock.
         let hops = if self.options.is_totem() { self.sites.len() as u32 * 3 } else { 0 };
         config.session_timeout = drawn.max(self.options.net_config().latency * hops * 3);
+        if self.net.is_steady {
+            config.session_timeout = crate::sandbox::SESSION_TIMEOUT;
+        }
         config.seed = self.rng.next_u64();
         let process = &mut self.apps[app];
         let local = process.clock.local(self.now);
@@ -138,7 +141,9 @@ impl World {
             }
             Some(Order::Ask(number, request)) => {
                 let ctx = Ctx(number);
-                self.feed_input(app, Input::Submitted { ctx, request, deadline: None })
+                let timeout = self.net.is_steady.then_some(crate::sandbox::REQUEST_TIMEOUT);
+                let deadline = timeout.map(|it| self.apps[app].clock.local(self.now) + it);
+                self.feed_input(app, Input::Submitted { ctx, request, deadline })
             }
             Some(Order::Alarm(..)) | None => Ok(()),
         }
@@ -193,7 +198,7 @@ impl World {
         match output {
             Output::Dial { link, host } => {
                 let member = host.name.trim_start_matches("member").parse().unwrap_or(0);
-                self.dial(app, link, member);
+                self.dial(app, link, self.apps[app].pinned.unwrap_or(member));
             }
             Output::Hangup { link } => {
                 if let Some(socket) = self.apps[app].socket.take_if(|socket| socket.id == link) {
@@ -211,8 +216,11 @@ impl World {
                 let id = self.apps[app].session();
                 self.show(|| format!("client {app}: session {id:#x} is {state:?}"));
             }
-            // Programs set no watchers, and their sessions do not accept read-only servers.
-            Output::Event { .. } | Output::Probe { .. } => {}
+            Output::Event { event, .. } => {
+                self.call_program(app, |program, _| program.watched(app, event))?;
+            }
+            // The sessions of programs do not accept read-only servers.
+            Output::Probe { .. } => {}
         }
         Ok(())
     }
@@ -355,7 +363,7 @@ impl World {
 }
 
 /// The opcode of a request frame.
-fn operation(frame: &[u8]) -> Option<OpCode> {
+pub(crate) fn operation(frame: &[u8]) -> Option<OpCode> {
     let op = frame.get(8..12)?.try_into().map(i32::from_be_bytes).ok()?;
     OpCode::from_number(op)
 }

@@ -7,7 +7,7 @@ mod driver;
 mod faults;
 mod process;
 
-pub(crate) use driver::AppEvent;
+pub(crate) use driver::{AppEvent, operation};
 pub(crate) use process::Process;
 
 use crate::events::World;

@@ -29,6 +29,8 @@ pub(crate) struct Process {
     /// How long the process pauses right after sending its next read, so that the response is stale
     /// when it resumes.
     pub(crate) dozes: Option<Duration>,
+    /// If set, every connection goes to this member, whichever host the session dials.
+    pub(crate) pinned: Option<usize>,
 }
 
 /// A connection that a process is establishing or using.

@@ -3,12 +3,26 @@
 use super::Engine;
 use crate::options::Options;
 use base::NodeId;
+use broadcast::Channel;
+use bytes::Bytes;
 use node::{EngineConfig, PaxosConfig, RaftConfig, TotemConfig};
 use protocol_sim::engines::{Setup, membership};
 use sim_kit::net::GROUP;
+use trace::view::MessageView;
 use wire::quorum::Membership;
 
 impl Options {
+    /// Decodes what one member has sent to another.
+    pub(crate) fn decode(&self, channel: Channel, frame: &Bytes) -> Vec<MessageView> {
+        match self.ensemble.as_ref().map(|ensemble| &ensemble.engine) {
+            Some(Engine::Zab) => zab::decode(channel, frame),
+            Some(Engine::Raft(_)) => raft::decode(frame),
+            Some(Engine::Paxos(_)) => paxos::decode(frame),
+            Some(Engine::Totem(_)) => totem::replica::decode(frame),
+            Some(Engine::Other(_)) | None => Vec::new(),
+        }
+    }
+
     /// The settings of a member's engine. `kept` holds the configurations on its disk: the
     /// committed one and the last one seen.
     pub(crate) fn engine(

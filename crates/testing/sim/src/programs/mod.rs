@@ -111,6 +111,11 @@ pub(crate) trait Program {
         Ok(())
     }
 
+    /// Called when a watch fires that a request of the client has set.
+    fn watched(&mut self, at: usize, event: client_core::Event) -> Step {
+        Ok(())
+    }
+
     /// Called when an alarm fires. `name` is the value passed to [`ProgramContext::alarm`].
     fn alarm(&mut self, at: usize, name: u64, cx: &mut ProgramContext<'_>) -> Step;
 
@@ -195,8 +200,7 @@ impl ProgramContext<'_> {
         self.orders.push(Order::Stop(id));
     }
 
-    /// Sends a request. If the request sets a watch, the program receives no events for it; recipes
-    /// have their own watchers.
+    /// Sends a request. The events of a watch that it sets go to [`Program::watched`].
     pub(crate) fn ask(&mut self, request: Request) -> u64 {
         let number = u64::from(self.number());
         self.orders.push(Order::Ask(number, request));

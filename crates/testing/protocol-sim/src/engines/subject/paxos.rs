@@ -9,6 +9,7 @@ use broadcast::{Channel, Output};
 use bytes::Bytes;
 use paxos::{Ballot, Config, PEERS, Paxos, ROUND, Role};
 use std::collections::BTreeMap;
+use trace::view::{MessageView, RoleView};
 
 /// The Paxos engine with the parameters drawn from a seed.
 #[derive(Clone, Debug)]
@@ -116,8 +117,12 @@ impl Subject for PaxosSubject {
         paxos::claims(frame).into_iter().map(claim).collect()
     }
 
-    fn show(&self, _channel: Channel, frame: &Bytes) -> String {
-        paxos::show(frame)
+    fn decode(&self, _channel: Channel, frame: &Bytes) -> Vec<MessageView> {
+        paxos::decode(frame)
+    }
+
+    fn view(&self, engine: &Paxos) -> RoleView {
+        engine.view()
     }
 
     fn describe(&self) -> String {

@@ -8,6 +8,7 @@ use broadcast::{Channel, Output};
 use bytes::Bytes;
 use raft::{Config, Limits, PEERS, Promise, Raft, Role, TERM, VOTE_TERM};
 use std::collections::BTreeMap;
+use trace::view::{MessageView, RoleView};
 
 /// The Raft engine with the parameters drawn from a seed.
 #[derive(Clone, Debug)]
@@ -87,8 +88,12 @@ impl Subject for RaftSubject {
         raft::promises(frame).into_iter().flat_map(claims).collect()
     }
 
-    fn show(&self, _channel: Channel, frame: &Bytes) -> String {
-        raft::show(frame)
+    fn decode(&self, _channel: Channel, frame: &Bytes) -> Vec<MessageView> {
+        raft::decode(frame)
+    }
+
+    fn view(&self, engine: &Raft) -> RoleView {
+        engine.view()
     }
 
     fn describe(&self) -> String {

@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use totem::Timing;
 use totem::replica::{self, Config, EPOCH, Replica};
+use trace::view::{MessageView, RoleView};
 
 /// The Totem engine with the parameters drawn from a seed.
 #[derive(Clone, Debug)]
@@ -112,6 +113,14 @@ impl Subject for TotemSubject {
 
     fn periods(&self, registers: &Registers) -> Option<(i64, i64)> {
         Some((epoch(registers), epoch(registers)))
+    }
+
+    fn decode(&self, _channel: broadcast::Channel, frame: &bytes::Bytes) -> Vec<MessageView> {
+        totem::replica::decode(frame)
+    }
+
+    fn view(&self, engine: &Replica) -> RoleView {
+        engine.view()
     }
 
     fn describe(&self) -> String {

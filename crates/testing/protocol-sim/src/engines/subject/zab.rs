@@ -12,6 +12,7 @@ use bytes::Bytes;
 use jute::{Decode, Encode, Reader};
 use std::fmt::Write as _;
 use std::time::Duration;
+use trace::view::{MessageView, RoleView};
 use wire::quorum::{
     CONFIGURATION, ForwardedRequest, Membership, NEXT_CONFIGURATION, Packet, PacketKind, PeerState,
     Rules, packet_len, put_packet, put_packet_with_data,
@@ -230,12 +231,12 @@ impl Subject for ZabSubject {
         }
     }
 
-    fn show(&self, channel: Channel, frame: &Bytes) -> String {
-        let show = |packet: Packet<'_>| match packet.kind() {
-            Some(kind) => format!("{kind:?} {} ", Zxid(packet.zxid)),
-            None => format!("{} {} ", packet.kind, Zxid(packet.zxid)),
-        };
-        self.packets(channel, frame).into_iter().map(show).collect()
+    fn decode(&self, channel: Channel, frame: &Bytes) -> Vec<MessageView> {
+        zab::decode(channel, frame)
+    }
+
+    fn view(&self, engine: &Zab) -> RoleView {
+        engine.view()
     }
 
     fn describe(&self) -> String {

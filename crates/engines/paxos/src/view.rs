@@ -1,0 +1,153 @@
+//! Messages and roles as data, for traces and the laboratory.
+
+use crate::engine::Paxos;
+use crate::message::Message;
+use crate::run::Run;
+use crate::status::Role;
+use crate::synod;
+use bytes::Bytes;
+use replication::view;
+use trace::view::{MessageView, RoleClass, RoleView, line, list};
+
+/// Decodes the messages in these frames.
+#[must_use]
+pub fn decode(bytes: &Bytes) -> Vec<MessageView> {
+    view::decode(bytes, |it| Some(message(it)))
+}
+
+/// A human-readable description of the messages in these frames.
+#[must_use]
+pub fn show(bytes: &Bytes) -> String {
+    line(&decode(bytes))
+}
+
+const PREPARE: &str = "Phase 1: asks the acceptors to ignore all lower ballots.";
+const NACK: &str = "Refuses a ballot, because the sender has promised a higher one.";
+
+fn message(message: &Message) -> MessageView {
+    let new = MessageView::new;
+    let slots = |run: &Run| format!("{}..{}", run.first, run.last());
+    match message {
+        Message::Greeting(..) => view::greeting(),
+        Message::Reach(reach) | Message::ReachBack(reach) => {
+            new("Reach", "Lists whom the sender can reach, so that a well-connected member leads.")
+                .routine()
+                .with(&[("receives from", &view::nodes(&reach.receives_from))])
+        }
+        Message::Prepare { ballot, .. } => new("Prepare", PREPARE).with(&[("ballot", ballot)]),
+        Message::Report { ballot, run } => {
+            new("Report", "Part of a promise: earlier votes, which the proposer must adopt.")
+                .with(&[("slots", &slots(run)), ("voted in", &run.ballot), ("ballot", ballot)])
+        }
+        Message::Promise { ballot, chosen } => {
+            new("Promise", "Promises not to vote in a lower ballot, for all future slots at once.")
+                .with(&[("ballot", ballot), ("chosen up to", chosen)])
+        }
+        Message::Nack { ballot, promised } => {
+            new("Nack", NACK).with(&[("promised", promised), ("ballot", ballot)])
+        }
+        Message::Learn { chosen, .. } => {
+            new("Learn", "Asks for chosen values that the sender lacks.")
+                .with(&[("chosen up to", chosen)])
+        }
+        Message::Learned { run } => {
+            new("Learned", "Carries chosen values to a proposer.").with(&[("slots", &slots(run))])
+        }
+        Message::LearnedState(_) | Message::State { .. } => view::snapshot(),
+        Message::Lead { ballot, chosen, beat, .. } => if *beat {
+            new("Lead", "The leader's heartbeat, which keeps others from preparing.").routine()
+        } else {
+            new("Confirm", "A heartbeat by which the leader checks that it still leads.")
+        }
+        .with(&[("ballot", ballot), ("chosen up to", chosen)]),
+        Message::Led { ballot, .. } => new("Led", "Confirms that the sender follows this ballot.")
+            .routine()
+            .with(&[("ballot", ballot)]),
+        Message::Follow { ballot, upto, .. } => {
+            new("Follow", "Tells a new leader where the sender's log needs to continue.")
+                .with(&[("up to slot", upto), ("ballot", ballot)])
+        }
+        Message::Accept { chosen, run } => {
+            new("Accept", "Phase 2: asks the acceptors to vote for values in these slots.").with(&[
+                ("slots", &slots(run)),
+                ("ballot", &run.ballot),
+                ("chosen up to", chosen),
+            ])
+        }
+        Message::Accepted { ballot, upto } => {
+            new("Accepted", "Confirms that the sender's votes are on its disk.")
+                .with(&[("up to slot", upto), ("ballot", ballot)])
+        }
+        Message::Chosen { ballot, chosen } => {
+            new("Chosen", "Says that a quorum has voted, so the values may be applied.")
+                .with(&[("up to slot", chosen), ("ballot", ballot)])
+        }
+        Message::HandOver { ballot } => {
+            new("HandOver", "Transfers leadership: the receiver prepares at once.")
+                .with(&[("ballot", ballot)])
+        }
+        Message::Read(read) => view::read(read),
+        Message::Forward { .. } => view::forward(),
+        Message::Answer { .. } => view::answer(),
+        Message::Touch { .. } => view::touch(),
+    }
+}
+
+impl Paxos {
+    /// This member's role, promise and progress.
+    #[must_use]
+    pub fn view(&self) -> RoleView {
+        let (status, new) = (self.status(), RoleView::new);
+        match status.role {
+            Role::Follower => {
+                new(RoleClass::Normal, "follower", "It is an acceptor and a learner.")
+            }
+            Role::Proposer => new(
+                RoleClass::Unsettled,
+                "proposer",
+                "It runs phase 1, and needs the promises of a quorum.",
+            ),
+            Role::Leader => new(
+                RoleClass::Leading,
+                "leader",
+                "It has finished phase 1 for all slots, so each write needs only phase 2.",
+            ),
+            Role::Silent => RoleView::silent(),
+        }
+        .with(&[
+            ("ballot", &status.promised),
+            ("leader", &list(status.leader.map(|node| node.0))),
+            ("last slot", &status.last_slot),
+            ("chosen up to", &status.chosen),
+        ])
+    }
+}
+
+impl synod::Message {
+    /// The message's name and fields. It shows values as text.
+    #[must_use]
+    pub fn view(&self) -> MessageView {
+        let (new, text) = (MessageView::new, String::from_utf8_lossy);
+        match self {
+            Self::Prepare { ballot } => new("Prepare", PREPARE).with(&[("ballot", ballot)]),
+            Self::Promise { ballot, vote } => {
+                let vote = vote.iter().map(|it| format!("{} in {}", text(&it.value), it.ballot));
+                new("Promise", "Promises not to vote in a lower ballot, and reports the last vote.")
+                    .with(&[("ballot", ballot), ("vote", &list(vote))])
+            }
+            Self::Accept { ballot, value } => {
+                new("Accept", "Phase 2: asks the acceptors to vote for this value.")
+                    .with(&[("value", &text(value)), ("ballot", ballot)])
+            }
+            Self::Accepted(vote) => new(
+                "Accepted",
+                "Reports a vote. A quorum of votes in one ballot chooses the value.",
+            )
+            .with(&[("value", &text(&vote.value)), ("ballot", &vote.ballot)]),
+            Self::Nack { promised } => new("Nack", NACK).with(&[("promised", promised)]),
+            Self::Ask => new("Ask", "Asks for the chosen value, without proposing one."),
+            Self::Chosen { value } => new("Chosen", "Tells a member the value that was chosen.")
+                .with(&[("value", &text(value))]),
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! Lists the messages in flight, and records their ids and contents in a trace.
+
+use super::{Net, Packet};
+use crate::{Event, InFlight, Trace};
+use base::Time;
+use broadcast::Channel;
+use bytes::Bytes;
+use trace::view::{MessageView, line};
+
+/// Decodes the messages that a member has sent on a connection in one write.
+pub type Decoder<'d> = &'d dyn Fn(Channel, &Bytes) -> Vec<MessageView>;
+
+impl Net {
+    /// The messages and datagrams in flight.
+    pub fn in_flight(&self, decode: Decoder<'_>) -> Vec<InFlight> {
+        let mut all = self.udp.in_flight();
+        for conn in self.conns.values() {
+            for (side, pipe) in conn.pipes.iter().enumerate() {
+                let (from, to) = (conn.ends[side].member, conn.ends[1 - side].member);
+                for queued in pipe.iter() {
+                    let Packet::Bytes(bytes) = queued.packet.clone() else { continue };
+                    let summary = (!queued.is_rest).then(|| line(&decode(conn.channel, &bytes)));
+                    let (id, arrives, summary) =
+                        (queued.id, queued.at, summary.unwrap_or_default());
+                    all.push(InFlight { id, from, to, arrives, bytes, summary });
+                }
+            }
+        }
+        all.sort_by_key(|message| message.id);
+        all
+    }
+
+    /// Records in `trace` which messages were sent, delivered and lost since the last call.
+    pub fn record(&mut self, now: Time, trace: &mut Trace, decode: Decoder<'_>) {
+        if trace.is_on() {
+            let mut payloads = self.payloads.iter();
+            for mut event in self.log.drain(..) {
+                if let Event::Sent { content, .. } = &mut event
+                    && let Some(Some((channel, bytes))) = payloads.next()
+                {
+                    *content = decode(*channel, bytes);
+                }
+                trace.record(now, || event);
+            }
+        }
+        self.log.clear();
+        self.payloads.clear();
+    }
+
+    /// Takes the next id, for a message that the simulator carries by other means.
+    pub fn next_message_id(&mut self) -> u64 {
+        self.messages += 1;
+        self.messages
+    }
+
+    /// Assigns an id to a message that is being sent. A datagram has no `payload` to decode.
+    pub(super) fn sent(
+        &mut self,
+        from: usize,
+        to: usize,
+        payload: Option<(Channel, Bytes)>,
+    ) -> u64 {
+        let id = self.next_message_id();
+        self.log.push(Event::Sent { id, from, to, content: Vec::new() });
+        self.payloads.push(payload);
+        id
+    }
+}

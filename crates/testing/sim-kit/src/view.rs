@@ -1,0 +1,58 @@
+//! The state of a member in a form that is the same for all protocols, for observers of a trace.
+
+use base::Time;
+use trace::view::RoleView;
+
+/// A process as the laboratory draws it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MemberView {
+    /// A short label, such as `3`.
+    pub id: String,
+    /// What kind of process it is, such as `server`. Together with the label, this names it.
+    pub noun: &'static str,
+    /// Whether it is a client of the protocol rather than a member.
+    pub is_client: bool,
+    /// Its role; `None` while it is down.
+    pub role: Option<RoleView>,
+    /// Whether it is paused.
+    pub is_paused: bool,
+    /// The last entries of its log, oldest first.
+    pub log: Vec<LogEntry>,
+    /// When its next timer is due, in simulated time.
+    pub timer: Option<Time>,
+}
+
+impl MemberView {
+    /// A member that is not paused, and has no log and no timer.
+    pub fn new(noun: &'static str, id: impl ToString, role: Option<RoleView>) -> MemberView {
+        let (id, log) = (id.to_string(), Vec::new());
+        MemberView { id, noun, is_client: false, role, is_paused: false, log, timer: None }
+    }
+}
+
+/// An entry of a member's log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LogEntry {
+    /// A short label of its place in the order.
+    pub position: String,
+    /// Its content.
+    pub text: String,
+    /// How far it has come on this member.
+    pub progress: Progress,
+}
+
+/// The progress of a log entry on one member. Each stage includes the ones before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Progress {
+    /// Written, but a power loss may still undo that.
+    Logged,
+    /// Synced to the disk.
+    Durable,
+    /// The member knows that the entry is final.
+    Committed,
+    /// Applied to the state that clients read.
+    Applied,
+}
+
+/// The number of entries in [`MemberView::log`].
+pub const LOG_ENTRIES_MAX: usize = 12;

@@ -1,0 +1,51 @@
+//! The check at the end of a run: compares what the clients saw with the decided entries.
+
+use crate::events::{Step, World};
+use checker::{Connection, Frame, History, ModelConfig};
+
+impl World {
+    /// Applies the decided entries to the model, and compares the result with what the clients saw.
+    pub(crate) fn judge(&mut self) -> Step {
+        if let Some(program) = &self.program {
+            // The model does not know what recipe clients have sent, so their program does its own
+            // checks.
+            return program.judge(&self.ledger.changes_of_recipes());
+        }
+        for client in &mut self.clients {
+            client.disconnected(checker::Fate::Broken);
+        }
+        let connections = self.clients.iter_mut().flat_map(|client| client.history.drain(..));
+        let mut trees = std::mem::take(&mut self.trees);
+        trees.retain(|tree| self.ledger.is_known(tree.zxid));
+        trees.sort_by_key(|tree| tree.zxid);
+        // A read-only server exposes the last entries of its log, which may never be decided.
+        // Connections that saw such entries cannot be checked.
+        let ledger = &self.ledger;
+        let is_void = |c: &Connection| {
+            c.read_only && !c.frames.iter().all(|frame| ledger.is_known(zxid_of(frame)))
+        };
+        let connections: Vec<Connection> = connections.filter(|c| c.session != 0).collect();
+        let (void, connections): (Vec<_>, Vec<_>) = connections.into_iter().partition(is_void);
+        self.reached.void_reads += void.len() as u64;
+        let history = History {
+            connections,
+            commits: self.ledger.commits(),
+            trees,
+            configuration: self.options.configuration(),
+            edits: self.files.as_ref().map_or_else(Vec::new, |files| files.edits.clone()),
+        };
+        let local_sessions = self.options.local_sessions() != keeper::LocalSessions::Off;
+        let ttl_nodes = self.options.ttl_nodes;
+        let may_enable_ttl_nodes = self.sites[0].keeper_config.owners.extended_types;
+        let config = ModelConfig { ttl_nodes, may_enable_ttl_nodes, local_sessions };
+        self.reached.judged = checker::judge(&history, config)?;
+        Ok(())
+    }
+}
+
+/// The zxid of a frame; 0 for an event without one.
+fn zxid_of(frame: &Frame) -> i64 {
+    match frame {
+        Frame::Reply { zxid, .. } | Frame::Event { zxid, .. } => (*zxid).max(0),
+    }
+}

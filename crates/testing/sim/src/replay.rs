@@ -1,0 +1,116 @@
+//! One seed of a simulator, as words that a link of the laboratory can hold.
+
+use crate::command::{indices, name_of};
+use crate::simulator::{Simulator, Use, engine_named};
+use crate::{SimulationKind, commits, recipe_names};
+use base::Time;
+use broadcast::EngineKind;
+use clap::ValueEnum;
+use sim_kit::{Counts, Report, Run, Trace, Violation};
+
+/// A seed, with everything else that determines its run.
+#[derive(Clone, Debug)]
+pub struct Replay {
+    pub(crate) simulator: Simulator,
+    /// The seed.
+    pub seed: u64,
+    /// If set, only the faults with these numbers happen.
+    pub(crate) strikes: Option<Vec<usize>>,
+}
+
+impl Replay {
+    /// The simulator's name, followed by its options as `name=value`.
+    #[must_use]
+    pub fn words(&self) -> Vec<String> {
+        let Simulator { what, engine, damage, recipe, protocol } = &self.simulator;
+        let mut words = vec![name_of(what)];
+        words.extend((*engine != EngineKind::Zab).then(|| format!("engine={}", engine.name())));
+        words.extend(damage.then(|| "damage=yes".to_owned()));
+        words.extend(recipe.iter().map(|recipe| format!("recipe={recipe}")));
+        words.extend(
+            (*what == SimulationKind::Commit).then(|| format!("protocol={}", name_of(protocol))),
+        );
+        words.extend(
+            self.strikes
+                .iter()
+                .map(|it| format!("strikes={}", trace::view::list(it).replace(' ', ""))),
+        );
+        words
+    }
+
+    /// The inverse of [`Replay::words`].
+    ///
+    /// # Errors
+    /// If a word is unknown.
+    pub fn parse(words: &str, seed: u64) -> Result<Replay, &'static str> {
+        let mut words = words.split_ascii_whitespace();
+        let what = ValueEnum::from_str(words.next().unwrap_or_default(), false);
+        let what = what.map_err(|_| "there is no such simulator")?;
+        let (engine, protocol, mut strikes) = (EngineKind::Zab, commits::Name::Replicated, None);
+        let mut it = Simulator { what, engine, damage: false, recipe: None, protocol };
+        for word in words {
+            match word.split_once('=').unwrap_or_default() {
+                ("engine", name) => {
+                    it.engine = engine_named(name).ok_or("there is no such engine")?
+                }
+                ("damage", "yes") => it.damage = true,
+                ("recipe", name) if recipe_names().contains(&name) => {
+                    it.recipe = Some(name.to_owned())
+                }
+                ("protocol", name) => {
+                    it.protocol =
+                        ValueEnum::from_str(name, false).map_err(|_| "there is no such protocol")?
+                }
+                ("strikes", list) => {
+                    strikes = Some(indices(list).map_err(|_| "the strikes are not numbers")?.0)
+                }
+                _ => return Err("an option is unknown"),
+            }
+        }
+        Ok(Replay { simulator: it, seed, strikes })
+    }
+
+    /// Whether the simulator has seeds, so that [`Replay::run`] can succeed.
+    #[must_use]
+    pub fn is_seeded(&self) -> bool {
+        use SimulationKind::{Explore, GossipLatency, Outages};
+        !matches!(self.simulator.what, Explore | GossipLatency | Outages)
+    }
+
+    /// Whether the trace has only lines of text, and no members or messages.
+    #[must_use]
+    pub fn has_only_text(&self) -> bool {
+        (self.simulator.what, self.simulator.protocol)
+            == (SimulationKind::Commit, commits::Name::Databases)
+    }
+
+    /// Whether messages take no simulated time.
+    #[must_use]
+    pub fn is_timeless(&self) -> bool {
+        self.simulator.what == SimulationKind::Synod
+    }
+
+    /// Runs the seed. Returns when the run ended, and the violation that ended it.
+    ///
+    /// # Errors
+    /// If the simulation has no seeds.
+    pub fn run(&self, trace: Trace) -> Result<(Time, Option<Violation>), &'static str> {
+        let run = Run::with(self.seed, self.strikes.clone(), trace);
+        self.simulator.with(Once(run)).ok_or("This simulation has no seeds.")
+    }
+}
+
+struct Once(Run);
+
+impl Use for Once {
+    type Output = (Time, Option<Violation>);
+
+    fn with<C: Counts>(
+        self,
+        simulate: &(dyn Fn(Run) -> Report<C> + Sync),
+        _: &dyn Fn(&C, usize) -> String,
+    ) -> Self::Output {
+        let report = simulate(self.0);
+        (report.at, report.violation)
+    }
+}

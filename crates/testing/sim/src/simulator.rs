@@ -1,0 +1,87 @@
+//! Selects one of the seeded simulators.
+
+use crate::report::Reached;
+use crate::{
+    Options, SimulationKind, commits, members_damaged, members_over, options, recipes, simulate,
+};
+use broadcast::EngineKind;
+use protocol_sim::engines::{self, PaxosSubject, RaftSubject, TotemSubject, ZabSubject};
+use protocol_sim::{agents, gossip, synod};
+use sim_kit::{Counts, Report, Run};
+
+/// A simulator with its options.
+#[derive(Clone, Debug)]
+pub(crate) struct Simulator {
+    pub(crate) what: SimulationKind,
+    pub(crate) engine: EngineKind,
+    pub(crate) damage: bool,
+    pub(crate) recipe: Option<String>,
+    pub(crate) protocol: commits::Name,
+}
+
+/// Something that is done with a simulator. Each simulator has its own type of counts.
+pub(crate) trait Use {
+    type Output;
+
+    /// `last_line` formats the summary from the totals of all runs and the number of failures.
+    fn with<C: Counts>(
+        self,
+        simulate: &(dyn Fn(Run) -> Report<C> + Sync),
+        last_line: &dyn Fn(&C, usize) -> String,
+    ) -> Self::Output;
+}
+
+impl Simulator {
+    /// Returns `None` if this simulation has no seeds.
+    pub(crate) fn with<U: Use>(&self, user: U) -> Option<U::Output> {
+        let engine = self.engine;
+        let summary = |runs: u64, failed: usize| format!("{runs} seeds, {failed} failed");
+        Some(match self.what {
+            SimulationKind::Standalone => servers(user, &options),
+            SimulationKind::Members if self.damage && engine == EngineKind::Zab => {
+                servers(user, &members_damaged)
+            }
+            SimulationKind::Members => servers(user, &|seed| members_over(engine, seed)),
+            SimulationKind::Recipes => {
+                servers(user, &|seed| recipes(seed, engine, self.recipe.as_deref()))
+            }
+            SimulationKind::Engines => {
+                let simulate = match engine {
+                    EngineKind::Zab => engines::simulate::<ZabSubject>,
+                    EngineKind::Raft => engines::simulate::<RaftSubject>,
+                    EngineKind::Paxos => engines::simulate::<PaxosSubject>,
+                    EngineKind::Totem => engines::simulate::<TotemSubject>,
+                };
+                user.with(&simulate, &|_, failed| format!("{failed} failed"))
+            }
+            SimulationKind::Commit => user
+                .with(&|run| self.protocol.simulate(run), &|_, failed| format!("{failed} failed")),
+            SimulationKind::Gossip => {
+                user.with(&gossip::simulate, &|sum, failed| summary(sum.runs, failed))
+            }
+            SimulationKind::Agents => {
+                user.with(&agents::simulate, &|sum, failed| summary(sum.runs, failed))
+            }
+            SimulationKind::Synod => {
+                user.with(&synod::simulate, &|sum, failed| summary(sum.runs, failed))
+            }
+            SimulationKind::GossipLatency | SimulationKind::Explore | SimulationKind::Outages => {
+                return None;
+            }
+        })
+    }
+}
+
+fn servers<U: Use>(user: U, draw: &(dyn Fn(u64) -> Options + Sync)) -> U::Output {
+    let simulate = |run: Run| {
+        let options = draw(run.seed);
+        simulate(run, options)
+    };
+    user.with(&simulate, &|Reached { runs, refused_starts, .. }, failed| {
+        format!("{runs} seeds, {failed} failed, {refused_starts} ended in a refused start")
+    })
+}
+
+pub(crate) fn engine_named(name: &str) -> Option<EngineKind> {
+    EngineKind::ALL.into_iter().find(|engine| engine.name() == name)
+}

@@ -1,0 +1,195 @@
+//! Shows servers and clients to the observer of a trace. Nothing here changes a run.
+//!
+//! The observer numbers the processes: first the servers, then the checked clients, then the
+//! clients that run a program.
+
+mod clients;
+
+pub(crate) use clients::Direction;
+
+use crate::ensemble::Engine;
+use crate::events::{Event, Owner, World};
+use base::{Machine, Zxid};
+use node::Output;
+use sim_kit::view::{LOG_ENTRIES_MAX, LogEntry, MemberView, Progress};
+use std::collections::{BTreeMap, VecDeque};
+use trace::view::{RoleClass, RoleView};
+use wire::{Txn, TxnRecord};
+
+/// What only the observer needs to know about a run.
+#[derive(Debug, Default)]
+pub(crate) struct Observer {
+    /// A summary of each transaction, by its key in the ledger.
+    texts: BTreeMap<i64, String>,
+    /// With an engine that orders requests: each member's last logged requests. The ledger learns of
+    /// them only when they are applied.
+    requests: BTreeMap<usize, Vec<LoggedRequest>>,
+    /// The messages in flight on each client connection, with their bytes that have yet to arrive.
+    in_flight: BTreeMap<(u32, Direction), VecDeque<(u64, usize)>>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct LoggedRequest {
+    slot: u64,
+    at: Zxid,
+    is_durable: bool,
+}
+
+impl World {
+    /// The one process that an event can change; `None` if it can change several.
+    pub(crate) fn touched_by(&self, event: &Event) -> Option<usize> {
+        let owner = if let Event::ToClient { link } | Event::ClientLost { link } = event {
+            self.links.get(link).map(|link| link.owner)
+        } else if let Event::App { app, .. } = event {
+            Some(Owner::App(*app))
+        } else if let Event::Client { client } = event {
+            Some(Owner::Client(*client))
+        } else {
+            None
+        };
+        owner.map(|owner| self.process_of(owner)).or_else(|| self.target(event))
+    }
+
+    /// Shows one process, or all.
+    pub(crate) fn show_processes(&mut self, only: Option<usize>) {
+        if !self.run.trace.is_observed() {
+            return;
+        }
+        let (servers, clients) = (self.sites.len(), self.clients.len() + self.apps.len());
+        for process in only.map_or(0..servers + clients, |process| process..process + 1) {
+            let view = match process.checked_sub(servers) {
+                None => self.server_view(process),
+                Some(client) => self.client_view(client),
+            };
+            self.run.trace.state(self.now, process, view);
+        }
+    }
+
+    fn server_view(&self, member: usize) -> MemberView {
+        let site = &self.sites[member];
+        let role = site.host.as_ref().map(|host| {
+            let alone =
+                || RoleView::new(RoleClass::Leading, "standalone", "It is the only server.");
+            let mut role = host.member.view().unwrap_or_else(alone);
+            let tree = &host.shared.0.borrow().tree;
+            let x = tree.find(crate::sandbox::REGISTER).and_then(|node| tree.data(node));
+            role.fields.splice(
+                1.min(role.fields.len())..1.min(role.fields.len()),
+                x.map(|x| ("x", text(x))),
+            );
+            role.with(&[("serves clients", &site.serves())])
+        });
+        let deadline = site.host.as_ref().and_then(|host| host.member.deadline());
+        MemberView {
+            is_paused: site.host.is_some() && self.now < site.paused_until,
+            log: self.log_view(member),
+            timer: deadline.map(|deadline| site.clock.world(deadline)),
+            ..MemberView::new("server", site.node.0, role)
+        }
+    }
+
+    fn log_view(&self, member: usize) -> Vec<LogEntry> {
+        let (site, ledger) = (&self.sites[member], &self.ledger);
+        let applied = site.host.as_ref().map_or(0, |host| host.last());
+        let committed = site.host.as_ref().and_then(|host| host.member.committed());
+        let committed = committed.unwrap_or_default().0;
+        let keys = std::iter::successors(Some(site.tip), |key| Some(ledger.before(*key)));
+        let entry = |key: i64| {
+            let zxid = ledger.zxid_of(key);
+            // A restarted ZAB server replays its whole log into a tree that it does not serve yet.
+            let progress = if zxid <= applied && ledger.is_decided(key) {
+                Progress::Applied
+            } else if key > site.durable {
+                Progress::Logged
+            } else if zxid <= committed && (site.serves() || ledger.is_decided(key)) {
+                Progress::Committed
+            } else {
+                Progress::Durable
+            };
+            let position = match self.options.ensemble.as_ref().map(|it| &it.engine) {
+                Some(Engine::Raft(_)) => format!("{zxid} t{}", key >> 32),
+                _ if self.options.has_journal() => zxid.to_string(),
+                _ => format!("{}:{}", zxid >> 32, zxid as u32),
+            };
+            LogEntry {
+                position,
+                text: self.observer.texts.get(&key).cloned().unwrap_or_default(),
+                progress,
+            }
+        };
+        let mut log: Vec<_> =
+            keys.take_while(|key| *key > 0).take(LOG_ENTRIES_MAX).map(entry).collect();
+        log.reverse();
+        let requests = self.observer.requests.get(&member).into_iter().flatten();
+        log.extend(requests.filter(|it| it.at.0 > ledger.zxid_of(site.tip)).map(|it| LogEntry {
+            position: it.at.0.to_string(),
+            text: "request".to_owned(),
+            progress: if it.is_durable { Progress::Durable } else { Progress::Logged },
+        }));
+        log.split_off(log.len().saturating_sub(LOG_ENTRIES_MAX))
+    }
+
+    /// Remembers the summary of a transaction that was logged for the first time.
+    pub(crate) fn show_transaction(&mut self, key: i64, record: &[u8]) {
+        if self.run.trace.is_observed()
+            && let Ok(record) = TxnRecord::decode(record)
+        {
+            self.observer.texts.insert(key, summary(&record.txn));
+        }
+    }
+
+    /// Remembers the requests that an output logs or discards.
+    pub(crate) fn show_requests(&mut self, member: usize, output: &Output) {
+        if !self.run.trace.is_observed() || !self.options.orders_requests() {
+            return;
+        }
+        let applied = self.ledger.zxid_of(self.sites[member].tip);
+        let requests = self.observer.requests.entry(member).or_default();
+        if let Output::Slot { slot, .. } = output {
+            requests.retain(|it| it.slot < slot.index && it.at.0 > applied);
+            let logged = |(at, _)| LoggedRequest { slot: slot.index, at, is_durable: false };
+            requests.extend(slot.entries().map(logged));
+        } else if let Output::Cut { from, .. } = output {
+            requests.retain(|it| it.slot < *from);
+        }
+    }
+
+    pub(crate) fn show_sync(&mut self, member: usize) {
+        self.run.trace.record(self.now, || sim_kit::Event::Synced { member });
+        let requests = self.observer.requests.get_mut(&member).into_iter().flatten();
+        requests.for_each(|request| request.is_durable = true);
+    }
+
+    /// Forgets the requests that a crash or a replaced disk may have lost.
+    pub(crate) fn show_loss(&mut self, member: usize, keeps_durable: bool) {
+        let requests = self.observer.requests.get_mut(&member);
+        requests.into_iter().for_each(|all| all.retain(|it| keeps_durable && it.is_durable));
+    }
+}
+
+fn summary(txn: &Txn<'_>) -> String {
+    let name = |path: &str| text(path.rsplit('/').next().unwrap_or_default().as_bytes());
+    match txn {
+        Txn::SetData { reconfig: true, .. } => "members".to_owned(),
+        Txn::SetData { path, data, .. } => {
+            format!("{}={}", name(path), text(data.unwrap_or_default()))
+        }
+        Txn::Create(node) => format!("create {}", name(&node.path)),
+        Txn::Delete { path, .. } => format!("delete {}", name(path)),
+        Txn::CreateSession { .. } => "session".to_owned(),
+        Txn::CloseSession { .. } => "end session".to_owned(),
+        Txn::SetAcl { .. } => "set ACL".to_owned(),
+        Txn::Check { .. } => "check".to_owned(),
+        Txn::Error(_) => "refused".to_owned(),
+        Txn::Multi(_) => "multi".to_owned(),
+    }
+}
+
+/// The end of a name or a value, short enough for a cell of a table.
+fn text(bytes: &[u8]) -> String {
+    const BYTES_MAX: usize = 10;
+    let shown = &bytes[bytes.len().saturating_sub(BYTES_MAX)..];
+    let text =
+        shown.iter().map(|byte| if byte.is_ascii_graphic() { char::from(*byte) } else { '?' });
+    (shown.len() < bytes.len()).then_some('…').into_iter().chain(text).collect()
+}

@@ -1,0 +1,167 @@
+//! Shows the clients, and the messages between clients and servers.
+
+use crate::client::Phase;
+use crate::events::{Owner, World};
+use base::Zxid;
+use client_core::State;
+use jute::{Decode, Reader};
+use sim_kit::Event;
+use sim_kit::view::MemberView;
+use trace::view::{MessageView, RoleClass, RoleView, list};
+use wire::{ErrorCode, OpCode, ReplyHeader, xid};
+
+/// One direction of a client's connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Direction {
+    ToServer,
+    ToClient,
+}
+
+impl World {
+    /// The observer's number of a client.
+    pub(super) fn process_of(&self, owner: Owner) -> usize {
+        self.sites.len()
+            + match owner {
+                Owner::Client(index) => index,
+                Owner::App(app) => self.clients.len() + app,
+            }
+    }
+
+    pub(super) fn client_view(&self, index: usize) -> MemberView {
+        let (state, link, session, is_paused) = match index.checked_sub(self.clients.len()) {
+            None => {
+                let client = &self.clients[index];
+                let is_open = matches!(client.phase, Phase::Open(_));
+                let state = if is_open { State::Connected } else { State::Connecting };
+                (Some(state).filter(|_| !client.gone), client.link(), client.session, false)
+            }
+            Some(app) => {
+                let it = &self.apps[app];
+                let state = it.recipes.as_ref().map(|recipes| recipes.session().state());
+                let link = it.socket.as_ref().map(|socket| socket.link);
+                (state, link, it.session(), self.now < it.paused_until)
+            }
+        };
+        let app = index.checked_sub(self.clients.len()).zip(self.program.as_ref());
+        let holds = app.is_some_and(|(app, program)| program.holds(app));
+        let link = link.filter(|_| state == Some(State::Connected));
+        let server = link.and_then(|link| self.links.get(&link)).map(|link| link.member + 1);
+        let role = state.map(|state| {
+            let mut role = role(state, holds);
+            role.fields.extend(server.map(|server| ("server", server.to_string())));
+            role.with(&[("session", &format!("{session:#x}"))])
+        });
+        let id = char::from(b'A' + index as u8);
+        MemberView { is_client: true, is_paused, ..MemberView::new("client", id, role) }
+    }
+
+    /// Records the frames that one end of a client's connection sends.
+    pub(crate) fn show_sending(&mut self, key: (u32, Direction), bytes: &[u8]) {
+        let Some(link) = self.links.get(&key.0).filter(|_| self.run.trace.is_observed()) else {
+            return;
+        };
+        let (client, server) = (self.process_of(link.owner), link.member);
+        let mut is_first = !self.observer.in_flight.contains_key(&key);
+        let (mut content, mut rest) = (Vec::new(), bytes);
+        while let Some(head) = rest.first_chunk::<4>()
+            && let Some((frame, after)) =
+                rest.split_at_checked(4 + u32::from_be_bytes(*head) as usize)
+        {
+            content.push(match (key.1, std::mem::take(&mut is_first)) {
+                (Direction::ToServer, true) => {
+                    let about = "Opens a session, or resumes one at this server.";
+                    // A client retries many times while its server cannot serve.
+                    let is_routine = !self.sites[server].serves();
+                    MessageView { is_routine, ..MessageView::new("connect", about) }
+                }
+                (Direction::ToClient, true) => MessageView::new(
+                    "session",
+                    "Confirms the session, or says that it has expired.",
+                ),
+                (Direction::ToServer, false) => request(frame),
+                (Direction::ToClient, false) => reply(&frame[4..]),
+            });
+            rest = after;
+        }
+        let id = self.net.next_message_id();
+        let (from, to) =
+            if key.1 == Direction::ToServer { (client, server) } else { (server, client) };
+        self.observer.in_flight.entry(key).or_default().push_back((id, bytes.len()));
+        self.run.trace.record(self.now, || Event::Sent { id, from, to, content });
+    }
+
+    /// Records that this many bytes have reached one end of a client's connection.
+    pub(crate) fn show_arrival(&mut self, key: (u32, Direction), size: usize, is_open: bool) {
+        let Some(messages) = self.observer.in_flight.get_mut(&key) else { return };
+        messages.front_mut().into_iter().for_each(|(_, left)| *left -= size);
+        if let Some((id, _)) = messages.pop_front_if(|(_, left)| *left == 0) {
+            let event = if is_open { Event::Delivered { id } } else { Event::Lost { id } };
+            self.run.trace.record(self.now, || event);
+        }
+    }
+}
+
+fn role(state: State, holds: bool) -> RoleView {
+    let (class, name, about) = match state {
+        _ if holds => (RoleClass::Leading, "holder", "It believes that it holds the lock."),
+        State::Connected | State::ReadOnly => {
+            (RoleClass::Normal, "connected", "It has a session, and a connection to one server.")
+        }
+        State::Connecting | State::Suspended => (
+            RoleClass::Unsettled,
+            "connecting",
+            "It has no connection. Its session may still be alive.",
+        ),
+        State::Expired | State::AuthFailed | State::Closed => {
+            (RoleClass::Failed, "expired", "Its session has ended, with all its ephemeral znodes.")
+        }
+    };
+    RoleView::new(class, name, about)
+}
+
+fn request(frame: &[u8]) -> MessageView {
+    let op = crate::apps::operation(frame);
+    let (name, about) = match op {
+        Some(OpCode::Ping) => return MessageView::new("ping", KEEPS_ALIVE).routine(),
+        Some(OpCode::SetData) => {
+            ("setData", "A write, which must be ordered before it is answered.")
+        }
+        Some(OpCode::GetData) => ("getData", "A read, which a server answers from its own copy."),
+        Some(OpCode::GetChildren | OpCode::GetChildren2) => {
+            ("getChildren", "Lists a znode's children.")
+        }
+        Some(OpCode::Exists) => ("exists", "Reads a znode's metadata, and may set a watch."),
+        Some(OpCode::Create | OpCode::Create2 | OpCode::CreateContainer) => {
+            ("create", "Creates a znode.")
+        }
+        Some(OpCode::Delete) => ("delete", "Deletes a znode."),
+        Some(OpCode::Sync) => {
+            ("sync", "Makes the server catch up before it answers the next request.")
+        }
+        _ => {
+            let view =
+                MessageView::new("request", "Another request of ZooKeeper's client protocol.");
+            return view.with(&[("operation", &list(op.map(|op| format!("{op:?}"))))]);
+        }
+    };
+    let path = Reader::new(&frame[12..]).string().ok().flatten();
+    MessageView::new(name, about).with(&[("path", &list(path))])
+}
+
+fn reply(frame: &[u8]) -> MessageView {
+    let view = MessageView::new("reply", "Answers the oldest open request of this connection.");
+    let Ok(header) = ReplyHeader::decode(&mut Reader::new(frame)) else { return view };
+    match header.xid {
+        xid::PING => MessageView::new("ping", KEEPS_ALIVE).routine(),
+        xid::NOTIFICATION => {
+            MessageView::new("watch event", "Says that a watched znode has changed.")
+        }
+        _ => {
+            let error = ErrorCode::from_number(header.err).filter(|_| header.err != 0);
+            let result = error.map_or_else(|| "ok".to_owned(), |error| format!("{error:?}"));
+            view.with(&[("result", &result), ("zxid", &Zxid(header.zxid))])
+        }
+    }
+}
+
+const KEEPS_ALIVE: &str = "Keeps an idle session alive, or answers such a ping.";
