@@ -18,6 +18,7 @@ mod frames;
 mod gossip;
 mod harness;
 mod journal;
+mod lab;
 mod logins;
 mod paxos;
 mod peers;
@@ -117,6 +118,7 @@ pub const TARGETS: &[Target] = &[
     heavy("membership_text", peers::membership, 1 << 20, 2048),
     heavy("quota_text", trees::quota_text, 2 << 20, 1024),
     heavy("consul_config", consul_config::file, 4 << 20, 4096),
+    heavy("lab_link", lab::link, 4 << 20, 8192),
     heavy("consul_filter", consul::filter, 16 << 20, 1024),
     heavy("consul_request", consul::request, 16 << 20, 1024),
 ];

@@ -39,7 +39,7 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("client-core", "base jute wire sasl"),
     ("quorate-client", "base java-config wire sasl kerberos tls client-core"),
     ("quorate-test", "config server quorate-client"),
-    ("swim", "base"),
+    ("swim", "base trace"),
     ("registry", "base swim"),
     ("health", "base registry"),
     ("consul", "base registry health"),
@@ -59,17 +59,20 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("databases", "test-env"),
     ("e2e", "base jute wire broadcast storage quorate-client quorate-tx checker sim-kit test-env \
         databases"),
-    ("protocol-sim", "base jute wire broadcast replication paxos raft totem zab swim \
+    ("protocol-sim", "base jute trace wire broadcast replication paxos raft totem zab swim \
         registry health consul agent-core atomic-commit sim-kit"),
     ("sim", "base jute trace wire broadcast replication paxos raft totem zab auth \
         tree keeper storage node client-core atomic-commit checker sim-kit \
         protocol-sim"),
     ("xtask", "wire config four-letter-words"),
     ("bench", "base jute wire sasl tls quorate-client"),
+    ("lab", "base trace wire broadcast swim registry client-core atomic-commit checker sim-kit \
+        protocol-sim sim"),
+    ("lab-wasm", "lab"),
     ("commands", "base jute wire broadcast paxos four-letter-words tree storage node web \
         quorate-group quorate-client quorate-tx tx-service"),
     ("quorate", "trace tls config four-letter-words storage server web admin \
-        quorate-client quorate-test consul-config agent sim bench commands"),
+        quorate-client quorate-test consul-config agent sim bench lab commands"),
 ];
 
 /// Returns an error message if the crate `from` is not allowed to depend on the crate `to`.

@@ -1,5 +1,5 @@
 //! The project's own tasks: `cargo xtask ci`, `tidy`, `ignored`, `mutants`, `counts`, `readers`,
-//! `compat`, `quotes` and `package`.
+//! `compat`, `quotes`, `package` and `site`.
 
 mod ci;
 mod compat;
@@ -10,6 +10,7 @@ mod mutants;
 mod package;
 mod quotes;
 mod readers;
+mod site;
 mod tidy;
 mod tree;
 
@@ -39,10 +40,11 @@ fn run(args: &[&str]) -> Result<()> {
         ["compat"] => compat::write(),
         ["quotes"] => quotes::write(),
         ["package", args @ ..] => package::run(args),
+        ["site"] => site::run(),
         _ => bail!(
             "tasks:\n  {}\n  {}\n  tidy\n  mutants [NAME ... | --of CRATE]\n  \
              counts [--update] [NAME ...]\n  readers [--scale]\n  compat\n  quotes\n  \
-             package [--binary PATH]",
+             package [--binary PATH]\n  site",
             ci::USAGE,
             ignored::USAGE
         ),

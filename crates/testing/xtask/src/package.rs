@@ -5,7 +5,7 @@
 //! same commit, toolchain and directory give the same bytes, because all file timestamps are set to
 //! the commit time.
 
-mod notices;
+pub(crate) mod notices;
 
 use crate::tree;
 use anyhow::{Context, Result, bail};
@@ -113,7 +113,9 @@ fn fill(stage: &Stage, binary: &Path) -> Result<()> {
     stage.zip("usr/share/doc/quorate/changelog", &fs::read("CHANGELOG.md")?)?;
     let own = fs::read_to_string("LICENSE")?;
     stage.write("usr/share/doc/quorate/copyright", own.as_bytes(), PLAIN)?;
-    stage.zip("usr/share/doc/quorate/third-party-licences", notices::text()?.as_bytes())
+    let triple = output(Command::new("rustc").args(["--print", "host-tuple"]))?;
+    let notices = notices::text("quorate", &triple)?;
+    stage.zip("usr/share/doc/quorate/third-party-licences", notices.as_bytes())
 }
 
 fn pack_deb(stage: &Stage, version: &str, epoch: &str, to: &Path) -> Result<()> {

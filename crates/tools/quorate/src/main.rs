@@ -11,6 +11,8 @@
 mod agent;
 mod check;
 mod container;
+#[cfg(feature = "simulator")]
+mod laboratory;
 mod logging;
 mod manual;
 mod migrate;
@@ -66,6 +68,10 @@ enum Command {
     Sim(sim::Arguments),
     #[cfg(not(feature = "simulator"))]
     Sim(omitted::Omitted),
+    #[cfg(feature = "simulator")]
+    Lab(laboratory::Arguments),
+    #[cfg(not(feature = "simulator"))]
+    Lab(omitted::Omitted),
     TestServer(test_server::Arguments),
     Purge(purge::Arguments),
     Container(container::Arguments),
@@ -86,7 +92,7 @@ fn main() -> ExitCode {
 }
 
 fn run(command: Command) -> ExitCode {
-    if !matches!(command, Command::Serve(_) | Command::Agent(_)) {
+    if !matches!(command, Command::Serve(_) | Command::Agent(_) | Command::Lab(_)) {
         pipes::end_with_the_reader();
     }
     match command {
@@ -117,7 +123,14 @@ fn run(command: Command) -> ExitCode {
         Command::Inspect(arguments) => commands::inspect::run(&arguments),
         Command::Bench(arguments) => bench::run(&arguments),
         #[cfg(feature = "simulator")]
-        Command::Sim(arguments) => arguments.run(sim::SimulationKind::Members),
+        Command::Sim(arguments) => match arguments.to_open(sim::SimulationKind::Members) {
+            Some(replay) => laboratory::show(&replay),
+            None => arguments.run(sim::SimulationKind::Members),
+        },
+        #[cfg(feature = "simulator")]
+        Command::Lab(arguments) => laboratory::run(&arguments),
+        #[cfg(not(feature = "simulator"))]
+        Command::Lab(_) => omitted::refuse("lab", "simulator"),
         #[cfg(not(feature = "simulator"))]
         Command::Sim(_) => omitted::refuse("sim", "simulator"),
         Command::TestServer(arguments) => test_server::run(&arguments),

@@ -7,6 +7,8 @@ mod agents;
 mod configuration;
 mod files;
 mod groups;
+#[cfg(feature = "simulator")]
+mod laboratory;
 mod output;
 mod scripts;
 mod shell;

@@ -93,6 +93,7 @@ fn gate(commit: u64) -> Vec<Step> {
         step("fmt", "cargo fmt --all --check"),
         step("tidy", "cargo xtask tidy"),
         step("scripts", ".ci/scripts"),
+        step("pages", ".ci/pages"),
         step("clippy", "cargo clippy --workspace --all-targets --quiet -- -D warnings"),
         step("tests", TESTS).on(Binary::Test),
         step("peers", "cargo xtask ignored gate").on(Binary::Test),
@@ -104,6 +105,7 @@ fn gate(commit: u64) -> Vec<Step> {
         step("explore-raft", "\"$QUORATE_BIN\" sim explore --engine raft").on(Binary::Test),
         step("explore-paxos", "\"$QUORATE_BIN\" sim explore --engine paxos").on(Binary::Test),
         step("readers", "cargo xtask readers").on(Binary::Test),
+        step("lab", "interop/lab/browser \"$QUORATE_BIN\"").on(Binary::Test),
     ]);
     steps.extend(clients().map(|step| step.on(Binary::Test).within(Group::Clients)));
     steps.extend(kazoo().map(|step| step.on(Binary::Test).within(Group::Kazoo)));
@@ -118,6 +120,15 @@ fn full(commit: u64) -> Result<Vec<Step>> {
         step("upgrade", ".ci/previous-release && cargo xtask ignored upgrade").on(Binary::Test),
         step("upgrade-agents", UPGRADE_AGENTS).on(Binary::Test),
         step("zookeeper-3.9", "cargo xtask ignored zookeeper-3.9").on(Binary::Test),
+        step("lab-all", "interop/lab/browser \"$QUORATE_BIN\" --all").on(Binary::Test),
+        step(
+            "lab-site",
+            format!(
+                "cargo xtask site && interop/lab/site \"$QUORATE_BIN\" {}",
+                tree::target().join("site/laboratory").display()
+            ),
+        )
+        .on(Binary::Test),
         step("helm", "interop/deployment/helm \"$QUORATE_BIN\"").on(Binary::Test),
     ];
     steps.extend(SIMULATIONS.iter().map(|it| it.step("all-", 0..it.seeds)));

@@ -9,15 +9,14 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-/// The notices, as one text.
-pub(super) fn text() -> Result<String> {
-    let triple = super::output(Command::new("rustc").args(["--print", "host-tuple"]))?;
+/// The notices of a package that is built for this target, as one text.
+pub(crate) fn text(root: &str, triple: &str) -> Result<String> {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     command.args(["metadata", "--format-version=1", "--locked", "--filter-platform"]);
     let metadata: Value = serde_json::from_str(&super::output(command.arg(triple.trim()))?)?;
     let mut list = String::new();
     let mut texts: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for package in in_binary(&metadata).context("unexpected format of cargo metadata")? {
+    for package in in_binary(&metadata, root).context("unexpected format of cargo metadata")? {
         let field = |name: &str| package[name].as_str().unwrap_or("unknown");
         let name = format!("{} {}", field("name"), field("version"));
         writeln!(list, "{name}: {}, {}", field("license"), field("repository"))?;
@@ -28,6 +27,9 @@ pub(super) fn text() -> Result<String> {
             texts.entry(text).or_default().insert(name.clone());
         }
     }
+    list.push_str("Preact, in the laboratory's page: MIT, https://github.com/preactjs/preact\n");
+    let preact = fs::read_to_string("crates/tools/lab/pages/vendor/preact-license.txt")?;
+    texts.entry(preact).or_default().insert("Preact".to_owned());
     let mut all = format!("Quorate contains these libraries:\n\n{list}");
     for (text, names) in &texts {
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
@@ -37,10 +39,10 @@ pub(super) fn text() -> Result<String> {
 }
 
 /// The third-party packages that the binary is linked with, sorted by name.
-fn in_binary(metadata: &Value) -> Option<Vec<&Value>> {
+fn in_binary<'m>(metadata: &'m Value, root: &str) -> Option<Vec<&'m Value>> {
     let nodes = metadata["resolve"]["nodes"].as_array()?;
     let packages = metadata["packages"].as_array()?;
-    let start = packages.iter().find(|package| package["name"] == "quorate")?;
+    let start = packages.iter().find(|package| package["name"] == root)?;
     let (mut found, mut next) = (BTreeSet::new(), vec![start["id"].as_str()?]);
     while let Some(id) = next.pop() {
         if !found.insert(id) {
@@ -99,7 +101,7 @@ mod tests {
             ]},
         });
         let names: Vec<_> =
-            in_binary(&metadata).unwrap().iter().map(|found| &found["name"]).collect();
+            in_binary(&metadata, "quorate").unwrap().iter().map(|found| &found["name"]).collect();
         assert_eq!(names, ["linked"]);
     }
 }

@@ -124,6 +124,7 @@ fn a_command_has_its_help_or_names_the_feature_that_it_lacks() {
     let optional = [
         ("agent", "registry", cfg!(feature = "registry")),
         ("sim", "simulator", cfg!(feature = "simulator")),
+        ("lab", "simulator", cfg!(feature = "simulator")),
         ("tx", "transactions", cfg!(feature = "transactions")),
     ];
     let help = String::from_utf8(command(&["--help"]).output().unwrap().stdout).unwrap();

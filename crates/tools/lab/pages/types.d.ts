@@ -1,0 +1,540 @@
+// Generated from api.rs and recording.rs by `UPDATE_EXPECT=1 cargo test -p lab`.
+
+/**
+ * A request of the page.
+ */
+export type Request = "catalog" | { "lesson": string } | { "run": Script };
+
+/**
+ * The response to a request.
+ */
+export type Response = { "catalog": Catalog } | { "playback": Playback } | { "error": string };
+
+/**
+ * Everything that determines a run. A link holds one script.
+ */
+export type Script = {
+/**
+ * The version of the link format.
+ */
+version: number,
+/**
+ * One system, or two to compare. Each is an id with optional settings, such as `raft size=5`.
+ */
+systems: Array<string>,
+/**
+ * The seed, in decimal digits. It can exceed the range of JavaScript's numbers.
+ */
+seed: string,
+/**
+ * The commands in order of time, each with its time first, such as `2500000 crash leader`.
+ */
+commands: Array<string>,
+/**
+ * When the run ends.
+ */
+until: number,
+/**
+ * The hash of the run when the link was made. Another hash now causes a warning.
+ */
+check: string | null, };
+
+/**
+ * A finished run, which the page can play in any direction without further requests.
+ */
+export type Playback = {
+/**
+ * The script that reproduces this run, with its hash.
+ */
+script: Script,
+/**
+ * When the systems have started and are ready for commands.
+ */
+ready: number,
+/**
+ * One recording for each system of the script.
+ */
+recordings: Array<Recording>,
+/**
+ * The captions of a lesson; otherwise empty.
+ */
+chapters: Array<Chapter>,
+/**
+ * What the reader should know about the run, for example that it has reached a limit.
+ */
+warnings: Array<string>, };
+
+/**
+ * A part of a lesson.
+ */
+export type Chapter = {
+/**
+ * The time of the chapter's first command.
+ */
+start: number,
+/**
+ * The time at which everything that the caption says has happened.
+ */
+end: number,
+/**
+ * What happens in the chapter.
+ */
+caption: string, };
+
+/**
+ * What the laboratory offers.
+ */
+export type Catalog = {
+/**
+ * The version of the link format.
+ */
+version: number,
+/**
+ * The sandboxes.
+ */
+systems: Array<SystemSummary>,
+/**
+ * The lessons, in the suggested order.
+ */
+lessons: Array<LessonSummary>,
+/**
+ * The latest end of a run.
+ */
+untilMax: number,
+/**
+ * The largest number of commands in a script.
+ */
+commandsMax: number, };
+
+/**
+ * A sandbox.
+ */
+export type SystemSummary = {
+/**
+ * The id in scripts.
+ */
+id: string,
+/**
+ * The name of the protocol.
+ */
+title: string,
+/**
+ * One sentence about it.
+ */
+about: string,
+/**
+ * Systems of one family accept the same commands, so they can be compared.
+ */
+family: string,
+/**
+ * Whether it is a teaching model rather than the code that ships.
+ */
+isModel: boolean,
+/**
+ * The settings that may follow the id.
+ */
+settings: Array<Setting>,
+/**
+ * The commands with which a new sandbox opens.
+ */
+commands: Array<string>,
+/**
+ * When a new sandbox's run ends, and by how much to extend a run at its end.
+ */
+until: number, };
+
+/**
+ * A numeric setting of a system.
+ */
+export type Setting = {
+/**
+ * The name in scripts.
+ */
+name: string,
+/**
+ * The label in the page.
+ */
+label: string,
+/**
+ * The smallest value.
+ */
+min: number,
+/**
+ * The largest value.
+ */
+max: number,
+/**
+ * The value if the script gives none.
+ */
+default: number, };
+
+/**
+ * A lesson in the index.
+ */
+export type LessonSummary = {
+/**
+ * The id in links.
+ */
+id: string,
+/**
+ * The heading under which the index lists it.
+ */
+topic: string,
+/**
+ * The title.
+ */
+title: string,
+/**
+ * One sentence about it.
+ */
+about: string,
+/**
+ * Whether it runs a teaching model rather than the code that ships.
+ */
+isModel: boolean, };
+
+/**
+ * A run of one system.
+ */
+export type Recording = {
+/**
+ * The name of the protocol.
+ */
+title: string,
+/**
+ * Whether a teaching model ran, rather than the code that ships.
+ */
+isModel: boolean,
+/**
+ * When the run ended. A violated invariant or a limit ends it early.
+ */
+end: number,
+/**
+ * The usual time for a message between two servers and its response; 0 if it is not known.
+ */
+roundTrip: number,
+/**
+ * The commands that the system accepts. The replay of a seed accepts none.
+ */
+controls: Array<Control>,
+/**
+ * The servers, clients and other processes.
+ */
+members: Array<Actor>,
+/**
+ * The distinct states of the members.
+ */
+states: Array<State>,
+/**
+ * The messages, in the order in which they were sent.
+ */
+messages: Array<Message>,
+/**
+ * The distinct contents of the messages.
+ */
+contents: Array<Content>,
+/**
+ * The distinct kinds of the messages.
+ */
+kinds: Array<Kind>,
+/**
+ * Commands, faults, and what the members reported.
+ */
+notes: Array<Note>,
+/**
+ * The time of each change in the network, with all links that are blocked from then on, as
+ * sender and receiver.
+ */
+blocked: Array<[number, Array<[number, number]>]>,
+/**
+ * The time and the member of each disk sync.
+ */
+syncs: Array<[number, number]>,
+/**
+ * The start and the end of each period in which no write could have succeeded; `null` if the
+ * system does not measure that.
+ */
+outages: Array<[number, number]> | null,
+/**
+ * The clients' requests.
+ */
+operations: Array<Operation>,
+/**
+ * The protocol's invariants.
+ */
+invariants: Array<Verdict>,
+/**
+ * The consistency models of the clients' reads and writes; empty if the system has no reads.
+ */
+consistency: Array<Verdict>, };
+
+/**
+ * A command that a system accepts. Its text is the verb, followed by one word per argument.
+ */
+export type Control = {
+/**
+ * The first word.
+ */
+verb: string,
+/**
+ * The heading under which the page lists it.
+ */
+group: string,
+/**
+ * The label of its button.
+ */
+label: string,
+/**
+ * One sentence about its effect.
+ */
+about: string,
+/**
+ * The label and the type of each argument.
+ */
+arguments: Array<[string, Argument]>, };
+
+/**
+ * The type of a command's argument. In place of a server's id, a command may say `leader`,
+ * `follower` or `down`, which each system resolves when the command runs.
+ */
+export type Argument = "server" | "servers" | "client" | "member" | "milliseconds" | "number" | "path";
+
+/**
+ * A process in the run.
+ */
+export type Actor = {
+/**
+ * A short label, such as `3` or `A`. Commands name the member by it.
+ */
+id: string,
+/**
+ * The name in sentences, such as `server 3`.
+ */
+name: string,
+/**
+ * Its part in the system.
+ */
+kind: ActorKind,
+/**
+ * The time of each change, with an index into `states`. The first entry may be later than 0.
+ */
+states: Array<[number, number]>,
+/**
+ * When its next timer was set, and when that timer is due; `null` while it has no timer.
+ */
+timers: Array<[number, number | null]>, };
+
+/**
+ * A member's part in the system.
+ */
+export type ActorKind = "server" | "client" | "external";
+
+/**
+ * The state of a member.
+ */
+export type State = {
+/**
+ * Its role in the protocol's terms, such as `candidate`; or `down`.
+ */
+role: string,
+/**
+ * The class of the role, which selects a colour and a symbol.
+ */
+tone: Tone,
+/**
+ * One sentence about the role.
+ */
+about: string,
+/**
+ * Whether its process is paused.
+ */
+isPaused: boolean,
+/**
+ * Names and values, the most important first.
+ */
+fields: Array<[string, string]>,
+/**
+ * The last entries of its log, oldest first.
+ */
+log: Array<Entry>, };
+
+/**
+ * A class of roles.
+ */
+export type Tone = "leading" | "normal" | "unsettled" | "done" | "failed" | "down";
+
+/**
+ * An entry of a member's log.
+ */
+export type Entry = {
+/**
+ * A short label of its place in the order, such as `2:7` for ZAB's epoch and counter.
+ */
+position: string,
+/**
+ * Its content, such as `x=3`.
+ */
+text: string,
+/**
+ * How far the entry has come on this member.
+ */
+stage: Stage, };
+
+/**
+ * The progress of a log entry on one member. Each stage includes the ones before it.
+ */
+export type Stage = "logged" | "durable" | "committed" | "applied";
+
+/**
+ * A message between two members.
+ */
+export type Message = {
+/**
+ * The sender.
+ */
+from: number,
+/**
+ * The receiver.
+ */
+to: number,
+/**
+ * When it was sent.
+ */
+sent: number,
+/**
+ * When it arrived or was lost; `null` if it is still in flight at the end of the run. A message
+ * that the network drops at once ends when it is sent.
+ */
+ended: number | null,
+/**
+ * Whether it was lost.
+ */
+isLost: boolean,
+/**
+ * An index into `contents`.
+ */
+content: number, };
+
+/**
+ * The decoded content of a message.
+ */
+export type Content = {
+/**
+ * An index into `kinds`.
+ */
+kind: number,
+/**
+ * Names and values, the most important first.
+ */
+fields: Array<[string, string]>, };
+
+/**
+ * A kind of message.
+ */
+export type Kind = {
+/**
+ * The protocol's name for it.
+ */
+name: string,
+/**
+ * One sentence about its purpose.
+ */
+about: string,
+/**
+ * Whether members also send it when nothing happens, as they do heartbeats.
+ */
+isRoutine: boolean, };
+
+/**
+ * An event that is not a message.
+ */
+export type Note = {
+/**
+ * When it happened.
+ */
+at: number,
+/**
+ * The member concerned, if there is one.
+ */
+member: number | null,
+/**
+ * Where the note comes from.
+ */
+kind: NoteKind,
+/**
+ * What happened.
+ */
+text: string, };
+
+/**
+ * The source of a note.
+ */
+export type NoteKind = "command" | "refused" | "report" | "violation";
+
+/**
+ * A request of a client.
+ */
+export type Operation = {
+/**
+ * The member that made the request.
+ */
+client: number,
+/**
+ * What it requested, such as `write x=3`.
+ */
+request: string,
+/**
+ * When it made the request.
+ */
+invoked: number,
+/**
+ * When it got the result; `null` if it still waits at the end of the run.
+ */
+returned: number | null,
+/**
+ * The class of the result.
+ */
+outcome: Outcome,
+/**
+ * The result, such as `x=3` or an error.
+ */
+result: string, };
+
+/**
+ * What a client knows about the effect of its request.
+ */
+export type Outcome = "succeeded" | "failed" | "unknown";
+
+/**
+ * The result of checking an invariant or a consistency model.
+ */
+export type Verdict = {
+/**
+ * The name of the property.
+ */
+name: string,
+/**
+ * One sentence that defines it.
+ */
+about: string,
+/**
+ * The first violation; `null` if the property holds to the end of the run.
+ */
+violation: Evidence | null, };
+
+/**
+ * The proof that a property is violated.
+ */
+export type Evidence = {
+/**
+ * The property holds before this time.
+ */
+at: number,
+/**
+ * Why the property does not hold.
+ */
+text: string,
+/**
+ * The operations that prove it, as indexes into `operations`.
+ */
+operations: Array<number>, };

@@ -1,0 +1,150 @@
+//! The requests that the page sends, and the responses. All times are microseconds since the start
+//! of a run.
+
+use crate::recording::Recording;
+use serde::{Deserialize, Serialize};
+
+/// A request of the page.
+#[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum Request {
+    /// Lists the systems and the lessons.
+    Catalog,
+    /// Runs the lesson with this id.
+    Lesson(String),
+    /// Runs a script.
+    Run(Script),
+}
+
+/// The response to a request.
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum Response {
+    /// The systems and the lessons.
+    Catalog(Catalog),
+    /// The result of a lesson or a script.
+    Playback(Playback),
+    /// Why the request was refused, as a sentence for the reader.
+    Error(String),
+}
+
+/// Everything that determines a run. A link holds one script.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub(crate) struct Script {
+    /// The version of the link format.
+    pub(crate) version: u32,
+    /// One system, or two to compare. Each is an id with optional settings, such as `raft size=5`.
+    pub(crate) systems: Vec<String>,
+    /// The seed, in decimal digits. It can exceed the range of JavaScript's numbers.
+    pub(crate) seed: String,
+    /// The commands in order of time, each with its time first, such as `2500000 crash leader`.
+    pub(crate) commands: Vec<String>,
+    /// When the run ends.
+    pub(crate) until: u64,
+    /// The hash of the run when the link was made. Another hash now causes a warning.
+    pub(crate) check: Option<String>,
+}
+
+/// A finished run, which the page can play in any direction without further requests.
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub(crate) struct Playback {
+    /// The script that reproduces this run, with its hash.
+    pub(crate) script: Script,
+    /// When the systems have started and are ready for commands.
+    pub(crate) ready: u64,
+    /// One recording for each system of the script.
+    pub(crate) recordings: Vec<Recording>,
+    /// The captions of a lesson; otherwise empty.
+    pub(crate) chapters: Vec<Chapter>,
+    /// What the reader should know about the run, for example that it has reached a limit.
+    pub(crate) warnings: Vec<String>,
+}
+
+/// A part of a lesson.
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub(crate) struct Chapter {
+    /// The time of the chapter's first command.
+    pub(crate) start: u64,
+    /// The time at which everything that the caption says has happened.
+    pub(crate) end: u64,
+    /// What happens in the chapter.
+    pub(crate) caption: String,
+}
+
+/// What the laboratory offers.
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Catalog {
+    /// The version of the link format.
+    pub(crate) version: u32,
+    /// The sandboxes.
+    pub(crate) systems: Vec<SystemSummary>,
+    /// The lessons, in the suggested order.
+    pub(crate) lessons: Vec<LessonSummary>,
+    /// The latest end of a run.
+    pub(crate) until_max: u64,
+    /// The largest number of commands in a script.
+    pub(crate) commands_max: usize,
+}
+
+/// A sandbox.
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct SystemSummary {
+    /// The id in scripts.
+    pub(crate) id: &'static str,
+    /// The name of the protocol.
+    pub(crate) title: &'static str,
+    /// One sentence about it.
+    pub(crate) about: &'static str,
+    /// Systems of one family accept the same commands, so they can be compared.
+    pub(crate) family: &'static str,
+    /// Whether it is a teaching model rather than the code that ships.
+    pub(crate) is_model: bool,
+    /// The settings that may follow the id.
+    pub(crate) settings: &'static [Setting],
+    /// The commands with which a new sandbox opens.
+    pub(crate) commands: &'static [&'static str],
+    /// When a new sandbox's run ends, and by how much to extend a run at its end.
+    pub(crate) until: u64,
+}
+
+/// A numeric setting of a system.
+#[derive(Clone, Copy, Debug, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub(crate) struct Setting {
+    /// The name in scripts.
+    pub(crate) name: &'static str,
+    /// The label in the page.
+    pub(crate) label: &'static str,
+    /// The smallest value.
+    pub(crate) min: u64,
+    /// The largest value.
+    pub(crate) max: u64,
+    /// The value if the script gives none.
+    pub(crate) default: u64,
+}
+
+/// A lesson in the index.
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct LessonSummary {
+    /// The id in links.
+    pub(crate) id: &'static str,
+    /// The heading under which the index lists it.
+    pub(crate) topic: &'static str,
+    /// The title.
+    pub(crate) title: &'static str,
+    /// One sentence about it.
+    pub(crate) about: &'static str,
+    /// Whether it runs a teaching model rather than the code that ships.
+    pub(crate) is_model: bool,
+}

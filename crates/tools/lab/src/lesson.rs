@@ -1,0 +1,218 @@
+//! Lessons: captioned runs, written as data in the directory `lessons`.
+//!
+//! ```text
+//! title: A leader dies                  also `topic`, `about`, `system`, `versus` and `seed`
+//!
+//! > Server {old} leads, and crashes.    starts a chapter; further lines with `>` continue it
+//! let old = leader                      names a server that has this role and no name yet
+//! do crash old                          performs a command
+//! until 1 leader                        runs until a fact holds
+//! wait 50                               runs for this many milliseconds
+//! expect old is down                    fails the lesson unless a fact holds
+//! ```
+//!
+//! [`fact`] lists the facts. In a lesson with two systems, a fact begins with `left` or `right`, and
+//! only `wait` advances the time. A lesson whose facts do not hold fails to open, and fails a test.
+
+mod fact;
+
+use crate::api::{Chapter, LessonSummary, Playback, Script};
+use crate::bench::Bench;
+use crate::recording::NoteKind;
+use crate::{script, systems};
+use fact::Scope;
+use std::collections::BTreeMap;
+
+pub(crate) static FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/lessons.rs"));
+
+/// How long `until` waits, in microseconds.
+const PATIENCE: u64 = 60_000_000;
+
+#[derive(Debug)]
+pub(crate) struct Lesson {
+    pub(crate) summary: LessonSummary,
+    systems: Vec<String>,
+    seed: u64,
+    /// The lines after the header.
+    body: &'static str,
+}
+
+/// All lessons. A file's name is its place in the order, a dash, and its id.
+pub(crate) fn all() -> Result<Vec<Lesson>, String> {
+    FILES
+        .iter()
+        .map(|(name, text)| Lesson::parse(name, text).map_err(|why| format!("{name}: {why}")))
+        .collect()
+}
+
+impl Lesson {
+    pub(crate) fn parse(name: &'static str, text: &'static str) -> Result<Lesson, String> {
+        let id = name.split_once('-').and_then(|(_, rest)| rest.strip_suffix(".txt"));
+        let (header, body) = text.split_once("\n\n").ok_or("an empty line must end the header")?;
+        let mut fields = BTreeMap::new();
+        for line in header.lines() {
+            let is_known = |(key, _): &(&str, _)| {
+                ["title", "topic", "about", "system", "versus", "seed"].contains(key)
+            };
+            fields.extend([line
+                .split_once(": ")
+                .filter(is_known)
+                .ok_or_else(|| format!("unknown line {line:?}"))?]);
+        }
+        let field =
+            |key| fields.get(key).copied().ok_or_else(|| format!("the header has no {key}"));
+        let systems: Vec<&str> = [field("system")?].into_iter().chain(field("versus")).collect();
+        let summary = LessonSummary {
+            id: id.ok_or("the name must be NUMBER-ID.txt")?,
+            topic: field("topic")?,
+            title: field("title")?,
+            about: field("about")?,
+            is_model: systems::parse(systems[0])?.0.summary.is_model,
+        };
+        let seed = field("seed").unwrap_or("1").parse().map_err(|_| "the seed is not a number")?;
+        Ok(Lesson {
+            summary,
+            systems: systems.into_iter().map(str::to_owned).collect(),
+            seed,
+            body,
+        })
+    }
+
+    pub(crate) fn run(&self) -> Result<Playback, String> {
+        let benches = self.systems.iter().map(|system| Bench::new(system, self.seed));
+        let benches = benches.collect::<Result<Vec<_>, _>>()?;
+        let mut run = LessonRun {
+            benches,
+            now: 0,
+            names: BTreeMap::new(),
+            commands: Vec::new(),
+            chapters: Vec::new(),
+        };
+        let mut continues = false;
+        for line in self.body.lines().filter(|line| !line.is_empty()) {
+            let failed = |why| format!("The lesson {} fails at “{line}”: {why}.", self.summary.id);
+            match line.strip_prefix("> ") {
+                Some(text) => run.caption(text, std::mem::replace(&mut continues, true)),
+                None => run.perform(line).map(|()| continues = false).map_err(failed)?,
+            }
+        }
+        let LessonRun { benches, now, names, commands, mut chapters } = run;
+        for (chapter, (name, id)) in
+            (0..chapters.len()).flat_map(|at| names.iter().map(move |it| (at, it)))
+        {
+            chapters[chapter].caption =
+                chapters[chapter].caption.replace(&format!("{{{name}}}"), id);
+        }
+        let (systems, seed) = (self.systems.clone(), self.seed.to_string());
+        let script =
+            Script { version: script::VERSION, systems, seed, commands, until: now, check: None };
+        let start = chapters.first().map_or(0, |chapter| chapter.start);
+        Ok(Playback { ready: start, ..script::finish(script, benches, chapters) })
+    }
+}
+
+/// A lesson in progress.
+struct LessonRun {
+    benches: Vec<Bench>,
+    now: u64,
+    /// The id of each named server.
+    names: BTreeMap<String, String>,
+    /// The commands so far, as in a script.
+    commands: Vec<String>,
+    chapters: Vec<Chapter>,
+}
+
+impl LessonRun {
+    fn caption(&mut self, text: &str, continues: bool) {
+        match self.chapters.last_mut().filter(|_| continues) {
+            Some(chapter) => chapter.caption.extend([" ", text]),
+            None => {
+                // A chapter's end must show none of the next chapter's commands.
+                self.advance(self.now + 1);
+                self.chapters.push(Chapter {
+                    start: self.now,
+                    end: self.now,
+                    caption: text.to_owned(),
+                });
+            }
+        }
+    }
+
+    fn advance(&mut self, until: u64) {
+        self.benches.iter_mut().for_each(|bench| _ = bench.run(until, &|_| false));
+        self.now = until;
+    }
+
+    fn perform(&mut self, line: &str) -> Result<(), String> {
+        let (keyword, rest) = line.split_once(' ').unwrap_or((line, ""));
+        let since = self.chapters.last().map_or(0, |chapter| chapter.start);
+        match keyword {
+            "ready" => self.advance(self.benches.iter().map(Bench::ready).max().unwrap_or(0)),
+            "wait" => {
+                self.advance(self.now + 1_000 * rest.parse::<u64>().map_err(|_| "no duration")?)
+            }
+            "let" => self.name(rest)?,
+            "do" => self.command(rest)?,
+            "until" => {
+                let [bench] = &mut self.benches[..] else {
+                    return Err("two systems can only wait".to_owned());
+                };
+                let scope = Scope { names: &self.names, since };
+                scope.holds(bench, rest)?;
+                if !bench.run(self.now + PATIENCE, &|bench| scope.holds(bench, rest) == Ok(true)) {
+                    return Err("it never happens".to_owned());
+                }
+                self.now = bench.now();
+            }
+            "expect" => {
+                let (side, fact) = match (rest.split_once(' '), self.benches.len()) {
+                    (Some(("left", fact)), 2) => (0, fact),
+                    (Some(("right", fact)), 2) => (1, fact),
+                    (_, 1) => (0, rest),
+                    _ => return Err("the fact must begin with left or right".to_owned()),
+                };
+                if !(Scope { names: &self.names, since }).holds(&self.benches[side], fact)? {
+                    return Err("it is not true".to_owned());
+                }
+            }
+            _ => return Err("unknown keyword".to_owned()),
+        }
+        self.chapters.last_mut().into_iter().for_each(|chapter| chapter.end = self.now);
+        Ok(())
+    }
+
+    fn name(&mut self, text: &str) -> Result<(), String> {
+        let (name, role) = text.split_once(" = ").ok_or("expected NAME = ROLE")?;
+        let recorder = self.benches[0].recorder();
+        let members = recorder.recording.members.iter().enumerate();
+        let mut holders = members
+            .filter(|(at, _)| recorder.state(*at).is_some_and(|it| it.role == role))
+            .map(|(_, it)| &it.id);
+        // A server can get a second name, such as `new`, if no unnamed one has the role.
+        let id = holders
+            .clone()
+            .find(|id| !self.names.values().any(|it| it == *id))
+            .or_else(|| holders.next());
+        self.names.insert(name.to_owned(), id.ok_or("no member has that role")?.clone());
+        Ok(())
+    }
+
+    fn command(&mut self, text: &str) -> Result<(), String> {
+        let id = |word: &str| self.names.get(word).map_or(word, String::as_str).to_owned();
+        let word = |word: &str| word.split(',').map(id).collect::<Vec<_>>().join(",");
+        let text = text.split(' ').map(word).collect::<Vec<_>>().join(" ");
+        // A request must follow the replies before it in real time.
+        self.advance(self.now + 1);
+        for bench in &mut self.benches {
+            bench.perform(&text);
+            if let Some(note) =
+                bench.recorder().recording.notes.last().filter(|it| it.kind == NoteKind::Refused)
+            {
+                return Err(note.text.clone());
+            }
+        }
+        self.commands.push(format!("{} {text}", self.now));
+        self.advance(self.now);
+        Ok(())
+    }
+}

@@ -1,0 +1,150 @@
+//! The facts that a lesson waits for or expects. They are checked against the recording, so they are
+//! true of what the reader sees. Messages and notes count from the start of the chapter.
+//!
+//! | fact | meaning |
+//! |---|---|
+//! | `not FACT` | the opposite |
+//! | `M is ROLE`, `M is paused` | `M` is a member's id or name, or `all` for all running servers |
+//! | `M shows FIELD = VALUE` | a field of its state |
+//! | `M has TEXT STAGE`, `M lacks TEXT` | an entry of its log: logged, durable, committed or applied |
+//! | `count N ROLE` | exactly this many members have the role |
+//! | `sent KIND`, `received KIND` | optionally followed by `from M`, `to M`, `with FIELD = VALUE` |
+//! | `said TEXT` | a note contains the text |
+//! | `op N succeeded`, `failed`, `unknown`, `waits` | the outcome of the Nth operation |
+//! | `op N returned TEXT` | its result |
+//! | `op N took under MS`, `over MS` | its duration |
+//! | `outage under MS`, `over MS` | the time without service that has ended in this chapter |
+//! | `holds NAME`, `violates NAME` | the verdict on an invariant or a consistency model |
+
+use crate::bench::Bench;
+use crate::recorder::Recorder;
+use crate::recording::{ActorKind, Argument, Outcome, State, Tone};
+use std::collections::BTreeMap;
+
+/// What the words of a fact refer to.
+pub(super) struct Scope<'l> {
+    /// The id of each named server.
+    pub(super) names: &'l BTreeMap<String, String>,
+    /// The start of the chapter.
+    pub(super) since: u64,
+}
+
+impl Scope<'_> {
+    /// Fails if the fact is malformed or names something that does not exist.
+    pub(super) fn holds(&self, bench: &Bench, fact: &str) -> Result<bool, String> {
+        let (first, rest) = fact.split_once(' ').ok_or("a fact has several words")?;
+        let recorder = bench.recorder();
+        let recording = &recorder.recording;
+        Ok(match first {
+            "not" => !self.holds(bench, rest)?,
+            "count" => {
+                let (count, role) = rest.split_once(' ').ok_or("expected a number and a role")?;
+                let states = (0..recording.members.len()).filter_map(|at| recorder.state(at));
+                states.filter(|state| state.role == role).count() as u64 == number(count)?
+            }
+            "sent" | "received" => self.has_message(bench, first == "received", rest)?,
+            "said" => {
+                recording.notes.iter().any(|it| it.at >= self.since && it.text.contains(rest))
+            }
+            "op" => has_operation(&recorder, rest)?,
+            "outage" => {
+                let outages =
+                    recording.outages.iter().flatten().filter(|(_, end)| *end >= self.since);
+                compare(outages.map(|(start, end)| end - start).sum(), rest)?
+            }
+            "holds" | "violates" => {
+                let verdict = bench.verdicts().into_iter().flatten().find(|it| it.name == rest);
+                verdict.ok_or("no such property")?.violation.is_none() == (first == "holds")
+            }
+            "all" => {
+                let servers = (0..recording.members.len())
+                    .filter(|at| recording.members[*at].kind == ActorKind::Server);
+                let mut running =
+                    servers.filter_map(|at| recorder.state(at)).filter(|it| it.tone != Tone::Down);
+                running.try_fold(true, |all, state| has_state(state, rest).map(|it| all && it))?
+            }
+            _ => has_state(
+                recorder.state(self.member(bench, first)?).ok_or("it has no state yet")?,
+                rest,
+            )?,
+        })
+    }
+
+    fn member(&self, bench: &Bench, word: &str) -> Result<usize, String> {
+        let id = self.names.get(word).map_or(word, String::as_str);
+        let external = bench.recorder().recording.members.iter().position(|it| it.id == id);
+        external.map_or_else(|| bench.find(id, Argument::Member), Ok)
+    }
+
+    fn has_message(&self, bench: &Bench, must_arrive: bool, text: &str) -> Result<bool, String> {
+        let (text, field) =
+            text.split_once(" with ").map_or((text, None), |(text, field)| (text, Some(field)));
+        let split = |text, word| match str::split_once(text, word) {
+            Some((text, member)) => self.member(bench, member).map(|member| (text, Some(member))),
+            None => Ok((text, None)),
+        };
+        let (text, to) = split(text, " to ")?;
+        let (kind, from) = split(text, " from ")?;
+        let recording = &bench.recorder().recording;
+        Ok(recording.messages.iter().any(|it| {
+            let at = if must_arrive { it.ended.filter(|_| !it.is_lost) } else { Some(it.sent) };
+            let content = &recording.contents[it.content];
+            at.is_some_and(|at| at >= self.since)
+                && recording.kinds[content.kind].name == kind
+                && from.is_none_or(|from| from == it.from)
+                && to.is_none_or(|to| to == it.to)
+                && field.is_none_or(|field| has_field(&content.fields, field))
+        }))
+    }
+}
+
+fn has_state(state: &State, fact: &str) -> Result<bool, String> {
+    Ok(match fact.split_once(' ').ok_or("expected is, shows, has or lacks")? {
+        ("is", "paused") => state.is_paused,
+        ("is", role) => state.role == role,
+        ("shows", field) => has_field(&state.fields, field),
+        ("lacks", text) => state.log.iter().all(|entry| entry.text != text),
+        ("has", entry) => {
+            let (text, stage) = entry.rsplit_once(' ').ok_or("expected a text and a stage")?;
+            state
+                .log
+                .iter()
+                .any(|it| it.text == text && format!("{:?}", it.stage).eq_ignore_ascii_case(stage))
+        }
+        _ => return Err("expected is, shows, has or lacks".to_owned()),
+    })
+}
+
+fn has_field(fields: &[(&str, String)], fact: &str) -> bool {
+    fields.iter().any(|(name, value)| fact.split_once(" = ") == Some((name, value)))
+}
+
+fn has_operation(recorder: &Recorder, fact: &str) -> Result<bool, String> {
+    let (position, fact) = fact.split_once(' ').ok_or("expected a number and an outcome")?;
+    let operation = recorder.recording.operations.get((number(position)? as usize).wrapping_sub(1));
+    let operation = operation.ok_or("no such operation")?;
+    let outcome = operation.returned.map(|_| operation.outcome);
+    Ok(match fact.split_once(' ').unwrap_or((fact, "")) {
+        ("waits", "") => outcome.is_none(),
+        ("succeeded", "") => outcome == Some(Outcome::Succeeded),
+        ("failed", "") => outcome == Some(Outcome::Failed),
+        ("unknown", "") => outcome == Some(Outcome::Unknown),
+        ("returned", result) => operation.result == result,
+        ("took", bound) => {
+            compare(operation.returned.ok_or("it still waits")? - operation.invoked, bound)?
+        }
+        _ => return Err("unknown outcome".to_owned()),
+    })
+}
+
+fn compare(micros: u64, bound: &str) -> Result<bool, String> {
+    match bound.split_once(' ') {
+        Some(("under", ms)) => Ok(micros < 1_000 * number(ms)?),
+        Some(("over", ms)) => Ok(micros > 1_000 * number(ms)?),
+        _ => Err("expected under or over".to_owned()),
+    }
+}
+
+fn number(word: &str) -> Result<u64, String> {
+    word.parse().map_err(|_| format!("{word:?} is not a number"))
+}

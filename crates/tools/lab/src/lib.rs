@@ -1,0 +1,80 @@
+//! The laboratory: runs scripts and lessons in the simulators, and records them for a web page.
+//!
+//! [`respond`] turns one request into one response, both JSON. `quorate lab` calls it from an HTTP
+//! handler, and the static site calls it as WebAssembly. [`PAGES`] are the files of the page.
+//!
+//! A *script* names one or two systems, a seed and timed commands. A `Bench` runs one system, and a
+//! `Recorder` turns the system's trace into a *recording*, which the page plays in any direction.
+//! To branch, the page sends a changed script, and the run starts over. A *lesson* is a file in
+//! `lessons` that produces a script, with captions and the facts that the captions claim.
+//!
+//! # Invariants
+//!
+//! - The crate does no I/O and keeps no state: a request always gets the same response.
+//! - It has no protocol code, apart from the teaching models in `systems::models`.
+//! - The work for a request is bounded: see `limits`.
+
+mod api;
+mod bench;
+mod command;
+mod lesson;
+mod limits;
+mod recorder;
+mod recording;
+mod script;
+mod systems;
+#[cfg(test)]
+mod tests;
+mod verdicts;
+
+pub use limits::REQUEST_BYTES_MAX;
+pub use script::replay_link;
+
+use api::{Catalog, Request, Response};
+
+/// The path and the content of each file of the page.
+pub static PAGES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/pages.rs"));
+
+/// Answers a request of the page. A bad request gets a response that says what is wrong with it.
+#[must_use]
+pub fn respond(request: &[u8]) -> String {
+    if request.len() > REQUEST_BYTES_MAX {
+        return too_long();
+    }
+    json(&answer(request).unwrap_or_else(Response::Error))
+}
+
+/// The response to a request that exceeds [`REQUEST_BYTES_MAX`].
+#[must_use]
+pub fn too_long() -> String {
+    refusal(&format!("This link is too long: the limit is {REQUEST_BYTES_MAX} bytes."))
+}
+
+/// The response that reports a failure of the host.
+#[must_use]
+pub fn refusal(reason: &str) -> String {
+    json(&Response::Error(reason.to_owned()))
+}
+
+fn json(response: &Response) -> String {
+    serde_json::to_string(response).expect("a response has no maps")
+}
+
+fn answer(request: &[u8]) -> Result<Response, String> {
+    let request = serde_json::from_slice(request);
+    Ok(match request.map_err(|error| format!("This link is malformed: {error}."))? {
+        Request::Catalog => Response::Catalog(Catalog {
+            version: script::VERSION,
+            systems: systems::ALL.iter().map(|system| system.summary.clone()).collect(),
+            lessons: lesson::all()?.into_iter().map(|lesson| lesson.summary).collect(),
+            until_max: limits::UNTIL_MAX,
+            commands_max: limits::COMMANDS_MAX,
+        }),
+        Request::Lesson(id) => {
+            let lesson = lesson::all()?.into_iter().find(|lesson| lesson.summary.id == id);
+            let unknown = || format!("This version has no lesson {}.", command::quoted(&id));
+            Response::Playback(lesson.ok_or_else(unknown)?.run()?)
+        }
+        Request::Run(script) => Response::Playback(script::run(script)?),
+    })
+}

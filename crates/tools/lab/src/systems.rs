@@ -1,0 +1,170 @@
+//! The systems that the laboratory can run, and what it needs from each.
+
+mod commit;
+mod ensemble;
+pub(crate) mod faults;
+mod gossip;
+mod models;
+mod registry;
+pub(crate) mod replay;
+mod synod;
+
+use crate::api::{Setting, SystemSummary};
+use crate::command::{Order, quoted};
+use crate::recorder::Shared;
+use crate::recording::{Argument, Control};
+use crate::verdicts::Invariant;
+use base::Time;
+use sim_kit::packets::PacketNet;
+use sim_kit::{Command, Violation};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// All systems, in the order of the page.
+pub(crate) static ALL: [Definition; 13] = [
+    ensemble::ZAB,
+    ensemble::RAFT,
+    ensemble::PAXOS,
+    ensemble::TOTEM,
+    synod::SYNOD,
+    gossip::GOSSIP,
+    registry::REGISTRY,
+    commit::TWO_PHASE,
+    commit::THREE_PHASE,
+    commit::REPLICATED,
+    models::PRIMARY_BACKUP,
+    models::QUORUMS,
+    models::FIRST_VOTE,
+];
+
+/// A running simulation whose trace goes to a recorder.
+pub(crate) trait System {
+    fn now(&self) -> Time;
+
+    /// As [`sim_kit::Simulation::step`].
+    fn step(&mut self, until: Time) -> Result<bool, Violation>;
+
+    /// As [`sim_kit::Simulation::apply`].
+    fn apply(&mut self, command: Command) -> Result<bool, Violation>;
+
+    /// The commands that it accepts.
+    fn controls(&self) -> Vec<Control>;
+
+    /// Performs a command of its own. Returns `false` to leave the command to [`faults::perform`].
+    fn perform(&mut self, order: &Order) -> Result<bool, Stop>;
+
+    /// Whether a write could succeed now; `None` if the system does not measure that.
+    fn is_available(&self) -> Option<bool> {
+        None
+    }
+}
+
+/// Why a command was not performed to its end.
+#[derive(Debug)]
+pub(crate) enum Stop {
+    /// It is impossible in the current state.
+    Refused(String),
+    Violated(Violation),
+}
+
+impl From<Violation> for Stop {
+    fn from(violation: Violation) -> Stop {
+        Stop::Violated(violation)
+    }
+}
+
+impl From<&str> for Stop {
+    fn from(why: &str) -> Stop {
+        Stop::Refused(why.to_owned())
+    }
+}
+
+/// A kind of system.
+pub(crate) struct Definition {
+    pub(crate) summary: SystemSummary,
+    /// The time at which its simulator starts.
+    pub(crate) origin: Time,
+    /// When it is ready for commands, in microseconds.
+    pub(crate) ready: u64,
+    /// As [`crate::recording::Recording::round_trip`].
+    pub(crate) round_trip: u64,
+    pub(crate) invariants: &'static [Invariant],
+    pub(crate) start: Start,
+}
+
+/// Starts a system from its settings and a seed.
+type Start = fn(&Settings, u64, &Shared) -> Result<Box<dyn System>, String>;
+
+/// The value of each setting of a system, by name.
+type Settings = BTreeMap<&'static str, u64>;
+
+/// Parses an id with settings, such as `raft size=5`.
+pub(crate) fn parse(text: &str) -> Result<(&'static Definition, Settings), String> {
+    let mut words = text.split_ascii_whitespace();
+    let id = words.next().unwrap_or_default();
+    let definition = ALL.iter().find(|it| it.summary.id == id);
+    let definition = definition.ok_or_else(|| format!("There is no system {}.", quoted(id)))?;
+    let known = definition.summary.settings;
+    let mut settings: Settings = known.iter().map(|it| (it.name, it.default)).collect();
+    for word in words {
+        let (name, value) = word.split_once('=').unwrap_or((word, ""));
+        let setting = known.iter().find(|it| it.name == name);
+        let Setting { name, min, max, .. } =
+            setting.ok_or_else(|| format!("The system {id} has no setting {}.", quoted(name)))?;
+        let value = value.parse().ok().filter(|value| (min..=max).contains(&value));
+        settings.insert(
+            name,
+            value.ok_or_else(|| format!("The setting {name} must be from {min} to {max}."))?,
+        );
+    }
+    Ok((definition, settings))
+}
+
+const fn setting(
+    name: &'static str,
+    label: &'static str,
+    [min, default, max]: [u64; 3],
+) -> Setting {
+    Setting { name, label, min, max, default }
+}
+
+const fn control(
+    (group, verb, label): (&'static str, &'static str, &'static str),
+    arguments: &'static [(&'static str, Argument)],
+    about: &'static str,
+) -> Control {
+    Control { verb, group, label, about, arguments }
+}
+
+const CLIENT: (&str, Argument) = ("Client", Argument::Client);
+const SERVER: (&str, Argument) = ("Server", Argument::Server);
+
+/// The heading of the commands that clients or applications give.
+const REQUESTS: &str = "Requests";
+
+/// The round trip between two servers, in microseconds.
+const ROUND_TRIP: u64 = 2 * sim::sandbox::LATENCY.as_micros() as u64;
+
+/// A network with the same latency as that of an ensemble.
+fn packet_net() -> PacketNet {
+    let jitter = Duration::from_millis(1);
+    PacketNet { delay: sim::sandbox::LATENCY - jitter / 2, jitter, ..PacketNet::default() }
+}
+
+/// Implements the methods of [`System`] that only call the [`sim_kit::Simulation`] in a field.
+macro_rules! simulated_by {
+    ($field:ident) => {
+        fn now(&self) -> base::Time {
+            sim_kit::Simulation::now(&self.$field)
+        }
+
+        fn step(&mut self, until: base::Time) -> Result<bool, sim_kit::Violation> {
+            sim_kit::Simulation::step(&mut self.$field, until)
+        }
+
+        fn apply(&mut self, command: sim_kit::Command) -> Result<bool, sim_kit::Violation> {
+            sim_kit::Simulation::apply(&mut self.$field, command)
+        }
+    };
+}
+use simulated_by;

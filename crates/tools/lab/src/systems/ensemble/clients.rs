@@ -1,0 +1,283 @@
+//! Turns commands into requests of the production client, and its results into operations.
+
+use super::Ensemble;
+use crate::command::Order;
+use crate::recording::{NoteKind, Outcome};
+use crate::systems::Stop;
+use client_core::{
+    ANY_VERSION, Error, LINEARIZABLE_READS, Layout, Line, LockAttempt, Mode, News, Op,
+    READS_SCHEME, RecipeId, Reply, Request, Role, WatcherId,
+};
+use sim::sandbox::{Learned, REGISTER};
+use sim_kit::Violation;
+use std::collections::BTreeMap;
+use trace::view::list;
+use wire::{Acl, ErrorCode};
+
+/// What the laboratory knows about a client.
+#[derive(Debug, Default)]
+pub(super) struct Client {
+    /// The operation of each open request, by the request's number.
+    open: BTreeMap<u64, usize>,
+    /// The attempt to get the lock, and its operation.
+    lock: Option<(RecipeId, usize)>,
+    /// The fencing token of the last lock that it held.
+    token: Option<i64>,
+    has_run: bool,
+}
+
+/// The parent of the registered instances.
+const SERVICE: &str = "/shop";
+
+impl Ensemble {
+    /// Performs a command that names a client, and perhaps a server.
+    pub(super) fn order_client(
+        &mut self,
+        client: usize,
+        server: Option<usize>,
+        order: &Order,
+    ) -> Result<(), Stop> {
+        let is_linked = server == Some(self.sandbox.server_of(client));
+        match (order.verb, server) {
+            ("restart", _) => self.sandbox.start_client(client),
+            _ if !self.sandbox.is_running(client) => return Err("the client is down".into()),
+            ("crash", _) => {
+                self.sandbox.kill_client(client);
+                self.forget_session(client, "the client crashed");
+            }
+            ("pause", _) => self.sandbox.pause_client(client, order.lasts()),
+            ("hold" | "break", _) if !is_linked => {
+                return Err("the client is not connected to that server".into());
+            }
+            ("hold", _) => {
+                self.sandbox.hold(client, order.members[0] < self.servers, order.lasts())
+            }
+            ("break", _) => self.sandbox.disconnect(client),
+            ("connect", Some(server)) => self.sandbox.connect(client, server),
+            ("sicken", _) => {
+                self.report(client, "its service stops working; its session stays alive".to_owned())
+            }
+            ("lock", _) => self.lock(client)?,
+            ("unlock", _) => {
+                let (recipe, operation) = self.clients[client]
+                    .lock
+                    .take()
+                    .ok_or("the client has not asked for the lock")?;
+                self.recorder.borrow_mut().complete(
+                    self.now,
+                    operation,
+                    Outcome::Failed,
+                    "given up",
+                );
+                self.sandbox.stop(client, recipe)?;
+            }
+            ("store" | "store-fenced", _) => {
+                let token = self.clients[client].token.filter(|_| order.verb == "store-fenced");
+                if token.is_none() && order.verb == "store-fenced" {
+                    return Err("the client has never held the lock".into());
+                }
+                let leaves = self.sandbox.paused_until(client).max(self.now);
+                let storage = self.storage.as_mut().ok_or("the system has no storage")?;
+                storage.write(self.now, leaves, self.servers + client, token);
+            }
+            ("add" | "observer" | "remove", Some(server)) => {
+                let votes = (order.verb != "remove").then_some(order.verb == "add");
+                let operation = self.invoke(client, format!("{} {}", order.verb, server + 1));
+                let number = self.sandbox.reconfigure(client, server, votes)?;
+                self.clients[client].open.insert(number, operation);
+            }
+            _ => self.request(client, server, order)?,
+        }
+        Ok(())
+    }
+
+    fn request(&mut self, client: usize, server: Option<usize>, order: &Order) -> Result<(), Stop> {
+        server.into_iter().for_each(|server| self.sandbox.connect(client, server));
+        let (verb, path, x) = (order.verb, order.path.clone(), || REGISTER.to_owned());
+        if path == REGISTER && !matches!(verb, "watch" | "list") {
+            return Err("x must exist for the whole run".into());
+        }
+        let at = format!(" at {}", self.sandbox.server_of(client) + 1);
+        let (operation, request) = if let "write" | "write-if" = verb {
+            let (version, suffix) = match verb {
+                "write" => (ANY_VERSION, at),
+                _ => (order.number as i32, format!(" if version {}", order.number)),
+            };
+            let (operation, value) =
+                self.recorder.borrow_mut().invoke_write(self.now, self.servers + client, &suffix);
+            (
+                operation,
+                Request::Write(Op::SetData {
+                    path: x(),
+                    data: Some(value.to_string().into()),
+                    version,
+                }),
+            )
+        } else {
+            let text = match verb {
+                "read" => format!("read{at}"),
+                "sync-read" => format!("sync, read{at}"),
+                "linearizable" => "linearizable reads".to_owned(),
+                "register" | "discover" => format!("{verb}{at}"),
+                _ => format!("{verb} {path}"),
+            };
+            (self.invoke(client, text), self.other_request(client, verb, path)?)
+        };
+        let number = self.sandbox.ask(client, request)?;
+        self.clients[client].open.insert(number, operation);
+        Ok(())
+    }
+
+    /// The request of a command that is no write of x. Sends the request that must precede it.
+    fn other_request(
+        &mut self,
+        client: usize,
+        verb: &str,
+        path: String,
+    ) -> Result<Request, Violation> {
+        let read = Request::GetData { path: REGISTER.to_owned(), watch: None };
+        Ok(match verb {
+            "read" => read,
+            "sync-read" => self
+                .sandbox
+                .ask(client, Request::Sync { path: REGISTER.to_owned() })
+                .map(|_| read)?,
+            "linearizable" => Request::Auth {
+                scheme: READS_SCHEME.to_owned(),
+                credentials: LINEARIZABLE_READS.into(),
+            },
+            "register" => {
+                self.sandbox.ask(client, create(SERVICE, Mode::Persistent))?;
+                let id = &self.recorder.borrow().recording.members[self.servers + client].id;
+                create(&format!("{SERVICE}/{id}"), Mode::Ephemeral)
+            }
+            "discover" => Request::Children { path: SERVICE.to_owned(), watch: None },
+            "create" => create(&path, Mode::Persistent),
+            "ephemeral" => create(&path, Mode::Ephemeral),
+            "delete" => Request::Write(Op::Delete { path, version: ANY_VERSION }),
+            "list" => Request::Children { path, watch: None },
+            _ => {
+                // A watcher's id may be used only once.
+                let id = self.recorder.borrow().recording.operations.len() as u64;
+                Request::Exists { path, watch: Some(WatcherId(id)) }
+            }
+        })
+    }
+
+    fn lock(&mut self, client: usize) -> Result<(), Stop> {
+        if self.clients[client].lock.is_some() {
+            return Err("the client holds the lock or waits for it".into());
+        }
+        let operation = self.invoke(client, "lock".to_owned());
+        let line = Line::new("/lock", Layout::Curator, Role::Lock, operation as u128);
+        let recipe =
+            self.sandbox.begin(client, LockAttempt::new(line, Default::default(), Acl::open()))?;
+        self.clients[client].lock = Some((recipe, operation));
+        Ok(())
+    }
+
+    fn invoke(&self, client: usize, request: String) -> usize {
+        self.recorder.borrow_mut().invoke(self.now, self.servers + client, request)
+    }
+
+    fn report(&self, client: usize, text: String) {
+        self.recorder.borrow_mut().note(
+            self.now,
+            Some(self.servers + client),
+            NoteKind::Report,
+            text,
+        );
+    }
+
+    /// Ends the operations that a client can no longer get results for.
+    fn forget_session(&mut self, client: usize, why: &str) {
+        let Client { open, lock, .. } = &mut self.clients[client];
+        for operation in std::mem::take(open).into_values().chain(lock.take().map(|(_, it)| it)) {
+            self.recorder.borrow_mut().complete(self.now, operation, Outcome::Unknown, why);
+        }
+    }
+
+    pub(super) fn learn(&mut self, client: usize, learned: Learned) -> Result<(), Violation> {
+        match learned {
+            Learned::NewSession if std::mem::replace(&mut self.clients[client].has_run, true) => {
+                self.forget_session(client, "the session ended");
+                self.report(client, "starts a new session".to_owned());
+            }
+            Learned::NewSession if client == 0 => {
+                _ = self.sandbox.ask(client, create(REGISTER, Mode::Persistent))?
+            }
+            Learned::NewSession => {}
+            Learned::Result(number, result) => {
+                if let Some(operation) = self.clients[client].open.remove(&number) {
+                    self.complete(operation, result);
+                }
+            }
+            Learned::Recipe(recipe, news) => self.learn_of_lock(client, recipe, news),
+            Learned::Watch(event) => {
+                self.report(client, format!("its watch fires: {:?} {}", event.kind, event.path))
+            }
+        }
+        Ok(())
+    }
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other events belong to other recipes")]
+    fn learn_of_lock(&mut self, client: usize, recipe: RecipeId, news: News) {
+        let Some((_, operation)) = self.clients[client].lock.filter(|it| it.0 == recipe) else {
+            return;
+        };
+        let (outcome, text) = match news {
+            News::Held { token, .. } => {
+                self.clients[client].token = Some(token);
+                (Outcome::Succeeded, format!("token {}", super::storage::shown(token)))
+            }
+            News::Lost(loss) | News::Failed(loss) => {
+                self.clients[client].lock = None;
+                self.report(client, format!("has lost the lock: {loss}"));
+                (Outcome::Failed, loss.to_string())
+            }
+            News::Waiting { ahead, .. } => {
+                return self.report(client, format!("waits for the lock, behind {ahead}"));
+            }
+            _ => return,
+        };
+        self.recorder.borrow_mut().complete(self.now, operation, outcome, &text);
+    }
+
+    fn complete(&self, operation: usize, result: Result<Reply, Error>) {
+        let mut recorder = self.recorder.borrow_mut();
+        let request = &recorder.recording.operations[operation].request;
+        let (is_read, is_discovery) =
+            (request.contains("read at"), request.starts_with("discover"));
+        let (outcome, text) = match result {
+            Ok(Reply::Data(data, _)) if is_read => {
+                let value = data.and_then(|data| str::from_utf8(&data).ok()?.parse().ok());
+                return recorder.complete_read(self.now, operation, value.unwrap_or(0));
+            }
+            Ok(Reply::Children(names)) => {
+                let mut names: Vec<_> = names.iter().map(|name| name.to_string()).collect();
+                names.sort_unstable();
+                (Outcome::Succeeded, list(names))
+            }
+            Ok(Reply::Stat(stat)) => (Outcome::Succeeded, format!("version {}", stat.version)),
+            Ok(Reply::Exists(stat)) => {
+                (Outcome::Succeeded, if stat.is_some() { "exists" } else { "absent" }.to_owned())
+            }
+            Ok(_) => (Outcome::Succeeded, "ok".to_owned()),
+            Err(Error::Refused(ErrorCode::NoNode)) if is_discovery => {
+                (Outcome::Succeeded, "none".to_owned())
+            }
+            Err(Error::Refused(code)) => (Outcome::Failed, format!("{code:?}")),
+            Err(Error::Unknown) => (Outcome::Unknown, "connection lost".to_owned()),
+            Err(error @ Error::TimedOut { outcome_unknown: true }) => {
+                (Outcome::Unknown, error.to_string())
+            }
+            Err(error) => (Outcome::Failed, error.to_string()),
+        };
+        recorder.complete(self.now, operation, outcome, &text);
+    }
+}
+
+fn create(path: &str, mode: Mode) -> Request {
+    let data = (path == REGISTER).then(|| "0".into());
+    Request::Write(Op::Create { path: path.to_owned(), data, acl: Acl::open(), mode })
+}

@@ -1,0 +1,258 @@
+//! Teaching models: schemes that Quorate does not ship, because they lack what consensus provides.
+//!
+//! This module hosts a model. It has the network, the clients and their timeouts. A model's state
+//! is durable at once, and it never retransmits.
+
+mod first_vote;
+mod primary_backup;
+mod quorums;
+
+pub(super) use first_vote::FIRST_VOTE;
+pub(super) use primary_backup::PRIMARY_BACKUP;
+pub(super) use quorums::QUORUMS;
+
+use super::{CLIENT, REQUESTS, SERVER, Stop, System, control, faults, packet_net};
+use crate::command::Order;
+use crate::recorder::{self, Shared};
+use crate::recording::{Control, Outcome};
+use base::{Rng, Time};
+use sim::sandbox::CLIENT_LATENCY;
+use sim_kit::packets::{self, PacketNet};
+use sim_kit::view::{LOG_ENTRIES_MAX, LogEntry, MemberView};
+use sim_kit::{Command, Event, Queue, Trace, Violation};
+use std::collections::BTreeSet;
+use std::time::Duration;
+use trace::view::{MessageView, RoleClass, RoleView};
+
+/// The servers of a model, and what its clients do.
+trait Model {
+    /// The commands of its own.
+    fn controls(&self) -> &'static [Control];
+
+    /// Performs a command of its own. Returns `false` for any other command.
+    fn perform(&mut self, host: &mut Host, order: &Order) -> bool;
+
+    /// Handles a message that has arrived at a server or a client.
+    fn receive(&mut self, host: &mut Host, packet: &Packet);
+
+    /// A server's role and log.
+    fn view(&self, server: usize) -> (RoleView, Vec<LogEntry>);
+}
+
+/// A message. The models share one form, and use the fields that they need.
+#[derive(Clone, Debug, Default)]
+struct Packet {
+    from: usize,
+    to: usize,
+    kind: &'static str,
+    /// The client's operation that caused the message.
+    operation: usize,
+    values: Vec<u64>,
+}
+
+#[derive(Debug)]
+enum Scheduled {
+    Arrives(Packet),
+    TimesOut { operation: usize },
+}
+
+/// Everything around a model. The clients follow the servers.
+struct Host {
+    now: Time,
+    servers: usize,
+    recorder: Shared,
+    trace: Trace,
+    events: Queue<Scheduled>,
+    net: PacketNet,
+    rng: Rng,
+    down: BTreeSet<usize>,
+}
+
+const CLIENTS: [&str; 3] = ["A", "B", "C"];
+const TIMEOUT: Duration = Duration::from_millis(500);
+
+const WRITE: Control = control(
+    (REQUESTS, "write", "Write"),
+    &[CLIENT, SERVER],
+    "The client writes the next number to x, through this server.",
+);
+const READ: Control = control(
+    (REQUESTS, "read", "Read"),
+    &[CLIENT, SERVER],
+    "The client reads x through this server.",
+);
+
+impl Host {
+    /// Sends a message of this kind to `to`, because of the message `cause`.
+    fn send(&mut self, cause: &Packet, to: usize, view: MessageView, values: Vec<u64>) {
+        let (from, kind, content) = (cause.to, view.name, vec![view]);
+        let Some(delay) = self.net.datagram(from, to, &mut self.rng).next() else {
+            return self.trace.record(self.now, || Event::Dropped { from, to, content });
+        };
+        let delay = if from.max(to) < self.servers { delay } else { CLIENT_LATENCY };
+        let packet = Packet { from, to, kind, operation: cause.operation, values };
+        let id = self.events.push(self.now + delay, Scheduled::Arrives(packet));
+        self.trace.record(self.now, || Event::Sent { id, from, to, content });
+    }
+
+    /// The cause of the first messages of an operation. The operation times out from now on.
+    fn begin(&mut self, client: usize, operation: usize) -> Packet {
+        self.events.push(self.now + TIMEOUT, Scheduled::TimesOut { operation });
+        Packet { to: client, operation, ..Packet::default() }
+    }
+
+    /// Sends a client's `write` or `read` to its server. Returns `false` for any other command.
+    fn request(&mut self, order: &Order) -> bool {
+        let ("write" | "read", &[client, server]) = (order.verb, &order.members[..]) else {
+            return false;
+        };
+        let (mut recorder, at) = (self.recorder.borrow_mut(), format!(" at {}", server + 1));
+        let (operation, view, values) = if order.verb == "write" {
+            let (operation, value) = recorder.invoke_write(self.now, client, &at);
+            (
+                operation,
+                MessageView::new("write", "A client's write.").with(&[("x", &value)]),
+                vec![value],
+            )
+        } else {
+            (
+                recorder.invoke(self.now, client, format!("read{at}")),
+                MessageView::new("read", "A client's read."),
+                Vec::new(),
+            )
+        };
+        drop(recorder);
+        let cause = self.begin(client, operation);
+        self.send(&cause, server, view, values);
+        true
+    }
+
+    /// Sends the result of an operation to its client: `done`, `refused`, or a `value`.
+    fn reply(&mut self, cause: &Packet, kind: &'static str, value: Option<u64>) {
+        let client = self.recorder.borrow().recording.operations[cause.operation].client;
+        let mut view = MessageView::new(kind, "The result of a client's request.");
+        view.fields.extend(value.map(|value| ("x", value.to_string())));
+        self.send(cause, client, view, value.into_iter().collect());
+    }
+
+    fn complete(&self, operation: usize, outcome: Outcome, result: &str) {
+        self.recorder.borrow_mut().complete(self.now, operation, outcome, result);
+    }
+}
+
+/// A model on its host.
+struct Hosted {
+    model: Box<dyn Model>,
+    host: Host,
+}
+
+fn start(
+    model: impl Model + 'static,
+    servers: u64,
+    seed: u64,
+    recorder: &Shared,
+) -> Box<dyn System> {
+    let mut host = Host {
+        now: Time::ZERO,
+        servers: servers as usize,
+        recorder: recorder.clone(),
+        trace: recorder::trace(recorder),
+        events: Queue::default(),
+        net: packet_net(),
+        rng: Rng::new(seed),
+        down: BTreeSet::new(),
+    };
+    for (at, name) in CLIENTS.into_iter().enumerate() {
+        let role =
+            RoleView::new(RoleClass::Normal, "running", "It sends the requests that you give it.");
+        let view = MemberView { is_client: true, ..MemberView::new("client", name, Some(role)) };
+        host.trace.state(Time::ZERO, host.servers + at, view);
+    }
+    let mut hosted = Hosted { model: Box::new(model), host };
+    hosted.show();
+    Box::new(hosted)
+}
+
+impl Hosted {
+    fn show(&mut self) {
+        for server in 0..self.host.servers {
+            let (role, mut log) = self.model.view(server);
+            let log = log.split_off(log.len().saturating_sub(LOG_ENTRIES_MAX));
+            let view = MemberView::new(
+                "server",
+                server + 1,
+                Some(role).filter(|_| !self.host.down.contains(&server)),
+            );
+            self.host.trace.state(self.host.now, server, MemberView { log, ..view });
+        }
+    }
+
+    fn deliver(&mut self, id: u64, packet: &Packet) {
+        let host = &mut self.host;
+        if host.down.contains(&packet.to) {
+            return host.trace.record(host.now, || Event::Lost { id });
+        }
+        host.trace.record(host.now, || Event::Delivered { id });
+        match packet.kind {
+            "done" => host.complete(packet.operation, Outcome::Succeeded, "ok"),
+            "refused" => host.complete(packet.operation, Outcome::Failed, "refused"),
+            "value" => host.recorder.borrow_mut().complete_read(
+                host.now,
+                packet.operation,
+                packet.values[0],
+            ),
+            _ => self.model.receive(host, packet),
+        }
+    }
+}
+
+impl System for Hosted {
+    fn now(&self) -> Time {
+        self.host.now
+    }
+
+    fn step(&mut self, until: Time) -> Result<bool, Violation> {
+        let id = self.host.events.next_number();
+        let Some((at, event)) = self.host.events.pop(until) else {
+            self.host.now = until;
+            return Ok(false);
+        };
+        self.host.now = at;
+        match event {
+            Scheduled::Arrives(packet) => self.deliver(id, &packet),
+            Scheduled::TimesOut { operation } => {
+                self.host.complete(operation, Outcome::Unknown, "timed out")
+            }
+        }
+        self.show();
+        Ok(true)
+    }
+
+    fn apply(&mut self, command: Command) -> Result<bool, Violation> {
+        let Host { now, servers, events, trace, net, down, .. } = &mut self.host;
+        trace.record(*now, || Event::Command(command.clone()));
+        let link = |event: &Scheduled| match event {
+            Scheduled::Arrives(packet) => Some((packet.from, packet.to)),
+            Scheduled::TimesOut { .. } => None,
+        };
+        let is_done = if let Command::PowerLoss { member } = command {
+            member < *servers && down.insert(member)
+        } else if let Command::Start { member } = command {
+            down.remove(&member)
+        } else {
+            packets::disturb((*now, &command), events, trace, link) || net.perform(&command)
+        };
+        self.show();
+        Ok(is_done)
+    }
+
+    fn controls(&self) -> Vec<Control> {
+        faults::after(self.model.controls(), &["pause", "wipe", "timer", "clock", "slow"])
+    }
+
+    fn perform(&mut self, order: &Order) -> Result<bool, Stop> {
+        let is_done = self.model.perform(&mut self.host, order);
+        self.show();
+        Ok(is_done)
+    }
+}

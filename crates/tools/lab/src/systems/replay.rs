@@ -1,0 +1,108 @@
+//! Records a seed of `quorate sim`, with the faults and the load that the seed draws.
+
+use crate::command::quoted;
+use crate::limits::MESSAGES_MAX;
+use crate::recorder::{Recorder, Shared};
+use crate::recording::{NoteKind, Recording};
+use crate::verdicts::{self, Invariant};
+use base::Time;
+use sim::Replay;
+use sim_kit::{Event, Trace};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
+use std::time::Duration;
+
+/// The system of a script that replays this seed.
+pub(crate) fn describe(replay: &Replay) -> String {
+    format!("sim {}", replay.words().join(" "))
+}
+
+/// Returns the recording, the time of its start, and warnings.
+pub(crate) fn run(words: &str, seed: u64) -> Result<(Recording, u64, Vec<String>), String> {
+    let replay = Replay::parse(words, seed)
+        .map_err(|why| format!("{} cannot be replayed: {why}.", quoted(words)))?;
+    let (mut recording, mut tail) = record(&replay, Time::ZERO)?;
+    let mut warnings = Vec::new();
+    if tail.is_cut {
+        // The end of a run shows why it failed.
+        (recording, tail) = record(&replay, tail.recent.front().copied().unwrap_or_default())?;
+        warnings.push("This run is long, so only its last part is shown.".to_owned());
+    }
+    Ok((recording, tail.first.unwrap_or(0), warnings))
+}
+
+/// Passes the events from a time on to the recorder, and finds the time from which all would fit.
+#[derive(Default)]
+struct Tail {
+    from: Time,
+    /// The last state of each member before `from`.
+    states: BTreeMap<usize, Event>,
+    /// The times of the last events that a recording has room for.
+    recent: VecDeque<Time>,
+    is_cut: bool,
+    /// The time of the first recorded event.
+    first: Option<u64>,
+    /// The time that was added between events, in a simulator whose messages take none.
+    spread: Duration,
+}
+
+impl Tail {
+    fn take(&mut self, recorder: &mut Recorder, now: Time, event: Event) {
+        let weight = if let Event::Sent { content, .. } | Event::Dropped { content, .. } = &event {
+            content.len().max(1)
+        } else {
+            0
+        };
+        self.recent.extend(std::iter::repeat_n(now, weight));
+        // The margin is for messages that have the same time as the first one.
+        self.recent.drain(..self.recent.len().saturating_sub(MESSAGES_MAX * 9 / 10));
+        if now >= self.from {
+            self.first.get_or_insert(recorder.micros(now));
+            std::mem::take(&mut self.states)
+                .into_values()
+                .for_each(|state| recorder.take(now, state));
+            self.is_cut |= recorder.is_full();
+            if !self.is_cut {
+                recorder.take(now, event);
+            }
+        } else if let Event::State { member, .. } = event {
+            self.states.insert(member, event);
+        } else if let Event::Command(_) | Event::Healed = event {
+            recorder.take(now, event);
+        }
+    }
+}
+
+fn record(replay: &Replay, from: Time) -> Result<(Recording, Tail), String> {
+    let (recorder, tail) =
+        (Shared::default(), Rc::new(RefCell::new(Tail { from, ..Tail::default() })));
+    let (to_recorder, to_tail) = (recorder.clone(), tail.clone());
+    let (has_only_text, is_timeless) = (replay.has_only_text(), replay.is_timeless());
+    let trace = Trace::observed(move |now, event| {
+        let (recorder, tail) = (&mut *to_recorder.borrow_mut(), &mut *to_tail.borrow_mut());
+        if is_timeless
+            && matches!(event, Event::Sent { .. } | Event::Delivered { .. } | Event::Fault { .. })
+        {
+            tail.spread += Duration::from_millis(1);
+        }
+        let now = now + tail.spread;
+        if has_only_text && let Event::Detail(text) = event {
+            recorder.note(now, None, NoteKind::Report, text);
+        } else {
+            tail.take(recorder, now, event);
+        }
+    });
+    let (at, violation) = replay.run(trace)?;
+    let (mut recorder, tail) = (recorder.take(), tail.take());
+    let (at, end) = (at + tail.spread, recorder.micros(at + tail.spread));
+    violation.iter().for_each(|it| recorder.note(at, None, NoteKind::Violation, it.to_string()));
+    let all = Invariant {
+        name: "all invariants",
+        about: "Everything that this simulator checks.",
+        rules: &[""],
+    };
+    let invariants = verdicts::of_invariants(&[all], violation.map(|it| (end, it)).as_ref());
+    let title = format!("quorate sim {}, seed {}", replay.words().join(" "), replay.seed);
+    Ok((Recording { title, end, invariants, ..recorder.recording }, tail))
+}

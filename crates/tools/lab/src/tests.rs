@@ -1,0 +1,51 @@
+//! Tests of the laboratory, through the requests that the page sends.
+
+mod lessons;
+mod links;
+mod sandboxes;
+
+use crate::api::{self, Playback, Script};
+use crate::{recording, script};
+use ts_rs::TS;
+
+/// A script whose commands have their times in milliseconds.
+fn script(system: &str, until_ms: u64, commands: &[(u64, &str)]) -> Script {
+    Script {
+        version: script::VERSION,
+        systems: vec![system.to_owned()],
+        seed: "1".to_owned(),
+        commands: commands.iter().map(|(ms, text)| format!("{} {text}", ms * 1_000)).collect(),
+        until: until_ms * 1_000,
+        check: None,
+    }
+}
+
+fn run(system: &str, until_ms: u64, commands: &[(u64, &str)]) -> Playback {
+    script::run(script(system, until_ms, commands)).unwrap()
+}
+
+/// `UPDATE_EXPECT=1` rewrites the file.
+#[test]
+fn the_page_has_the_types_of_the_json() {
+    fn declare<T: TS>() -> String {
+        // Times stay far below 2^53, and JSON has no other integers than JavaScript's numbers.
+        format!(
+            "\n{}export {}\n",
+            T::docs().unwrap_or_default(),
+            T::decl().replace("bigint", "number")
+        )
+    }
+    macro_rules! declare {
+        ($module:ident: $($name:ident)*) => { [$(declare::<$module::$name>()),*].concat() };
+    }
+    let text = [
+        "// Generated from api.rs and recording.rs by `UPDATE_EXPECT=1 cargo test -p lab`.\n"
+            .to_owned(),
+        declare!(api: Request Response Script Playback Chapter Catalog SystemSummary Setting LessonSummary),
+        declare!(recording: Recording Control Argument Actor ActorKind State Tone Entry Stage Message),
+        declare!(recording: Content Kind Note NoteKind Operation Outcome Verdict Evidence),
+    ];
+    let lines: String =
+        text.concat().lines().map(|line| format!("{}\n", line.trim_end())).collect();
+    expect_test::expect_file!["../pages/types.d.ts"].assert_eq(&lines);
+}

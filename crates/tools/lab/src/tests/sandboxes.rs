@@ -1,0 +1,210 @@
+//! The controls have their effects, and random commands raise no false alarm.
+
+use super::run;
+use crate::recording::{ActorKind, Argument, Control, NoteKind, Outcome, Recording};
+use crate::systems;
+use base::Rng;
+
+const ENGINES: [&str; 4] = ["zab", "raft", "multi-paxos", "totem"];
+
+/// Checks what the page relies on: lists in order of time, and valid indexes.
+pub(super) fn check_shape(recording: &Recording) {
+    let (members, end) = (recording.members.len(), recording.end);
+    assert!(
+        recording.messages.is_sorted_by_key(|it| it.sent)
+            && recording.notes.is_sorted_by_key(|it| it.at)
+    );
+    for message in &recording.messages {
+        assert!(
+            message.from.max(message.to) < members && message.content < recording.contents.len()
+        );
+        assert!(
+            message.ended.is_none_or(|ended| (message.sent..=end).contains(&ended)),
+            "{message:?}"
+        );
+    }
+    for member in &recording.members {
+        assert!(
+            member.states.is_sorted_by(|a, b| a.0 < b.0)
+                && member.timers.is_sorted_by(|a, b| a.0 < b.0)
+        );
+    }
+    assert!(
+        recording
+            .notes
+            .iter()
+            .all(|note| note.at <= end && note.member.is_none_or(|it| it < members))
+    );
+}
+
+fn results(recording: &Recording) -> Vec<&str> {
+    recording.operations.iter().map(|it| it.result.as_str()).collect()
+}
+
+/// The role of each server at a time.
+fn roles(recording: &Recording, ms: u64) -> Vec<&str> {
+    let servers = recording.members.iter().filter(|member| member.kind == ActorKind::Server);
+    let states =
+        servers.map(|member| member.states.iter().rfind(|(at, _)| *at <= ms * 1_000).unwrap().1);
+    states.map(|state| recording.states[state].role).collect()
+}
+
+#[test]
+fn every_sandbox_opens_with_commands_that_work() {
+    for definition in &systems::ALL {
+        let summary = &definition.summary;
+        let commands = summary.commands.iter().map(|it| (*it).to_owned()).collect();
+        let script = crate::api::Script {
+            commands,
+            ..super::script(summary.id, summary.until / 1_000, &[])
+        };
+        let recording = crate::script::run(script).unwrap().recordings.remove(0);
+        check_shape(&recording);
+        assert!(
+            recording.notes.iter().all(|note| note.kind != NoteKind::Refused),
+            "{}",
+            summary.id
+        );
+        assert!(
+            recording.operations.iter().all(|it| it.outcome == Outcome::Succeeded),
+            "{}",
+            summary.id
+        );
+        assert!(recording.kinds.iter().all(|kind| kind.name != "Data"), "{}", summary.id);
+        assert!(recording.kinds.iter().any(|kind| !kind.is_routine), "{}", summary.id);
+    }
+}
+
+#[test]
+fn every_engine_is_ready_in_time_and_has_one_outage_when_its_leader_crashes() {
+    for (engine, size) in ENGINES.into_iter().flat_map(|engine| [3, 7].map(|size| (engine, size))) {
+        let commands = [(3_000, "write A 1"), (4_000, "crash leader"), (6_500, "write B follower")];
+        let recording =
+            run(&format!("{engine} size={size}"), 8_000, &commands).recordings.remove(0);
+        assert_eq!(results(&recording), ["version 1", "version 2"], "{engine} {size}");
+        let outages = recording.outages.unwrap();
+        let [_, (start, end)] = outages[..] else { panic!("{engine} {size}: {outages:?}") };
+        assert!(
+            start == 4_000_000 && (4_020_000..6_500_000).contains(&end),
+            "{engine}: {outages:?}"
+        );
+    }
+}
+
+#[test]
+fn a_wiped_server_gets_the_data_back() {
+    for engine in ENGINES {
+        let commands =
+            [(3_000, "write A 1"), (3_500, "wipe 2"), (4_000, "restart 2"), (12_000, "read B 2")];
+        let recording = run(engine, 14_000, &commands).recordings.remove(0);
+        assert_eq!(results(&recording), ["version 1", "x=1"], "{engine}");
+    }
+}
+
+#[test]
+fn the_membership_grows_and_shrinks() {
+    for engine in ENGINES {
+        let commands = [
+            (3_000, "restart 4"),
+            (5_000, "add A 4"),
+            (8_000, "remove A 2"),
+            // Servers 1 and 4 are a majority only of the new members.
+            (11_000, "crash 2"),
+            (11_000, "crash 3"),
+            (14_000, "write A 4"),
+        ];
+        let recording = run(&format!("{engine} spares=1"), 16_000, &commands).recordings.remove(0);
+        assert_eq!(results(&recording), ["ok", "ok", "version 1"], "{engine}");
+    }
+}
+
+#[test]
+fn held_broken_and_paused_links_delay_or_lose_messages() {
+    for (system, request, [from, to]) in
+        [("2pc", "commit", ["C", "1"]), ("basic-paxos", "propose 1", ["1", "2"])]
+    {
+        let first = |fault: String| {
+            let recording = run(system, 900, &[(1, request), (2, &fault)]).recordings.remove(0);
+            let message = recording
+                .messages
+                .iter()
+                .find(|it| recording.members[it.to].id == to)
+                .copied()
+                .unwrap();
+            (message.ended.unwrap() / 1_000, message.is_lost)
+        };
+        assert_eq!(first(format!("hold {from} {to} 30")), (32, false), "{system}");
+        assert_eq!(first(format!("pause {to} 40")), (42, false), "{system}");
+        assert_eq!(first(format!("break {from} {to}")), (2, true), "{system}");
+    }
+}
+
+#[test]
+fn a_fired_timer_acts_at_once() {
+    let recording = run("2pc", 20, &[(1, "timer 1")]).recordings.remove(0);
+    assert_eq!(roles(&recording, 1), ["idle", "aborted", "working"]);
+}
+
+fn draw_command(rng: &mut Rng, recording: &Recording, controls: &[Control]) -> String {
+    let control = *rng.pick(controls);
+    let mut word = |argument: Argument| {
+        let mut member = |kinds: &[ActorKind]| {
+            let members = recording.members.iter().filter(|it| kinds.contains(&it.kind));
+            rng.pick(&members.map(|it| it.id.clone()).collect::<Vec<_>>()).clone()
+        };
+        match argument {
+            Argument::Server | Argument::Servers => member(&[ActorKind::Server]),
+            Argument::Client => member(&[ActorKind::Client]),
+            Argument::Member => member(&[ActorKind::Server, ActorKind::Client]),
+            Argument::Milliseconds => rng.pick(&[1, 30, 700, 6_000]).to_string(),
+            Argument::Number => rng.below(4).to_string(),
+            Argument::Path => (*rng.pick(&["/a", "/a/b", "/x", "/lock"])).to_owned(),
+        }
+    };
+    control
+        .arguments
+        .iter()
+        .fold(control.verb.to_owned(), |text, (_, it)| format!("{text} {}", word(*it)))
+}
+
+/// Only three-phase commit may break an invariant, and only the models may break the guarantees of
+/// ZooKeeper's writes. One wipe is tolerated, and none if a reconfiguration may leave a single voter.
+#[test]
+fn random_commands_violate_no_invariant() {
+    for definition in &systems::ALL {
+        let (id, ready) = (definition.summary.id, definition.ready / 1_000);
+        let system =
+            if ENGINES.contains(&id) { format!("{id} spares=1 storage=1") } else { id.to_owned() };
+        let empty = run(&system, 0, &[]).recordings.remove(0);
+        for seed in sim_kit::seeds::from_env("LAB", 20) {
+            let (mut rng, mut at, mut commands) = (Rng::new(seed), ready, Vec::new());
+            let mut controls = empty.controls.clone();
+            for _ in 0..30 {
+                at += rng.pick(&[0, 1, 10, 40, 400]) * definition.summary.until / 8_000_000;
+                let command = draw_command(&mut rng, &empty, &controls);
+                if ["wipe", "add", "observer", "remove"]
+                    .iter()
+                    .any(|verb| command.starts_with(verb))
+                {
+                    let is_wipe = command.starts_with("wipe");
+                    controls
+                        .retain(|it| it.verb != "wipe" && !(is_wipe && it.group == "Membership"));
+                }
+                commands.push((at, command));
+            }
+            let commands: Vec<_> = commands.iter().map(|(at, text)| (*at, text.as_str())).collect();
+            let recording = run(&system, at + 6_000, &commands).recordings.remove(0);
+            check_shape(&recording);
+            let ordered = recording
+                .consistency
+                .iter()
+                .filter(|it| it.name == "monotonic writes" && !recording.is_model);
+            let violation =
+                recording.invariants.iter().chain(ordered).find_map(|it| it.violation.as_ref());
+            assert!(
+                violation.is_none() || id == "3pc",
+                "{id}, seed {seed}: {violation:?} after {commands:?}"
+            );
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! The verdicts on invariants and consistency models, each with the time of its first violation.
+
+use crate::recorder::Recorder;
+use crate::recording::{Evidence, Outcome, Verdict};
+use checker::consistency::{Consistency, RegisterCall, violation};
+use sim_kit::Violation;
+
+/// An invariant that a simulator checks after every step.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Invariant {
+    pub(crate) name: &'static str,
+    pub(crate) about: &'static str,
+    /// The beginnings of the simulator's rules that belong to it.
+    pub(crate) rules: &'static [&'static str],
+}
+
+/// The verdicts on these invariants, given the violation that ended the run. A violated rule that
+/// belongs to none of them gets a verdict of its own.
+pub(crate) fn of_invariants(
+    invariants: &[Invariant],
+    ended: Option<&(u64, Violation)>,
+) -> Vec<Verdict> {
+    let mut evidence = ended.map(|(at, violation)| {
+        (violation.rule, Evidence { at: *at, text: violation.to_string(), operations: Vec::new() })
+    });
+    let verdict = |&Invariant { name, about, rules }| {
+        let own = evidence.take_if(|(rule, _)| rules.iter().any(|start| rule.starts_with(start)));
+        Verdict { name, about, violation: own.map(|(_, evidence)| evidence) }
+    };
+    let mut verdicts: Vec<Verdict> = invariants.iter().map(verdict).collect();
+    let about = "One of the simulator's other checks.";
+    verdicts.extend(evidence.map(|(name, it)| Verdict { name, about, violation: Some(it) }));
+    verdicts
+}
+
+/// Each model with its name, its definition, and what a violation means.
+const MODELS: [(Consistency, &str, &str, &str); 6] = [
+    (
+        Consistency::Linearizable,
+        "linearizable",
+        "Every operation takes effect at one moment between its request and its reply.",
+        "No order that respects real time explains",
+    ),
+    (
+        Consistency::Sequential,
+        "sequential",
+        "All clients see one order of the operations, in which each client's own keep their order.",
+        "No order that respects each client's own order explains",
+    ),
+    (
+        Consistency::Causal,
+        "causal",
+        "A read reflects every write that its client has made or has learned of, even indirectly.",
+        "A read misses a write in its causal past",
+    ),
+    (
+        Consistency::ReadYourWrites,
+        "read your writes",
+        "A client never reads a value that its own earlier write has replaced.",
+        "A client misses its own write",
+    ),
+    (
+        Consistency::MonotonicReads,
+        "monotonic reads",
+        "A client never reads an older value than it has read before.",
+        "A client reads backwards in time",
+    ),
+    (
+        Consistency::MonotonicWrites,
+        "monotonic writes",
+        "The writes of one client are never seen in reverse order.",
+        "A client sees two writes in reverse order",
+    ),
+];
+
+/// The verdicts on the reads and writes so far.
+pub(crate) fn of_history(recorder: &Recorder) -> Vec<Verdict> {
+    let operations = &recorder.recording.operations;
+    let mut times: Vec<u64> = operations.iter().filter_map(|it| it.returned).collect();
+    times.sort_unstable();
+    let verdict = |(model, name, about, meaning): (Consistency, _, _, &str)| {
+        let proof = |at: u64| {
+            let (indexes, calls) = calls(recorder, at);
+            Some(
+                violation(model, &calls)?.into_iter().map(|call| indexes[call]).collect::<Vec<_>>(),
+            )
+        };
+        // Later results only add constraints, so a violation is permanent.
+        let first = times.get(times.partition_point(|at| proof(*at).is_none())).copied();
+        let violation = first.and_then(|at| {
+            let proof = proof(at)?;
+            let calls = proof.iter().map(|index| &operations[*index]).map(|it| {
+                let client = &recorder.recording.members[it.client].id;
+                let result = if it.request.starts_with("write") {
+                    String::new()
+                } else {
+                    format!(" → {}", it.result)
+                };
+                format!("{client}: {}{result}", it.request)
+            });
+            let text = format!("{meaning}: {}.", calls.collect::<Vec<_>>().join("; "));
+            Some(Evidence { at, text, operations: proof })
+        });
+        Verdict { name, about, violation }
+    };
+    MODELS.into_iter().map(verdict).collect()
+}
+
+/// The history as the clients know it at a time, and the operation of each call.
+fn calls(recorder: &Recorder, at: u64) -> (Vec<usize>, Vec<RegisterCall>) {
+    let call = |&(index, is_write, value): &(usize, bool, u64)| {
+        let it = &recorder.recording.operations[index];
+        let outcome =
+            if it.returned.is_some_and(|it| it <= at) { it.outcome } else { Outcome::Unknown };
+        let returned = match outcome {
+            Outcome::Succeeded => it.returned,
+            Outcome::Unknown if is_write && it.invoked <= at => None,
+            Outcome::Unknown | Outcome::Failed => return None,
+        };
+        Some((
+            index,
+            RegisterCall { client: it.client, is_write, value, invoked: it.invoked, returned },
+        ))
+    };
+    let mut calls: Vec<_> = recorder.accesses.iter().filter_map(call).collect();
+    calls.sort_unstable_by_key(|(index, _)| *index);
+    calls.into_iter().unzip()
+}

@@ -1,0 +1,133 @@
+//! `quorate lab`: serves the laboratory's page, and answers its requests.
+
+use crate::signals::Signals;
+use axum::Router;
+use axum::body::Body;
+use axum::http::{StatusCode, Uri, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
+use clap::Args;
+use std::io::IsTerminal;
+use std::panic::catch_unwind;
+use std::process::{Command, ExitCode, Stdio};
+use web::{Access, Port, Speaks, Web};
+
+/// Watch, break and compare the protocols in a browser.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "The page runs the production code in the simulator. It reads no files and \
+    contacts no server.\nTo share it with other hosts, publish the static site: `cargo xtask site`."
+)]
+pub(crate) struct Arguments {
+    /// Port on 127.0.0.1; 0 for any free port
+    #[arg(long, default_value_t = PORT)]
+    port: u16,
+    /// Also accept this name in the Host and Origin headers, as a reverse proxy needs; may be repeated
+    #[arg(long, value_name = "NAME")]
+    allow_host: Vec<String>,
+}
+
+const PORT: u16 = 8199;
+
+/// The page may load only its own files. WebAssembly is for the static site, which has the same files.
+const POLICY: &str = "default-src 'self'; script-src 'self' 'wasm-unsafe-eval'; \
+    img-src 'self' data: blob:; frame-ancestors 'none'";
+
+pub(crate) fn run(arguments: &Arguments) -> ExitCode {
+    serve(arguments, "")
+}
+
+/// Serves the laboratory on any free port, and prints the link to a seed.
+pub(crate) fn show(replay: &sim::Replay) -> ExitCode {
+    if !replay.is_seeded() {
+        eprintln!("sim: --open needs a simulation with seeds");
+        return ExitCode::from(2);
+    }
+    serve(&Arguments { port: 0, allow_host: Vec::new() }, &lab::replay_link(replay))
+}
+
+fn serve(arguments: &Arguments, fragment: &str) -> ExitCode {
+    let access = Access {
+        hosts: arguments.allow_host.clone(),
+        hosts_setting: "--allow-host",
+        ..Access::default()
+    };
+    let port = Port {
+        name: "laboratory",
+        address: "127.0.0.1".to_owned(),
+        port: arguments.port,
+        idle_max: Port::IDLE_MAX,
+        connections_max: Port::CONNECTIONS_MAX,
+        speaks: Speaks::Plain,
+        access,
+    };
+    let serve = || -> Result<(), Box<dyn std::error::Error>> {
+        let (mut signals, web) = (Signals::take(false)?, Web::start()?);
+        let routes = Router::new().route("/api", post(answer)).fallback(get(page));
+        let address = web
+            .open(port, routes)
+            .map_err(|error| format!("{error}; choose another with --port"))?;
+        println!("The laboratory is at http://{address}/{fragment}\nPress Ctrl-C to stop it.");
+        // A script that captures the output wants the address, not a window.
+        if !fragment.is_empty() && std::io::stdout().is_terminal() {
+            open_browser(&format!("http://{address}/{fragment}"));
+        }
+        signals.wait();
+        Ok(())
+    };
+    if let Err(error) = serve() {
+        eprintln!("quorate: {error}");
+        return ExitCode::FAILURE;
+    }
+    ExitCode::SUCCESS
+}
+
+/// Without a desktop this does nothing, and the reader opens the printed address.
+fn open_browser(url: &str) {
+    let mut command = Command::new(if cfg!(target_os = "macos") { "open" } else { "xdg-open" });
+    let _optional =
+        command.arg(url).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+}
+
+async fn answer(body: Body) -> Response {
+    let Ok(request) = web::collect(body, lab::REQUEST_BYTES_MAX, Port::IDLE_MAX).await else {
+        return respond(StatusCode::PAYLOAD_TOO_LARGE, "json", lab::too_long());
+    };
+    // A failed assertion of the production code is a finding, and must not look like a network error.
+    match web::blocking(move || catch_unwind(|| lab::respond(&request)).ok()).await {
+        Some(response) => respond(StatusCode::OK, "json", response),
+        None => {
+            let text =
+                "The simulation has panicked; the terminal shows where. Please report this link.";
+            respond(StatusCode::INTERNAL_SERVER_ERROR, "json", lab::refusal(text))
+        }
+    }
+}
+
+async fn page(uri: Uri) -> Response {
+    let path = Some(uri.path().trim_start_matches('/')).filter(|path| !path.is_empty());
+    let path = path.unwrap_or("index.html");
+    match lab::PAGES.iter().find(|(name, _)| *name == path) {
+        Some((_, text)) => respond(StatusCode::OK, path.rsplit('.').next().unwrap_or(""), *text),
+        None => respond(StatusCode::NOT_FOUND, "txt", "The laboratory has no such file.\n"),
+    }
+}
+
+fn respond(status: StatusCode, extension: &str, body: impl Into<Body>) -> Response {
+    let content_type = match extension {
+        "html" => "text/html; charset=utf-8",
+        "js" => "text/javascript; charset=utf-8",
+        "css" => "text/css; charset=utf-8",
+        "svg" => "image/svg+xml",
+        "json" => "application/json",
+        _ => "text/plain; charset=utf-8",
+    };
+    let headers = [
+        (header::CONTENT_TYPE, content_type),
+        (header::CONTENT_SECURITY_POLICY, POLICY),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        // The next binary on this port may have other files.
+        (header::CACHE_CONTROL, "no-cache"),
+    ];
+    (status, headers, body.into()).into_response()
+}

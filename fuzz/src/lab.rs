@@ -1,0 +1,16 @@
+//! The links of the laboratory.
+
+/// A system's settings on the first line, and one command on each further line. The system is a
+/// small one, so that the time goes into parsing. Every input must get a JSON response.
+pub(crate) fn link(data: &[u8]) {
+    let text = String::from_utf8_lossy(data);
+    let mut lines = text.lines();
+    let system = format!("quorums {}", lines.next().unwrap_or_default());
+    let commands: Vec<_> = lines.collect();
+    let script = serde_json::json!({
+        "run": {"version": 1, "systems": [system], "seed": "1", "commands": commands, "until": 900_000}
+    });
+    let response: serde_json::Value =
+        serde_json::from_str(&lab::respond(script.to_string().as_bytes())).expect("JSON");
+    assert!(response["error"].is_string() || response["playback"].is_object());
+}
