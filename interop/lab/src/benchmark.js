@@ -108,7 +108,7 @@ async function measureLessons(lab) {
 /** @param {Lab} lab */
 async function measureLongRun(lab) {
   const reader = await Reader.start(lab);
-  const until = Math.min(lab.catalog.untilMax, 300_000_000);
+  const until = Math.min(lab.catalog.untilMax, 130_000_000);
   const run = { ...reader.sandbox("gossip"), systems: ["gossip size=200"], until };
   const [{ messages, notes, end }] = (await lab.play({ run })).recordings;
   const events =

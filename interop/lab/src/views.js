@@ -44,23 +44,21 @@ export const viewTests = [
     name: "a violation appears at its time and highlights its operations",
     async body(reader) {
       const { page, lab } = reader;
-      for (const { id } of lab.catalog.lessons) {
-        const { recordings } = await lab.play({ lesson: id });
-        const evidence = recordings[0].consistency[0]?.violation;
-        if (!evidence || recordings.length > 1) continue;
-        await reader.open(formatLink({ lesson: id }, evidence.at - 1));
-        assert.equal(await page.locator(".chip.violated").count(), 0);
-        await reader.tab("Checks").click();
-        await reader
-          .button(/^Go to the violation/)
-          .first()
-          .click();
-        await reader.cursorReaches(evidence.at);
-        await page.locator(".history").getByText(evidence.text).waitFor();
-        assert.equal(await page.locator(".operation.proof").count(), evidence.operations.length);
-        return reader.checkAccessibility();
-      }
-      assert.fail("no lesson violates linearizability");
+      const id = "stale-read";
+      const { recordings } = await lab.play({ lesson: id });
+      const evidence = recordings[0].consistency[0]?.violation;
+      assert(evidence);
+      await reader.open(formatLink({ lesson: id }, evidence.at - 1));
+      assert.equal(await page.locator(".chip.violated").count(), 0);
+      await reader.tab("Checks").click();
+      await reader
+        .button(/^Go to the violation/)
+        .first()
+        .click();
+      await reader.cursorReaches(evidence.at);
+      await page.locator(".history").getByText(evidence.text).waitFor();
+      assert.equal(await page.locator(".operation.proof").count(), evidence.operations.length);
+      await reader.checkAccessibility();
     },
   },
   {
@@ -85,7 +83,7 @@ export const viewTests = [
     name: "a swarm of 200 members fits a tablet",
     options: { viewport: TABLET },
     async body(reader) {
-      const run = { ...reader.sandbox("gossip"), systems: ["gossip size=200"], commands: [] };
+      const run = { ...reader.sandbox("gossip"), systems: ["gossip size=200"], until: 1_000_000 };
       await reader.open(formatLink({ run }, run.until));
       const members = reader.page.locator(".swarm .member");
       assert((await members.count()) >= 200);

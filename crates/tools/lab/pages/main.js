@@ -17,13 +17,17 @@ import { fetchCatalog, fetchPlayback } from "./run/host.js";
 import { formatLink, parseLink } from "./run/link.js";
 import { Header } from "./views/header.js";
 import { Home } from "./views/home.js";
-import { Workbench } from "./views/workbench.js";
 
 /** @typedef {{ catalog: Catalog, source: Source, playback: Playback, opening: Opening }} Run */
 /** @typedef {{ home: Run } | { run: Run } | { problem: string } | { loading: true }} Screen */
 
 /** @type {Catalog | undefined} */
 let knownCatalog;
+/**
+ * Most of the page's code is the workbench, and the first screen starts sooner without it.
+ * @type {typeof import("./views/workbench.js").Workbench}
+ */
+let Workbench;
 
 function App() {
   const [screen, setScreen] = useState(/** @type {Screen} */ ({ loading: true }));
@@ -98,10 +102,14 @@ async function load(fragment) {
   knownCatalog ??= await fetchCatalog();
   const catalog = knownCatalog;
   const asked = link?.source ?? { lesson: catalog.lessons[0].id };
-  const playback = await fetchPlayback(asked);
+  const [playback] = await Promise.all([fetchPlayback(asked), link && loadWorkbench()]);
   const source = "lesson" in asked ? asked : { run: playback.script };
   const run = { catalog, source, playback, opening: openingOf(playback, link?.at ?? null) };
   return link ? { run } : { home: run };
+}
+
+async function loadWorkbench() {
+  Workbench ??= (await import("./views/workbench.js")).Workbench;
 }
 
 /**
