@@ -61,6 +61,16 @@ export const linkTests = [
     },
   },
   {
+    name: "a replay without members shows its events",
+    async body(reader) {
+      await reader.load("#v=1&system=sim+commit+protocol%3Ddatabases&seed=7&until=0");
+      await reader.page.locator(".event").first().click();
+      await reader.press("m", "End");
+      assert.equal(await reader.page.locator(".stage").count(), 0);
+      await reader.checkLayout();
+    },
+  },
+  {
     name: "the replay of a seed opens without commands",
     async body(reader) {
       await reader.open("#v=1&system=sim+members+engine%3Draft&seed=7&until=0");

@@ -5,6 +5,9 @@
 import { h, useLayoutEffect, useRef } from "../kit/view.js";
 import { SYMBOLS } from "../run/format.js";
 
+/** A shorter log is complete, and starts in the first column whatever its positions are. */
+const WINDOW_MIN = 6;
+
 /** @type {Record<Stage, { symbol: string, about: string }>} */
 const STAGES = {
   logged: { symbol: "○", about: "Written, but a power loss may still undo that" },
@@ -88,6 +91,16 @@ function align(logs) {
   for (const row of longestFirst) {
     const shared = logs[row].findIndex(({ position }) => columns.has(position));
     if (shared >= 0) offsets[row] = Number(columns.get(logs[row][shared].position)) - shared;
+    else if (logs[row][0]?.position && columns.size > 0) {
+      // Logs that share no entry must not appear to agree, so this one goes beside the rest.
+      const [known] = columns.keys();
+      const isEarlier = logs[row][0].position.localeCompare(known, "en", { numeric: true }) < 0;
+      const isWindow = logs[row].length >= WINDOW_MIN;
+      if (isWindow)
+        offsets[row] = isEarlier
+          ? Math.min(...columns.values()) - logs[row].length
+          : Math.max(...columns.values()) + 1;
+    }
     logs[row].forEach(({ position }, at) => {
       if (position && !columns.has(position)) columns.set(position, offsets[row] + at);
     });

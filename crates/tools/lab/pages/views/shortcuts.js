@@ -31,6 +31,7 @@ export function Keyboard({ desk }) {
   const showHelp = () => setShowsHelp(true);
   const selectMember = (/** @type {number} */ step) => {
     const count = desk.scenes[side].track.recording.members.length;
+    if (count === 0) return;
     const current = selected?.type === "member" ? selected.index : step > 0 ? -1 : 0;
     select(side, { type: "member", index: (current + step + count) % count });
   };

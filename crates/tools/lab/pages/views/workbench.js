@@ -83,6 +83,8 @@ export function Workbench({ run, isBusy, refusal, onChange, onDismiss }) {
 /** @param {Desk} desk */
 function stages({ run, scenes, titles, verdict, select, setVerdict, setTab }) {
   const { ready } = run.playback;
+  // Some simulators report only notes. The event list then gets the whole width.
+  if (scenes[0].track.recording.members.length === 0) return null;
   const isCompared = scenes.length > 1;
   const columns = scenes.map((scene, at) => {
     const onVerdict = (/** @type {string} */ name) => {
