@@ -230,6 +230,7 @@ impl Host {
     /// Leaves the cluster gracefully. Completes when the other agents have been notified.
     pub async fn leave(&self) {
         // External records must reach another agent first, because they are to outlive this one.
+        self.with_registry(|registry, now, out| registry.begin_handover(now, out));
         while self.with_registry(|registry, now, _| registry.has_unreplicated_writes(now)) {
             tokio::time::sleep(ports::PAUSE).await;
         }

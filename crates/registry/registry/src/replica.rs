@@ -41,6 +41,8 @@ pub struct Replica {
     /// The hash last reported to the host.
     told: u64,
     is_partial: bool,
+    /// Whether the agent is about to leave, and has records that may exist nowhere else.
+    is_handing_over: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -104,6 +106,7 @@ impl Replica {
             timers,
             told: 0,
             is_partial: true,
+            is_handing_over: false,
             config,
         };
         let others: Vec<(Arc<str>, u64)> = replica

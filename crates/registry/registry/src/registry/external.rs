@@ -113,6 +113,15 @@ impl Registry {
         self.replica.catalogue().get(name).is_some() || self.replica.alive().contains(name)
     }
 
+    /// Starts to hand this agent's records over to its peers, before it leaves. Ordinary anti-entropy
+    /// waits for rumours and backs off, which can take longer than an agent may delay its exit.
+    pub fn begin_handover(&mut self, now: Time, out: &mut Vec<Output>) {
+        if let Some(until) = &mut self.unreplicated {
+            *until = now + REPLICATION_MAX;
+            self.replica.hand_over(out);
+        }
+    }
+
     /// Whether this agent has written a shared record that possibly no peer has yet. An agent should
     /// not leave then.
     #[must_use]
@@ -184,5 +193,5 @@ impl Registry {
 const TENDING_STEP: Duration = Duration::from_secs(1);
 /// The interval between searches when nothing changes. These searches expire old markers.
 const TENDING_MAX: Duration = Duration::from_secs(600);
-/// After this time, gossip or anti-entropy has delivered a write to some peer.
+/// How long a leaving agent waits for a peer to confirm that it has all records.
 const REPLICATION_MAX: Duration = Duration::from_secs(4);

@@ -89,7 +89,7 @@ impl AntiEntropy {
 
 impl Replica {
     /// Handles a peer's hash. Rumours may still be in flight, so a mismatch must persist before a
-    /// round starts. An agent that has just started does not wait.
+    /// round starts. An agent that has just started, or is about to leave, does not wait.
     pub(super) fn compare(&mut self, now: Time, name: &str, hash: u64, out: &mut Vec<Output>) {
         let comparing = &mut self.comparing;
         if hash == self.catalogue.hash() {
@@ -106,15 +106,25 @@ impl Replica {
         }
         let Some(peer) = comparing.peers.get_mut(name) else { return };
         let mut running = comparing.running.values();
-        if peer.next <= now
+        if (peer.next <= now || self.is_handing_over)
             && running.len() < COMPARISONS_MAX
             && running.all(|other| &*other.peer != name)
         {
-            let is_thorough = self.is_partial || peer.since + settle * THOROUGH <= now;
+            let is_thorough =
+                self.is_partial || self.is_handing_over || peer.since + settle * THOROUGH <= now;
             if is_thorough {
                 peer.since = now;
             }
             self.ask_differences(name.into(), is_thorough, out);
+        }
+    }
+
+    /// Starts a round with one peer now. From then on every hash mismatch starts one, in case that
+    /// peer does not respond.
+    pub(crate) fn hand_over(&mut self, out: &mut Vec<Output>) {
+        self.is_handing_over = true;
+        if let Some(peer) = self.alive().first().cloned() {
+            self.ask_differences(peer, true, out);
         }
     }
 

@@ -54,6 +54,25 @@ fn three() -> Network {
 }
 
 #[test]
+fn leaving_agent_hands_over_a_record_that_is_too_large_for_a_rumour() {
+    let (key, mut value) = instance("db", "pg-1", "pg");
+    let Value::Service(large) = &mut value else { unreachable!("it is an instance") };
+    large.tags = (0..9).map(|tag| format!("{tag:0200}")).collect();
+    let records = [(Key::Node("db".into()), Value::Node(Node::default())), (key, value)];
+    for seed in 0..50 {
+        let mut network = Network::new(2, seed, |_| {});
+        network.run(SECONDS + Duration::from_millis(37 * seed));
+        network.with(0, |it, now, out| {
+            it.register_external(now, &records, out).unwrap();
+            it.begin_handover(now, out);
+        });
+        // Ordinary anti-entropy does not even begin within this time.
+        network.run(Duration::from_millis(500));
+        assert_eq!(network.offered(1, "pg").len(), 1, "seed {seed}");
+    }
+}
+
+#[test]
 fn external_service_outlives_every_agent_that_held_it() {
     let mut network = three();
     network.register_database(0, Status::Passing);
