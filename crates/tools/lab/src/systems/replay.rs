@@ -22,11 +22,16 @@ pub(crate) fn describe(replay: &Replay) -> String {
 pub(crate) fn run(words: &str, seed: u64) -> Result<(Recording, u64, Vec<String>), String> {
     let replay = Replay::parse(words, seed)
         .map_err(|why| format!("{} cannot be replayed: {why}.", quoted(words)))?;
-    let (mut recording, mut tail) = record(&replay, Time::ZERO)?;
+    run_within(&replay, MESSAGES_MAX)
+}
+
+/// As [`run`], with room for this many messages.
+fn run_within(replay: &Replay, room: usize) -> Result<(Recording, u64, Vec<String>), String> {
+    let (mut recording, mut tail) = record(replay, Time::ZERO, room)?;
     let mut warnings = Vec::new();
     if tail.is_cut {
         // The end of a run shows why it failed.
-        (recording, tail) = record(&replay, tail.recent.front().copied().unwrap_or_default())?;
+        (recording, tail) = record(replay, tail.recent.front().copied().unwrap_or_default(), room)?;
         warnings.push("This run is long, so only its last part is shown.".to_owned());
     }
     Ok((recording, tail.first.unwrap_or(0), warnings))
@@ -36,6 +41,8 @@ pub(crate) fn run(words: &str, seed: u64) -> Result<(Recording, u64, Vec<String>
 #[derive(Default)]
 struct Tail {
     from: Time,
+    /// The number of messages that the recording may have.
+    room: usize,
     /// The last state of each member before `from`.
     states: BTreeMap<usize, Event>,
     /// The times of the last events that a recording has room for.
@@ -56,13 +63,13 @@ impl Tail {
         };
         self.recent.extend(std::iter::repeat_n(now, weight));
         // The margin is for messages that have the same time as the first one.
-        self.recent.drain(..self.recent.len().saturating_sub(MESSAGES_MAX * 9 / 10));
+        self.recent.drain(..self.recent.len().saturating_sub(self.room * 9 / 10));
         if now >= self.from {
             self.first.get_or_insert(recorder.micros(now));
             std::mem::take(&mut self.states)
                 .into_values()
                 .for_each(|state| recorder.take(now, state));
-            self.is_cut |= recorder.is_full();
+            self.is_cut |= recorder.is_full() || recorder.recording.messages.len() >= self.room;
             if !self.is_cut {
                 recorder.take(now, event);
             }
@@ -74,9 +81,9 @@ impl Tail {
     }
 }
 
-fn record(replay: &Replay, from: Time) -> Result<(Recording, Tail), String> {
+fn record(replay: &Replay, from: Time, room: usize) -> Result<(Recording, Tail), String> {
     let (recorder, tail) =
-        (Shared::default(), Rc::new(RefCell::new(Tail { from, ..Tail::default() })));
+        (Shared::default(), Rc::new(RefCell::new(Tail { from, room, ..Tail::default() })));
     let (to_recorder, to_tail) = (recorder.clone(), tail.clone());
     let (has_only_text, is_timeless) = (replay.has_only_text(), replay.is_timeless());
     let trace = Trace::observed(move |now, event| {
@@ -105,4 +112,29 @@ fn record(replay: &Replay, from: Time) -> Result<(Recording, Tail), String> {
     let invariants = verdicts::of_invariants(&[all], violation.map(|it| (end, it)).as_ref());
     let title = format!("quorate sim {}, seed {}", replay.words().join(" "), replay.seed);
     Ok((Recording { title, end, invariants, ..recorder.recording }, tail))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Recording, Replay, run_within};
+
+    #[test]
+    fn a_long_run_keeps_its_end() {
+        let replay = Replay::parse("members engine=raft", 1).unwrap();
+        let (whole, start, _) = run_within(&replay, usize::MAX / 10).unwrap();
+        let (tail, later, warnings) = run_within(&replay, whole.messages.len() / 2).unwrap();
+        assert!(start < later && warnings.len() == 1 && tail.end == whole.end);
+
+        let ends = |it: &Recording| {
+            let last = it.messages.iter().rev().take(whole.messages.len() / 3);
+            let states =
+                it.members.iter().map(|member| it.states[member.states.last().unwrap().1].clone());
+            (
+                last.map(|it| (it.from, it.to, it.sent, it.ended)).collect::<Vec<_>>(),
+                states.collect::<Vec<_>>(),
+            )
+        };
+        assert_eq!(ends(&tail), ends(&whole));
+        assert!(tail.members.iter().all(|member| member.states[0].0 == later));
+    }
 }
