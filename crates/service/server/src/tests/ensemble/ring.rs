@@ -109,7 +109,7 @@ fn garbage_and_other_keys_are_counted_and_keys_change_without_a_restart() {
     ensemble.options[2] = keys("own", "no key");
     let config = ensemble.config(2, ensemble.members[2].dir.path());
     let refused = Server::start(config, options()).err().unwrap();
-    assert!(refused.to_string().contains("own: line 1: a key must be 32 bytes"), "{refused}");
+    assert!(refused.to_string().contains("own: line 1: a key must be 16, 24 or 32"), "{refused}");
     assert_eq!(refused.exit_code(), 2);
 
     keys("own", &new);
