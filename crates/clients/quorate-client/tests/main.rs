@@ -182,7 +182,7 @@ fn run_test(test: impl Future<Output = ()>) {
 }
 
 #[test]
-#[ignore = "needs ZooKeeper"]
+#[ignore = "needs ZooKeeper; slow"]
 fn the_reference_conforms() {
     run(Server::reference());
 }

@@ -248,7 +248,7 @@ fn restarts(kind: &Kind) -> Result<Vec<(&'static str, Vec<&'static str>)>> {
 }
 
 #[test]
-#[ignore = "needs ZooKeeper"]
+#[ignore = "needs ZooKeeper; slow"]
 fn a_member_that_lacks_a_few_writes_is_not_sent_the_whole_state() {
     let ours = restarts(&OURS).unwrap();
     println!("ours: {ours:?}");

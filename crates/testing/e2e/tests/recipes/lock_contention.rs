@@ -288,7 +288,7 @@ fn programs_of_all_libraries_take_turns_on_our_ensemble() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs root, ZooKeeper, Curator, kazoo"]
+#[ignore = "needs root, ZooKeeper, Curator, kazoo; slow"]
 fn programs_of_all_libraries_take_turns_on_the_references_ensemble() -> Result<()> {
     check(&reference())
 }

@@ -75,7 +75,7 @@ fn is_served(dir: &Path, port: u16, options: &str) -> Result<bool> {
 }
 
 #[test]
-#[ignore = "needs ZooKeeper"]
+#[ignore = "needs ZooKeeper; slow"]
 fn chains_get_the_verdict_that_zookeeper_gives() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let dir = directory.path();

@@ -104,7 +104,6 @@ fn gate(commit: u64) -> Vec<Step> {
         step("explore", "\"$QUORATE_BIN\" sim explore").on(Binary::Test),
         step("explore-raft", "\"$QUORATE_BIN\" sim explore --engine raft").on(Binary::Test),
         step("explore-paxos", "\"$QUORATE_BIN\" sim explore --engine paxos").on(Binary::Test),
-        step("readers", "cargo xtask readers").on(Binary::Test),
         step("lab", "interop/lab/browser \"$QUORATE_BIN\"").on(Binary::Test),
     ]);
     steps.extend(clients().map(|step| step.on(Binary::Test).within(Group::Clients)));
@@ -117,6 +116,7 @@ fn full(commit: u64) -> Result<Vec<Step>> {
     let mut steps = vec![
         step("docs", format!("RUSTDOCFLAGS='-D warnings' {docs}")),
         step("slow", "cargo xtask ignored slow").on(Binary::Test),
+        step("readers", "cargo xtask readers").on(Binary::Test),
         step("upgrade", ".ci/previous-release && cargo xtask ignored upgrade").on(Binary::Test),
         step("upgrade-agents", UPGRADE_AGENTS).on(Binary::Test),
         step("zookeeper-3.9", "cargo xtask ignored zookeeper-3.9").on(Binary::Test),
@@ -198,7 +198,7 @@ impl Simulation {
     /// Seeds beyond the fixed range, which no other commit is likely to get.
     fn new_seeds(&self, commit: u64) -> Range<u64> {
         let first = (commit + 1) * self.seeds;
-        first..first + self.seeds / PARTS
+        first..first + self.seeds / 4
     }
 
     fn step(&self, prefix: &str, seeds: Range<u64>) -> Step {
@@ -274,7 +274,7 @@ fn step(name: impl Into<String>, line: impl Into<String>) -> Step {
 const TESTS: &str = "cargo test --workspace";
 
 /// The number of samples into which a range of seeds is divided.
-const PARTS: u64 = 4;
+const PARTS: u64 = 8;
 
 /// The size limit of the release binary.
 const BYTES_MAX: u64 = 35_000_000;
