@@ -177,9 +177,11 @@ fn a_survivor_starts_a_new_ensemble_over_zab() -> Result<()> {
     ensure!(done.status.success(), "{done:?}");
     ensemble.start(0)?;
     write(&ensemble, 0, "/b")?;
+    // Two empty members of three are a quorum, so they must reach the survivor before it restarts.
+    [1, 2].into_iter().try_for_each(|n| ensemble.replace_disk(n))?;
+    ensemble.start_all()?;
     ensemble.stop(0)?;
     ensemble.list(0, &[0, 1, 2]);
-    [1, 2].into_iter().try_for_each(|n| ensemble.replace_disk(n))?;
     ensemble.start_all()?;
     ensemble.all_have(&["/a", "/b"])
 }
