@@ -2,7 +2,8 @@
 
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { requireUsage, withLab } from "./harness.js";
+import { requireUsage } from "../../src/script.js";
+import { withLab } from "./harness.js";
 import { formatLink, Reader, TABLET } from "./reader.js";
 
 const { values, positionals } = parseArgs({
@@ -10,7 +11,7 @@ const { values, positionals } = parseArgs({
   allowPositionals: true,
 });
 const [binary, directory, ...names] = positionals;
-requireUsage(directory, "screenshots QUORATE DIRECTORY [--dark] [--tablet] [NAME...]");
+requireUsage(directory, "lab/screenshots QUORATE DIRECTORY [--dark] [--tablet] [NAME...]");
 
 await withLab(binary, async (lab) => {
   const reader = await Reader.start(lab, {

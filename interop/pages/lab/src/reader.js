@@ -3,9 +3,14 @@
 /** @import { BrowserContextOptions, Page } from "playwright-core" */
 /** @import { Lab } from "./harness.js" */
 import assert from "node:assert/strict";
-import { formatLink, parseLink } from "../../../crates/tools/lab/pages/run/link.js";
-import { sandboxScript } from "../../../crates/tools/lab/pages/run/script.js";
-import { requireTool } from "./harness.js";
+import { readFile } from "node:fs/promises";
+import { checkAccessibility, collectProblems } from "../../src/chromium.js";
+import { report } from "../../src/script.js";
+
+/** @type {typeof import("../../../../crates/tools/lab/pages/run/link.js")} */
+const { formatLink, parseLink } = await importFromPage("run/link.js");
+/** @type {typeof import("../../../../crates/tools/lab/pages/run/script.js")} */
+const { sandboxScript } = await importFromPage("run/script.js");
 
 export { formatLink, sandboxScript };
 
@@ -34,23 +39,12 @@ export class Reader {
   constructor(lab, page) {
     this.lab = lab;
     this.page = page;
-    /**
-     * Console errors, exceptions and requests to other places.
-     * @type {string[]}
-     */
-    this.problems = [];
-    page.on("pageerror", (error) => this.problems.push(String(error.stack)));
-    page.on("console", (message) => {
-      // Chromium logs each response with status 4xx, and a refused script gets one.
-      const isRefusal =
-        message.location().url === `${lab.url}api` && /status of 4/.test(message.text());
-      if (message.type() === "error" && !isRefusal) this.problems.push(message.text());
-    });
-    page.context().on("request", (request) => {
-      const url = request.url();
-      if (!url.startsWith(lab.url) && !url.startsWith("blob:"))
-        this.problems.push(`requested ${url}`);
-    });
+    // Chromium logs each response with status 4xx, and a refused script gets one.
+    this.problems = collectProblems(
+      page,
+      lab.url,
+      (message) => message.location().url === `${lab.url}api` && /status of 4/.test(message.text()),
+    );
   }
 
   /**
@@ -141,17 +135,8 @@ export class Reader {
     return this.script();
   }
 
-  /** Fails on any violation of axe-core's rules. */
-  async checkAccessibility() {
-    const { page } = this;
-    if (!(await page.evaluate(() => "axe" in window)))
-      await page.evaluate(requireTool("axe-core").source);
-    /** @type {import("axe-core").AxeResults} */
-    const { violations } = await page.evaluate('axe.run({ resultTypes: ["violations"] })');
-    const found = violations.map(
-      ({ id, nodes }) => `${id}: ${nodes[0].html} ${nodes[0].failureSummary}`,
-    );
-    assert.deepEqual(found, []);
+  checkAccessibility() {
+    return checkAccessibility(this.page);
   }
 
   /** Fails if the page scrolls, or a drawing has a coordinate that is not a number. */
@@ -180,27 +165,27 @@ export class Reader {
  * @param {Test[]} tests
  */
 export async function runTests(lab, tests) {
-  let failed = 0;
   // The tests share one tab, since a new one costs more than most tests.
   const reader = await Reader.start(lab);
-  for (const { name, options, body } of tests) {
-    const started = performance.now();
+  await report(tests, async ({ options, body }) => {
     const { viewport, colorScheme = "light", reducedMotion = "no-preference" } = options ?? {};
     await reader.page.setViewportSize(viewport ?? PROJECTOR);
     await reader.page.emulateMedia({ colorScheme, reducedMotion });
     try {
       await body(reader);
       assert.deepEqual(reader.problems, []);
-      console.log(`ok    ${name} (${((performance.now() - started) / 1000).toFixed(1)} s)`);
-    } catch (error) {
-      failed += 1;
-      console.log(
-        `FAIL  ${name}\n${error instanceof Error ? error.stack : error}`,
-        ...reader.problems,
-      );
+    } finally {
+      for (const problem of reader.problems.splice(0)) console.log(problem);
     }
-    reader.problems = [];
-  }
-  console.log(`${tests.length - failed} passed, ${failed} failed`);
-  process.exitCode = failed > 0 ? 1 : 0;
+  });
+}
+
+/**
+ * Imports a module of the page that has no imports. Node 18 would read the file as CommonJS, because
+ * no package.json is above it.
+ * @param {string} name
+ */
+async function importFromPage(name) {
+  const file = new URL(`../../../../crates/tools/lab/pages/${name}`, import.meta.url);
+  return import(`data:text/javascript;base64,${await readFile(file, "base64")}`);
 }

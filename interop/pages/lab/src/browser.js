@@ -1,7 +1,8 @@
 // Collects the browser tests: a sample by default, and with --all every lesson and every command.
 
+import { requireUsage } from "../../src/script.js";
 import { commandTests, everyCommand } from "./commands.js";
-import { requireUsage, withLab } from "./harness.js";
+import { withLab } from "./harness.js";
 import { linkTests } from "./links.js";
 import { lessonTest, playbackTests } from "./playback.js";
 import { runTests } from "./reader.js";
@@ -9,7 +10,7 @@ import { viewTests } from "./views.js";
 
 const [binary, option, ...rest] = process.argv.slice(2);
 const isAll = option === "--all";
-requireUsage(binary && (isAll || !option) && rest.length === 0, "browser QUORATE [--all]");
+requireUsage(binary && (isAll || !option) && rest.length === 0, "lab/browser QUORATE [--all]");
 
 await withLab(binary, async (lab) => {
   const { lessons, systems } = lab.catalog;

@@ -1,14 +1,15 @@
 // Serves the static site on loopback below a path prefix, and compares it with the binary.
 
 /** @import { AddressInfo } from "node:net" */
-/** @import { Request } from "../../../crates/tools/lab/pages/types.js" */
+/** @import { Request } from "../../../../crates/tools/lab/pages/types.js" */
 /** @import { Test } from "./reader.js" */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { readFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import { extname, join } from "node:path";
-import { requireUsage, withLab } from "./harness.js";
+import { requireUsage } from "../../src/script.js";
+import { withLab } from "./harness.js";
 import { formatLink, runTests, sandboxScript } from "./reader.js";
 
 const PREFIX = "/courses/laboratory/";
@@ -32,7 +33,7 @@ const TRAPPING_MODULE = Buffer.concat([
 ]);
 
 const [binary, directory, ...rest] = process.argv.slice(2);
-requireUsage(directory && rest.length === 0, "site QUORATE SITE_DIRECTORY");
+requireUsage(directory && rest.length === 0, "lab/site QUORATE SITE_DIRECTORY");
 
 /** Served in place of lab.wasm while it is set. */
 let substitute = /** @type {Buffer | undefined} */ (undefined);

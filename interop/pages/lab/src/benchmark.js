@@ -3,23 +3,21 @@
 
 /** @import { Lab } from "./harness.js" */
 import assert from "node:assert/strict";
-import { requireUsage, withLab } from "./harness.js";
+import { quantile, requireUsage } from "../../src/script.js";
+import { withLab } from "./harness.js";
 import { formatLink, Reader } from "./reader.js";
 
 const EVENTS_MIN = 100_000;
 
 const [binary, ...rest] = process.argv.slice(2);
-requireUsage(binary && rest.length === 0, "benchmark QUORATE");
+requireUsage(binary && rest.length === 0, "lab/benchmark QUORATE");
 
 /**
  * @param {string} name
  * @param {number[]} samples In milliseconds.
  */
 function report(name, samples) {
-  const sorted = [...samples].sort((a, b) => a - b);
-  const quantiles = [0.5, 0.95, 1].map((share) =>
-    sorted[Math.ceil(share * sorted.length) - 1].toFixed(0),
-  );
+  const quantiles = [0.5, 0.95, 1].map((share) => quantile(samples, share).toFixed(0));
   console.log(`| ${[name, samples.length, ...quantiles].join(" | ")} |`);
 }
 
