@@ -1,0 +1,218 @@
+// Transactions that are in doubt or stuck, and their remedies.
+
+/** @import { InDoubt, Resolution, Step, Transaction } from "../types.js" */
+import { call } from "../core/api.js";
+import { capitalized, counted, number, seconds } from "../core/format.js";
+import { usePoll } from "../core/poll.js";
+import { useRemembered } from "../core/route.js";
+import { allowsWrites, openDialog, state } from "../core/state.js";
+import { Badge, Button, Callout, Card } from "../kit/forms.js";
+import { clampOffset, RangePager, table } from "../kit/table.js";
+import { classes, Fragment, h } from "../kit/view.js";
+import { Icon } from "../kit/widgets.js";
+import { ActionDialog } from "../parts/action-dialog.js";
+import { Heading, mono, problemList } from "../parts/common.js";
+import { loaded } from "../parts/loaded.js";
+
+const PAGE = 20;
+
+/** @type {Record<Resolution, { label: string, title: string, consequence: string }>} */
+const RESOLUTIONS = {
+  commit: {
+    label: "Commit",
+    title: "Commit the transaction",
+    consequence:
+      "This commits its prepared branches and releases their locks. It cannot be undone. If " +
+      "another branch was rolled back, the databases will disagree.",
+  },
+  abort: {
+    label: "Abort",
+    title: "Abort the transaction",
+    consequence:
+      "This rolls back its prepared branches and releases their locks. It cannot be undone. If " +
+      "another branch has committed, the databases will disagree.",
+  },
+  discard: {
+    label: "Discard",
+    title: "Discard the duplicate branch",
+    consequence:
+      "This rolls back a branch that a client prepared a second time, after the commit. It " +
+      "cannot be undone. If the database has lost the first commit instead, the changes are lost.",
+  },
+  seen: {
+    label: "Delete report",
+    title: "Delete the report",
+    consequence:
+      "This deletes the report for all operators, and changes no database. First repair the data " +
+      "that it describes.",
+  },
+};
+
+export function TransactionsView() {
+  const poll = usePoll("inDoubt", {}, { everyMs: 3000 });
+  return h(
+    Fragment,
+    null,
+    h(Heading, { title: "Transactions" }, h("span", { class: "hint source" }, state.about?.tx)),
+    loaded(poll, (inDoubt) => h(Overview, inDoubt)),
+  );
+}
+
+/** @param {InDoubt} inDoubt */
+function Overview({ transactions, problems }) {
+  const [wanted, onChange] = useRemembered("transactions", 0);
+  const total = transactions.length;
+  const offset = clampOffset(wanted, PAGE, total);
+  const blocked = transactions.reduce((sum, each) => sum + each.blocked.length, 0);
+  const isGood = total === 0 && problems.length === 0;
+  let summary = `${counted(total, "transaction is", "transactions are")} in doubt or stuck`;
+  let detail =
+    blocked > 0
+      ? `${counted(blocked, "statement is", "statements are")} blocked.`
+      : "No blocked statement was found.";
+  if (total === 0) {
+    summary = "No transaction is in doubt or stuck";
+    detail = isGood
+      ? "There are no prepared branches, stuck steps or reports."
+      : "The problems below may hide some.";
+  }
+  return h(
+    Fragment,
+    null,
+    h(
+      "div",
+      { class: `top-line mood-${isGood ? "good" : "warn"}`, role: "status" },
+      h(Icon, { name: isGood ? "check" : "alert" }),
+      h("div", null, h("strong", null, summary), h("p", null, detail)),
+    ),
+    problemList(problems),
+    transactions
+      .slice(offset, offset + PAGE)
+      .map((each) => h(TransactionCard, { key: each.id, ...each })),
+    h(RangePager, { offset, size: PAGE, total, unit: "Transactions", onChange }),
+  );
+}
+
+/** @param {Transaction} transaction */
+function TransactionCard({ id, ageSeconds, state, branches, blocked, steps, report, resolutions }) {
+  const actions = [
+    ageSeconds !== null && h(Badge, { mood: "neutral" }, `${seconds(ageSeconds)} old`),
+    allowsWrites() &&
+      resolutions.map((resolution) =>
+        h(Button, {
+          label: RESOLUTIONS[resolution].label,
+          class: "small",
+          onClick: () => confirmResolution(id, resolution),
+        }),
+      ),
+  ];
+  const prepared = table({
+    label: "Prepared branches",
+    rows: branches,
+    columns: [
+      { title: "Prepared in database", class: "wraps", cell: ({ database }) => database },
+      { title: "For", class: "number", cell: (branch) => seconds(branch.ageSeconds) },
+    ],
+  });
+  const waiting = table({
+    label: "Blocked statements",
+    rows: blocked,
+    columns: [
+      { title: "Blocked statement", class: "wraps", cell: ({ statement }) => mono(statement) },
+      { title: "Database", cell: ({ database }) => database },
+    ],
+  });
+  return h(
+    Card,
+    { title: `Transaction ${id}`, actions },
+    h("p", { class: "wraps" }, capitalized(state)),
+    report !== null && h(Callout, { mood: "bad" }, h("strong", null, "Report: "), report),
+    branches.length + blocked.length > 0 &&
+      h(
+        "div",
+        { class: "columns" },
+        branches.length > 0 && prepared,
+        blocked.length > 0 && waiting,
+      ),
+    steps.length > 0 && stepTable(id, steps),
+  );
+}
+
+/**
+ * @param {string} id
+ * @param {Step[]} steps
+ */
+function stepTable(id, steps) {
+  /** @type {(step: Step, label: string, givesUp: boolean) => ReturnType<typeof h>} */
+  const button = (step, label, givesUp) =>
+    h(Button, {
+      label,
+      name: `${label} ${step.name}`,
+      class: classes("small", givesUp && "danger"),
+      onClick: () => confirmRemedy(id, step, givesUp),
+    });
+  return table({
+    label: "Stuck steps",
+    rows: steps,
+    rowKey: ({ name }) => name,
+    columns: [
+      { title: "Stuck step", class: "wraps", cell: ({ name }) => h("b", null, name) },
+      { title: "Call", cell: ({ action }) => action },
+      {
+        title: "State",
+        cell: ({ isSuspended }) =>
+          h(Badge, { mood: isSuspended ? "bad" : "warn" }, isSuspended ? "Suspended" : "Retrying"),
+      },
+      { title: "For", class: "number", cell: ({ ageSeconds }) => seconds(ageSeconds) },
+      { title: "Attempts", class: "number", cell: ({ attempts }) => number(attempts) },
+      { title: "Last error", class: "wraps", cell: ({ error }) => mono(error) },
+      allowsWrites() && {
+        title: "Actions",
+        class: "actions",
+        cell: (step) => [button(step, "Retry", false), button(step, "Give up", true)],
+      },
+    ],
+  });
+}
+
+/**
+ * @param {string} transaction
+ * @param {Resolution} resolution
+ */
+function confirmResolution(transaction, resolution) {
+  const { label, title, consequence } = RESOLUTIONS[resolution];
+  const run = async () =>
+    capitalized((await call("resolve", { transaction, resolution })).message) || "Resolved.";
+  openDialog(
+    h(
+      ActionDialog,
+      { title, subject: transaction, label, isDangerous: true, run },
+      h("p", null, consequence),
+    ),
+  );
+}
+
+/**
+ * @param {string} transaction
+ * @param {Step} step
+ * @param {boolean} givesUp
+ */
+function confirmRemedy(transaction, { name, action }, givesUp) {
+  async function run() {
+    await call("remedyStep", { transaction, step: name, givesUp });
+    return givesUp ? `Gave up the step ${name}.` : `The step ${name} is being retried.`;
+  }
+  const consequence = givesUp
+    ? `The server abandons the ${action} call of the step ${name}, and continues with the next ` +
+      "step. It never makes this call again, so you must do its work manually."
+    : `The server makes the ${action} call of the step ${name} again. The service may receive it ` +
+      "more than once.";
+  const label = givesUp ? "Give up" : "Retry";
+  openDialog(
+    h(
+      ActionDialog,
+      { title: `${label} the step`, subject: transaction, label, isDangerous: givesUp, run },
+      h("p", null, consequence),
+    ),
+  );
+}

@@ -1,0 +1,110 @@
+// The tree: ways to find a znode on the left, the open znode on the right.
+
+/** @import { Poll } from "../../core/poll.js" */
+/** @import { Route } from "../../core/route.js" */
+/** @import { Crumb } from "../../parts/common.js" */
+/** @import { Stat } from "../../types.js" */
+import { usePoll } from "../../core/poll.js";
+import { go, links, parentOf, pathOf } from "../../core/route.js";
+import { Callout } from "../../kit/forms.js";
+import { classes, Fragment, h, useState } from "../../kit/view.js";
+import { Tabs } from "../../kit/widgets.js";
+import { Breadcrumb, PathForm, useTitle } from "../../parts/common.js";
+import { StaleNote } from "../../parts/loaded.js";
+import { ChildList } from "./children.js";
+import { Largest } from "./largest.js";
+import { Search } from "./search.js";
+import { OpenZnode } from "./znode.js";
+
+const TABS = ["Children", "Search", "Largest subtrees"];
+
+/**
+ * Only the open znode's stat is polled. Its value and children load again when the stat changes.
+ * Search results stay while the user opens one after another.
+ * @param {{ route: Route }} props
+ */
+export function TreeView({ route }) {
+  const path = pathOf(route.parts);
+  useTitle(path);
+  const [tab, setTab] = useState(TABS[0]);
+  const live = usePoll("stat", { path }, { everyMs: 1000 });
+  const { data: stat, failure } = live;
+  const isMissing = failure?.kind === "notFound";
+  const isStale = stat !== null && failure !== null && !isMissing;
+  const isKnown = (stat !== null || failure !== null) && !isMissing;
+  const epoch = `${live.recoveries} ${stat?.czxid} ${stat?.aversion}`;
+
+  const children = isKnown
+    ? h(ChildList, { key: path, path, version: `${epoch} ${stat?.pzxid} ${stat?.cversion}` })
+    : h("p", { class: "empty" }, isMissing ? "No children." : "Loading…");
+  const panels = [tab === TABS[0] && children, h(Search, { path }), h(Largest, { path })].map(
+    (content, index) =>
+      h(
+        "div",
+        {
+          class: "stack",
+          role: "tabpanel",
+          "aria-label": TABS[index],
+          hidden: tab !== TABS[index],
+        },
+        content,
+      ),
+  );
+  return h(
+    Fragment,
+    null,
+    h(
+      "div",
+      { class: "heading" },
+      h(Breadcrumb, { trail: trailOf(path), isLastCurrent: true }),
+      h(PathForm, { label: "Go to path", button: "Go", onOpen: (to) => go(links.znode(to)) }),
+    ),
+    isStale && h(StaleNote, { failure, at: live.at, onRetry: live.reload }),
+    h(
+      "div",
+      { class: classes("tree", isStale && "stale") },
+      h(
+        "div",
+        { class: "card finder" },
+        h(Tabs, { label: "Find a znode", names: TABS, current: tab, onChange: setTab }),
+        panels,
+      ),
+      h(
+        "div",
+        { class: "stack" },
+        isKnown
+          ? h(OpenZnode, { key: path, path, stat, version: `${epoch} ${stat?.mzxid}` })
+          : h(Absent, { path, live }),
+      ),
+    ),
+  );
+}
+
+/** @type {(path: string) => Crumb[]} */
+function trailOf(path) {
+  const names = path.split("/").filter(Boolean);
+  /** @type {Crumb[]} */
+  const below = names.map((name, index) => [name, links.znode(pathOf(names.slice(0, index + 1)))]);
+  return [["Root", links.znode("/")], ...below];
+}
+
+/** @param {{ path: string, live: Poll<Stat> }} props */
+function Absent({ path, live: { data, failure } }) {
+  const actions = h(
+    "a",
+    { class: "button small", href: links.znode(parentOf(path)) },
+    "Go to the parent",
+  );
+  return h(
+    Fragment,
+    null,
+    h("div", { class: "heading" }, h("h1", { title: path }, path)),
+    failure &&
+      h(
+        Callout,
+        { mood: "warn", role: "alert", actions },
+        data ? "This znode was deleted." : "This znode does not exist.",
+        " It will appear here if it is created.",
+      ),
+  );
+}

@@ -1,0 +1,115 @@
+// The open znode: its value, stat and ACL, and the actions on it.
+
+/** @import { Stat, Znode } from "../../types.js" */
+/** @import { Revision } from "../../values/editor.js" */
+/** @import { VNode } from "../../vendor/preact.js" */
+import { call } from "../../core/api.js";
+import { bytes, counted, dateTime, number } from "../../core/format.js";
+import { useAction, usePoll } from "../../core/poll.js";
+import { nameOf } from "../../core/route.js";
+import { allowsWrites, announce, openDialog } from "../../core/state.js";
+import { Badge, Button, Card, Facts } from "../../kit/forms.js";
+import { classes, Fragment, h } from "../../kit/view.js";
+import { mono, sessionLink } from "../../parts/common.js";
+import { FailureNote, loaded } from "../../parts/loaded.js";
+import { download } from "../../values/content.js";
+import { ValueEditor } from "../../values/editor.js";
+import { ValueCard } from "../../values/value-card.js";
+import { AclCard } from "./acl.js";
+import { CopyDialog, CreateDialog, DeleteDialog, ImportDialog } from "./dialogs.js";
+
+/** @param {{ path: string, stat: Stat | null, version: string }} props */
+export function OpenZnode({ path, stat, version }) {
+  const poll = usePoll("node", { path }, { version });
+  const exporting = useAction();
+  const onExport = () => exporting.run(() => exportTree(path));
+  const isEphemeral = Boolean(stat?.ephemeralOwner);
+  /** @type {(label: string, dialog: VNode, isDangerous?: boolean) => VNode | false} */
+  const write = (label, dialog, isDangerous) =>
+    allowsWrites() &&
+    h(Button, {
+      label,
+      class: classes("small", isDangerous && "danger"),
+      onClick: () => openDialog(dialog),
+    });
+  const actions = [
+    isEphemeral && h(Badge, { mood: "info" }, "ephemeral"),
+    !isEphemeral && [
+      write("Create child", h(CreateDialog, { parent: path, inherited: poll.data?.acl ?? null })),
+      path !== "/" && write("Copy", h(CopyDialog, { from: path })),
+      write("Import", h(ImportDialog, { open: path })),
+      h(Button, {
+        label: "Export",
+        class: "small",
+        isUnavailable: exporting.isBusy,
+        onClick: onExport,
+      }),
+    ],
+    path !== "/" && write("Delete", h(DeleteDialog, { path }), true),
+  ];
+  /** @param {Znode} znode */
+  const edit = (znode) =>
+    openDialog(
+      h(ValueEditor, {
+        name: path,
+        opened: revisionOf(path, znode),
+        reload: async () => revisionOf(path, await call("node", { path })),
+      }),
+    );
+  return h(
+    Fragment,
+    null,
+    h(
+      "div",
+      { class: "heading" },
+      h("h1", { title: path }, path),
+      h("div", { class: "row" }, actions),
+    ),
+    h(FailureNote, { failure: exporting.failure }),
+    loaded(poll, (znode) => [
+      h(ValueCard, { value: znode.value, fileName: fileName(path), onEdit: () => edit(znode) }),
+      h(StatCard, stat ?? znode.stat),
+      h(AclCard, { path, acl: znode.acl, aversion: znode.stat.aversion }),
+    ]),
+    !poll.data && poll.failure && stat && h(StatCard, stat),
+  );
+}
+
+/** @param {string} path */
+const fileName = (path) => (path === "/" ? "root" : nameOf(path).slice(0, 100));
+
+/** @type {(path: string, znode: Znode) => Revision} */
+const revisionOf = (path, { value, stat: { czxid, version } }) => ({
+  value,
+  replace: (value) => call("setData", { path, value, czxid, version }),
+});
+
+/** @param {string} path */
+async function exportTree(path) {
+  const { file, znodes, ephemerals } = await call("export", { path });
+  download(`${fileName(path)}.json`, file);
+  const omitted =
+    ephemerals > 0 ? ` The file omits ${counted(ephemerals, "ephemeral znode")}.` : "";
+  announce(`Exported ${counted(znodes, "znode")}.${omitted}`);
+}
+
+/** @param {Stat} stat */
+function StatCard(stat) {
+  const time = (/** @type {number} */ at) => (at === 0 ? null : dateTime(at));
+  const facts = h(Facts, {
+    facts: [
+      ["Created", time(stat.ctime)],
+      ["Modified", time(stat.mtime)],
+      ["Ephemeral owner", stat.ephemeralOwner && sessionLink(stat.ephemeralOwner)],
+      ["Size", h("span", { title: counted(stat.dataLength, "byte") }, bytes(stat.dataLength))],
+      ["Children", number(stat.numChildren)],
+      ["Data version", stat.version],
+      ["Child version", stat.cversion],
+      ["ACL version", stat.aversion],
+      ["czxid", mono(stat.czxid)],
+      ["mzxid", mono(stat.mzxid)],
+      ["pzxid", mono(stat.pzxid)],
+    ],
+  });
+  return h(Card, { title: "Stat", class: "stat" }, facts);
+}
