@@ -117,7 +117,11 @@ function Message({ message }) {
     const timer = setTimeout(() => update({ message: null }), MESSAGE_MS);
     return () => clearTimeout(timer);
   }, [message]);
-  return h("div", { class: "message", role: "status" }, message && h("p", null, message.text));
+  return h(
+    "div",
+    { class: "message", role: "status" },
+    message && h("p", null, message.text.replace(/(\S{60})\S{20,}/g, "$1…")),
+  );
 }
 
 document.body.replaceChildren();

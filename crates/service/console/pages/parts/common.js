@@ -18,14 +18,14 @@ export function Heading({ title, trail, children }) {
   return h(
     "div",
     { class: "heading" },
-    h(
-      "div",
-      null,
-      trail && trail.length > 0 && h(Breadcrumb, { trail }),
-      h("h1", { title }, title),
-    ),
+    h("div", null, trail && trail.length > 0 && h(Breadcrumb, { trail }), h(Title, { title })),
     h("div", { class: "row" }, children),
   );
+}
+
+/** @param {{ title: string }} props */
+export function Title({ title }) {
+  return h("h1", { title, class: title.length > 80 ? "long" : undefined }, title);
 }
 
 /** @param {string} title */

@@ -42,11 +42,12 @@ export function FailureNote({ failure, onRetry }) {
 /** @param {{ failure: Failure, at: number, onRetry: () => void }} props */
 export function StaleNote({ failure, at, onRetry }) {
   const now = useNow();
+  const reason = failure.message.replace(/\.?$/, ".");
   return h(
     Callout,
     { mood: "warn", actions: h(Button, { label: "Try again", class: "small", onClick: onRetry }) },
     // The age is outside the alert, so that a screen reader does not announce it each second.
-    h("span", { role: "alert" }, h("strong", null, "Stale data. "), failure.message),
+    h("span", { role: "alert" }, h("strong", null, "Stale data. "), reason),
     ` Last updated ${ago(at, now)}.`,
   );
 }

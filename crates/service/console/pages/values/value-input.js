@@ -1,9 +1,10 @@
 // The fields in which the user writes a value.
 
 /** @import { Value } from "../types.js" */
+import { counted } from "../core/format.js";
 import { useAction } from "../core/poll.js";
-import { FileField } from "../kit/forms.js";
-import { Fragment, h } from "../kit/view.js";
+import { Button, Callout, FileField } from "../kit/forms.js";
+import { Fragment, h, useMemo, useState } from "../kit/view.js";
 import { Choice, Toggle } from "../kit/widgets.js";
 import { FailureNote } from "../parts/loaded.js";
 import { bytesOf, toBase64, toText } from "./content.js";
@@ -11,6 +12,8 @@ import { restoreLineEndings } from "./diff.js";
 
 /** Far above the servers' default limits. It keeps a wrongly chosen file from freezing the page. */
 const MOST_FILE_BYTES = 16 << 20;
+/** Browsers lay out every line of a textarea, which takes many seconds for some 100,000. */
+const MOST_LINES = 20_000;
 
 /**
  * A value that is being edited. `original` is the text whose line endings it keeps.
@@ -47,6 +50,8 @@ export function draftValue({ text, original, isBinary, isGzip }) {
  */
 export function ValueInput({ draft, onChange, rows, hasFocus }) {
   const { run, failure } = useAction();
+  const lines = useMemo(() => draft.original.split("\n").length, [draft.original]);
+  const [isForced, setForced] = useState(false);
   /** @type {(bytes: Uint8Array, text: string | null) => void} */
   const replace = (bytes, text) => {
     const format = text === null ? "binary" : "text";
@@ -69,22 +74,34 @@ export function ValueInput({ draft, onChange, rows, hasFocus }) {
       const bytes = new Uint8Array(await file.arrayBuffer());
       replace(bytes, toText(bytes));
     });
+  const field = h(
+    "label",
+    { class: "labelled" },
+    h("span", null, "Value"),
+    h("textarea", {
+      class: "input",
+      rows,
+      value: draft.text,
+      autofocus: hasFocus,
+      spellcheck: false,
+      onInput: (event) => onChange({ ...draft, text: event.currentTarget.value }),
+    }),
+  );
+  const force = h(Button, {
+    label: "Edit here anyway",
+    class: "small",
+    onClick: () => setForced(true),
+  });
+  const tooLong = h(
+    Callout,
+    { mood: "info", actions: force },
+    `This value has ${counted(lines, "line")}, which would make the browser's editor very slow. `,
+    "Edit it in a file, choose that file below, and review the changes.",
+  );
   return h(
     Fragment,
     null,
-    h(
-      "label",
-      { class: "labelled" },
-      h("span", null, "Value"),
-      h("textarea", {
-        class: "input",
-        rows,
-        value: draft.text,
-        autofocus: hasFocus,
-        spellcheck: false,
-        onInput: (event) => onChange({ ...draft, text: event.currentTarget.value }),
-      }),
-    ),
+    lines > MOST_LINES && !isForced ? tooLong : field,
     h(
       "div",
       { class: "row spaced" },

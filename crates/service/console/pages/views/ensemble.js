@@ -58,7 +58,7 @@ export function EnsembleView() {
 }
 
 /** @param {Member} member */
-const memberName = ({ id, address }) => (id === null ? (address ?? "Unknown") : `Server ${id}`);
+const memberName = ({ id, address }) => (id === null ? (address ?? "Unknown") : `Member ${id}`);
 
 /** @param {{ overview: Overview, isStale: boolean }} props */
 function TopLine({ overview: { health, summary, members }, isStale }) {
@@ -78,11 +78,11 @@ function TopLine({ overview: { health, summary, members }, isStale }) {
 
 /** @param {Member[]} members */
 function restartSummary(members) {
-  const safe = members.filter(({ mayRestart }) => mayRestart === true);
-  if (members.every(({ mayRestart }) => mayRestart === null)) {
+  const safe = members.filter(({ mayRestart, isStale }) => mayRestart === true && !isStale);
+  if (safe.length === 0 && members.every(({ mayRestart }) => mayRestart !== false)) {
     return "It is unknown whether a member can restart safely.";
   }
-  if (safe.length === 0) return "No member is known to be safe to restart now.";
+  if (safe.length === 0) return "Do not restart a running member now.";
   if (safe.length === members.length) return "You can restart any one member now.";
   return `Safe to restart now, one at a time: ${safe.map(memberName).join(", ")}.`;
 }
@@ -91,7 +91,7 @@ function restartSummary(members) {
  * @param {Overview} overview
  * @param {boolean} isStale Whether the whole overview is old.
  */
-function memberTable({ members, now }, isStale) {
+function memberTable({ members, problems, now }, isStale) {
   return table({
     label: "Members",
     rows: members,
@@ -105,7 +105,7 @@ function memberTable({ members, now }, isStale) {
           member.id !== null && note(member.address),
         ],
       },
-      { title: "Role", class: "role", cell: (member) => roleCell(member, now) },
+      { title: "Role", class: "role", cell: (member) => roleCell(member, problems, now) },
       { title: "Version", class: "version", cell: ({ version }) => version },
       { title: "Engine", cell: ({ engine }) => engine },
       { title: "Zxid", cell: ({ zxid }) => mono(zxid) },
@@ -140,12 +140,18 @@ function memberTable({ members, now }, isStale) {
 
 /**
  * @param {Member} member
+ * @param {string[]} problems
  * @param {number} now
  */
-function roleCell({ role, detail, isStale, seenAt }, now) {
+function roleCell({ role, detail, isStale, seenAt }, problems, now) {
+  const isRepeated = detail !== null && problems.some((problem) => problem.includes(detail));
   const [name, mood] = ROLES[role];
   const age = seenAt === null ? "Has never responded" : `Stale: last seen ${ago(seenAt, now)}`;
-  return [h(Badge, { mood }, name), isStale && h("div", { class: "hint age" }, age), note(detail)];
+  return [
+    h(Badge, { mood }, name),
+    isStale && h("div", { class: "hint age" }, age),
+    !isRepeated && note(detail),
+  ];
 }
 
 /**
@@ -208,7 +214,7 @@ function electionTable(elections, now) {
       { title: "When", class: "tight", cell: ({ at }) => [ago(at, now), note(dateTime(at))] },
       {
         title: "New leader",
-        cell: ({ leader }) => (/^\d+$/.test(leader) ? `Server ${leader}` : leader),
+        cell: ({ leader }) => (/^\d+$/.test(leader) ? `Member ${leader}` : leader),
       },
       { title: "Epoch", cell: ({ epoch }) => mono(epoch) },
       { title: "Cause", class: "wraps", cell: ({ cause }) => cause },

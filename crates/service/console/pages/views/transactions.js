@@ -111,7 +111,7 @@ function TransactionCard({ id, ageSeconds, state, branches, blocked, steps, repo
     rows: branches,
     columns: [
       { title: "Prepared in database", class: "wraps", cell: ({ database }) => database },
-      { title: "For", class: "number", cell: (branch) => seconds(branch.ageSeconds) },
+      { title: "Age", class: "number", cell: (branch) => seconds(branch.ageSeconds) },
     ],
   });
   const waiting = table({
@@ -163,7 +163,7 @@ function stepTable(id, steps) {
         cell: ({ isSuspended }) =>
           h(Badge, { mood: isSuspended ? "bad" : "warn" }, isSuspended ? "Suspended" : "Retrying"),
       },
-      { title: "For", class: "number", cell: ({ ageSeconds }) => seconds(ageSeconds) },
+      { title: "Age", class: "number", cell: ({ ageSeconds }) => seconds(ageSeconds) },
       { title: "Attempts", class: "number", cell: ({ attempts }) => number(attempts) },
       { title: "Last error", class: "wraps", cell: ({ error }) => mono(error) },
       allowsWrites() && {

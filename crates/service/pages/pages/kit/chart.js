@@ -10,7 +10,9 @@ const MARGIN = { left: 40, right: 16, top: 8, bottom: 20 };
 const COLORS = 7;
 const TIME_STEPS_MS = [15_000, 30_000, 60_000, 120_000, 300_000, 600_000];
 
-const compact = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
+const small = new Intl.NumberFormat("en", { maximumFractionDigits: 2 });
+const large = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
+const format = (/** @type {number} */ value) => (value < 10 ? small : large).format(value);
 
 /**
  * The legend shows the newest values, or those below the pointer. A line has a gap where a value
@@ -31,7 +33,7 @@ export function LineChart({ title, series, from, to, gapMs, isWhole }) {
 
   const levels = [0, step, 2 * step].map((value) => [
     h("line", { class: "rule", x1: MARGIN.left, x2: right, y1: y(value), y2: y(value) }),
-    h("text", { x: MARGIN.left - 6, y: y(value) + 4, "text-anchor": "end" }, compact.format(value)),
+    h("text", { x: MARGIN.left - 6, y: y(value) + 4, "text-anchor": "end" }, format(value)),
   ]);
   const times = timeTicks(from, to, (right - MARGIN.left) / 64).map(({ at, text }) => [
     h("line", { class: "rule", x1: x(at), x2: x(at), y1: bottom, y2: bottom + 4 }),
@@ -57,13 +59,13 @@ export function LineChart({ title, series, from, to, gapMs, isWhole }) {
         { viewBox: "0 0 18 6", "aria-hidden": true },
         h("path", { class: `series series-${index % COLORS}`, d: "M1 3h16" }),
       ),
-      name,
+      `${name}:`,
       h("b", null, readings[index] ?? "–"),
     ),
   );
   const alternative = series.map(
     ({ name }, index) =>
-      `${name}: now ${readings[index] ?? "no value"}, at most ${compact.format(peaks[index])}`,
+      `${name}: now ${readings[index] ?? "no value"}, at most ${format(peaks[index])}`,
   );
 
   /** @param {PointerEvent & { currentTarget: Element }} event */
@@ -118,5 +120,5 @@ function timeTicks(from, to, most) {
 /** @type {(points: Point[], time: number, gapMs: number) => string | null} */
 function valueNear(points, time, gapMs) {
   const value = points.findLast(({ at }) => at <= time && at > time - gapMs)?.value ?? null;
-  return value === null ? null : compact.format(value);
+  return value === null ? null : format(value);
 }

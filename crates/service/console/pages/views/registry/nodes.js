@@ -8,7 +8,7 @@ import { links } from "../../core/route.js";
 import { allowsWrites } from "../../core/state.js";
 import { Badge, Card, Facts } from "../../kit/forms.js";
 import { Fragment, h } from "../../kit/view.js";
-import { Heading, link, mono } from "../../parts/common.js";
+import { Heading, link, mono, note } from "../../parts/common.js";
 import { list } from "../../parts/lists.js";
 import { loaded } from "../../parts/loaded.js";
 import {
@@ -49,7 +49,7 @@ export function NodeList({ agent }) {
           class: "wraps",
           cell: ({ name }) => [
             link(links.registry(agent, "nodes", name), name),
-            name === own && h("span", { class: "hint" }, " (this agent)"),
+            name === own && note("the chosen agent"),
           ],
           sortBy: ({ name }) => name,
         },

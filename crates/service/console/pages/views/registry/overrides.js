@@ -19,7 +19,7 @@ const nameOf = ({ service, instance }) => (instance ? `${instance[1]} on ${insta
 function describe({ isDisabled, weights, text }) {
   const parts = [
     isDisabled ? "disabled" : "enabled",
-    weights && `weights ${weights.passing} passing, ${weights.warning} warning`,
+    weights && `weights: passing ${weights.passing}, warning ${weights.warning}`,
     text && `“${text}”`,
   ];
   return parts.filter(Boolean).join("; ");

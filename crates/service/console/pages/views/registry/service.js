@@ -70,6 +70,7 @@ function Instances({ agent, service, detail: { instances } }) {
   const matches = instances.filter(
     (instance) => !wanted || searchedText(instance).includes(wanted),
   );
+  matches.sort((a, b) => Number(a.isOffered) - Number(b.isOffered));
   const offset = clampOffset(view.offset, PAGE, matches.length);
   const offered = instances.filter(({ isOffered }) => isOffered).length;
   const conflicts = instances.filter(hasConflict).length;
@@ -145,7 +146,7 @@ function InstanceCard({ agent, service, instance }) {
       ],
       ["Node", link(links.registry(agent, "nodes", host), host)],
       ["Address", mono(instance.address)],
-      ["Weights", `${weights.passing} passing, ${weights.warning} warning`],
+      ["Weights", `passing ${weights.passing}, warning ${weights.warning}`],
       ["Tags", tags.length > 0 ? tagList(tags) : null],
     ],
   });

@@ -27,6 +27,8 @@ export function Search({ path }) {
   const [inValues, setInValues] = useState(false);
   const [progress, setProgress] = useState(/** @type {Progress | null} */ (null));
   const { run, stop, isBusy, failure } = useAction();
+  // Opening a match does not narrow the next search to that match.
+  const root = progress?.matches.some((match) => match.path === path) ? progress.query.path : path;
 
   /** @param {Progress} start */
   const proceed = (start) =>
@@ -47,7 +49,7 @@ export function Search({ path }) {
       }
     });
   function onSubmit() {
-    const query = { path, text, inNames, inValues, resume: null };
+    const query = { path: root, text, inNames, inValues, resume: null };
     proceed({ query, matches: [], visited: 0, skipped: 0, isDone: false });
   }
 
@@ -78,7 +80,7 @@ export function Search({ path }) {
         { class: "row spaced" },
         h(Toggle, { label: "Names", isOn: inNames, onChange: setInNames }),
         h(Toggle, { label: "Values", isOn: inValues, onChange: setInValues }),
-        h("span", { class: "hint cut", title: path }, `below ${path}`),
+        h("span", { class: "hint cut", title: root }, `below ${root}`),
       ),
     ),
     h(FailureNote, { failure }),
@@ -124,7 +126,11 @@ function Matches({ progress: { matches, query }, open }) {
         null,
         h(
           "a",
-          { href: links.znode(path), "aria-current": path === open ? "page" : undefined },
+          {
+            href: links.znode(path),
+            title: path,
+            "aria-current": path === open ? "page" : undefined,
+          },
           path,
         ),
         excerpt !== null && h("div", { class: "hint mono" }, marked(excerpt, query.text)),

@@ -9,7 +9,7 @@ import { go, links, parentOf, pathOf } from "../../core/route.js";
 import { Callout } from "../../kit/forms.js";
 import { classes, Fragment, h, useState } from "../../kit/view.js";
 import { Tabs } from "../../kit/widgets.js";
-import { Breadcrumb, PathForm, useTitle } from "../../parts/common.js";
+import { Breadcrumb, PathForm, Title, useTitle } from "../../parts/common.js";
 import { StaleNote } from "../../parts/loaded.js";
 import { ChildList } from "./children.js";
 import { Largest } from "./largest.js";
@@ -98,7 +98,7 @@ function Absent({ path, live: { data, failure } }) {
   return h(
     Fragment,
     null,
-    h("div", { class: "heading" }, h("h1", { title: path }, path)),
+    h("div", { class: "heading" }, h(Title, { title: path })),
     failure &&
       h(
         Callout,

@@ -10,7 +10,7 @@ import { nameOf } from "../../core/route.js";
 import { allowsWrites, announce, openDialog } from "../../core/state.js";
 import { Badge, Button, Card, Facts } from "../../kit/forms.js";
 import { classes, Fragment, h } from "../../kit/view.js";
-import { mono, sessionLink } from "../../parts/common.js";
+import { mono, sessionLink, Title } from "../../parts/common.js";
 import { FailureNote, loaded } from "../../parts/loaded.js";
 import { download } from "../../values/content.js";
 import { ValueEditor } from "../../values/editor.js";
@@ -59,12 +59,7 @@ export function OpenZnode({ path, stat, version }) {
   return h(
     Fragment,
     null,
-    h(
-      "div",
-      { class: "heading" },
-      h("h1", { title: path }, path),
-      h("div", { class: "row" }, actions),
-    ),
+    h("div", { class: "heading" }, h(Title, { title: path }), h("div", { class: "row" }, actions)),
     h(FailureNote, { failure: exporting.failure }),
     loaded(poll, (znode) => [
       h(ValueCard, { value: znode.value, fileName: fileName(path), onEdit: () => edit(znode) }),
