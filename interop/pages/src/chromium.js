@@ -1,7 +1,6 @@
 // Launches Chromium, and checks a page for errors and for violations of accessibility rules.
 
 /** @import { ConsoleMessage, Page } from "playwright-core" */
-import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { requireTool } from "./script.js";
@@ -39,11 +38,11 @@ export function collectProblems(page, url, isExpected = () => false) {
 }
 
 /**
- * Fails on any violation of axe-core's rules.
+ * The violations of axe-core's rules.
  * @param {Page} page
  * @param {string[]} [rules] By default, all rules.
  */
-export async function checkAccessibility(page, rules) {
+export async function findViolations(page, rules) {
   if (!(await page.evaluate(() => "axe" in window)))
     await page.evaluate(requireTool("axe-core").source);
   const options = { resultTypes: ["violations"], runOnly: rules };
@@ -51,8 +50,5 @@ export async function checkAccessibility(page, rules) {
   const violations = await page.evaluate(
     `axe.run(${JSON.stringify(options)}).then(({ violations }) => violations)`,
   );
-  const found = violations.map(
-    ({ id, nodes }) => `${id}: ${nodes[0].html} ${nodes[0].failureSummary}`,
-  );
-  assert.deepEqual(found, []);
+  return violations.map(({ id, nodes }) => `${id}: ${nodes[0].html} ${nodes[0].failureSummary}`);
 }

@@ -4,7 +4,7 @@
 /** @import { Lab } from "./harness.js" */
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
-import { checkAccessibility, collectProblems } from "../../src/chromium.js";
+import { collectProblems, findViolations } from "../../src/chromium.js";
 import { report } from "../../src/script.js";
 
 /** @type {typeof import("../../../../crates/tools/lab/pages/run/link.js")} */
@@ -135,8 +135,9 @@ export class Reader {
     return this.script();
   }
 
-  checkAccessibility() {
-    return checkAccessibility(this.page);
+  /** Fails on any violation of axe-core's rules. */
+  async checkAccessibility() {
+    assert.deepEqual(await findViolations(this.page), []);
   }
 
   /** Fails if the page scrolls, or a drawing has a coordinate that is not a number. */

@@ -1,0 +1,86 @@
+// Stuck steps, and prepared branches in PostgreSQL that block statements.
+
+/** @import { Scenario } from "../browser.js" */
+/** @import { Client } from "../fixtures/client.js" */
+/** @import { Postgres } from "../fixtures/postgres.js" */
+/** @import { Operator } from "../operator.js" */
+import assert from "node:assert/strict";
+import { startConsole } from "../fixtures/console.js";
+import { Ensemble } from "../fixtures/ensemble.js";
+import { startPostgres } from "../fixtures/postgres.js";
+import { becomes, getJson } from "../fixtures/processes.js";
+import { MARKUP } from "../fixtures/samples.js";
+import { prepareBranch, startTransactions } from "../fixtures/transactions.js";
+
+/** @type {Scenario} */
+export async function transactions(fixture, visit) {
+  const [ensemble, postgres] = await Promise.all([Ensemble.start(fixture), startPostgres(fixture)]);
+  const tx = await startTransactions(fixture, ensemble, postgres);
+  const operator = await visit(
+    (await startConsole(fixture, `--tx=${tx.url}`, "--allow-writes")).url,
+  );
+  await operator.open("");
+  await operator.sees("status", "No transaction is in doubt or stuck");
+  await operator.audit();
+
+  await retriesAndGivesUp(operator, tx);
+  await resolvesBranches(operator, await ensemble.connect(), postgres);
+  await operator.sees("status", "No transaction is in doubt or stuck");
+}
+
+/**
+ * @param {Operator} operator
+ * @param {Awaited<ReturnType<typeof startTransactions>>} tx
+ */
+async function retriesAndGivesUp(operator, { url, service, stickStep }) {
+  const [retried, abandoned] = await Promise.all([stickStep("stock"), stickStep("shipping")]);
+  for (const id of [retried, abandoned]) {
+    await operator.sees(operator.card(`Transaction ${id}`), /\d s old.*confirm.*Suspended/);
+    await operator.sees(operator.card(`Transaction ${id}`), `out of stock ${MARKUP}`);
+  }
+  await operator.audit();
+  service.isBroken = false;
+
+  await operator.button("Give up shipping").click();
+  await operator.audit();
+  await operator.confirm("Give up");
+  await operator.button("Retry stock").click();
+  await operator.audit();
+  await operator.confirm("Retry");
+  await becomes(async () => (await getJson(`${url}/v1/in-doubt`)).steps, []);
+  await becomes(() => service.confirmed, [retried]);
+}
+
+/**
+ * @param {Operator} operator
+ * @param {Client} client
+ * @param {Postgres} postgres
+ */
+async function resolvesBranches(operator, client, postgres) {
+  const committed = await prepareBranch(client, postgres, 1);
+  const aborted = await prepareBranch(client, postgres, 2);
+  const card = (/** @type {{ id: string }} */ { id }) => operator.card(`Transaction ${id}`);
+  await operator.sees("status", /^2 transactions are in doubt or stuck\s*2 statements are blocked/);
+  for (const branch of [committed, aborted]) {
+    await operator.sees(
+      card(branch).getByRole("table", { name: "Prepared branches" }),
+      /bank\s*\d+ s/,
+    );
+    await operator.sees(
+      card(branch).getByRole("table", { name: "Blocked statements" }),
+      branch.statement,
+    );
+  }
+  await operator.audit();
+
+  await operator.button("Abort", card(committed)).click();
+  await operator.confirm("Cancel");
+  assert.equal(await postgres.query("SELECT count(*) FROM pg_prepared_xacts"), "2");
+
+  await operator.button("Commit", card(committed)).click();
+  await operator.audit();
+  await operator.confirm("Commit");
+  await operator.button("Abort", card(aborted)).click();
+  await operator.confirm("Abort");
+  await becomes(() => postgres.query("SELECT balance FROM accounts ORDER BY id"), "91\n101");
+}
