@@ -20,6 +20,7 @@ import { FailureNote } from "./loaded.js";
  * @property {boolean} [isDangerous]
  * @property {boolean} [isWide]
  * @property {boolean} [isGuarded] Whether it holds input that Escape must not discard.
+ * @property {boolean} [isLogin] Whether it is the login dialog, whose failures do not offer one.
  * @property {() => void} [onClose]
  * @property {ComponentChildren} [extra] More buttons.
  * @property {ComponentChildren} [children]
@@ -46,7 +47,7 @@ export function ActionDialog(props) {
       { class: "stack", onSubmit },
       subject && h("p", { class: "subject" }, subject),
       props.children,
-      h(FailureNote, { failure }),
+      h(FailureNote, { failure, isLogin: props.isLogin }),
       h(
         "div",
         { class: "row buttons" },

@@ -27,11 +27,11 @@ export function loaded({ data, failure, at, reload }, show) {
   );
 }
 
-/** @param {{ failure: Failure | null, onRetry?: () => void }} props */
-export function FailureNote({ failure, onRetry }) {
+/** @param {{ failure: Failure | null, onRetry?: () => void, isLogin?: boolean }} props */
+export function FailureNote({ failure, onRetry, isLogin }) {
   if (!failure) return null;
   const { kind, message } = failure;
-  const needsLogin = kind === "denied" || kind === "loginExpired";
+  const needsLogin = !isLogin && (kind === "denied" || kind === "loginExpired");
   const actions = needsLogin
     ? h(Button, { label: "Log in", class: "small", onClick: openLogin })
     : onRetry && h(Button, { label: "Try again", class: "small", onClick: onRetry });

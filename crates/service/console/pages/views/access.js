@@ -122,7 +122,13 @@ export function LoginDialog({ about }) {
   );
   return h(
     ActionDialog,
-    { title: "Log in", label: "Log in", run, onClose: () => update({ isLoggingIn: false }) },
+    {
+      title: "Log in",
+      label: "Log in",
+      isLogin: true,
+      run,
+      onClose: () => update({ isLoggingIn: false }),
+    },
     about.servers !== null && identity,
     (about.agents.length > 0 || about.tx !== null) && tokens,
   );

@@ -146,7 +146,10 @@ function memberTable({ members, problems, now }, isStale) {
 function roleCell({ role, detail, isStale, seenAt }, problems, now) {
   const isRepeated = detail !== null && problems.some((problem) => problem.includes(detail));
   const [name, mood] = ROLES[role];
-  const age = seenAt === null ? "Has never responded" : `Stale: last seen ${ago(seenAt, now)}`;
+  const age =
+    seenAt === null
+      ? "Has never responded"
+      : ["Stale: last seen ", h("span", { class: "tight" }, ago(seenAt, now))];
   return [
     h(Badge, { mood }, name),
     isStale && h("div", { class: "hint age" }, age),

@@ -137,12 +137,18 @@ function InstanceCard({ agent, service, instance }) {
     h(Badge, { mood: isOffered ? "good" : "bad" }, isOffered ? "Offered" : "Not offered"),
     isInMaintenance && h(Badge, { mood: "warn" }, "Maintenance"),
   ];
+  // The two usual standings only repeat whether the instance is offered.
+  const isUnusual = instance.standing !== "healthy" && instance.standing !== "failing";
   const facts = h(Facts, {
     facts: [
       ["To clients", h("span", { class: "row" }, offer)],
       [
         "Health",
-        [statusBadge(instance.status), " ", h("span", { class: "hint" }, instance.standing)],
+        [
+          statusBadge(instance.status),
+          " ",
+          isUnusual && h("span", { class: "hint" }, instance.standing),
+        ],
       ],
       ["Node", link(links.registry(agent, "nodes", host), host)],
       ["Address", mono(instance.address)],
@@ -172,7 +178,7 @@ function InstanceCard({ agent, service, instance }) {
       h(
         "div",
         { class: "reasons" },
-        h("h3", null, isOffered ? "Why it is offered" : "Why it is not offered"),
+        h("h3", null, isOffered ? "It is offered despite this" : "Why it is not offered"),
         h("ul", null, reasons),
       ),
     instance.checks.length > 0 &&

@@ -118,24 +118,22 @@ function describe({ query, matches, visited, skipped, isDone }, isBusy) {
 function Matches({ progress: { matches, query }, open }) {
   const [wanted, onChange] = useState(0);
   const offset = clampOffset(wanted, PAGE, matches.length);
-  const items = matches
-    .slice(offset, offset + PAGE)
-    .map(({ path, excerpt }) =>
+  const items = matches.slice(offset, offset + PAGE).map(({ path, excerpt }) =>
+    h(
+      "li",
+      null,
       h(
-        "li",
-        null,
-        h(
-          "a",
-          {
-            href: links.znode(path),
-            title: path,
-            "aria-current": path === open ? "page" : undefined,
-          },
-          path,
-        ),
-        excerpt !== null && h("div", { class: "hint mono" }, marked(excerpt, query.text)),
+        "a",
+        {
+          href: links.znode(path),
+          title: path,
+          "aria-current": path === open ? "page" : undefined,
+        },
+        path,
       ),
-    );
+      excerpt !== null && h("div", { class: "hint mono" }, marked(excerpt, query.text)),
+    ),
+  );
   return h(
     Fragment,
     null,
