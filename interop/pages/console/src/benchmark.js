@@ -113,7 +113,9 @@ async function open({ route, table }, ...flags) {
   await operator.open(route);
   const time = Number(
     await (
-      await operator.page.waitForFunction("window.drawnAt", null, { polling: 250 })
+      await operator.page.waitForFunction(() => Reflect.get(window, "drawnAt"), null, {
+        polling: 250,
+      })
     ).jsonValue(),
   );
   const close = async () => {
