@@ -124,7 +124,8 @@ impl Server {
             sources = sources.my_id(id);
         }
         let config = sources.config().map_err(|error| io::Error::other(error.to_string()))?.config;
-        let version = concat!(env!("CARGO_PKG_VERSION"), "-test, built on today").to_owned();
+        let version =
+            concat!(env!("CARGO_PKG_VERSION"), "-quorate-test, built on today").to_owned();
         let options = server::Options { workers: 2, version };
         let running = server::Server::start(config, options).map_err(io::Error::other)?;
         self.network.lead_to(Some(running.address()));

@@ -17,6 +17,25 @@ pub mod perms {
     pub const ADMIN: i32 = 16;
     /// All permissions.
     pub const ALL: i32 = 31;
+
+    /// Permissions as letters, such as `cdrwa`.
+    #[must_use]
+    pub fn letters(bits: i32) -> String {
+        LETTERS.iter().filter(|(bit, _)| bits & bit != 0).map(|(_, letter)| *letter).collect()
+    }
+
+    /// Parses letters such as `cdrwa`.
+    ///
+    /// # Errors
+    /// The first unknown letter.
+    pub fn from_letters(letters: &str) -> Result<i32, char> {
+        letters.chars().try_fold(0, |bits, letter| {
+            Ok(bits | LETTERS.iter().find(|(_, known)| *known == letter).ok_or(letter)?.0)
+        })
+    }
+
+    const LETTERS: [(i32, char); 5] =
+        [(CREATE, 'c'), (DELETE, 'd'), (READ, 'r'), (WRITE, 'w'), (ADMIN, 'a')];
 }
 
 /// The ACL id that represents `world:anyone` with all permissions in logs and snapshots.

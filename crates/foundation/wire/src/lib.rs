@@ -18,6 +18,7 @@ mod header;
 mod multi;
 mod opcode;
 mod owner;
+mod page;
 mod path;
 pub mod quorum;
 mod request;
@@ -37,6 +38,7 @@ pub use header::{REPLY_HEADER_SIZE, ReplyHeader, RequestHeader, xid};
 pub use multi::{MULTI_END, MultiHeader, MultiIter};
 pub use opcode::OpCode;
 pub use owner::{CONTAINER_OWNER, OwnerKind, OwnerRules, TTL_MAX_MS};
+pub use page::Page;
 pub use path::{PathError, parent_and_name, validate as validate_path};
 pub use request::{
     AddWatchRequest, AuthPacket, CheckVersionRequest, CheckWatchesRequest, CreateRequest,

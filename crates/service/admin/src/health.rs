@@ -40,6 +40,15 @@ pub(crate) fn ready(subject: &Subject) -> Response {
     }
 }
 
+/// The response to `qsts`, which needs no quorum.
+pub(crate) fn status(subject: &Subject) -> Response {
+    let Some(mut facts) = subject.facts() else {
+        return line(StatusCode::SERVICE_UNAVAILABLE, "the server is recovering its data");
+    };
+    let status = four_letter_words::answer(four_letter_words::Word::Qsts, &[], &mut facts);
+    ([(header::CONTENT_TYPE, "application/json")], status).into_response()
+}
+
 fn line(status: StatusCode, text: &str) -> Response {
     let kind = [(header::CONTENT_TYPE, "text/plain; charset=utf-8")];
     (status, kind, format!("{text}\n")).into_response()

@@ -42,6 +42,7 @@ pub(crate) fn admin(subject: Arc<Subject>, config: Admin) -> Router {
         .route("/livez", health(health::live))
         .route("/readyz", health(health::ready))
         .route("/startupz", health(health::started))
+        .route("/statusz", health(health::status))
         .route("/{*path}", any(command))
         .with_state(Arc::new(site))
         .layer(axum::middleware::map_request(refuse_trace))

@@ -1,11 +1,12 @@
 //! Builds the response to a four-letter word, fetching from the server only the data that this word
 //! needs.
 
-use base::Zxid;
+use base::{SessionId, Zxid};
 
+use crate::status::json;
 use crate::{
-    Conf, Connection, DirectorySizes, Dump, Environment, Mode, Server, Stat, WatchesByPath,
-    WatchesBySession, WatchesSummary, Word,
+    Conf, Connection, DirectorySizes, Dump, Environment, MemberStatus, Mode, Server, SessionWatch,
+    Stat, WatchesByPath, WatchesBySession, WatchesSummary, Word,
 };
 
 /// The response to most words while the server is not serving clients.
@@ -38,6 +39,10 @@ pub trait Source {
     fn watches_by_session(&self) -> WatchesBySession;
     /// Watches by path.
     fn watches_by_path(&self) -> WatchesByPath;
+    /// The data for `qsts`.
+    fn member_status(&self) -> MemberStatus;
+    /// The first watches of a session that is connected to this server.
+    fn watches_of(&self, session: SessionId) -> Vec<SessionWatch>;
     /// The trace mask.
     fn trace_mask(&self) -> i64;
     /// Changes the trace mask.
@@ -55,6 +60,7 @@ pub fn answer(word: Word, argument: &[u8], source: &mut impl Source) -> String {
         let newline = if word == Word::Hash { "" } else { "\n" };
         return format!("{NOT_SERVING}{newline}");
     }
+    let number = argument.iter().fold(0, |number: i64, byte| number << 8 | i64::from(*byte));
     match word {
         Word::Conf => source.conf().to_string(),
         Word::Cons => cons(&source.connections()),
@@ -69,6 +75,8 @@ pub fn answer(word: Word, argument: &[u8], source: &mut impl Source) -> String {
         Word::Hash => hash(&source.digests()),
         Word::Isro => isro(source.mode()).to_owned(),
         Word::Mntr => source.metrics(),
+        Word::Qsts => json(&source.member_status()),
+        Word::Qwch => json(&source.watches_of(SessionId(number))),
         Word::Ruok => "imok".to_owned(),
         Word::Srst => {
             source.reset_server();
@@ -79,9 +87,8 @@ pub fn answer(word: Word, argument: &[u8], source: &mut impl Source) -> String {
             Stat { server: source.server(), connections: source.connections() }.to_string()
         }
         Word::Stmk => {
-            let mask = argument.iter().fold(0, |mask: i64, byte| mask << 8 | i64::from(*byte));
-            source.set_trace_mask(mask);
-            mask.to_string()
+            source.set_trace_mask(number);
+            number.to_string()
         }
         Word::Wchc => source.watches_by_session().to_string(),
         Word::Wchp => source.watches_by_path().to_string(),

@@ -86,6 +86,14 @@ fn asking(port: u16) -> Connection {
 }
 
 impl Source for Captured {
+    fn member_status(&self) -> crate::MemberStatus {
+        crate::MemberStatus { id: Some(2), ..Default::default() }
+    }
+
+    fn watches_of(&self, _: SessionId) -> Vec<crate::SessionWatch> {
+        Vec::new()
+    }
+
     fn mode(&self) -> Option<Mode> {
         (!self.is_down).then_some(Mode::Standalone)
     }
@@ -449,6 +457,7 @@ fn a_server_that_does_not_serve_says_so() {
         match word.name() {
             "hash" => assert_eq!(text, NOT_SERVING),
             "ruok" => assert_eq!(text, "imok"),
+            "qsts" => assert!(text.starts_with(r#"{"id":2,"#)),
             "isro" => assert_eq!(text, "null"),
             "gtmk" => assert_eq!(text, "306"),
             "stmk" => assert_eq!(text, "0"),

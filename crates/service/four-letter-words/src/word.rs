@@ -44,6 +44,8 @@ words! {
     Hash "hash" true "The most recent digests of the tree.",
     Isro "isro" false "Whether the server is read-only.",
     Mntr "mntr" true "Every metric.",
+    Qsts "qsts" false "The status of the server as JSON, also without a quorum.",
+    Qwch "qwch" true "The watches of one session, as JSON.",
     Ruok "ruok" false "Whether the process responds.",
     Srst "srst" true "Resets the server's statistics.",
     Srvr "srvr" true "A summary of the server.",
@@ -65,11 +67,11 @@ impl Word {
         Word::ALL.iter().copied().find(|word| word.name().as_bytes() == bytes)
     }
 
-    /// The number of bytes that follow the word. Only `stmk` has an argument: the trace mask, as
-    /// eight big-endian bytes.
+    /// The number of bytes that follow the word. `stmk` takes the trace mask, and `qwch` a
+    /// session id, as eight big-endian bytes.
     #[must_use]
     pub const fn argument_size(self) -> usize {
-        if matches!(self, Word::Stmk) { 8 } else { 0 }
+        if matches!(self, Word::Stmk | Word::Qwch) { 8 } else { 0 }
     }
 
     /// The response to a word that is not in the whitelist.
@@ -134,7 +136,7 @@ mod tests {
         for bytes in [b"lsnp", b"RUOK", b"\0\0\0\x2c", &TELNET_INTERRUPT] {
             assert_eq!(Word::parse(bytes), None);
         }
-        assert_eq!(Word::ALL.len(), 18);
+        assert_eq!(Word::ALL.len(), 20);
     }
 
     #[test]

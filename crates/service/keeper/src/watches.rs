@@ -177,6 +177,21 @@ impl Watches {
         self.data.watches + self.child.watches
     }
 
+    /// The watches of a connection: each one's path and the name of its kind.
+    pub fn of(&self, connection: ConnectionId) -> impl Iterator<Item = (&str, &'static str)> {
+        let kinds = [
+            (&self.child, STANDARD, "children"),
+            (&self.data, PERSISTENT, "persistent"),
+            (&self.data, RECURSIVE, "recursive"),
+            (&self.data, STANDARD, "data"),
+        ];
+        kinds.into_iter().flat_map(move |(manager, mode, name)| {
+            let paths = manager.connections.get(&connection).into_iter().flatten();
+            let paths = paths.filter(move |path| manager.modes(connection, path).has(mode));
+            paths.map(move |path| (&**path, name))
+        })
+    }
+
     /// For `wchs`: connections, paths and watches of the data manager.
     #[must_use]
     pub fn data_summary(&self) -> (usize, usize, usize) {

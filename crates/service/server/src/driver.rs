@@ -436,6 +436,8 @@ impl Driver {
             self.count_decided();
             self.count_ring();
             let now = self.clock.now();
+            let wall = self.clock.wall();
+            crate::sync::lock(&self.published.elections).note(moved, status.leader, wall);
             let journey = &mut self.journey;
             self.published.counters(|counters| {
                 journey.happened(moved, &status, now, counters);

@@ -6,6 +6,7 @@
 
 mod measured;
 mod member;
+mod status;
 
 pub use measured::Measured;
 
@@ -18,7 +19,8 @@ use base::{ConnectionId, SessionId, WallTime, Zxid};
 use config::Config;
 use four_letter_words::{
     Buckets, Conf, Connection, ConnectionSession, DirectorySizes, Dump, Environment, Interest,
-    Mode, Server, Source, WatchesByPath, WatchesBySession, WatchesSummary, Word,
+    MemberStatus, Mode, Server, SessionWatch, Source, WatchesByPath, WatchesBySession,
+    WatchesSummary, Word,
 };
 use keeper::Stats;
 use metrics::Summary;
@@ -181,6 +183,14 @@ impl Source for Facts {
             }
         }
         WatchesByPath(by_path.into_iter().collect())
+    }
+
+    fn member_status(&self) -> MemberStatus {
+        self.own_status()
+    }
+
+    fn watches_of(&self, session: SessionId) -> Vec<SessionWatch> {
+        self.session_watches(session)
     }
 
     fn trace_mask(&self) -> i64 {

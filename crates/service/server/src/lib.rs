@@ -21,6 +21,7 @@ mod configuration;
 mod connection;
 mod counters;
 mod driver;
+mod elections;
 mod engine;
 mod environment;
 mod events;

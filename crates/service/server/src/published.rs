@@ -2,6 +2,7 @@
 //! which may be waiting for the disk.
 
 use crate::counters::Counters;
+use crate::elections::Elections;
 use crate::standing::Standing;
 use crate::sync::lock;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,6 +17,7 @@ pub(crate) struct Published {
     commit: AtomicU64,
     /// The member's role and progress in its ensemble; `None` on a standalone server.
     standing: Mutex<Option<Arc<Standing>>>,
+    pub(crate) elections: Mutex<Elections>,
 }
 
 impl Published {

@@ -1,4 +1,6 @@
-//! A cache of encoded child lists, in reply format, valid until the children change.
+//! Listings of large parents: pages, and a cache.
+//!
+//! The cache holds encoded child lists, in reply format, valid until the children change.
 //!
 //! Listing thousands of children would otherwise touch at least one cache line for each, and
 //! clients that watch a parent list it repeatedly. A list is cached only if the parent has many
@@ -6,8 +8,26 @@
 //! the children's names. The first reader after a change stores the encoded list, and needs only
 //! shared access to do so.
 
+use crate::{NodeIndex, Tree};
 use rustc_hash::FxHashMap;
 use std::sync::OnceLock;
+
+impl Tree {
+    /// The names that follow the child `after` in [`Tree::children`]; `None` if there is no such
+    /// child. The order of existing children never changes.
+    pub fn children_after(
+        &self,
+        node: NodeIndex,
+        after: Option<&str>,
+    ) -> Option<impl Iterator<Item = &str> + use<'_>> {
+        let first = match after {
+            Some(name) => Some(self.nodes.child(node.0, name)?),
+            None => self.nodes.first_child(node.0),
+        };
+        let children = self.nodes.siblings_from(first).skip(usize::from(after.is_some()));
+        Some(children.map(|child| self.nodes.name(child)))
+    }
+}
 
 /// The cached listings, keyed by the slot of the parent's `Family` record. Used for lookups only,
 /// never iterated.

@@ -254,7 +254,12 @@ impl Nodes {
 
     /// The children, newest first.
     pub(crate) fn children(&self, node: u32) -> impl Iterator<Item = u32> + use<'_> {
-        std::iter::successors(self.first_child(node), |child| some(self.records[*child].next))
+        self.siblings_from(self.first_child(node))
+    }
+
+    /// A node and its older siblings.
+    pub(crate) fn siblings_from(&self, first: Option<u32>) -> impl Iterator<Item = u32> + use<'_> {
+        std::iter::successors(first, |child| some(self.records[*child].next))
     }
 
     /// Appends the children's names as a jute vector.

@@ -7,7 +7,7 @@ use super::Unit::{Count, Milliseconds};
 use super::{Key, Kind, NO_COMPONENT, ignored, ignored_unless, int, keys};
 
 pub(super) const ROWS: &[Key] = keys! {
-    Property "4lw.commands.whitelist" Csv, Is("srvr"), Honoured,
+    Property "4lw.commands.whitelist" Csv, Is("srvr,qsts"), Honoured,
         "Four-letter words to enable, or *; srvr is always enabled, and isro in read-only mode";
     Bare "readonlymode.enabled" LenientBool, Is("false"), Honoured,
         "Whether a member without a quorum serves reads; on a standalone server it only enables \

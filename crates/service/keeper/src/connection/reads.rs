@@ -7,7 +7,7 @@ use base::{ConnectionId, SessionId, Time};
 use jute::{Decode, Encode, Reader, put_buffer, put_int, put_string};
 use tree::NodeIndex;
 use wire::{
-    Acl, AddWatchMode, AddWatchRequest, CheckWatchesRequest, ErrorCode, EventType, OpCode,
+    Acl, AddWatchMode, AddWatchRequest, CheckWatchesRequest, ErrorCode, EventType, OpCode, Page,
     PathRequest, PathWatchRequest, SetWatchesRequest, Strings, WatcherType, perms, xid,
 };
 
@@ -199,10 +199,30 @@ impl Asker<'_> {
         out: &mut Vec<u8>,
     ) -> Result<NodeIndex, ErrorCode> {
         let PathWatchRequest { path, watch } = decode(request)?;
-        let node = self.put_children(&path, desk, out)?;
+        let node = match self.put_children(&path, desk, out) {
+            Err(ErrorCode::NoNode) if !watch => return self.put_page(&path, desk, out),
+            other => other?,
+        };
         if watch {
             desk.watches.watches().watch_children(self.connection, &path);
         }
+        Ok(node)
+    }
+
+    /// Appends a page of children, if `path` is a [`Page`] request. Returns the parent.
+    #[cold]
+    fn put_page(
+        &self,
+        path: &str,
+        desk: &Desk<'_>,
+        out: &mut Vec<u8>,
+    ) -> Result<NodeIndex, ErrorCode> {
+        let Page { parent, count: wanted, after } = Page::parse(path).ok_or(ErrorCode::NoNode)?;
+        let node = self.readable(parent, desk)?;
+        let names = desk.tree.children_after(node, after).ok_or(ErrorCode::BadArguments)?;
+        let names: Vec<&str> = names.take(wanted).collect();
+        put_int(out, count(names.len()));
+        names.into_iter().for_each(|name| put_string(out, name));
         Ok(node)
     }
 

@@ -77,7 +77,7 @@ impl Facts {
         let watch_count = count(lock(&self.service.hub.watches).count());
         let (open, max) = environment::file_descriptors();
         let local_sessions = self.local_sessions_count();
-        let expiry = |server: Option<&tls::Server>| Some(server?.expiry()?.not_after);
+        let [client_expiry, quorum_expiry] = self.certificate_expiries();
         let tree = self.service.hub.tree();
         Gauges {
             num_alive_connections: count(self.service.limits.open()),
@@ -94,12 +94,8 @@ impl Facts {
             uptime: self.uptime_ms(),
             open_file_descriptor_count: open,
             max_file_descriptor_count: max,
-            client_cert_expiry_timestamp_seconds: expiry(
-                self.service.handshakes.as_ref().map(|it| &it.tls),
-            ),
-            quorum_cert_expiry_timestamp_seconds: expiry(
-                self.service.peer_tls.as_ref().map(|it| &it.server),
-            ),
+            client_cert_expiry_timestamp_seconds: client_expiry,
+            quorum_cert_expiry_timestamp_seconds: quorum_expiry,
             quotas: tree.quotas().map(|quota| quota_gauges(&quota)).collect(),
             ..Gauges::default()
         }

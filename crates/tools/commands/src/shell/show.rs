@@ -41,7 +41,7 @@ pub(crate) fn stat(stat: &Stat) -> String {
 pub(crate) fn acl(list: &[Acl]) -> String {
     let entries: Vec<String> = list
         .iter()
-        .map(|acl| format!("'{},'{}\n: {}", acl.id.scheme, acl.id.id, permissions(acl.perms)))
+        .map(|acl| format!("'{},'{}\n: {}", acl.id.scheme, acl.id.id, perms::letters(acl.perms)))
         .collect();
     entries.join("\n")
 }
@@ -50,19 +50,6 @@ pub(crate) fn acl(list: &[Acl]) -> String {
 pub(crate) fn list(mut names: Vec<String>) -> String {
     names.sort();
     format!("[{}]", names.join(", "))
-}
-
-/// The character for each permission bit.
-const LETTERS: [(i32, char); 5] = [
-    (perms::CREATE, 'c'),
-    (perms::DELETE, 'd'),
-    (perms::READ, 'r'),
-    (perms::WRITE, 'w'),
-    (perms::ADMIN, 'a'),
-];
-
-fn permissions(bits: i32) -> String {
-    LETTERS.iter().filter(|(bit, _)| bits & bit != 0).map(|(_, letter)| *letter).collect()
 }
 
 /// Parses `scheme:id:perms,...`. An id may contain colons.
@@ -75,11 +62,8 @@ pub(crate) fn parse_acl(text: &str) -> Result<Vec<Acl>, String> {
             let bad = || format!("{entry} does not have the form scheme:id:perm");
             let (scheme, rest) = entry.split_once(':').ok_or_else(bad)?;
             let (id, letters) = rest.rsplit_once(':').ok_or_else(bad)?;
-            let mut bits = 0;
-            for letter in letters.chars() {
-                let known = LETTERS.iter().find(|(_, known)| *known == letter);
-                bits |= known.ok_or(format!("Unknown perm type: {letter}"))?.0;
-            }
+            let bits = perms::from_letters(letters);
+            let bits = bits.map_err(|letter| format!("Unknown perm type: {letter}"))?;
             Ok(Acl { perms: bits, id: quorate_client::Id::new(scheme, id) })
         })
         .collect()

@@ -1,0 +1,62 @@
+//! Paged listings, a Quorate extension that any client can use.
+//!
+//! A `getChildren` without a watch for the missing znode `PARENT/.quorate-page:COUNT:AFTER` returns
+//! up to `COUNT` children of `PARENT` that follow the child `AFTER`, which is empty for the first
+//! page. The order is the server's own, and new children come first. If `AFTER` has been deleted,
+//! the error is `BadArguments`. ZooKeeper responds with `NoNode`.
+
+use std::fmt;
+
+/// A request for a page of children. `Display` prints its path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Page<'a> {
+    /// The parent's path.
+    pub parent: &'a str,
+    /// The maximum number of names, up to [`Page::COUNT_MAX`].
+    pub count: usize,
+    /// The last name of the previous page.
+    pub after: Option<&'a str>,
+}
+
+impl<'a> Page<'a> {
+    /// Writes wait while a server copies a page.
+    pub const COUNT_MAX: usize = 10_000;
+
+    /// The request in a path, if it is one.
+    #[must_use]
+    pub fn parse(path: &'a str) -> Option<Page<'a>> {
+        let (parent, name) = path.rsplit_once('/')?;
+        let (count, after) = name.strip_prefix(MARK)?.split_once(':')?;
+        Some(Page {
+            parent: if parent.is_empty() { "/" } else { parent },
+            count: count.parse().ok().filter(|count| *count <= Page::COUNT_MAX)?,
+            after: Some(after).filter(|after| !after.is_empty()),
+        })
+    }
+}
+
+impl fmt::Display for Page<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (parent, after) = (self.parent.trim_end_matches('/'), self.after.unwrap_or_default());
+        write!(f, "{parent}/{MARK}{}:{after}", self.count)
+    }
+}
+
+const MARK: &str = ".quorate-page:";
+
+#[cfg(test)]
+mod tests {
+    use super::Page;
+
+    #[test]
+    fn a_request_survives_its_path() {
+        for (parent, after) in [("/", None), ("/a/b", Some("x:1")), ("/a", Some(".quorate-page:"))]
+        {
+            let page = Page { parent, count: 7, after };
+            assert_eq!(Page::parse(&page.to_string()), Some(page));
+        }
+        for path in ["", "/a", "/.quorate-page:1", "/.quorate-page:10001:", "/.quorate-page:1:/a"] {
+            assert_eq!(Page::parse(path), None, "{path}");
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! `qsts` and `qwch`, which ZooKeeper does not have. Their responses are JSON.
+
+use serde::{Deserialize, Serialize};
+
+/// The response to `qsts`: a server's state, with or without a quorum. Later releases may add
+/// fields. Those that are optional are missing on a standalone server, or if they do not apply.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct MemberStatus {
+    /// The server's `myid`.
+    pub id: Option<i64>,
+    /// The version that `srvr` shows.
+    pub version: String,
+    /// The value of the `engine` setting.
+    pub engine: Option<String>,
+    /// The ensemble's identity.
+    pub identity: Option<String>,
+    /// The mode that `srvr` shows; `None` without a quorum, unless the server is read-only.
+    pub role: Option<String>,
+    /// The phase that the metric `peer_state` shows.
+    pub phase: Option<String>,
+    /// Whether the server's vote is suspended until it has caught up.
+    pub is_vote_suspended: bool,
+    /// The voters that the current election is waiting for.
+    pub missing_voters: Vec<i64>,
+    /// Why the server has stopped serving, if it is not serving.
+    pub cause: Option<String>,
+    /// The committed configuration, in the format of `/zookeeper/config`.
+    pub membership: Option<String>,
+    /// How many voters must accept a write, if that is not a majority.
+    pub write_quorum: Option<u16>,
+    /// On a leader: the followers and observers that are in sync.
+    pub synced: Option<Vec<i64>>,
+    /// The settings in which other members differ from this one.
+    pub differing_settings: Vec<String>,
+    /// The last transaction that was applied, in hexadecimal.
+    pub zxid: String,
+    /// The number of requests received.
+    pub requests: u64,
+    /// The number of requests whose latency was measured, and the sum of their milliseconds.
+    pub latency: (u64, u64),
+    /// The number of client connections.
+    pub connections: u64,
+    /// The number of requests in flight.
+    pub outstanding: u64,
+    /// The number of znodes.
+    pub znodes: u64,
+    /// The number of ephemeral znodes.
+    pub ephemerals: Option<u64>,
+    /// The number of watches.
+    pub watches: Option<u64>,
+    /// The size of the snapshots and logs.
+    pub disk_used_bytes: Option<u64>,
+    /// The free space for snapshots or for logs, whichever is less.
+    pub disk_free_bytes: Option<u64>,
+    /// When the first certificate of the client and quorum ports expires, in seconds since 1970.
+    pub certificate_expiry: Option<i64>,
+    /// The last epochs in which this process has served, oldest first.
+    pub elections: Vec<Election>,
+}
+
+/// The start of a member's service in an epoch.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Election {
+    /// Milliseconds since 1970.
+    pub at: i64,
+    /// The epoch, term, ballot or ring.
+    pub epoch: i64,
+    /// The leader's id.
+    pub leader: i64,
+    /// Why the member had stopped serving; `None` if it had just started.
+    pub cause: Option<String>,
+    /// For how long the member had not served; `None` if it had just started.
+    pub unavailable_ms: Option<u64>,
+}
+
+/// An element of the response to `qwch`, which lists the watches of one session.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SessionWatch {
+    /// The watched path.
+    pub path: String,
+    /// `data`, `children`, `persistent` or `recursive`.
+    pub kind: String,
+}
+
+pub(crate) fn json(value: &impl Serialize) -> String {
+    serde_json::to_string(value).expect("all keys are strings") + "\n"
+}

@@ -1,0 +1,82 @@
+//! The member's recent elections and their causes, for `qsts`.
+
+use base::{NodeId, WallTime};
+use four_letter_words::Election;
+use std::collections::VecDeque;
+use trace::{Ensemble as Event, Notice};
+
+/// When and why the member has stopped and resumed serving.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Elections {
+    /// Oldest first.
+    pub(crate) recent: VecDeque<Election>,
+    /// When and why the member stopped serving; `None` while it serves, and after a start.
+    pub(crate) interruption: Option<(WallTime, String)>,
+    /// The voters that the current election is waiting for.
+    pub(crate) missing: Vec<NodeId>,
+}
+
+impl Elections {
+    /// Records an event. `leader` is the member's leader after the event.
+    pub(crate) fn note(&mut self, event: &Event, leader: Option<NodeId>, now: WallTime) {
+        if let Event::Established { epoch, .. } | Event::Joined { epoch, .. } = event {
+            self.resume(*epoch, leader, now);
+        } else if let Event::LeaderLost { leader, reason } = event {
+            self.interrupt(format!("lost leader {}: {reason}", leader.0), now);
+        } else if let Event::SteppedDown { reason, .. } = event {
+            self.interrupt(format!("left the epoch: {reason}"), now);
+        } else if let Event::Notice(Notice::Diverged { .. }) = event {
+            self.interruption = Some((now, "has a tree that differs from the others".to_owned()));
+        } else if let Event::ElectionStalled { missing, .. } = event {
+            self.missing.clone_from(missing);
+        }
+    }
+
+    /// Keeps the first cause, because later ones are failed attempts to recover from it.
+    fn interrupt(&mut self, cause: String, now: WallTime) {
+        if !self.recent.is_empty() {
+            self.interruption.get_or_insert((now, cause));
+        }
+    }
+
+    fn resume(&mut self, epoch: i64, leader: Option<NodeId>, now: WallTime) {
+        let (since, cause) = self.interruption.take().unzip();
+        self.missing.clear();
+        if self.recent.back().is_some_and(|last| last.epoch == epoch) {
+            return; // a reconnect, not an election
+        }
+        if self.recent.len() == RECENT_MAX {
+            self.recent.pop_front();
+        }
+        self.recent.push_back(Election {
+            at: now.0,
+            epoch,
+            leader: leader.map_or(-1, |leader| leader.0.cast_signed()),
+            cause,
+            unavailable_ms: since.and_then(|since| u64::try_from(now.0 - since.0).ok()),
+        });
+    }
+}
+
+/// Enough to show that leadership flaps, and small enough to send with every poll.
+const RECENT_MAX: usize = 16;
+
+#[cfg(test)]
+mod tests {
+    use super::{Elections, Event, NodeId, RECENT_MAX, WallTime};
+
+    #[test]
+    fn an_election_has_the_first_cause_and_a_reconnect_is_none() {
+        let (mut elections, leader) = (Elections::default(), NodeId(3));
+        let lost = |reason: &str| Event::LeaderLost { leader, reason: reason.to_owned() };
+        let serves = |epoch| Event::Established { epoch, supporters: Vec::new() };
+        let events = [lost("a"), serves(1), lost("b"), serves(1), lost("c"), lost("d"), serves(2)];
+        for (now, event) in (0..).zip(&events) {
+            elections.note(event, Some(leader), WallTime(now));
+        }
+        let seen = elections.recent.iter().map(|it| (it.cause.as_deref(), it.unavailable_ms));
+        assert_eq!(Vec::from_iter(seen), [(None, None), (Some("lost leader 3: c"), Some(2))]);
+        (3..99).for_each(|epoch| elections.note(&serves(epoch), Some(leader), WallTime(9)));
+        assert_eq!(elections.recent.len(), RECENT_MAX);
+    }
+}

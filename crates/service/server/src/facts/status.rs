@@ -1,0 +1,91 @@
+//! The data for `qsts` and `qwch`. The console polls `qsts`, so it must not depend on the number of
+//! znodes, connections or open files.
+
+use super::Facts;
+use crate::sync::lock;
+use base::{NodeId, SessionId};
+use four_letter_words::{MemberStatus, Mode, SessionWatch, Source};
+use node::PeerState;
+use std::collections::BTreeSet;
+use storage::Disk;
+
+impl Facts {
+    pub(super) fn own_status(&self) -> MemberStatus {
+        let (server, sizes) = (self.server(), self.directory_sizes());
+        let dirs = self.service.settings.dirs();
+        let dirs = [dirs.snapshots(), dirs.logs()];
+        let free = dirs.iter().map(|dir| crate::StdDisk.free_space(dir));
+        let is_shared = dirs[0] == dirs[1];
+        let ephemerals = self.service.hub.tree().ephemerals_count();
+        let watches = lock(&self.service.hub.watches).count();
+        self.with_ensemble(MemberStatus {
+            version: server.version,
+            role: self.mode.map(|mode| mode.name().to_owned()),
+            zxid: server.zxid.to_string(),
+            requests: server.traffic.packets_received,
+            latency: (server.traffic.latency.count(), server.traffic.latency.sum()),
+            connections: server.connections as u64,
+            outstanding: server.outstanding,
+            znodes: server.node_count,
+            ephemerals: Some(ephemerals as u64),
+            watches: Some(watches as u64),
+            disk_used_bytes: Some(sizes.data + if is_shared { 0 } else { sizes.log }),
+            disk_free_bytes: free.min().filter(|free| *free != u64::MAX),
+            certificate_expiry: self.certificate_expiries().into_iter().flatten().min(),
+            ..MemberStatus::default()
+        })
+    }
+
+    fn with_ensemble(&self, own: MemberStatus) -> MemberStatus {
+        let (Some(ensemble), Some(standing)) = (&self.config().ensemble, &self.standing) else {
+            return own;
+        };
+        let (status, relations) = (&standing.status, standing.relations.as_ref());
+        let elections = lock(&self.service.published.elections).clone();
+        let id = |node: &NodeId| node.0.cast_signed();
+        // With `leaderServes=no` a leader has no mode, but the ensemble has a quorum.
+        let leads = status.serving && status.role == PeerState::Leading;
+        let differences = relations.iter().flat_map(|relations| &relations.differences);
+        let differing: BTreeSet<String> = differences.map(|it| it.name.to_string()).collect();
+        MemberStatus {
+            id: Some(id(&ensemble.me)),
+            engine: Some(ensemble.engine.kind.name().to_owned()),
+            identity: relations.and_then(|it| it.identity).map(|id| format!("{id:016x}")),
+            role: if leads { Some(Mode::Leader.name().to_owned()) } else { own.role },
+            phase: Some(standing.peer_state()),
+            is_vote_suspended: relations.is_some_and(|relations| !relations.votes),
+            missing_voters: elections.missing.iter().map(id).collect(),
+            cause: elections.interruption.map(|(_, cause)| cause),
+            membership: Some(status.configuration.to_string()),
+            write_quorum: ensemble.engine.write_quorum,
+            synced: leads
+                .then(|| status.followers.iter().chain(&status.observers).map(id).collect()),
+            differing_settings: differing.into_iter().collect(),
+            elections: elections.recent.into(),
+            ..own
+        }
+    }
+
+    /// When the certificates of the client port and of the quorum ports expire.
+    pub(super) fn certificate_expiries(&self) -> [Option<i64>; 2] {
+        let client = self.service.handshakes.as_ref().map(|it| &it.tls);
+        let quorum = self.service.peer_tls.as_ref().map(|it| &it.server);
+        [client, quorum].map(|server| Some(server?.expiry()?.not_after))
+    }
+
+    pub(super) fn session_watches(&self, session: SessionId) -> Vec<SessionWatch> {
+        let connection = self.service.hub.table.all().iter().find_map(|entry| {
+            let connection = &entry.lock().connection;
+            (connection.session() == session).then(|| connection.id())
+        });
+        let Some(connection) = connection else { return Vec::new() };
+        let watch = |(path, kind): (&str, &str)| SessionWatch {
+            path: path.to_owned(),
+            kind: kind.to_owned(),
+        };
+        lock(&self.service.hub.watches).of(connection).take(WATCHES_MAX).map(watch).collect()
+    }
+}
+
+/// Writes wait while the watches are copied.
+const WATCHES_MAX: usize = 1_001;
