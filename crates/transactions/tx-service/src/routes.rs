@@ -4,7 +4,7 @@ use crate::calls::Tried;
 use crate::entry::ANSWER_MAX;
 use crate::service::{Refusal, Service};
 use crate::step::Step;
-use crate::{Doubts, Remedy, figures};
+use crate::{Doubts, Remedy, Resolution, Unresolved, figures};
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Path, Query, State};
 use axum::http::{StatusCode, header};
@@ -53,6 +53,13 @@ struct Wait {
     wait: Option<f64>,
 }
 
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Resolve {
+    transaction: String,
+    resolution: Resolution,
+}
+
 type Answer = Result<Response, Refusal>;
 
 /// All routes. Must be called within the runtime that the service belongs to.
@@ -68,6 +75,7 @@ pub fn routes(service: Arc<Service>) -> Router {
         .route("/v1/transactions/{id}/steps/{name}/retry", post(retry))
         .route("/v1/transactions/{id}/steps/{name}/give-up", post(give_up))
         .route("/v1/in-doubt", get(in_doubt))
+        .route("/v1/in-doubt/resolve", post(resolve))
         .route("/openapi.json", get(describe))
         .route("/metrics", get(metrics))
         .with_state(site)
@@ -219,6 +227,25 @@ async fn in_doubt(State(site): State<Site>) -> Response {
         let doubts = Doubts::gather(&service.coordinator, &service.calls);
         let doubts = tokio::time::timeout(ANSWER_MAX, doubts).await;
         Ok(Json(doubts.unwrap_or(Err(Error::NoSession(ANSWER_MAX)))?.json()).into_response())
+    })
+    .await
+}
+
+async fn resolve(State(site): State<Site>, body: axum::body::Bytes) -> Response {
+    site.run(async move |service: Arc<Service>| {
+        if !service.allows_resolve {
+            let why = "the transaction server was started without --allow-resolve";
+            return Err(Refusal::Forbidden(why.to_owned()));
+        }
+        let Resolve { transaction, resolution } = read(&body)?;
+        tracing::warn!(?transaction, ?resolution, "a client resolves a transaction by hand");
+        let resolved = crate::resolve(&service.coordinator, &transaction, resolution);
+        let resolved = tokio::time::timeout(ANSWER_MAX, resolved).await;
+        match resolved.map_err(|_| Error::NoSession(ANSWER_MAX))? {
+            Ok(result) => Ok(Json(json!({ "result": result })).into_response()),
+            Err(Unresolved::Failed(error)) => Err(error.into()),
+            Err(error) => Err(Refusal::Bad(error.to_string())),
+        }
     })
     .await
 }

@@ -37,11 +37,18 @@ pub struct Limits {
     pub keys_max: u32,
     /// The maximum number of transactions on this server that have no final outcome.
     pub open_max: usize,
+    /// Whether clients may resolve transactions by hand, which can break their atomicity.
+    pub allows_resolve: bool,
 }
 
 impl Default for Limits {
     fn default() -> Limits {
-        Limits { keep_keys: Duration::from_secs(3_600), keys_max: 5_000_000, open_max: 200_000 }
+        Limits {
+            keep_keys: Duration::from_secs(3_600),
+            keys_max: 5_000_000,
+            open_max: 200_000,
+            allows_resolve: false,
+        }
     }
 }
 
@@ -50,6 +57,7 @@ pub struct Service {
     pub(crate) coordinator: Coordinator,
     pub(crate) databases: BTreeMap<String, Database>,
     pub(crate) calls: Calls,
+    pub(crate) allows_resolve: bool,
     keys: Keys,
     open_max: usize,
     table: Mutex<Table>,
@@ -119,11 +127,19 @@ impl Service {
         calls: Calls,
         limits: Limits,
     ) -> Arc<Service> {
-        let Limits { keep_keys: keep, keys_max: count_max, open_max } = limits;
+        let Limits { keep_keys: keep, keys_max: count_max, open_max, allows_resolve } = limits;
         coordinator.add(&calls);
         let (keys, table) =
             (Keys { session: coordinator.session(), keep, count_max }, Mutex::default());
-        let service = Arc::new(Service { coordinator, databases, calls, keys, open_max, table });
+        let service = Arc::new(Service {
+            coordinator,
+            databases,
+            calls,
+            keys,
+            allows_resolve,
+            open_max,
+            table,
+        });
         tokio::spawn(expire_keys(Arc::downgrade(&service), service.keys.period()));
         service
     }

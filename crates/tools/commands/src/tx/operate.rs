@@ -1,10 +1,10 @@
 //! The commands that list and finish transactions. Each returns true if nothing is left in doubt.
 
 use crate::tx::{Resolution, show};
-use anyhow::{Context, Result, bail, ensure};
-use quorate_tx::{Coordinator, Domain, Error, Id, Outcome, Status, parse_id, show_id};
+use anyhow::{Result, ensure};
+use quorate_tx::{Coordinator, Error, Status, parse_id};
 use std::time::Duration;
-use tx_service::{Calls, Doubts, Remedy, outcome_name};
+use tx_service::{Calls, Doubts, Remedy, Unresolved, outcome_name, parse_name};
 
 /// A coordinator that starts no transactions of its own.
 pub(crate) struct Tool {
@@ -24,7 +24,7 @@ impl Tool {
     }
 
     pub(crate) async fn show(&self, name: &str, json: bool) -> Result<bool> {
-        let status = match parse(name)? {
+        let status = match parse_name(name)? {
             (None, id) => self.coordinator.status(id).await?,
             (Some(_), _) => Status::NotKnown,
         };
@@ -73,64 +73,23 @@ impl Tool {
     }
 
     pub(crate) async fn resolve(&self, name: &str, how: Resolution) -> Result<bool> {
-        let coordinator = &self.coordinator;
-        let own = coordinator.domain().await?;
-        let (domain, id) = parse(name)?;
-        match (domain.filter(|domain| *domain != own), how) {
-            (Some(domain), Resolution::Commit | Resolution::Abort) => {
-                self.finish(domain, id, how).await?
-            }
-            (Some(_), _) => {
-                bail!("a transaction of another domain can only be committed or aborted")
-            }
-            (None, Resolution::Commit | Resolution::Abort) => {
-                if coordinator.status(id).await? == Status::NotKnown {
-                    let mut branches = coordinator.survey().await?.branches.into_iter();
-                    let is_prepared = branches.any(|branch| branch.transaction == show_id(id));
-                    ensure!(
-                        is_prepared,
-                        "neither the ensemble nor any reachable database knows {name}"
-                    );
-                }
-                let outcome = coordinator.resolve(id, how.outcome()).await?;
-                println!("{name}: {}", outcome_name(outcome));
-                ensure!(
-                    outcome == how.outcome(),
-                    "the transaction is already decided and cannot be changed"
-                );
-            }
-            (None, Resolution::Discard) => {
-                let is_finished = coordinator.status(id).await? == Status::Committed;
-                ensure!(is_finished, "{name} is not a committed and finished transaction");
-                self.finish(own, id, how).await?;
-            }
-            (None, Resolution::Seen) => {
-                let forgotten = coordinator.forget_report(name).await;
-                ensure!(
-                    forgotten != Err(Error::Ensemble(quorate_client::Error::NoNode)),
-                    "{name} has no report"
-                );
-                forgotten?;
-            }
-            (None, Resolution::Forget) => {
-                ensure!(coordinator.forget_record(name).await?, "{name} has no record")
-            }
+        let how = match how {
+            Resolution::Commit => tx_service::Resolution::Commit,
+            Resolution::Abort => tx_service::Resolution::Abort,
+            Resolution::Discard => tx_service::Resolution::Discard,
+            Resolution::Seen => tx_service::Resolution::Seen,
+            Resolution::Forget => tx_service::Resolution::Forget,
+        };
+        let resolved = tx_service::resolve(&self.coordinator, name, how).await;
+        if let Err(Unresolved::Decided(outcome)) = resolved {
+            println!("{name}: {}", outcome_name(outcome));
         }
+        resolved?.inspect(|result| println!("{result}"));
         Ok(true)
     }
 
-    async fn finish(&self, domain: Domain, id: Id, how: Resolution) -> Result<()> {
-        let count = self.coordinator.finish_branches(domain, id, how.outcome()).await?;
-        ensure!(count > 0, "no database has a prepared branch of this transaction");
-        println!(
-            "{count} branches {}",
-            if how == Resolution::Commit { "committed" } else { "rolled back" }
-        );
-        Ok(())
-    }
-
     pub(crate) async fn remedy(&self, name: &str, step: &str, remedy: Remedy) -> Result<bool> {
-        let id = parse_id(name).with_context(|| not_a_name(name))?;
+        let id = parse_id(name).ok_or_else(|| Unresolved::NotAName(name.to_owned()))?;
         let is_stuck = self.calls.remedy(id, step, remedy).await?;
         ensure!(is_stuck, "{name} has no step {step:?} whose confirm or cancel has failed");
         let what = if remedy == Remedy::Retry { "a server will retry it" } else { "abandoned" };
@@ -141,23 +100,4 @@ impl Tool {
     pub(crate) async fn close(self) {
         self.coordinator.close(Duration::ZERO).await;
     }
-}
-
-impl Resolution {
-    fn outcome(self) -> Outcome {
-        if self == Resolution::Commit { Outcome::Commit } else { Outcome::Abort }
-    }
-}
-
-/// Parses `ID` or `DOMAIN/ID`.
-fn parse(name: &str) -> Result<(Option<Domain>, Id)> {
-    let parsed = match name.split_once('/') {
-        Some((domain, id)) => Domain::parse(domain).map(Some).zip(parse_id(id)),
-        None => parse_id(name).map(|id| (None, id)),
-    };
-    parsed.with_context(|| not_a_name(name))
-}
-
-fn not_a_name(name: &str) -> String {
-    format!("{name:?} is not a transaction name such as 12-345")
 }

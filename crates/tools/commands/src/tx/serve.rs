@@ -30,12 +30,16 @@ pub(crate) struct Serve {
     /// less]
     #[arg(long, value_name = "TIME", value_parser = crate::connect::duration)]
     keep_keys: Option<Duration>,
+    /// Let HTTP clients, such as the console, do what `quorate tx resolve` does
+    #[arg(long)]
+    allow_resolve: bool,
 }
 
 impl Serve {
     /// Serves until a signal arrives.
     pub(crate) async fn run(&self) -> Result<bool> {
         let (policy, mut limits) = (self.services.policy()?, Limits::default());
+        limits.allows_resolve = self.allow_resolve;
         let keep = self.keep_outcomes;
         ensure!(keep >= Duration::from_secs(1), "--keep-outcomes must be at least 1s");
         limits.keep_keys = self.keep_keys.unwrap_or(limits.keep_keys.min(keep));
