@@ -119,6 +119,7 @@ pub const TARGETS: &[Target] = &[
     heavy("quota_text", trees::quota_text, 2 << 20, 1024),
     heavy("consul_config", consul_config::file, 4 << 20, 4096),
     heavy("lab_link", lab::link, 4 << 20, 8192),
+    heavy("console_input", console::parse_all, 64 << 20, 1024),
     heavy("consul_filter", consul::filter, 16 << 20, 1024),
     heavy("consul_request", consul::request, 16 << 20, 1024),
 ];

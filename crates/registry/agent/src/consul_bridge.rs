@@ -10,7 +10,6 @@ mod copies;
 
 use crate::host::Host;
 use crate::start::StartError;
-use crate::watches::encoded;
 use agent_core::tags;
 use consul_config::ConsulBridge;
 use copies::{Catalog, Change, Entry};
@@ -18,6 +17,7 @@ use registry::{Registry, Topic};
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
+use web::encoded;
 use web::http::{Method, Request};
 use web::{Client, ClientFlags};
 

@@ -34,7 +34,7 @@ struct Shared {
     /// [`MEASURED_EVERY`]. Round-trip times change without a membership event.
     listed: Mutex<Option<(u64, u64)>>,
     wishes: mpsc::UnboundedSender<Wish>,
-    /// Whether the status page is enabled.
+    /// Whether the console is served at `/ui`.
     has_page: bool,
 }
 

@@ -47,5 +47,5 @@ pub use host::Host;
 pub use keyring::{BadKey, KEY, Keyring, NoKeys};
 pub use options::{Login, Options, Pool, Wide};
 pub use start::StartError;
-pub use watches::encoded;
+pub use web::encoded;
 pub use why::{Because, Explained};

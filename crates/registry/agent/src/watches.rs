@@ -15,6 +15,7 @@ use std::io::Write as _;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 use tokio::task::{AbortHandle, JoinSet};
+use web::encoded;
 
 /// The running watches.
 #[derive(Debug)]
@@ -120,16 +121,6 @@ fn target(watch: &Watch) -> String {
         }
     }
     target + if watch.stale { "&stale" } else { "" }
-}
-
-/// Percent-encodes a part of a URL.
-#[must_use]
-pub fn encoded(text: &str) -> String {
-    let encode = |byte: u8| match byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
-    };
-    text.bytes().map(encode).collect()
 }
 
 /// The JSON for the handler. A key is passed as an object, and missing keys as `null`.

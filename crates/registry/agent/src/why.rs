@@ -3,9 +3,11 @@
 
 use base::Time;
 use consul::acl::{Access, Resource, Rules};
-use registry::view::{Guard, Listed, Standing};
-use registry::{Reason, Registry, Says};
+use registry::model::Status;
+use registry::view::{Guard, Instance, Listed, Standing};
+use registry::{Note, Reason, Registry, Says, Subject};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// An instance, with the reasons for its status.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,6 +25,25 @@ pub struct Explained {
     pub standing: String,
     /// The reasons. Empty if the instance is simply healthy.
     pub reasons: Vec<Because>,
+    /// The number of notes on the instance. More than one is a conflict.
+    #[serde(default)]
+    pub notes: usize,
+}
+
+/// The numbers of a service's instances.
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Summary {
+    name: String,
+    tags: BTreeSet<String>,
+    instances: usize,
+    offered: usize,
+    passing: usize,
+    warning: usize,
+    critical: usize,
+    /// The number of notes on the service and its instances.
+    notes: usize,
+    has_conflict: bool,
 }
 
 /// One reason for the status of an instance.
@@ -46,10 +67,7 @@ pub(crate) fn explain(
     rules: &Rules,
 ) -> Vec<Explained> {
     let view = registry.service(service);
-    let visible = view.instances.iter().filter(|Listed { instance, .. }| {
-        rules.allows(Resource::Node, Access::Read, &instance.node.name)
-            && rules.allows(Resource::Service, Access::Read, &instance.service.name)
-    });
+    let visible = view.instances.iter().filter(|listed| is_visible(listed, rules));
     let explained = visible.map(|Listed { instance, standing }| {
         let reasons = registry.why(&instance.node.name, &instance.id).unwrap_or_default();
         let port = instance.service.port;
@@ -60,9 +78,51 @@ pub(crate) fn explain(
             offered: standing.is_offered(),
             standing: name(*standing).to_owned(),
             reasons: reasons.into_iter().map(|reason| because(reason, now, wall_ms)).collect(),
+            notes: notes(registry, &subject(instance)),
         }
     });
     explained.collect()
+}
+
+/// Summarizes the services that a token may read, sorted by name.
+pub(crate) fn summarize(registry: &mut Registry, rules: &Rules) -> Vec<Summary> {
+    let names = registry.services().1;
+    let readable = names.keys().filter(|name| rules.allows(Resource::Service, Access::Read, name));
+    let summarize = |name: &String| {
+        let (view, own) =
+            (registry.service(name), notes(registry, &Subject::Service(name.clone())));
+        let mut sum =
+            Summary { name: name.clone(), notes: own, has_conflict: own > 1, ..Summary::default() };
+        for listed in view.instances.iter().filter(|listed| is_visible(listed, rules)) {
+            let notes = notes(registry, &subject(&listed.instance));
+            (sum.notes, sum.has_conflict) = (sum.notes + notes, sum.has_conflict || notes > 1);
+            sum.tags.extend(listed.instance.service.tags.iter().cloned());
+            sum.instances += 1;
+            sum.offered += usize::from(listed.standing.is_offered());
+            *match listed.instance.status {
+                Status::Passing => &mut sum.passing,
+                Status::Warning => &mut sum.warning,
+                Status::Critical => &mut sum.critical,
+            } += 1;
+        }
+        sum
+    };
+    readable.map(summarize).collect()
+}
+
+fn is_visible(Listed { instance, .. }: &Listed, rules: &Rules) -> bool {
+    rules.allows(Resource::Node, Access::Read, &instance.node.name)
+        && rules.allows(Resource::Service, Access::Read, &instance.service.name)
+}
+
+fn subject(instance: &Instance) -> Subject {
+    Subject::Instance(instance.node.name.clone(), instance.id.clone())
+}
+
+/// A single empty note means that the notes were withdrawn.
+fn notes(registry: &Registry, subject: &Subject) -> usize {
+    let notes = registry.notes(subject).notes;
+    if notes == [Note::default()] { 0 } else { notes.len() }
 }
 
 const fn name(standing: Standing) -> &'static str {

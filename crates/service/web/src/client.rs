@@ -158,6 +158,16 @@ impl Read for Received {
     }
 }
 
+/// Percent-encodes a part of a URL.
+#[must_use]
+pub fn encoded(text: &str) -> String {
+    let encode = |byte: u8| match byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
+        true => char::from(byte).to_string(),
+        false => format!("%{byte:02X}"),
+    };
+    text.bytes().map(encode).collect()
+}
+
 /// Adds the cause, such as a TLS server's alert, which hyper omits from its error messages.
 fn with_cause(error: &dyn Error) -> io::Error {
     io::Error::other(error.source().map_or(error.to_string(), |cause| format!("{error}: {cause}")))

@@ -32,7 +32,7 @@ mod tests;
 pub use access::{Access, token};
 pub use axum::http;
 pub use body::{Download, TooLarge, Upload, collect};
-pub use client::{Client, ClientError, Received};
+pub use client::{Client, ClientError, Received, encoded};
 pub use connection::Peer;
 pub use express::{Express, Reply};
 pub use flags::{ClientFlags, PortFlags, ProtectionError};

@@ -42,7 +42,9 @@ impl Tokens {
         Ok(Arc::new(Tokens { path: path.to_owned(), state }))
     }
 
-    pub(crate) fn accepts(&self, token: &str) -> bool {
+    /// Whether the file has this token.
+    #[must_use]
+    pub fn accepts(&self, token: &str) -> bool {
         let digest: [u8; 32] = Sha256::digest(token).into();
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         if state.read_at.elapsed() >= RELOAD_AFTER {

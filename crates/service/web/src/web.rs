@@ -91,6 +91,11 @@ impl Web {
         Ok(address)
     }
 
+    /// Runs a task beside the ports, until they close.
+    pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.runtimes[0].spawn(task);
+    }
+
     /// Closes all ports. Responses in flight get one second to complete.
     pub fn stop(mut self) {
         self.end();

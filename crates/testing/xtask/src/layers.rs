@@ -38,6 +38,8 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("quorate-group", "base keyring totem datagrams"),
     ("client-core", "base jute wire sasl"),
     ("quorate-client", "base java-config wire sasl kerberos tls client-core"),
+    ("pages", ""),
+    ("console", "base wire tls four-letter-words web pages client-core quorate-client"),
     ("quorate-test", "config server quorate-client"),
     ("swim", "base trace"),
     ("registry", "base swim"),
@@ -47,8 +49,8 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("dns", "base registry"),
     ("probes", "tls registry health"),
     ("agent-core", "base swim registry health consul"),
-    ("agent", "base keyring tls web quorate-client swim registry health consul consul-config dns \
-        probes agent-core"),
+    ("agent", "base keyring tls web quorate-client console swim registry health consul \
+        consul-config dns probes agent-core"),
     ("atomic-commit", "base"),
     ("quorate-tx", "base tls quorate-client atomic-commit"),
     ("tx-service", "web quorate-client probes quorate-tx"),
@@ -72,7 +74,7 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("commands", "base jute wire broadcast paxos four-letter-words tree storage node web \
         quorate-group quorate-client quorate-tx tx-service"),
     ("quorate", "trace tls config four-letter-words storage server web admin \
-        quorate-client quorate-test consul-config agent sim bench lab commands"),
+        pages console quorate-client quorate-test consul-config agent sim bench lab commands"),
 ];
 
 /// Returns an error message if the crate `from` is not allowed to depend on the crate `to`.

@@ -21,12 +21,13 @@ pub(crate) fn run() -> Result<()> {
     if site.exists() {
         fs::remove_dir_all(&site)?;
     }
-    for file in
-        tree::files(pages, "")?.iter().filter(|file| !file.to_string_lossy().ends_with(".d.ts"))
-    {
-        let copy = site.join(file.strip_prefix(pages)?);
-        fs::create_dir_all(copy.parent().context("a file has a directory")?)?;
-        fs::copy(file, copy)?;
+    for source in [pages, Path::new("crates/service/pages/pages")] {
+        let files = tree::files(source, "")?;
+        for file in files.iter().filter(|file| !file.to_string_lossy().ends_with(".d.ts")) {
+            let copy = site.join(file.strip_prefix(source)?);
+            fs::create_dir_all(copy.parent().context("a file has a directory")?)?;
+            fs::copy(file, copy)?;
+        }
     }
     let (index, host) = (tree::text(&pages.join("index.html"))?, r#"name="lab-host" content="#);
     let served = format!(r#"{host}"server""#);

@@ -3,10 +3,11 @@
 use crate::signals::Signals;
 use axum::Router;
 use axum::body::Body;
-use axum::http::{StatusCode, Uri, header};
-use axum::response::{IntoResponse, Response};
+use axum::http::{StatusCode, Uri};
+use axum::response::Response;
 use axum::routing::{get, post};
 use clap::Args;
+use pages::respond;
 use std::io::IsTerminal;
 use std::panic::catch_unwind;
 use std::process::{Command, ExitCode, Stdio};
@@ -28,10 +29,6 @@ pub(crate) struct Arguments {
 }
 
 const PORT: u16 = 8199;
-
-/// The page may load only its own files. WebAssembly is for the static site, which has the same files.
-const POLICY: &str = "default-src 'self'; script-src 'self' 'wasm-unsafe-eval'; \
-    img-src 'self' data: blob:; frame-ancestors 'none'";
 
 pub(crate) fn run(arguments: &Arguments) -> ExitCode {
     serve(arguments, "")
@@ -63,6 +60,7 @@ fn serve(arguments: &Arguments, fragment: &str) -> ExitCode {
     };
     let serve = || -> Result<(), Box<dyn std::error::Error>> {
         let (mut signals, web) = (Signals::take(false)?, Web::start()?);
+        let page = async |uri: Uri| pages::serve(lab::PAGES, uri.path());
         let routes = Router::new().route("/api", post(answer)).fallback(get(page));
         let address = web
             .open(port, routes)
@@ -102,32 +100,4 @@ async fn answer(body: Body) -> Response {
             respond(StatusCode::INTERNAL_SERVER_ERROR, "json", lab::refusal(text))
         }
     }
-}
-
-async fn page(uri: Uri) -> Response {
-    let path = Some(uri.path().trim_start_matches('/')).filter(|path| !path.is_empty());
-    let path = path.unwrap_or("index.html");
-    match lab::PAGES.iter().find(|(name, _)| *name == path) {
-        Some((_, text)) => respond(StatusCode::OK, path.rsplit('.').next().unwrap_or(""), *text),
-        None => respond(StatusCode::NOT_FOUND, "txt", "The laboratory has no such file.\n"),
-    }
-}
-
-fn respond(status: StatusCode, extension: &str, body: impl Into<Body>) -> Response {
-    let content_type = match extension {
-        "html" => "text/html; charset=utf-8",
-        "js" => "text/javascript; charset=utf-8",
-        "css" => "text/css; charset=utf-8",
-        "svg" => "image/svg+xml",
-        "json" => "application/json",
-        _ => "text/plain; charset=utf-8",
-    };
-    let headers = [
-        (header::CONTENT_TYPE, content_type),
-        (header::CONTENT_SECURITY_POLICY, POLICY),
-        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-        // The next binary on this port may have other files.
-        (header::CACHE_CONTROL, "no-cache"),
-    ];
-    (status, headers, body.into()).into_response()
 }

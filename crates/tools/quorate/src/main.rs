@@ -27,6 +27,7 @@ mod serve;
 mod signals;
 mod sources;
 mod test_server;
+mod web_console;
 
 use clap::{Parser, Subcommand};
 use scripts::Called;
@@ -62,6 +63,7 @@ enum Command {
     Tx(commands::tx::Tx),
     #[cfg(not(feature = "transactions"))]
     Tx(omitted::Omitted),
+    Console(web_console::Arguments),
     Inspect(commands::inspect::Arguments),
     Bench(bench::Arguments),
     #[cfg(feature = "simulator")]
@@ -92,7 +94,10 @@ fn main() -> ExitCode {
 }
 
 fn run(command: Command) -> ExitCode {
-    if !matches!(command, Command::Serve(_) | Command::Agent(_) | Command::Lab(_)) {
+    if !matches!(
+        command,
+        Command::Serve(_) | Command::Agent(_) | Command::Lab(_) | Command::Console(_)
+    ) {
         pipes::end_with_the_reader();
     }
     match command {
@@ -120,6 +125,11 @@ fn run(command: Command) -> ExitCode {
         Command::Tx(arguments) => commands::tx::run(&arguments),
         #[cfg(not(feature = "transactions"))]
         Command::Tx(_) => omitted::refuse("tx", "transactions"),
+        Command::Console(arguments) => {
+            let level = sources::variable("QUORATE_LOG");
+            let level = level.as_deref().unwrap_or("warn,console=info,web=info,tls=info");
+            logging::to_stderr(Some(level), || web_console::run(&arguments))
+        }
         Command::Inspect(arguments) => commands::inspect::run(&arguments),
         Command::Bench(arguments) => bench::run(&arguments),
         #[cfg(feature = "simulator")]

@@ -12,6 +12,8 @@ mod laboratory;
 mod output;
 mod scripts;
 mod shell;
+mod site;
+mod web_console;
 
 use jute::{Encode, Reader};
 use std::borrow::Cow;

@@ -1,5 +1,5 @@
 //! The endpoints that need more than the registry: metrics, encryption keys, notes, `why` and the
-//! status page.
+//! summary of all services.
 
 use super::HttpApi;
 use crate::clock::wall_time;
@@ -16,7 +16,7 @@ impl HttpApi {
             KEYRING => self.rotate(request).await,
             telemetry::PATH => self.metrics(request),
             noting::PATH => self.notes(request).await,
-            "/ui" | "/ui/" if self.0.has_page => self.page(request),
+            SERVICES => self.summarize(request),
             path => self.explain(request, path.strip_prefix(WHY)?),
         })
     }
@@ -47,6 +47,11 @@ impl HttpApi {
             .host
             .with_registry(|registry, now, _| why::explain(registry, service, now, wall, &rules));
         Ok(json(&explained))
+    }
+
+    fn summarize(&self, request: &Request<'_>) -> Result<Answer, Answer> {
+        let rules = self.rules(request)?;
+        Ok(json(&self.0.host.with_registry(|registry, _, _| why::summarize(registry, &rules))))
     }
 
     /// If a request is for the keyring, requires the access that it needs.
@@ -95,3 +100,5 @@ fn json<T: Serialize>(value: &T) -> Answer {
 pub(super) const KEYRING: &str = "/v1/operator/keyring";
 /// The endpoint of [`HttpApi::explain`]. The service name follows this prefix.
 const WHY: &str = "/v1/quorate/why/";
+/// The numbers of every service's instances, which would otherwise take a request for each service.
+const SERVICES: &str = "/v1/quorate/services";

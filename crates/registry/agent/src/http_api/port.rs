@@ -16,12 +16,20 @@ use web::{Express, Peer};
 impl HttpApi {
     /// The routes of an HTTP port.
     pub(crate) fn routes(&self) -> Router {
-        Router::new().fallback(serve).with_state(self.clone())
+        Router::new().fallback(serve).with_state((self.clone(), self.console()))
     }
 
     /// Replaces the rules for the ports.
     pub(crate) fn configure(&self, config: &Http) {
         *self.0.config.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(config.clone());
+    }
+
+    /// Why `block_endpoints` forbids a request, in Consul's words.
+    pub(super) fn blocked(&self, method: &str, target: &str) -> Option<&'static str> {
+        let config = self.config();
+        let matches = || Request::new(method, target, b"").is_ok_and(|it| is_blocked(&config, &it));
+        let is_blocked = !config.block_endpoints.is_empty() && matches();
+        is_blocked.then_some("Endpoint is blocked by agent configuration")
     }
 
     fn config(&self) -> Arc<Http> {
@@ -54,10 +62,15 @@ impl Express for HttpApi {
 
 /// Serves one HTTP request.
 async fn serve(
-    State(face): State<HttpApi>,
+    State((face, console)): State<(HttpApi, Option<Arc<console::Console>>)>,
     Extension(peer): Extension<Peer>,
     request: axum::extract::Request,
 ) -> Response {
+    if let Some(console) = console.filter(|_| super::page::is_page(request.uri().path()))
+        && face.blocked("GET", request.uri().path()).is_none()
+    {
+        return Box::pin(console.respond(request)).await;
+    }
     let (parts, body) = request.into_parts();
     let target = parts.uri.path_and_query().map_or("/", |target| target.as_str()).to_owned();
     let method = parts.method.clone();
@@ -67,7 +80,10 @@ async fn serve(
     // up when thousands of clients are waiting.
     drop(parts);
     let config = face.config();
-    let answer = match refusal(&config, method.as_str(), &target, peer.address.ip()) {
+    let answer = match face
+        .blocked(method.as_str(), &target)
+        .or_else(|| restricted(&config, method.as_str(), peer.address.ip()))
+    {
         Some(why) => Answer::text(403, why),
         None => match web::collect(body, BODY_MAX, SILENCE_MAX).await {
             Ok(body) => face.answer(method.as_str(), &target, token.as_deref(), &body).await,
@@ -85,12 +101,8 @@ async fn serve(
     response
 }
 
-/// Why `http_config` forbids a request, in Consul's words.
-fn refusal(config: &Http, method: &str, target: &str, client: IpAddr) -> Option<&'static str> {
-    let is_blocked = || Request::new(method, target, b"").is_ok_and(|it| is_blocked(config, &it));
-    if !config.block_endpoints.is_empty() && is_blocked() {
-        return Some("Endpoint is blocked by agent configuration");
-    }
+/// Why `allow_write_http_from` forbids a request, in Consul's words.
+fn restricted(config: &Http, method: &str, client: IpAddr) -> Option<&'static str> {
     let (writers, is_read) =
         (&config.allow_write_http_from, ["GET", "HEAD", "OPTIONS"].contains(&method));
     let is_allowed = is_read || writers.is_empty() || writers.iter().any(|it| it.contains(client));

@@ -132,7 +132,7 @@ pub(super) const KEYS: &[Key] = &[
     key!("acl.tokens.default acl_token", Secret(config.acl.default_token),
         "token of requests that have none").reloads(),
     key!("acl.tokens.dns", Secret(config.acl.dns_token), "token of DNS queries").reloads(),
-    key!("ui_config.enabled ui", Switch(config.ui), "serves a read-only status page at `/ui`").switch("ui"),
+    key!("ui_config.enabled ui", Switch(config.ui), "serves the console's registry view, read-only, at `/ui`").switch("ui"),
     key!("services service", Services(config.definitions),
         "[services](#services-checks-and-watches) on this host").reloads(),
     key!("checks check", Checks(config.definitions), "health checks on this host").reloads(),

@@ -104,7 +104,7 @@ fn gate(commit: u64) -> Vec<Step> {
         step("explore", "\"$QUORATE_BIN\" sim explore").on(Binary::Test),
         step("explore-raft", "\"$QUORATE_BIN\" sim explore --engine raft").on(Binary::Test),
         step("explore-paxos", "\"$QUORATE_BIN\" sim explore --engine paxos").on(Binary::Test),
-        step("lab", "interop/lab/browser \"$QUORATE_BIN\"").on(Binary::Test),
+        step("lab", "interop/pages/lab/browser \"$QUORATE_BIN\"").on(Binary::Test),
     ]);
     steps.extend(clients().map(|step| step.on(Binary::Test).within(Group::Clients)));
     steps.extend(kazoo().map(|step| step.on(Binary::Test).within(Group::Kazoo)));
@@ -120,15 +120,16 @@ fn full(commit: u64) -> Result<Vec<Step>> {
         step("upgrade", ".ci/previous-release && cargo xtask ignored upgrade").on(Binary::Test),
         step("upgrade-agents", UPGRADE_AGENTS).on(Binary::Test),
         step("zookeeper-3.9", "cargo xtask ignored zookeeper-3.9").on(Binary::Test),
-        step("lab-all", "interop/lab/browser \"$QUORATE_BIN\" --all").on(Binary::Test),
+        step("lab-all", "interop/pages/lab/browser \"$QUORATE_BIN\" --all").on(Binary::Test),
         step(
             "lab-site",
             format!(
-                "cargo xtask site && interop/lab/site \"$QUORATE_BIN\" {}",
+                "cargo xtask site && interop/pages/lab/site \"$QUORATE_BIN\" {}",
                 tree::target().join("site/laboratory").display()
             ),
         )
         .on(Binary::Test),
+        step("console", "interop/pages/console/browser \"$QUORATE_BIN\"").on(Binary::Test),
         step("helm", "interop/deployment/helm \"$QUORATE_BIN\"").on(Binary::Test),
     ];
     steps.extend(SIMULATIONS.iter().map(|it| it.step("all-", 0..it.seeds)));

@@ -224,7 +224,7 @@ fn why(instances: Vec<Explained>, out: &mut impl Write) -> io::Result<()> {
         return writeln!(out, "no instances are known");
     }
     for instance in instances {
-        let Explained { node, id, address, offered, standing, reasons } = instance;
+        let Explained { node, id, address, offered, standing, reasons, .. } = instance;
         let offered = if offered { "offered" } else { "not offered" };
         writeln!(
             out,

@@ -45,7 +45,12 @@ fn status_survives_a_crash_and_a_reload_and_a_bad_file_changes_nothing() {
         assert!(agent.get("health/service/orders?passing").contains(r#""Port":81"#));
     }
     agent.put("agent/check/warn/up?note=%3Cb%3E", "");
-    assert!(agent.send("GET /ui?service=orders", "", "").contains("is warning: &lt;b>"));
+    assert!(agent.send("GET /ui/", "", "").contains("text/html"));
+    let call = |name: &str, arguments: &str| {
+        agent.send(&format!("POST /ui/api/{name}"), "", &format!(r#"{{"arguments":{arguments}}}"#))
+    };
+    assert!(call("service", r#"{"agent":0,"name":"orders"}"#).contains("is warning: <b>"));
+    assert!(call("setMaintenance", "{}").contains("readOnly"));
     agent.write("conf/orders.hcl", "");
     agent.put("agent/reload", "");
     assert!(agent.get("catalog/services").ends_with("{}"));

@@ -1,47 +1,11 @@
 //! `quorate lab` and `quorate sim --open` as processes.
 
-use crate::{command, run};
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpStream;
-use std::process::{Child, Stdio};
-
-struct Laboratory {
-    child: Child,
-    address: String,
-    fragment: String,
-}
-
-impl Laboratory {
-    fn start(arguments: &[&str]) -> Laboratory {
-        let mut child = command(arguments).stdout(Stdio::piped()).spawn().unwrap();
-        let line = BufReader::new(child.stdout.as_mut().unwrap()).lines().next().unwrap().unwrap();
-        let (address, fragment) = line.split_once("http://").unwrap().1.split_once('/').unwrap();
-        Laboratory { address: address.to_owned(), fragment: fragment.to_owned(), child }
-    }
-
-    /// Sends a request with this first line and these headers, and returns the whole response.
-    fn call(&self, head: &str, body: &str) -> String {
-        let mut stream = TcpStream::connect(&self.address).unwrap();
-        let (head, length) = (head.replace('\n', "\r\n"), body.len());
-        let request =
-            format!("{head}\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}");
-        stream.write_all(request.as_bytes()).unwrap();
-        let mut response = String::new();
-        stream.read_to_string(&mut response).unwrap();
-        response
-    }
-}
-
-impl Drop for Laboratory {
-    fn drop(&mut self) {
-        self.child.kill().unwrap();
-        self.child.wait().unwrap();
-    }
-}
+use crate::run;
+use crate::site::Site;
 
 #[test]
 fn the_laboratory_serves_its_page_to_this_machine_only() {
-    let lab = Laboratory::start(&["lab", "--port", "0", "--allow-host", "lab.example"]);
+    let lab = Site::start(&["lab", "--port", "0", "--allow-host", "lab.example"]);
     assert!(lab.address.starts_with("127.0.0.1:"));
     let page = lab.call("GET / HTTP/1.1\nhost: localhost", "");
     assert!(page.contains("text/html") && page.contains("default-src 'self'"), "{page}");
@@ -64,7 +28,7 @@ fn a_replay_prints_the_link_to_its_seed() {
     let arguments =
         ["sim", "engines", "--engine", "raft", "--replay", "7", "--strikes", "0,2", "--open"];
     let fragment = "#v=1&system=sim+engines+engine%3Draft+strikes%3D0,2&seed=7&until=0";
-    assert_eq!(Laboratory::start(&arguments).fragment, fragment);
+    assert_eq!(Site::start(&arguments).fragment, fragment);
     for arguments in [&["sim", "--open"][..], &["sim", "explore", "--replay", "1", "--open"]] {
         assert_eq!(run(arguments).status.code(), Some(2), "{arguments:?}");
     }

@@ -1,4 +1,5 @@
-//! Embeds the files of `pages` and `lessons`, so that a new file needs no entry in a list.
+//! Embeds the files of `pages` and `lessons`, so that a new file needs no entry in a list. The
+//! crates `lab` and `console` use this script too.
 
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
@@ -7,8 +8,11 @@ use std::{env, fs, io};
 fn main() -> io::Result<()> {
     let path = |name| env::var_os(name).map(PathBuf::from).ok_or(io::ErrorKind::NotFound);
     for directory in ["pages", "lessons"] {
-        println!("cargo::rerun-if-changed={directory}");
         let (root, mut files) = (path("CARGO_MANIFEST_DIR")?.join(directory), Vec::new());
+        if !root.exists() {
+            continue;
+        }
+        println!("cargo::rerun-if-changed={directory}");
         collect(&root, "", &mut files)?;
         files.sort();
         let mut list = String::new();

@@ -1,0 +1,87 @@
+//! The JSON that the page and the console exchange. `pages/types.d.ts` is generated from it.
+//!
+//! The page sends `POST api/NAME` with a [`Credentials`] object as `credentials` and the call's
+//! arguments as `arguments`. The response is `{"ok": RESULT}` or `{"failure": FAILURE}`. Both have
+//! the status 200, because browsers log every other status as an error of the page. Times are
+//! milliseconds since 1970. Zxids and session ids are hexadecimal strings, because they exceed
+//! JavaScript's integers.
+
+/// Declares the types of the JSON, and for tests a function that returns their declarations.
+macro_rules! types {
+    ($($(#[$meta:meta])* $kind:ident $name:ident $body:tt)*) => {
+        $(types!(@one $(#[$meta])* $kind $name $body);)*
+
+        #[cfg(test)]
+        pub(crate) fn declarations() -> String {
+            [$(crate::tests::declare::<$name>()),*].concat()
+        }
+    };
+    (@one $(#[$meta:meta])* struct $name:ident {
+        $($(#[$field_meta:meta])* $field:ident: $type:ty),* $(,)?
+    }) => {
+        #[derive(Clone, Debug, PartialEq)]
+        $(#[$meta])*
+        #[cfg_attr(test, derive(ts_rs::TS))]
+        #[serde(rename_all = "camelCase")]
+        pub(crate) struct $name { $($(#[$field_meta])* pub(crate) $field: $type),* }
+    };
+    (@one $(#[$meta:meta])* enum $name:ident $body:tt) => {
+        #[derive(Clone, Debug, PartialEq)]
+        $(#[$meta])*
+        #[cfg_attr(test, derive(ts_rs::TS))]
+        #[serde(rename_all = "camelCase")]
+        pub(crate) enum $name $body
+    };
+}
+
+/// Passes the table of all calls to a macro. A call that `writes` needs `--allow-writes`, and is
+/// logged. An `open` call needs no access token.
+macro_rules! with_calls {
+    ($then:ident) => {
+        $then! {
+            open "about" access::about(Nothing) -> About,
+            reads "logIn" access::log_in(LogIn) -> LoggedIn,
+            reads "logOut" access::log_out(Nothing) -> Nothing,
+            reads "ensemble" ensemble::overview(Nothing) -> Overview,
+            reads "stat" tree::stat(AtPath) -> Stat,
+            reads "node" tree::node(AtPath) -> Znode,
+            reads "children" tree::children(ListChildren) -> Children,
+            reads "count" tree::count(AtPath) -> Count,
+            reads "largest" tree::largest(AtPath) -> Largest,
+            reads "search" tree::search(Search) -> Found,
+            reads "export" tree::export(AtPath) -> Exported,
+            reads "planImport" tree::plan_import(Import) -> Imported,
+            writes "import" tree::import(Import) -> Imported,
+            writes "copy" tree::copy(CopyTree) -> Imported,
+            writes "create" tree::create(Create) -> Stat,
+            writes "setData" tree::set_data(SetData) -> Stat,
+            writes "setAcl" tree::set_acl(SetAcl) -> Stat,
+            writes "delete" tree::delete(Delete) -> Deleted,
+            reads "sessions" sessions::list(Filter) -> Sessions,
+            reads "session" sessions::one(OfSession) -> SessionDetail,
+            reads "locks" sessions::locks(Filter) -> Locks,
+            reads "lock" sessions::lock(AtPath) -> Lock,
+            reads "services" registry::services(AtAgent) -> Services,
+            reads "service" registry::service(Named) -> ServiceDetail,
+            reads "hosts" registry::hosts(AtAgent) -> Hosts,
+            reads "host" registry::host(Named) -> HostDetail,
+            reads "keys" registry::keys(Named) -> Keys,
+            reads "key" registry::key(Named) -> Key,
+            reads "agentSessions" registry::sessions(AtAgent) -> AgentSessions,
+            writes "setMaintenance" registry::set_maintenance(SetMaintenance) -> Nothing,
+            writes "setOverride" registry::set_override(SetOverride) -> Nothing,
+            writes "setKey" registry::set_key(SetKey) -> Nothing,
+            writes "endAgentSession" registry::end_session(Named) -> Nothing,
+            reads "inDoubt" transactions::in_doubt(Nothing) -> InDoubt,
+            writes "remedyStep" transactions::remedy(RemedyStep) -> Nothing,
+            writes "resolve" transactions::resolve(Resolve) -> Resolved,
+        }
+    };
+}
+
+pub(crate) mod access;
+pub(crate) mod ensemble;
+pub(crate) mod registry;
+pub(crate) mod sessions;
+pub(crate) mod transactions;
+pub(crate) mod tree;

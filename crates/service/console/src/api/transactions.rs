@@ -1,0 +1,92 @@
+//! The JSON of the transaction view.
+
+use serde::{Deserialize, Serialize};
+
+types! {
+    /// Everything that needs time or an operator.
+    #[derive(Serialize)]
+    struct InDoubt {
+        /// Oldest first.
+        transactions: Vec<Transaction>,
+        /// Databases that could not be checked, and other warnings.
+        problems: Vec<String>,
+    }
+
+    /// A transaction that has prepared branches, stuck steps or a report.
+    #[derive(Default, Serialize)]
+    struct Transaction {
+        id: String,
+        age_seconds: Option<f64>,
+        /// A sentence about its outcome and its owner.
+        state: String,
+        branches: Vec<Branch>,
+        /// The statements that wait for its locks.
+        blocked: Vec<Blocked>,
+        steps: Vec<Step>,
+        /// The report of a conflict between its outcome and a database.
+        report: Option<String>,
+        /// What `resolve` accepts for it.
+        resolutions: Vec<Resolution>,
+    }
+
+    /// A prepared branch.
+    #[derive(Serialize)]
+    struct Branch {
+        database: String,
+        age_seconds: Option<f64>,
+    }
+
+    /// A statement that waits for a prepared branch.
+    #[derive(Serialize)]
+    struct Blocked {
+        database: String,
+        statement: String,
+    }
+
+    /// A step whose confirm or cancel call has failed.
+    #[derive(Serialize)]
+    struct Step {
+        name: String,
+        /// `confirm` or `cancel`.
+        action: String,
+        attempts: u32,
+        error: String,
+        age_seconds: u64,
+        /// Whether its retries are used up.
+        is_suspended: bool,
+    }
+
+    /// Retries or abandons a stuck step.
+    #[derive(Deserialize)]
+    struct RemedyStep {
+        transaction: String,
+        step: String,
+        gives_up: bool,
+    }
+
+    /// Finishes a transaction by hand.
+    #[derive(Deserialize)]
+    struct Resolve {
+        transaction: String,
+        resolution: Resolution,
+    }
+
+    /// The arguments of `quorate tx resolve`.
+    #[derive(Copy, Eq, Serialize, Deserialize)]
+    enum Resolution {
+        /// Commits its prepared branches. If a branch was never prepared, the others commit alone.
+        Commit,
+        /// Rolls back its prepared branches.
+        Abort,
+        /// Rolls back a branch that a client prepared a second time, after the commit.
+        Discard,
+        /// Deletes its report.
+        Seen,
+    }
+
+    /// The result of `resolve`.
+    #[derive(Serialize)]
+    struct Resolved {
+        message: String,
+    }
+}

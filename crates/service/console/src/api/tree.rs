@@ -1,0 +1,227 @@
+//! The JSON of the tree view.
+
+use serde::{Deserialize, Serialize};
+
+types! {
+    /// A znode's absolute path.
+    #[derive(Deserialize)]
+    struct AtPath {
+        path: String,
+    }
+
+    /// A znode's metadata. The page polls it, and reloads the znode if it has changed.
+    #[derive(Serialize)]
+    struct Stat {
+        czxid: String,
+        mzxid: String,
+        pzxid: String,
+        ctime: i64,
+        mtime: i64,
+        version: i32,
+        cversion: i32,
+        aversion: i32,
+        /// The session that owns an ephemeral znode.
+        ephemeral_owner: Option<String>,
+        data_length: i32,
+        num_children: i32,
+    }
+
+    /// A znode.
+    #[derive(Serialize)]
+    struct Znode {
+        stat: Stat,
+        value: Value,
+        acl: Vec<Acl>,
+    }
+
+    /// The data of a znode or key.
+    #[derive(Serialize, Deserialize)]
+    struct Value {
+        /// The text, or with the format `binary` the bytes in Base64.
+        content: String,
+        format: Format,
+        /// Whether the stored bytes are `content` compressed with gzip.
+        is_gzip: bool,
+    }
+
+    /// How a value's content is written.
+    #[derive(Copy, Eq, Serialize, Deserialize)]
+    enum Format {
+        Text,
+        /// Text that is a JSON object or array, exactly as stored.
+        Json,
+        Binary,
+    }
+
+    /// An entry of an ACL.
+    #[derive(Serialize, Deserialize)]
+    struct Acl {
+        scheme: String,
+        id: String,
+        /// Some of the letters `cdrwa`.
+        permissions: String,
+    }
+
+    /// Requests a page of up to 200 children.
+    #[derive(Deserialize)]
+    struct ListChildren {
+        path: String,
+        /// The previous page's `next`.
+        after: Option<String>,
+        /// Lists only names that contain this text, in any case.
+        filter: String,
+    }
+
+    /// A page of children. With a filter it may be empty and still have a `next`.
+    #[derive(Serialize)]
+    struct Children {
+        children: Vec<Child>,
+        /// The number of all children, without the filter.
+        total: i32,
+        /// Whether the names are sorted. A large parent's children come in the server's order.
+        is_sorted: bool,
+        /// `null` on the last page.
+        next: Option<String>,
+    }
+
+    /// A child. The numbers are `null` if the user may not read it.
+    #[derive(Serialize)]
+    struct Child {
+        name: String,
+        num_children: Option<i32>,
+        data_length: Option<i32>,
+        is_ephemeral: bool,
+    }
+
+    /// The size of a subtree.
+    #[derive(Serialize)]
+    struct Count {
+        /// The znode and its descendants.
+        znodes: u64,
+    }
+
+    /// The children with the most descendants. Counting loads the server, so the page must not poll it.
+    #[derive(Serialize)]
+    struct Largest {
+        /// At most 50, largest first.
+        subtrees: Vec<Subtree>,
+        /// Whether all children were counted within the time limit, and could be read.
+        is_complete: bool,
+    }
+
+    /// A child and the size of its subtree.
+    #[derive(Serialize)]
+    struct Subtree {
+        path: String,
+        znodes: u64,
+    }
+
+    /// Starts or continues a search. A call works for about half a second.
+    #[derive(Deserialize)]
+    struct Search {
+        path: String,
+        /// The text to find, in any case.
+        text: String,
+        in_names: bool,
+        in_values: bool,
+        /// The previous call's `next`.
+        resume: Option<String>,
+    }
+
+    /// The results of one call of a search.
+    #[derive(Serialize)]
+    struct Found {
+        matches: Vec<Match>,
+        /// The number of znodes that this call has examined.
+        visited: u64,
+        /// The number of znodes that the user may not read, or whose children cannot be listed.
+        skipped: u64,
+        /// `null` when the search has ended.
+        next: Option<String>,
+    }
+
+    /// A znode that a search has found.
+    #[derive(Serialize)]
+    struct Match {
+        path: String,
+        /// The text around the match in the value; `null` if only the name matches.
+        excerpt: Option<String>,
+    }
+
+    /// A subtree as a file.
+    #[derive(Serialize)]
+    struct Exported {
+        /// The JSON text of the file.
+        file: String,
+        znodes: u64,
+        /// The number of ephemeral znodes, which the file omits.
+        ephemerals: u64,
+    }
+
+    /// Writes an exported subtree to `path`, whose parent must exist.
+    #[derive(Deserialize)]
+    struct Import {
+        path: String,
+        file: String,
+        /// Whether to replace the values of existing znodes. Their ACLs never change.
+        overwrite: bool,
+    }
+
+    /// What an import or a copy has done, or would do.
+    #[derive(Default, Serialize)]
+    struct Imported {
+        created: u64,
+        changed: u64,
+        unchanged: u64,
+        /// The number of existing znodes with another value, which stay because `overwrite` is off.
+        kept: u64,
+    }
+
+    /// Copies a subtree with its ACLs, but without ephemeral znodes. `to` must not exist.
+    #[derive(Deserialize)]
+    struct CopyTree {
+        from: String,
+        to: String,
+    }
+
+    /// Creates a persistent znode.
+    #[derive(Deserialize)]
+    struct Create {
+        path: String,
+        value: Value,
+        acl: Vec<Acl>,
+    }
+
+    /// Replaces a znode's data, if it still has this `czxid` and `version`.
+    #[derive(Deserialize)]
+    struct SetData {
+        path: String,
+        value: Value,
+        czxid: String,
+        version: i32,
+    }
+
+    /// Replaces a znode's ACL, if it still has this `aversion`.
+    #[derive(Deserialize)]
+    struct SetAcl {
+        path: String,
+        acl: Vec<Acl>,
+        aversion: i32,
+    }
+
+    /// Deletes a subtree for up to two seconds. The page repeats the call until nothing remains.
+    #[derive(Deserialize)]
+    struct Delete {
+        path: String,
+        /// The number of znodes that the user has confirmed, less those deleted since. The call fails
+        /// with a conflict if the subtree is larger.
+        znodes: u64,
+    }
+
+    /// The progress of a deletion.
+    #[derive(Serialize)]
+    struct Deleted {
+        deleted: u64,
+        is_done: bool,
+    }
+}

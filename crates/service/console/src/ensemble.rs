@@ -1,0 +1,191 @@
+//! Polls the members, and keeps the history for the charts and the list of elections.
+
+mod probe;
+mod verdict;
+
+pub(crate) use probe::{Report, parse_words};
+
+use crate::access::User;
+use crate::api::access::Nothing;
+use crate::api::ensemble::{Election, Overview, Role, Sample};
+use crate::failure::Result;
+use crate::{Console, lock};
+use client_core::Host;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Mutex;
+use std::time::{Duration, SystemTime};
+
+/// What the polls have found.
+#[derive(Default)]
+pub(crate) struct Monitor(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    members: Vec<Polled>,
+    /// The text of `/zookeeper/config`, if no member reports its configuration.
+    configuration: Option<String>,
+    /// By epoch.
+    elections: BTreeMap<i64, Election>,
+    /// The epoch and the index of the last leader.
+    leader: Option<(i64, usize)>,
+}
+
+/// One address of `--server`.
+struct Polled {
+    host: Host,
+    /// The last response, and its time.
+    last: Option<(u64, Report)>,
+    /// Why the last poll failed.
+    failure: Option<String>,
+    samples: VecDeque<Sample>,
+}
+
+pub(crate) async fn overview(user: &User<'_>, _: Nothing) -> Result<Overview> {
+    user.servers()?;
+    if lock(&user.console.monitor.0).members.is_empty() {
+        poll(user.console).await;
+    }
+    Ok(verdict::overview(&lock(&user.console.monitor.0), now()))
+}
+
+pub(crate) async fn poll(console: &Console) {
+    let Some(servers) = &console.options.servers else { return };
+    let known = console.monitor.reports();
+    let probe = |server: crate::servers::Server| {
+        let before = known.iter().find(|(host, _)| *host == server.host).map(|(_, it)| it.clone());
+        async move { (server.host.clone(), probe::probe(&server, before).await) }
+    };
+    let reports = servers.each(probe).await;
+    let mut serving = reports.iter().flat_map(|(_, it)| it).filter(|it| it.status.role.is_some());
+    let needs_configuration = serving.clone().all(|it| it.status.membership.is_none())
+        && serving.any(|it| it.role() != Role::Standalone);
+    lock(&console.monitor.0).record(reports, now());
+    if needs_configuration && let Ok(client) = console.logins.client(&None, servers) {
+        let read = client.with_timeout(POLL_INTERVAL / 4).config().await;
+        if let Ok((text, _)) = read {
+            lock(&console.monitor.0).configuration = String::from_utf8(text.into()).ok();
+        }
+    }
+}
+
+impl Monitor {
+    /// The members that responded to the last poll.
+    pub(crate) fn reports(&self) -> Vec<(Host, Report)> {
+        let report = |member: &Polled| Some((member.host.clone(), member.fresh()?.clone()));
+        lock(&self.0).members.iter().filter_map(report).collect()
+    }
+}
+
+impl Polled {
+    fn fresh(&self) -> Option<&Report> {
+        self.last.as_ref().filter(|_| self.failure.is_none()).map(|(_, report)| report)
+    }
+
+    fn role(&self) -> Role {
+        self.fresh().map_or(Role::Unreachable, Report::role)
+    }
+
+    /// Its id, if it has ever reported one, or else its address.
+    fn name(&self) -> String {
+        let id = self.last.as_ref().and_then(|(_, report)| report.status.id);
+        id.map_or_else(|| self.host.to_string(), |id| id.to_string())
+    }
+
+    fn record(&mut self, report: Report, lag: Option<u64>, now: u64) {
+        let (new, serves) = (&report.status, report.status.role.is_some());
+        let before = self.last.as_ref().filter(|(at, _)| self.failure.is_none() && *at < now);
+        let before = before.filter(|(_, old)| old.status.role.is_some());
+        // A restart or `srst` resets the counters.
+        let requests_per_second = before.and_then(|(at, old)| {
+            Some(new.requests.checked_sub(old.status.requests)? as f64 * 1e3 / (now - at) as f64)
+        });
+        let latency_ms = report.mean_latency_ms.or_else(|| {
+            let (count, sum) = before?.1.status.latency;
+            let (count, sum) = (new.latency.0.checked_sub(count)?, new.latency.1.checked_sub(sum)?);
+            Some(sum as f64 / count.max(1) as f64)
+        });
+        if serves {
+            let connections = Some(new.connections);
+            let sample = Sample { at: now, requests_per_second, latency_ms, connections, lag };
+            self.samples.push_back(sample);
+        }
+        (self.last, self.failure) = (Some((now, report)), None);
+    }
+}
+
+impl State {
+    fn record(&mut self, reports: Vec<(Host, std::result::Result<Report, String>)>, now: u64) {
+        let responses = reports.iter().flat_map(|(_, report)| report);
+        let head = responses.filter(|it| it.role() == Role::Leader).filter_map(Report::zxid).max();
+        for (index, (host, report)) in reports.into_iter().enumerate() {
+            if index == self.members.len() {
+                let samples = VecDeque::new();
+                self.members.push(Polled { host, last: None, failure: None, samples });
+            }
+            let member = &mut self.members[index];
+            match report {
+                Ok(report) => {
+                    let lag = head.and_then(|head| report.lag_behind(head));
+                    member.record(report, lag, now);
+                }
+                Err(failure) => member.failure = Some(failure),
+            }
+            member.samples.retain(|sample| now.saturating_sub(sample.at) <= HISTORY_MS);
+        }
+        self.observe_leader(now);
+        self.merge_reported_elections();
+        while self.elections.len() > ELECTIONS_MAX {
+            self.elections.pop_first();
+        }
+    }
+
+    /// ZooKeeper reports no elections, so the console notices that the epoch has changed.
+    fn observe_leader(&mut self, now: u64) {
+        let leaders = self.members.iter().enumerate().filter(|(_, it)| it.role() == Role::Leader);
+        let epochs = leaders.filter_map(|(index, it)| Some((it.fresh()?.epoch()?, index)));
+        let Some((epoch, index)) = epochs.max() else { return };
+        let Some((old_epoch, old)) = self.leader.replace((epoch, index)) else { return };
+        if epoch < old_epoch {
+            self.elections.clear(); // the ensemble was founded again
+        }
+        if epoch != old_epoch && self.members[index].fresh().is_some_and(|it| !it.is_native) {
+            let cause = match self.members[old].fresh() {
+                None => format!("Leader {} stopped responding", self.members[old].name()),
+                Some(_) => "Unknown: the members do not report it".to_owned(),
+            };
+            let (leader, shown) = (self.members[index].name(), epoch.to_string());
+            let election = Election { at: now, epoch: shown, leader, cause, unavailable_ms: None };
+            self.elections.entry(epoch).or_insert(election);
+        }
+    }
+
+    /// Each member reports when it resumed serving. The best witness of an election is the first
+    /// of those that had served before; later ones may only have reconnected.
+    fn merge_reported_elections(&mut self) {
+        for member in &self.members {
+            for reported in member.fresh().iter().flat_map(|it| &it.status.elections) {
+                let cause = reported.cause.as_deref().unwrap_or("started");
+                let election = Election {
+                    at: u64::try_from(reported.at).unwrap_or(0),
+                    epoch: reported.epoch.to_string(),
+                    leader: reported.leader.to_string(),
+                    cause: format!("Member {} {cause}", member.name()),
+                    unavailable_ms: reported.unavailable_ms,
+                };
+                let rank = |it: &Election| (it.unavailable_ms.is_none(), it.at);
+                let known = self.elections.entry(reported.epoch).or_insert(election.clone());
+                if rank(&election) < rank(known) {
+                    *known = election;
+                }
+            }
+        }
+    }
+}
+
+fn now() -> u64 {
+    SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_millis() as u64)
+}
+
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(2);
+const HISTORY_MS: u64 = 600_000;
+const ELECTIONS_MAX: usize = 20;

@@ -1,0 +1,239 @@
+//! Answers "is the ensemble healthy, and may I restart this member now?" from the last poll.
+//!
+//! The advice errs on the safe side. A voter counts as in sync only if no evidence says otherwise,
+//! and a member that the console cannot reach never counts.
+
+mod roster;
+#[cfg(test)]
+mod tests;
+
+use super::{Polled, Report, State};
+use crate::api::ensemble::{Health, Member, Overview, Role};
+use roster::Roster;
+use std::collections::BTreeSet;
+
+pub(super) fn overview(state: &State, now: u64) -> Overview {
+    let roster = Roster::of(state);
+    let polled = state.members.iter().enumerate().map(|(index, polled)| {
+        let id = roster.ids[index];
+        let shown = id.filter(|_| roster.is_identified[index]).map(|id| id.to_string());
+        Member { id: shown, ..advise(row(polled), id, &roster) }
+    });
+    let unlisted = roster.unlisted.iter().map(|id| {
+        let detail = match roster.in_sync.contains(id) {
+            true => "The leader reports it as in sync",
+            false => "The leader does not report it as in sync",
+        };
+        let (shown, detail) = (Some(id.to_string()), Some(detail.to_owned()));
+        advise(Member { id: shown, detail, ..Member::default() }, Some(*id), &roster)
+    });
+    let members: Vec<Member> = polled.chain(unlisted).collect();
+    let mut problems = conflicts(state);
+    let has_conflict = !problems.is_empty();
+    problems.extend(members.iter().flat_map(|member| self::problems(member, now)));
+    problems.extend(state.members.iter().filter_map(differences));
+    let (health, summary) = summary(&members, &roster, &problems);
+    let members = members.into_iter().map(|member| match has_conflict {
+        true => Member { may_restart: None, restart_advice: CONFLICT.to_owned(), ..member },
+        false => member,
+    });
+    let elections = state.elections.values().rev().cloned().collect();
+    let hints = hints(state, &roster);
+    Overview { now, health, summary, problems, hints, members: members.collect(), elections }
+}
+
+fn row(polled: &Polled) -> Member {
+    let base = Member {
+        address: Some(polled.host.to_string()),
+        role: polled.role(),
+        detail: polled.failure.clone().or_else(|| polled.fresh().and_then(detail)),
+        is_stale: polled.failure.is_some(),
+        samples: polled.samples.iter().cloned().collect(),
+        ..Member::default()
+    };
+    let Some((seen_at, report @ Report { status, .. })) = &polled.last else { return base };
+    let sample = polled.samples.back().filter(|sample| sample.at == *seen_at);
+    // Without a quorum, only `qsts` has numbers.
+    let known = |number| (report.is_native || status.role.is_some()).then_some(number);
+    Member {
+        seen_at: Some(*seen_at),
+        version: status.version.split(',').next().filter(|it| !it.is_empty()).map(short_version),
+        engine: status.engine.clone(),
+        zxid: Some(status.zxid.clone()).filter(|zxid| !zxid.is_empty()),
+        lag: sample.and_then(|sample| sample.lag),
+        latency_ms: sample.and_then(|sample| sample.latency_ms),
+        connections: known(status.connections),
+        outstanding: known(status.outstanding),
+        znodes: known(status.znodes),
+        disk_used_bytes: status.disk_used_bytes,
+        disk_free_bytes: status.disk_free_bytes,
+        certificate_expires_at: status
+            .certificate_expiry
+            .map(|seconds| u64::try_from(seconds).unwrap_or(0).saturating_mul(1_000)),
+        ..base
+    }
+}
+
+/// Drops the commit hash from ZooKeeper's version.
+fn short_version(version: &str) -> String {
+    match version.split_once("-quorate-") {
+        Some((_, own)) => format!("Quorate {own}"),
+        None => format!("ZooKeeper {}", version.split('-').next().unwrap_or(version)),
+    }
+}
+
+/// Why a member that responds does not serve or vote.
+fn detail(report: &Report) -> Option<String> {
+    let (status, mut parts) = (&report.status, Vec::new());
+    if matches!(report.role(), Role::NotServing | Role::ReadOnly) {
+        parts.push(match status.phase.as_deref() {
+            Some("looking") => "it is looking for a leader".to_owned(),
+            Some(phase) => format!("it is in the phase \"{phase}\""),
+            None => "it has no leader, or is synchronizing".to_owned(),
+        });
+        parts.extend(status.cause.iter().map(|cause| format!("it {cause}")));
+        if !status.missing_voters.is_empty() {
+            parts.push(format!("it is waiting for the voters {}", list(&status.missing_voters)));
+        }
+    }
+    if status.is_vote_suspended {
+        parts.push("it does not vote until it has caught up".to_owned());
+    }
+    Some(parts.join("; ")).filter(|detail| !detail.is_empty())
+}
+
+fn advise(member: Member, id: Option<i64>, roster: &Roster) -> Member {
+    let is_voter = id.is_some_and(|id| roster.is_voter(id));
+    let others: BTreeSet<i64> =
+        roster.in_sync.iter().copied().filter(|it| Some(*it) != id).collect();
+    let remain = format!("{} of {} voters would remain", others.len(), roster.voters());
+    let (may_restart, advice) = match (member.role, roster.is_quorum(&others)) {
+        (Role::Standalone, _) => {
+            (Some(false), "It is the only server: clients wait until it is back.".to_owned())
+        }
+        (Role::Observer, _) if !is_voter => (Some(true), "An observer does not vote.".to_owned()),
+        (Role::Unreachable, _) => {
+            (None, "It does not respond. If it is down, start it.".to_owned())
+        }
+        _ if !roster.has_leader => {
+            (Some(false), "There is no quorum. Start the missing voters first.".to_owned())
+        }
+        (_, None) => (None, "The console cannot tell which voters form a quorum.".to_owned()),
+        (Role::Leader, Some(true)) => (Some(true), format!("{remain}, and elect a new leader.")),
+        (_, Some(true)) => (Some(true), format!("{remain}, which is a quorum.")),
+        (Role::NotPolled, Some(false)) => {
+            (None, "The quorum may depend on it, but the console does not see it.".to_owned())
+        }
+        (_, Some(false)) => (Some(false), format!("{remain}, which is not a quorum.")),
+    };
+    Member { may_restart, restart_advice: advice, ..member }
+}
+
+fn summary(members: &[Member], roster: &Roster, problems: &[String]) -> (Health, String) {
+    let count = |roles: &[Role]| members.iter().filter(|it| roles.contains(&it.role)).count();
+    let voters = match roster.voters() {
+        0 => format!("{} members serve", count(&[Role::Leader, Role::Follower, Role::Observer])),
+        voters => format!("{} of {voters} voters are in sync", roster.in_sync.len()),
+    };
+    let unlisted = roster.unlisted.iter().copied().filter(|id| roster.is_voter(*id)).collect();
+    let state = match () {
+        () if count(&[Role::Standalone]) > 0 => "a standalone server".to_owned(),
+        () if roster.has_leader => voters,
+        () if count(&[Role::NotServing, Role::ReadOnly]) == 0 => {
+            return (Health::Unknown, "Unknown: no member responds".to_owned());
+        }
+        () if roster.is_quorum(&unlisted) == Some(true) => {
+            return (Health::Unknown, "Unknown: the polled members have no leader".to_owned());
+        }
+        () => {
+            let (running, all) = (count(&[Role::NotServing, Role::ReadOnly]), members.len());
+            let text =
+                format!("No quorum: {running} of {all} members respond, and none has a leader");
+            return (Health::Down, text);
+        }
+    };
+    match problems.is_empty() && roster.in_sync.len() >= roster.voters() {
+        true => (Health::Healthy, format!("Healthy: {state}")),
+        false => (Health::Degraded, format!("Degraded: {state}")),
+    }
+}
+
+/// Evidence that the addresses are not one ensemble.
+fn conflicts(state: &State) -> Vec<String> {
+    let with_role = |role| state.members.iter().filter(move |it| it.role() == role);
+    let identity = |it: &Polled| it.fresh()?.status.identity.clone();
+    let identities: BTreeSet<String> = state.members.iter().filter_map(identity).collect();
+    let leaders: BTreeSet<String> = with_role(Role::Leader).map(Polled::name).collect();
+    let mut conflicts = Vec::new();
+    if identities.len() > 1 {
+        conflicts.push(format!("The members belong to different ensembles: {}", list(&identities)));
+    }
+    if leaders.len() > 1 {
+        conflicts.push(format!("Several members claim to lead: {}", list(&leaders)));
+    }
+    if state.members.len() > 1 {
+        let alone = |it: &Polled| format!("{} is standalone, not a member of an ensemble", it.host);
+        conflicts.extend(with_role(Role::Standalone).map(alone));
+    }
+    conflicts
+}
+
+fn problems(member: &Member, now: u64) -> Vec<String> {
+    let mut found = Vec::new();
+    match (member.role, &member.detail) {
+        (Role::NotPolled, _) | (_, None) => {}
+        (Role::Unreachable, Some(why)) => found.push(format!("does not respond: {why}")),
+        (Role::NotServing | Role::ReadOnly, Some(why)) => {
+            found.push(format!("has no quorum: {why}"))
+        }
+        (_, Some(why)) => found.push(format!("serves, but {why}")),
+    }
+    if let Some(lag) = member.lag.filter(|lag| *lag > LAG_MAX && !member.is_stale) {
+        found.push(format!("is {lag} transactions behind the leader"));
+    }
+    if let Some(free) = member.disk_free_bytes.filter(|free| *free < FREE_BYTES_MIN) {
+        found.push(format!("has only {} MiB of free disk space", free >> 20));
+    }
+    match member.certificate_expires_at.map(|at| at.checked_sub(now).map(|ms| ms / DAY_MS)) {
+        Some(None) => found.push("has an expired certificate".to_owned()),
+        Some(Some(days @ ..CERTIFICATE_DAYS_MIN)) => {
+            found.push(format!("has a certificate that expires within {} days", days + 1));
+        }
+        Some(Some(_)) | None => {}
+    }
+    let name = member.id.as_ref().or(member.address.as_ref()).cloned().unwrap_or_default();
+    found.into_iter().map(|problem| format!("Member {name} {problem}")).collect()
+}
+
+fn differences(polled: &Polled) -> Option<String> {
+    let settings = Some(&polled.fresh()?.status.differing_settings).filter(|it| !it.is_empty())?;
+    Some(format!("Member {} differs from others in {}", polled.name(), list(settings)))
+}
+
+fn hints(state: &State, roster: &Roster) -> Vec<String> {
+    let reports = state.members.iter().filter_map(Polled::fresh);
+    let mut words: BTreeSet<&str> = reports.flat_map(|it| it.refused.iter().copied()).collect();
+    if words.contains("qsts") {
+        words = BTreeSet::from(["qsts"]); // it has all that the others have
+    }
+    let mut hints = Vec::new();
+    if !words.is_empty() {
+        hints.push(format!("For more data, add {} to 4lw.commands.whitelist.", list(&words)));
+    }
+    if !roster.unlisted.is_empty() {
+        hints.push(format!("To see the members {}, add them to --server.", list(&roster.unlisted)));
+    }
+    hints
+}
+
+fn list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
+    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(", ")
+}
+
+const CONFLICT: &str = "The members contradict each other.";
+/// The members are polled a few milliseconds apart, so a busy follower always seems to lag a little.
+const LAG_MAX: u64 = 20_000;
+/// A log file grows in steps of 64 MiB, and a snapshot needs room too.
+const FREE_BYTES_MIN: u64 = 512 << 20;
+const CERTIFICATE_DAYS_MIN: u64 = 14;
+const DAY_MS: u64 = 86_400_000;

@@ -1,0 +1,121 @@
+//! The advice in situations that are hard to arrange with real servers.
+
+use crate::ensemble::{Report, State};
+use client_core::Host;
+use expect_test::{Expect, expect};
+use four_letter_words::MemberStatus;
+
+fn lines(voters: i64) -> String {
+    (1..=voters).map(|id| format!("server.{id}=zk{id}:2888:3888:participant\n")).collect()
+}
+
+fn member(id: i64, role: &str, voters: i64) -> MemberStatus {
+    MemberStatus {
+        id: Some(id),
+        role: Some(role.to_owned()).filter(|role| !role.is_empty()),
+        membership: Some(lines(voters)),
+        synced: (role == "leader").then(|| (1..=voters).collect()),
+        ..MemberStatus::default()
+    }
+}
+
+/// Polls `zk1`, `zk2` and so on; `None` does not respond.
+fn polled(statuses: impl IntoIterator<Item = Option<MemberStatus>>) -> State {
+    let reports = (1..).zip(statuses).map(|(id, status)| {
+        let report = status.map(|status| Report { status, is_native: true, ..Report::default() });
+        (Host { name: format!("zk{id}"), port: 2181 }, report.ok_or("refused".to_owned()))
+    });
+    let mut state = State::default();
+    state.record(reports.collect(), 0);
+    state
+}
+
+fn check(state: &State, expected: &Expect) {
+    let overview = super::overview(state, 0);
+    let advice = overview.members.iter().map(|member| match member.may_restart {
+        Some(true) => " yes",
+        Some(false) => " no",
+        None => " ?",
+    });
+    expected.assert_eq(&format!("{};{}", overview.summary, advice.collect::<String>()));
+}
+
+#[test]
+fn no_voter_may_restart_if_the_quorum_needs_it() {
+    let (leader, follower) = (member(1, "leader", 3), member(2, "follower", 3));
+    let with_third = |third| polled([Some(leader.clone()), Some(follower.clone()), third]);
+    let third = member(3, "follower", 3);
+    check(
+        &with_third(Some(third.clone())),
+        &expect!["Healthy: 3 of 3 voters are in sync; yes yes yes"],
+    );
+    // The leader has not noticed yet that the third is gone.
+    check(&with_third(None), &expect!["Degraded: 2 of 3 voters are in sync; no no ?"]);
+    check(
+        &with_third(Some(MemberStatus { is_vote_suspended: true, ..third.clone() })),
+        &expect!["Degraded: 2 of 3 voters are in sync; no no yes"],
+    );
+    // The third has not noticed yet that the leader has dropped it.
+    let leader = MemberStatus { synced: Some(vec![2]), ..leader };
+    check(
+        &polled([leader, follower, third].map(Some)),
+        &expect!["Degraded: 2 of 3 voters are in sync; no no yes"],
+    );
+}
+
+#[test]
+fn members_that_are_not_polled_count_only_if_the_leader_confirms_them() {
+    check(
+        &polled([Some(member(1, "leader", 3))]),
+        &expect!["Healthy: 3 of 3 voters are in sync; yes yes yes"],
+    );
+    check(
+        &polled([Some(member(1, "follower", 3))]),
+        &expect!["Degraded: 1 of 3 voters are in sync; no ? ?"],
+    );
+    check(
+        &polled([Some(member(1, "", 3))]),
+        &expect!["Unknown: the polled members have no leader; no no no"],
+    );
+    check(
+        &polled([Some(member(1, "", 3)), None, None]),
+        &expect!["No quorum: 1 of 3 members respond, and none has a leader; no ? ?"],
+    );
+    check(&polled([None, None, None]), &expect!["Unknown: no member responds; ? ? ?"]);
+}
+
+#[test]
+fn flexible_quorums_and_weights_decide() {
+    let with = |change: &dyn Fn(&mut MemberStatus)| {
+        polled((1..=3).map(|id| {
+            let mut status = member(id, if id == 1 { "leader" } else { "follower" }, 3);
+            change(&mut status);
+            Some(status)
+        }))
+    };
+    check(
+        &with(&|status| status.write_quorum = Some(1)),
+        &expect!["Healthy: 3 of 3 voters are in sync; no no no"],
+    );
+    let weights = lines(3) + "group.1=1:2:3\nweight.1=3\nweight.2=1\nweight.3=1\n";
+    check(
+        &with(&|status| status.membership = Some(weights.clone())),
+        &expect!["Healthy: 3 of 3 voters are in sync; no yes yes"],
+    );
+    check(
+        &with(&|status| status.identity = status.id.map(|id| id.to_string())),
+        &expect!["Degraded: 3 of 3 voters are in sync; ? ? ?"],
+    );
+}
+
+#[test]
+fn zookeepers_without_ids_are_counted_against_the_configuration() {
+    let anonymous =
+        |role: &str| Some(MemberStatus { role: Some(role.into()), ..Default::default() });
+    let mut state = polled(["leader", "follower", "follower"].map(anonymous));
+    check(&state, &expect!["Healthy: 3 members serve; ? ? ?"]);
+    state.configuration = Some(lines(3).replace("zk", "other"));
+    check(&state, &expect!["Healthy: 3 of 3 voters are in sync; yes yes yes"]);
+    state.configuration = Some(lines(5).replace("zk", "other"));
+    check(&state, &expect!["Degraded: 3 of 5 voters are in sync; no no no"]);
+}

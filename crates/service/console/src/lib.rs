@@ -1,0 +1,105 @@
+//! The web console for ensembles, the registry and transactions.
+//!
+//! The page in `pages` calls the functions in the table in `api.rs`. `quorate console` serves all
+//! views; an agent serves the registry's view at `/ui`.
+//!
+//! # Invariants
+//!
+//! - A call that changes anything needs [`Options::allows_writes`], and is logged.
+//! - The console connects only to the addresses in its [`Options`], never to one from a request or
+//!   a response.
+//! - Every request for znodes, services or transactions carries the user's own credentials.
+//! - The console sets no watches. It lists a large parent page by page, or not at all.
+
+#[macro_use]
+mod api;
+mod access;
+mod ensemble;
+mod failure;
+mod registry;
+mod routes;
+mod servers;
+mod sessions;
+mod transactions;
+mod tree;
+mod upstream;
+mod value;
+
+#[cfg(test)]
+mod tests;
+
+pub use servers::Servers;
+pub use upstream::{Exchange, Http, Upstream};
+
+use std::sync::Arc;
+
+/// What a console shows, and what it allows.
+#[derive(Default)]
+#[allow(missing_debug_implementations)]
+pub struct Options {
+    /// The ensemble.
+    pub servers: Option<Servers>,
+    /// The agents of one registry.
+    pub agents: Vec<Box<dyn Upstream>>,
+    /// A transaction server.
+    pub tx: Option<Box<dyn Upstream>>,
+    /// Whether users may change anything.
+    pub allows_writes: bool,
+    /// If set, a user needs one of these tokens.
+    pub tokens: Option<Arc<web::Tokens>>,
+}
+
+/// A console: its options, and what it remembers between calls.
+#[allow(missing_debug_implementations)]
+pub struct Console {
+    options: Options,
+    logins: access::Logins,
+    monitor: ensemble::Monitor,
+    census: sessions::Cache,
+    searches: tree::Searches,
+    agent_names: registry::AgentNames,
+    large_requests: tokio::sync::Semaphore,
+}
+
+impl Console {
+    /// Creates a console, which connects to nothing yet.
+    #[must_use]
+    pub fn new(options: Options) -> Arc<Console> {
+        Arc::new(Console {
+            options,
+            logins: access::Logins::default(),
+            monitor: ensemble::Monitor::default(),
+            census: sessions::Cache::default(),
+            searches: tree::Searches::default(),
+            agent_names: registry::AgentNames::default(),
+            large_requests: tokio::sync::Semaphore::new(routes::LARGE_REQUESTS_MAX),
+        })
+    }
+
+    /// Polls the ensemble's members for the charts, and closes idle sessions. Never returns.
+    pub async fn poll(self: Arc<Self>) {
+        let mut ticks = tokio::time::interval(ensemble::POLL_INTERVAL);
+        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        loop {
+            ticks.tick().await;
+            ensemble::poll(&self).await;
+            self.logins.expire();
+            self.searches.expire();
+        }
+    }
+}
+
+/// Runs every parser for servers' responses, values and imported files on the bytes, for fuzzing.
+pub fn parse_all(bytes: &[u8]) {
+    let text = String::from_utf8_lossy(bytes);
+    ensemble::parse_words(&text);
+    sessions::parse_words(&text);
+    drop(tree::parse_file(&text));
+    let value = api::tree::Value::of(bytes);
+    assert!(value.is_gzip || value.into_bytes().is_ok_and(|stored| stored == bytes));
+}
+
+/// Locks state that no panic can leave inconsistent.
+fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+}

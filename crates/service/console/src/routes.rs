@@ -1,0 +1,153 @@
+//! Serves the page, and dispatches its calls after the access checks.
+
+use crate::access::User;
+use crate::api::access::{Credentials, FailureKind};
+use crate::api::{self};
+use crate::failure::{Result, invalid};
+use crate::{Console, access, ensemble, registry, sessions, transactions, tree};
+use axum::Router;
+use axum::body::{Body, HttpBody};
+use axum::extract::Request;
+use axum::http::{Method, StatusCode};
+use axum::response::Response;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+static PAGES: pages::Files = include!(concat!(env!("OUT_DIR"), "/pages.rs"));
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Envelope {
+    #[serde(default)]
+    credentials: Credentials,
+    arguments: Value,
+}
+
+impl Console {
+    /// The routes of a port that serves only the console.
+    pub fn routes(self: Arc<Self>) -> Router {
+        Router::new().fallback(async move |request: Request| self.respond(request).await)
+    }
+
+    /// Responds to a request below any path prefix. The request must have passed the checks of a
+    /// [`web::Web`] port, which reject other sites' pages.
+    pub async fn respond(self: Arc<Self>, request: Request) -> Response {
+        let (parts, body) = request.into_parts();
+        let name = match (&parts.method, parts.uri.path().rsplit_once("/api/")) {
+            (&Method::GET | &Method::HEAD, _) => return pages::serve(PAGES, parts.uri.path()),
+            (&Method::POST, Some((_, name))) => name,
+            _ => return pages::respond(StatusCode::METHOD_NOT_ALLOWED, "txt", "use GET\n"),
+        };
+        let peer = parts.extensions.get::<web::Peer>().map(|peer| peer.address);
+        let (name, console) = (name.to_owned(), Arc::clone(&self));
+        // A separate task finishes and logs a change even if the browser disconnects.
+        let result = tokio::spawn(async move { console.receive(&name, body, peer).await }).await;
+        let failed = |_| Err(FailureKind::Unavailable.because("the console has an internal error"));
+        let text = match result.unwrap_or_else(failed) {
+            Ok(result) => format!("{{\"ok\":{result}}}"),
+            Err(failure) => json!({ "failure": failure }).to_string(),
+        };
+        pages::respond(StatusCode::OK, "json", text)
+    }
+
+    async fn receive(&self, name: &str, body: Body, peer: Option<SocketAddr>) -> Result<String> {
+        let is_small = body.size_hint().upper().is_some_and(|size| size <= SMALL_REQUEST_BYTES);
+        if !is_small && !self.options.allows_writes && body.size_hint().upper().is_some() {
+            return Err(read_only());
+        }
+        let _turn = if is_small { None } else { self.large_requests.acquire().await.ok() };
+        let body = web::collect(body, REQUEST_BYTES_MAX, SILENCE_MAX).await;
+        let body = body.map_err(|_| invalid("the request exceeds 64 MiB, or did not arrive"))?;
+        let Envelope { credentials, arguments } =
+            serde_json::from_slice(&body).map_err(malformed)?;
+        drop(body);
+        dispatch(&User { console: self, credentials }, name, arguments, peer).await
+    }
+}
+
+macro_rules! dispatch {
+    ($($access:ident $name:literal $module:ident::$handler:ident($in:ident) -> $out:ident,)*) => {
+        async fn dispatch(
+            user: &User<'_>,
+            name: &str,
+            arguments: Value,
+            peer: Option<SocketAddr>,
+        ) -> Result<String> {
+            use api::{access::*, ensemble::*, registry::*, sessions::*, transactions::*, tree::*};
+            let change = match name {
+                $($name => dispatch!(@$access user, arguments),)*
+                _ => return Err(invalid(format!("there is no call {name:?}"))),
+            };
+            let result = match name {
+                $($name => Box::pin(async {
+                    let arguments: $in = serde_json::from_value(arguments).map_err(malformed)?;
+                    let result: $out = $module::$handler(user, arguments).await?;
+                    Ok(serde_json::to_string(&result).expect("all keys are strings"))
+                }).await,)*
+                _ => unreachable!("the name is in the table"),
+            };
+            change.inspect(|change| log(user, peer, name, change, &result));
+            result
+        }
+    };
+    (@open $user:ident, $arguments:ident) => { None };
+    (@reads $user:ident, $arguments:ident) => { $user.check_token().map(|()| None)? };
+    (@writes $user:ident, $arguments:ident) => { Some(allow_change($user, &$arguments)?) };
+}
+
+with_calls!(dispatch);
+
+/// Returns the arguments for the log. Values and ACLs may be secret, so only their sizes are kept.
+fn allow_change(user: &User<'_>, arguments: &Value) -> Result<Value> {
+    user.check_token()?;
+    if !user.console.options.allows_writes {
+        return Err(read_only());
+    }
+    Ok(without_secrets(arguments))
+}
+
+fn without_secrets(value: &Value) -> Value {
+    let Some(fields) = value.as_object() else { return value.clone() };
+    let shown = |(name, value): (&String, &Value)| match (name.as_str(), value) {
+        ("content" | "file", Value::String(text)) => (name.clone(), json!({ "bytes": text.len() })),
+        ("acl", Value::Array(acl)) => (name.clone(), json!({ "entries": acl.len() })),
+        _ => (name.clone(), without_secrets(value)),
+    };
+    Value::Object(fields.iter().map(shown).collect())
+}
+
+/// JSON and `Debug` escape line breaks, so a user cannot forge a line.
+fn log(
+    user: &User<'_>,
+    peer: Option<SocketAddr>,
+    call: &str,
+    change: &Value,
+    end: &Result<String>,
+) {
+    let (user, client) = (user.name(), peer.map(tracing::field::display));
+    match end {
+        Ok(result) => tracing::info!(?user, client, %call, arguments = %change, %result, "changed"),
+        Err(failure) => {
+            let error = &failure.message;
+            tracing::warn!(?user, client, %call, arguments = %change, ?error, "a change failed");
+        }
+    }
+}
+
+fn read_only() -> api::access::Failure {
+    FailureKind::ReadOnly.because("the console is read-only: start it with --allow-writes")
+}
+
+fn malformed(error: serde_json::Error) -> api::access::Failure {
+    invalid(format!("the request is malformed: {error}"))
+}
+
+/// The credentials are in the body, so this bounds the memory that any client can occupy.
+pub(crate) const LARGE_REQUESTS_MAX: usize = 2;
+const SMALL_REQUEST_BYTES: u64 = 64 << 10;
+/// Fits the largest export, which is escaped once more in the request.
+const REQUEST_BYTES_MAX: usize = 64 << 20;
+const SILENCE_MAX: Duration = Duration::from_secs(10);

@@ -1,0 +1,123 @@
+//! The ensemble's addresses, and four-letter words to them.
+
+use client_core::{ConnectString, FRAME_SIZE_MAX_DEFAULT, Host};
+use four_letter_words::{NOT_SERVING, Word};
+use quorate_client::{Builder, Client, Properties};
+use std::error::Error;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+/// The client ports of an ensemble.
+#[derive(Clone)]
+#[allow(missing_debug_implementations)]
+pub struct Servers {
+    pub(crate) text: String,
+    pub(crate) connect: ConnectString,
+    /// The servers' `jute.maxbuffer`. They close the connection after a larger request.
+    pub(crate) request_bytes_max: usize,
+    builder: Builder,
+    tls: Option<Arc<tls::Client>>,
+}
+
+/// A server's reaction to a four-letter word.
+#[derive(Debug)]
+pub(crate) enum Answer {
+    Text(String),
+    NotServing,
+    /// The word is missing from the whitelist.
+    NotAllowed,
+    /// The server has closed the connection without a response.
+    UnknownWord,
+}
+
+impl Servers {
+    /// Parses a connect string. `properties` has the settings for TLS.
+    ///
+    /// # Errors
+    /// If the connect string is invalid, or a certificate cannot be read.
+    pub fn new(text: &str, properties: &Properties) -> Result<Servers, Box<dyn Error>> {
+        let mut connect: ConnectString = text.parse()?;
+        // A member that is listed twice would count twice toward the quorum.
+        let mut seen = std::collections::BTreeSet::new();
+        connect.hosts.retain(|host| seen.insert(host.to_string()));
+        let request_bytes_max = properties.frame_size_max.unwrap_or(FRAME_SIZE_MAX_DEFAULT);
+        let builder = Client::builder(text)
+            .request_timeout(REQUEST_TIME_MAX)
+            .properties(properties)
+            .read_only(true)
+            .frame_size_max(request_bytes_max.max(RESPONSE_BYTES_MAX));
+        let tls = properties.tls.clone().map(tls::Client::open).transpose()?.map(Arc::new);
+        Ok(Servers { text: text.to_owned(), connect, request_bytes_max, builder, tls })
+    }
+
+    pub(crate) fn builder(&self) -> Builder {
+        self.builder.clone()
+    }
+
+    /// Runs `work` for all servers at once, so that a dead one delays no other.
+    pub(crate) async fn each<F>(&self, work: impl Fn(Server) -> F) -> Vec<F::Output>
+    where
+        F: Future<Output: Send + 'static> + Send + 'static,
+    {
+        let tasks: Vec<_> = self.all().map(|server| tokio::spawn(work(server))).collect();
+        let mut results = Vec::new();
+        for task in tasks {
+            results.push(task.await.expect("the task neither panics nor is aborted"));
+        }
+        results
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = Server> {
+        self.connect.hosts.iter().map(|host| Server { host: host.clone(), tls: self.tls.clone() })
+    }
+}
+
+/// One client port.
+pub(crate) struct Server {
+    pub(crate) host: Host,
+    tls: Option<Arc<tls::Client>>,
+}
+
+impl Server {
+    pub(crate) async fn ask(&self, word: Word, argument: &[u8]) -> io::Result<Answer> {
+        let request = [word.name().as_bytes(), argument].concat();
+        let exchange = async {
+            let socket = TcpStream::connect((self.host.name.as_str(), self.host.port)).await?;
+            match &self.tls {
+                Some(tls) => exchange(tls.connect(socket, &self.host.name).await?, &request).await,
+                None => exchange(socket, &request).await,
+            }
+        };
+        let late = |_| io::Error::new(io::ErrorKind::TimedOut, "no response within 1.5 s");
+        let text = tokio::time::timeout(WORD_TIME_MAX, exchange).await.map_err(late)??;
+        Ok(match text {
+            _ if text.is_empty() => Answer::UnknownWord,
+            _ if text.starts_with(NOT_SERVING) => Answer::NotServing,
+            _ if text == word.refusal() => Answer::NotAllowed,
+            _ => Answer::Text(text),
+        })
+    }
+}
+
+async fn exchange(
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    request: &[u8],
+) -> io::Result<String> {
+    stream.write_all(request).await?;
+    let mut response = Vec::new();
+    // ZooKeeper may reset the connection, or omit TLS's closing message, after its response.
+    let ends = [io::ErrorKind::ConnectionReset, io::ErrorKind::UnexpectedEof];
+    match stream.take(RESPONSE_BYTES_MAX as u64).read_to_end(&mut response).await {
+        Err(error) if !ends.contains(&error.kind()) => Err(error),
+        Ok(RESPONSE_BYTES_MAX) => Err(io::Error::other("the response exceeds 64 MiB")),
+        Ok(_) | Err(_) => Ok(String::from_utf8_lossy(&response).into_owned()),
+    }
+}
+
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
+const REQUEST_TIME_MAX: Duration = Duration::from_secs(10);
+/// Below the interval of the polls.
+const WORD_TIME_MAX: Duration = Duration::from_millis(1_500);

@@ -1,0 +1,130 @@
+//! Shows sessions with their ephemeral znodes and watches.
+//!
+//! Four-letter words ignore ACLs. So the console shows a path from them only after the user's own
+//! session has read the path's parent.
+
+mod census;
+mod locks;
+
+pub(crate) use census::{Cache, parse_words};
+pub(crate) use locks::{lock, locks};
+
+use crate::access::User;
+use crate::api::access::FailureKind;
+use crate::api::sessions::{Filter, OfSession, Session, SessionDetail, Sessions, Watch};
+use crate::failure::{Result, at, invalid};
+use crate::servers::Answer;
+use four_letter_words::{SessionWatch, Word};
+use quorate_client::Error;
+use std::collections::BTreeSet;
+
+pub(crate) async fn list(user: &User<'_>, Filter { text, offset }: Filter) -> Result<Sessions> {
+    let (census, text) = (Cache::get(user).await?, text.trim().to_lowercase());
+    let matches = |it: &&Session| {
+        [Some(&it.id), it.client.as_ref(), it.server.as_ref()]
+            .into_iter()
+            .any(|field| field.is_some_and(|field| field.contains(&text)))
+    };
+    let mut all: Vec<&Session> = census.sessions.values().filter(matches).collect();
+    all.sort_by_key(|session| std::cmp::Reverse(session.ephemerals));
+    let sessions = all.iter().skip(offset).take(ROWS).map(|it| (*it).clone()).collect();
+    Ok(Sessions { sessions, total: all.len(), hints: census.hints.clone() })
+}
+
+pub(crate) async fn one(user: &User<'_>, OfSession { id }: OfSession) -> Result<SessionDetail> {
+    let number = census::session_id(&id).ok_or_else(|| invalid("a session id is like 0x1a2b"))?;
+    let census = Cache::get(user).await?;
+    let mut hints = census.hints.clone();
+    let Some(session) = census.sessions.get(&number).cloned() else {
+        let why = format!("session {id} has ended, or is new. {}", hints.join(" "));
+        return Err(FailureKind::NotFound.because(why.trim_end()));
+    };
+    let ephemerals = census.ephemerals.get(&number).map_or(&[][..], Vec::as_slice);
+    let watches = watches(user, &session, number, &mut hints).await?;
+    if ephemerals.len().max(watches.len()) > PATHS_MAX {
+        hints.push("Only the first 1,000 paths are shown.".to_owned());
+    }
+    let ephemerals = &ephemerals[..ephemerals.len().min(PATHS_MAX)];
+    let watches = &watches[..watches.len().min(PATHS_MAX)];
+    let paths = ephemerals.iter().chain(watches.iter().map(|watch| &watch.path));
+    let paths: Vec<&str> = paths.map(String::as_str).collect();
+    let readable = readable_parents(user, &paths).await?;
+    let shown = |path: &str| inside(user, path).filter(|it| readable.contains(parent(it)));
+    let detail = SessionDetail {
+        session,
+        ephemerals: ephemerals.iter().filter_map(|path| shown(path)).collect(),
+        watches: (watches.iter())
+            .filter_map(|it| Some(Watch { path: shown(&it.path)?, kind: it.kind.clone() }))
+            .collect(),
+        hints: Vec::new(),
+    };
+    let hidden = paths.len() - detail.ephemerals.len() - detail.watches.len();
+    if hidden > 0 {
+        hints.push(format!("{hidden} paths are hidden, because you cannot read their parents."));
+    }
+    Ok(SessionDetail { hints, ..detail })
+}
+
+/// Only the member that the client is connected to knows its watches.
+async fn watches(
+    user: &User<'_>,
+    session: &Session,
+    id: i64,
+    hints: &mut Vec<String>,
+) -> Result<Vec<SessionWatch>> {
+    let server = user.servers()?.all().find(|it| Some(it.host.to_string()) == session.server);
+    let Some(server) = server else { return Ok(Vec::new()) };
+    let reports = user.console.monitor.reports();
+    let report = reports.iter().find(|(host, _)| *host == server.host).map(|(_, report)| report);
+    let is_quorate = report.is_some_and(|report| report.is_quorate());
+    if is_quorate && let Ok(Answer::Text(text)) = server.ask(Word::Qwch, &id.to_be_bytes()).await {
+        return Ok(serde_json::from_str(&text).unwrap_or_default());
+    }
+    // `wchc` lists the watches of all sessions, and blocks the server meanwhile.
+    let is_small = report.and_then(|it| it.status.watches).is_some_and(|it| it <= census::DUMP_MAX);
+    if is_small && let Ok(Answer::Text(text)) = server.ask(Word::Wchc, &[]).await {
+        hints.push("This server does not report watches on children.".to_owned());
+        let paths = census::groups(&text).into_iter().filter(|(session, _)| *session == id);
+        let watch = |path| SessionWatch { path, kind: "data".to_owned() };
+        return Ok(paths.flat_map(|(_, paths)| paths).map(watch).collect());
+    }
+    hints.push(match is_quorate {
+        true => "To see watches, add qwch to 4lw.commands.whitelist.".to_owned(),
+        false => "Watches need mntr and wchc in 4lw.commands.whitelist, and a server with at most \
+                  200,000 of them."
+            .to_owned(),
+    });
+    Ok(Vec::new())
+}
+
+async fn readable_parents(user: &User<'_>, paths: &[&str]) -> Result<BTreeSet<String>> {
+    let paths = paths.iter().filter_map(|path| inside(user, path));
+    let parents: BTreeSet<String> = paths.map(|path| parent(&path).to_owned()).collect();
+    let (client, mut readable) = (user.client().await?, BTreeSet::new());
+    // Unlike `exists`, `getACL` checks the ACL in every version of ZooKeeper.
+    for (call, parent) in Vec::from_iter(parents.into_iter().map(|it| (client.acl(&it), it))) {
+        match call.await {
+            Err(Error::NoAuth | Error::NoNode | Error::InvalidPath(_)) => {}
+            result => {
+                result.map_err(at(&parent))?;
+                readable.insert(parent);
+            }
+        }
+    }
+    Ok(readable)
+}
+
+/// A server's path as the user sees it; `None` if it is outside the chroot.
+fn inside(user: &User<'_>, path: &str) -> Option<String> {
+    match path.strip_prefix(user.servers().ok()?.connect.chroot.as_str())? {
+        "" => Some("/".to_owned()),
+        rest => rest.starts_with('/').then(|| rest.to_owned()),
+    }
+}
+
+fn parent(path: &str) -> &str {
+    path.rsplit_once('/').map(|(parent, _)| parent).filter(|it| !it.is_empty()).unwrap_or("/")
+}
+
+const ROWS: usize = 100;
+const PATHS_MAX: usize = 1_000;

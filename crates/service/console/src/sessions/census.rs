@@ -1,0 +1,188 @@
+//! Collects all sessions with `cons` and `dump`. These words are costly, so all users share a
+//! result for some seconds, and the console sends them only while a user looks at sessions.
+
+use crate::access::User;
+use crate::api::ensemble::Role;
+use crate::api::sessions::Session;
+use crate::failure::Result;
+use crate::servers::{Answer, Server, Servers};
+use crate::tree::hex;
+use crate::{Console, ensemble};
+use four_letter_words::Word;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// The last census. The lock is held during a refresh, so that only one runs.
+#[derive(Default)]
+pub(crate) struct Cache(tokio::sync::Mutex<Option<(Instant, Arc<Census>)>>);
+
+#[derive(Default)]
+pub(super) struct Census {
+    pub(super) sessions: BTreeMap<i64, Session>,
+    /// The paths on the server, by session.
+    pub(super) ephemerals: BTreeMap<i64, Vec<String>>,
+    pub(super) hints: Vec<String>,
+}
+
+impl Cache {
+    pub(super) async fn get(user: &User<'_>) -> Result<Arc<Census>> {
+        let mut cached = user.console.census.0.lock().await;
+        match &*cached {
+            Some((taken, census)) if taken.elapsed() < AGE_MAX => Ok(Arc::clone(census)),
+            Some(_) | None => {
+                let census = Arc::new(Census::take(user.console, user.servers()?).await);
+                Ok(Arc::clone(&cached.insert((Instant::now(), census)).1))
+            }
+        }
+    }
+}
+
+impl Census {
+    async fn take(console: &Console, servers: &Servers) -> Census {
+        if console.monitor.reports().is_empty() {
+            ensemble::poll(console).await;
+        }
+        let reports = console.monitor.reports();
+        // Every member knows all ephemeral znodes. The leader has the most other work.
+        let serving = reports.iter().filter(|(_, report)| report.role() != Role::NotServing);
+        let dumper = serving.min_by_key(|(_, report)| report.role() == Role::Leader);
+        let is_large = dumper.is_some_and(|(_, it)| it.status.ephemerals > Some(DUMP_MAX));
+        let ask = |server: Server| {
+            let responds = reports.iter().any(|(host, _)| *host == server.host);
+            let dumps = !is_large && dumper.is_some_and(|(host, _)| *host == server.host);
+            async move {
+                let cons = if responds { server.ask(Word::Cons, &[]).await.ok() } else { None };
+                let dump = if dumps { server.ask(Word::Dump, &[]).await.ok() } else { None };
+                (server.host.to_string(), cons, dump)
+            }
+        };
+        let (mut census, mut dump) = (Census::default(), None);
+        for (server, cons, own_dump) in servers.each(ask).await {
+            dump = dump.or(own_dump);
+            match cons {
+                Some(Answer::Text(text)) => {
+                    census.sessions.extend(text.lines().filter_map(|it| connection(it, &server)));
+                }
+                Some(Answer::NotServing) => {}
+                Some(Answer::NotAllowed) => census.hint(&whitelist("connections", Word::Cons)),
+                Some(Answer::UnknownWord) | None => {
+                    census.hint(&format!("{server} does not respond, so its clients are missing."));
+                }
+            }
+        }
+        match dump {
+            Some(Answer::Text(text)) => census.add_dump(&text),
+            Some(Answer::NotAllowed) => {
+                census.hint(&whitelist("ephemeral znodes and locks", Word::Dump));
+            }
+            _ if is_large => {
+                census.hint("Listing over 200,000 ephemeral znodes would stall a server.")
+            }
+            Some(_) | None => census.hint("No member reports ephemeral znodes now."),
+        }
+        census
+    }
+
+    fn add_dump(&mut self, text: &str) {
+        let (sessions, rest) = text.split_once("\nephemeral nodes dump:\n").unwrap_or((text, ""));
+        let ids = sessions.lines().filter_map(|line| session_id(line.split_whitespace().next()?));
+        let ephemerals = rest.split_once("\nConnections dump:").map_or(rest, |(first, _)| first);
+        self.ephemerals = groups(ephemerals).into_iter().collect();
+        for id in ids.chain(self.ephemerals.keys().copied()) {
+            self.sessions
+                .entry(id)
+                .or_insert_with(|| Session { id: hex(id), ..Session::default() });
+        }
+        for (id, session) in &mut self.sessions {
+            session.ephemerals = Some(self.ephemerals.get(id).map_or(0, Vec::len));
+        }
+    }
+
+    fn hint(&mut self, text: &str) {
+        if !self.hints.iter().any(|hint| hint == text) {
+            self.hints.push(text.to_owned());
+        }
+    }
+}
+
+fn whitelist(what: &str, word: Word) -> String {
+    format!("To see {what}, add {} to 4lw.commands.whitelist.", word.name())
+}
+
+/// Parses a line of `cons`, such as ` /10.0.0.1:4711[1](queued=0,recved=2,sid=0x1,lop=PING)`.
+fn connection(line: &str, server: &str) -> Option<(i64, Session)> {
+    let (head, fields) = line.trim().strip_suffix(')')?.split_once('(')?;
+    let client = head.rsplit_once('[')?.0.rsplit('/').next().map(str::to_owned);
+    let mut session = Session { client, server: Some(server.to_owned()), ..Session::default() };
+    for (name, value) in fields.split(',').filter_map(|field| field.split_once('=')) {
+        match name {
+            "sid" => value.clone_into(&mut session.id),
+            "est" => session.connected_at = value.parse().ok(),
+            "to" => session.timeout_ms = value.parse().ok(),
+            "recved" => session.requests = value.parse().ok(),
+            "lop" => session.last_operation = Some(value.to_owned()),
+            _ => {}
+        }
+    }
+    Some((session_id(&session.id)?, session))
+}
+
+/// Parses the format of `dump` and `wchc`: a session id, then its paths, each after a tab.
+pub(super) fn groups(text: &str) -> Vec<(i64, Vec<String>)> {
+    let mut groups: Vec<(i64, Vec<String>)> = Vec::new();
+    for line in text.lines() {
+        match (line.strip_prefix('\t'), groups.last_mut()) {
+            (Some(path), Some((_, paths))) => paths.push(path.to_owned()),
+            _ => groups.extend(session_id(line.trim_end_matches(':')).map(|id| (id, Vec::new()))),
+        }
+    }
+    groups
+}
+
+pub(super) fn session_id(text: &str) -> Option<i64> {
+    u64::from_str_radix(text.strip_prefix("0x")?, 16).ok().map(u64::cast_signed)
+}
+
+/// For [`crate::parse_all`].
+pub(crate) fn parse_words(text: &str) {
+    let sessions = text.lines().filter_map(|line| connection(line, "")).collect();
+    Census { sessions, ..Census::default() }.add_dump(text);
+}
+
+const AGE_MAX: Duration = Duration::from_secs(5);
+/// The largest number of ephemeral znodes or watches that the console lets a server list.
+pub(super) const DUMP_MAX: u64 = 200_000;
+
+#[cfg(test)]
+mod tests {
+    use super::{Census, connection};
+
+    #[test]
+    fn a_connection_needs_a_session() {
+        let line = " /[0:0:0:0:0:0:0:1]:7[1](queued=0,recved=2,sent=2,sid=0xff00000000000001,to=9)";
+        let (id, session) = connection(line, "zk1").unwrap();
+        assert!(id < 0);
+        assert_eq!(session.client.as_deref(), Some("[0:0:0:0:0:0:0:1]:7"));
+        assert_eq!((session.requests, session.timeout_ms), (Some(2), Some(9)));
+        assert_eq!(connection(" /127.0.0.1:7[0](queued=0,recved=1,sent=0)", "zk1"), None);
+    }
+
+    #[test]
+    fn zookeepers_dumps_are_read() {
+        for text in [
+            include_str!("../../../four-letter-words/testdata/follower/dump"),
+            include_str!("../../../four-letter-words/testdata/standalone/dump"),
+        ] {
+            let mut census = Census::default();
+            census.add_dump(text);
+            let paths = text.lines().filter(|line| line.starts_with("\t/")).count();
+            assert_eq!(
+                census.sessions.values().filter_map(|it| it.ephemerals).sum::<usize>(),
+                paths
+            );
+            assert!(census.sessions.values().all(|session| text.contains(&session.id)));
+            assert!(!census.sessions.is_empty());
+        }
+    }
+}

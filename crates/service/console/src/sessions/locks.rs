@@ -1,0 +1,111 @@
+//! Recognizes locks and elections by the names of their ephemeral sequential znodes.
+
+use super::census::{Cache, Census};
+use super::{ROWS, inside, parent};
+use crate::access::User;
+use crate::api::sessions::{Contender, Filter, Lock, LockKind, Locks};
+use crate::api::tree::AtPath;
+use crate::failure::{Result, at};
+use crate::tree::{Listing, hex, join};
+use client_core::Line;
+use quorate_client::{Client, Error};
+use std::collections::BTreeMap;
+
+pub(crate) async fn locks(user: &User<'_>, Filter { text, offset }: Filter) -> Result<Locks> {
+    let (census, text) = (Cache::get(user).await?, text.to_lowercase());
+    let mut queues: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for path in census.ephemerals.values().flatten().filter(|path| sequence(path).is_some()) {
+        let name = path.rsplit('/').next().unwrap_or_default();
+        queues.entry(parent(path)).or_default().push(name.to_owned());
+    }
+    let queues = queues.into_iter().filter_map(|(path, names)| Some((inside(user, path)?, names)));
+    let mut queues: Vec<_> =
+        queues.filter(|(path, _)| path.to_lowercase().contains(&text)).collect();
+    queues.sort_by_key(|(_, names)| std::cmp::Reverse(names.len()));
+    let (client, mut total, mut locks) = (user.client().await?, queues.len(), Vec::new());
+    let start = |(path, names): (String, _)| {
+        (client.acl(&path), describe(&client, &census, path, names, |holders| holders + 1))
+    };
+    for (allowed, lock) in Vec::from_iter(queues.into_iter().skip(offset).take(ROWS).map(start)) {
+        match allowed.await {
+            Err(Error::NoAuth | Error::NoNode) => total -= 1,
+            result => locks.push(result.map_err(at("a lock")).and(lock.await)?),
+        }
+    }
+    Ok(Locks { locks, total, hints: census.hints.clone() })
+}
+
+/// Reads the queue from the tree, so it needs no four-letter word.
+pub(crate) async fn lock(user: &User<'_>, AtPath { path }: AtPath) -> Result<Lock> {
+    let (client, census) = (user.client().await?, Cache::get(user).await?);
+    let (_, stat) = client.acl(&path).await.map_err(at(&path))?;
+    if stat.num_children > CONTENDERS_MAX {
+        return Err(crate::failure::invalid(format!("{path} has too many children for a lock")));
+    }
+    let (mut listing, mut names) = (Listing::new(&path, stat.num_children), Vec::new());
+    while !listing.is_done {
+        names.extend(listing.next(&client).await?);
+    }
+    describe(&client, &census, path, names, |_| ROWS).await
+}
+
+/// Sends its requests at once. `shown` maps the number of holders to the number of contenders.
+fn describe<'a>(
+    client: &Client,
+    census: &'a Census,
+    path: String,
+    mut names: Vec<String>,
+    shown: fn(usize) -> usize,
+) -> impl Future<Output = Result<Lock>> + use<'a> {
+    names.retain(|name| sequence(name).is_some());
+    names.sort_by_cached_key(|name| sequence(name));
+    let (kind, total) = (kind(&names), names.len());
+    let holders = if kind == LockKind::Semaphore { total } else { Line::holders(&names) };
+    names.truncate(shown(holders).min(ROWS));
+    let calls: Vec<_> = names.iter().map(|name| client.get(&join(&path, name))).collect();
+    async move {
+        let mut contenders = Vec::new();
+        for (place, (name, call)) in names.into_iter().zip(calls).enumerate() {
+            let (data, stat) = match call.await {
+                // A holder that is unreadable or has just left must not make a waiter the holder.
+                Err(Error::NoNode | Error::NoAuth) => continue,
+                result => result.map_err(at(&path))?,
+            };
+            contenders.push(Contender {
+                is_holder: place < holders,
+                is_shared: is_reader(&name),
+                name,
+                since: stat.ctime,
+                session: hex(stat.ephemeral_owner),
+                client: census.sessions.get(&stat.ephemeral_owner).and_then(|it| it.client.clone()),
+                label: String::from_utf8_lossy(&data[..data.len().min(LABEL_BYTES)]).into_owned(),
+            });
+        }
+        Ok(Lock { path, kind, total, contenders })
+    }
+}
+
+/// The marks are those of Curator and kazoo, which Quorate's recipes use too.
+fn kind(names: &[String]) -> LockKind {
+    let has = |mark: &str| names.iter().any(|name| name.contains(mark));
+    match () {
+        () if has("__WRIT__") || names.iter().any(|it| is_reader(it)) => LockKind::ReadWriteLock,
+        () if has("lock-") || has("__lock__") => LockKind::Lock,
+        () if has("latch-") => LockKind::Election,
+        () if has("lease-") => LockKind::Semaphore,
+        () => LockKind::Unknown,
+    }
+}
+
+fn is_reader(name: &str) -> bool {
+    name.contains("__READ__") || name.contains("__rlock__")
+}
+
+/// The ten digits that a server appends to the name of a sequential znode.
+fn sequence(name: &str) -> Option<u64> {
+    let digits = name.get(name.len().checked_sub(10)?..)?;
+    digits.bytes().all(|byte| byte.is_ascii_digit()).then(|| digits.parse().ok())?
+}
+
+const CONTENDERS_MAX: i32 = 100_000;
+const LABEL_BYTES: usize = 200;

@@ -1,0 +1,139 @@
+//! Reads and changes single znodes.
+
+mod delete;
+mod listing;
+mod search;
+mod transfer;
+mod walk;
+
+pub(crate) use delete::delete;
+pub(crate) use listing::{Listing, children, largest};
+pub(crate) use search::{Searches, search};
+pub(crate) use transfer::{copy, export, import, parse_file, plan_import};
+
+use crate::access::User;
+use crate::api::access::FailureKind;
+use crate::api::tree::{Acl, AtPath, Count, Create, SetAcl, SetData, Stat, Value, Znode};
+use crate::failure::{Result, at, invalid};
+use quorate_client::{Client, Error, Id, perms};
+
+pub(crate) async fn stat(user: &User<'_>, AtPath { path }: AtPath) -> Result<Stat> {
+    Ok(existing(&user.client().await?, &path).await?.into())
+}
+
+pub(crate) async fn node(user: &User<'_>, AtPath { path }: AtPath) -> Result<Znode> {
+    let client = user.client().await?;
+    let (data, acl) = (client.get(&path), client.acl(&path));
+    let ((data, stat), (acl, _)) = (data.await.map_err(at(&path))?, acl.await.map_err(at(&path))?);
+    Ok(Znode { stat: stat.into(), value: Value::of(&data), acl: shown_acl(acl) })
+}
+
+pub(crate) async fn count(user: &User<'_>, AtPath { path }: AtPath) -> Result<Count> {
+    let descendants = user.client().await?.descendant_count(&path).await.map_err(at(&path))?;
+    Ok(Count { znodes: descendants + 1 })
+}
+
+pub(crate) async fn create(user: &User<'_>, Create { path, value, acl }: Create) -> Result<Stat> {
+    let (data, acl) = (value.into_bytes()?, stored_acl(&path, acl)?);
+    request_bytes(user, &path, &data, &acl)?;
+    let created = user.client().await?.create(&path, data).acl(acl).await;
+    Ok(created.map_err(at(&path))?.stat.into())
+}
+
+pub(crate) async fn set_data(user: &User<'_>, wanted: SetData) -> Result<Stat> {
+    let SetData { path, value, czxid, version } = wanted;
+    let (client, data) = (user.client().await?, value.into_bytes()?);
+    request_bytes(user, &path, &data, &[])?;
+    // A znode that was deleted and created again can have the same version.
+    if hex(existing(&client, &path).await?.czxid) != czxid {
+        return Err(FailureKind::Conflict.because(format!("{path} was deleted and created again")));
+    }
+    Ok(client.set(&path, data, Some(checked(version)?)).await.map_err(at(&path))?.into())
+}
+
+pub(crate) async fn set_acl(user: &User<'_>, wanted: SetAcl) -> Result<Stat> {
+    let SetAcl { path, acl, aversion } = wanted;
+    let acl = stored_acl(&path, acl)?;
+    request_bytes(user, &path, &[], &acl)?;
+    let stat = user.client().await?.set_acl(&path, acl, Some(checked(aversion)?)).await;
+    Ok(stat.map_err(at(&path))?.into())
+}
+
+/// The version -1 would match any version.
+fn checked(version: i32) -> Result<i32> {
+    Some(version).filter(|version| *version != -1).ok_or_else(|| invalid("a version is required"))
+}
+
+async fn existing(client: &Client, path: &str) -> Result<quorate_client::Stat> {
+    client.exists(path).await.and_then(|stat| stat.ok_or(Error::NoNode)).map_err(at(path))
+}
+
+/// An upper bound for the size of a write. Fails if the servers would close the connection.
+fn request_bytes(
+    user: &User<'_>,
+    path: &str,
+    data: &[u8],
+    acl: &[quorate_client::Acl],
+) -> Result<usize> {
+    let servers = user.servers()?;
+    let acl: usize = acl.iter().map(|it| 12 + it.id.scheme.len() + it.id.id.len()).sum();
+    let size = 48 + servers.connect.chroot.as_str().len() + path.len() + data.len() + acl;
+    let limit = servers.request_bytes_max;
+    if size > limit {
+        return Err(at(path)(Error::TooLarge { size, limit }));
+    }
+    Ok(size)
+}
+
+fn shown_acl(acl: Vec<quorate_client::Acl>) -> Vec<Acl> {
+    let shown = |entry: quorate_client::Acl| Acl {
+        permissions: perms::letters(entry.perms),
+        scheme: entry.id.scheme.to_string(),
+        id: entry.id.id.to_string(),
+    };
+    acl.into_iter().map(shown).collect()
+}
+
+fn stored_acl(path: &str, acl: Vec<Acl>) -> Result<Vec<quorate_client::Acl>> {
+    let stored = |Acl { scheme, id, permissions }| {
+        // Servers show `user:x` to clients without the admin permission. No password matches it.
+        if scheme == "digest" && id.ends_with(":x") {
+            return Err(invalid(format!(
+                "{path}: the digest in {id:?} is hidden; only a user with the admin permission \
+                 can read it"
+            )));
+        }
+        let perms = perms::from_letters(&permissions);
+        let perms = perms.map_err(|it| invalid(format!("{path}: {it:?} is not a permission")))?;
+        Ok(quorate_client::Acl { perms, id: Id::new(&scheme, &id) })
+    };
+    acl.into_iter().map(stored).collect()
+}
+
+/// The path of a child.
+pub(crate) fn join(parent: &str, name: &str) -> String {
+    format!("{}/{name}", parent.trim_end_matches('/'))
+}
+
+/// A zxid or session id, as servers print it.
+pub(crate) fn hex(number: i64) -> String {
+    format!("{number:#x}")
+}
+
+impl From<quorate_client::Stat> for Stat {
+    fn from(stat: quorate_client::Stat) -> Stat {
+        Stat {
+            czxid: hex(stat.czxid),
+            mzxid: hex(stat.mzxid),
+            pzxid: hex(stat.pzxid),
+            ctime: stat.ctime,
+            mtime: stat.mtime,
+            version: stat.version,
+            cversion: stat.cversion,
+            aversion: stat.aversion,
+            ephemeral_owner: (stat.ephemeral_owner != 0).then(|| hex(stat.ephemeral_owner)),
+            data_length: stat.data_length,
+            num_children: stat.num_children,
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! Deletes a subtree in steps, and never more znodes than the user has confirmed.
+
+use super::listing::BATCH;
+use super::{Listing, join};
+use crate::access::User;
+use crate::api::access::FailureKind;
+use crate::api::tree::{Delete, Deleted};
+use crate::failure::{Result, at, invalid};
+use quorate_client::{Client, Error};
+use std::time::{Duration, Instant};
+
+pub(crate) async fn delete(user: &User<'_>, Delete { path, znodes }: Delete) -> Result<Deleted> {
+    let on_server = user.servers()?.connect.chroot.add(&path);
+    if path == "/" || on_server == "/zookeeper" || on_server.starts_with("/zookeeper/") {
+        return Err(invalid(format!("{path} belongs to the ensemble, and cannot be deleted")));
+    }
+    let client = user.client().await?;
+    let count = client.descendant_count(&path).await.map_err(at(&path))? + 1;
+    if count > znodes {
+        let why = format!("{path} now has {count} znodes, not {znodes}; confirm again");
+        return Err(FailureKind::Conflict.because(why));
+    }
+    let mut deletion = Deletion { client, confirmed: znodes, deleted: 0, began: Instant::now() };
+    match deletion.run(path).await {
+        Ok(is_done) => Ok(Deleted { deleted: deletion.deleted, is_done }),
+        Err(failure) if deletion.deleted == 0 => Err(failure),
+        Err(failure) => {
+            let why = format!("{} ({} znodes were deleted)", failure.message, deletion.deleted);
+            Err(failure.kind.because(why))
+        }
+    }
+}
+
+struct Deletion {
+    client: Client,
+    confirmed: u64,
+    deleted: u64,
+    began: Instant,
+}
+
+impl Deletion {
+    /// Returns whether nothing remains.
+    async fn run(&mut self, top: String) -> Result<bool> {
+        // The last path is the deepest. All but the first are known to have had children.
+        let mut parents = self.remove(&[top]).await?;
+        while let Some(parent) = parents.last().cloned() {
+            let children = self.client.exists(&parent).await.map_err(at(&parent))?;
+            let children = children.map_or(0, |stat| stat.num_children);
+            let names = match Listing::new(&parent, children).next(&self.client).await {
+                Err(failure) if failure.kind == FailureKind::NotFound => Vec::new(),
+                names => names?,
+            };
+            let mut paths: Vec<String> = names.iter().map(|name| join(&parent, name)).collect();
+            if paths.is_empty() {
+                paths.extend(parents.pop());
+            }
+            for paths in paths.chunks(BATCH) {
+                if self.deleted > 0 && self.began.elapsed() > STEP_TIME {
+                    return Ok(false);
+                }
+                parents.extend(self.remove(paths).await?);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Deletes those of the znodes that have no children, and returns the others.
+    async fn remove(&mut self, paths: &[String]) -> Result<Vec<String>> {
+        if self.deleted + paths.len() as u64 > self.confirmed {
+            return Err(FailureKind::Conflict.because("a client is creating znodes in the subtree"));
+        }
+        let calls: Vec<_> = paths.iter().map(|path| self.client.delete(path, None)).collect();
+        let (mut parents, mut failure) = (Vec::new(), None);
+        // All responses are awaited, so that the count is right after a failure too.
+        for (path, call) in paths.iter().zip(calls) {
+            match call.await {
+                Ok(()) => self.deleted += 1,
+                Err(Error::NoNode) => {}
+                Err(Error::NotEmpty) => parents.push(path.clone()),
+                Err(error) => failure = failure.or(Some(at(path)(error))),
+            }
+        }
+        failure.map_or(Ok(parents), Err)
+    }
+}
+
+const STEP_TIME: Duration = Duration::from_secs(2);

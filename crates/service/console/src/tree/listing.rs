@@ -1,0 +1,180 @@
+//! Lists children without harming the server.
+//!
+//! A small parent is listed whole and sorted. A large one is listed in [pages](Page), which only
+//! Quorate servers offer. From other servers the console fetches at most [`WHOLE_MAX`] names.
+
+use super::{existing, join};
+use crate::access::User;
+use crate::api::access::FailureKind;
+use crate::api::tree::{AtPath, Child, Children, Largest, ListChildren, Subtree};
+use crate::failure::{Result, at, invalid};
+use quorate_client::{Client, Error, ErrorCode};
+use std::time::{Duration, Instant};
+use wire::Page;
+
+/// A listing in progress.
+pub(crate) struct Listing {
+    pub(crate) parent: String,
+    /// The number of children when the listing began.
+    total: i32,
+    /// The last names that were listed. If the very last is deleted, an earlier one locates the
+    /// next page.
+    recent: Vec<String>,
+    /// Whether the first batch had all names, sorted.
+    is_sorted: bool,
+    pub(crate) is_done: bool,
+}
+
+impl Listing {
+    pub(crate) fn new(parent: &str, total: i32) -> Listing {
+        let (parent, recent) = (parent.to_owned(), Vec::new());
+        Listing { parent, total, recent, is_sorted: false, is_done: total == 0 }
+    }
+
+    /// The next batch of names.
+    pub(crate) async fn next(&mut self, client: &Client) -> Result<Vec<String>> {
+        if self.is_done {
+            return Ok(Vec::new());
+        }
+        if self.total > SORTED_MAX || !self.recent.is_empty() {
+            match self.next_page(client).await {
+                Err(failure) if failure.kind == FailureKind::NotFound && self.recent.is_empty() => {
+                }
+                result => return result,
+            }
+        }
+        if self.total > WHOLE_MAX {
+            return Err(invalid(format!(
+                "{} has {} children. This server can list them only all at once, which would stall \
+                 it; open a child by its path",
+                self.parent, self.total
+            )));
+        }
+        let mut names = client.children(&self.parent).await.map_err(at(&self.parent))?;
+        names.sort_unstable();
+        (self.is_sorted, self.is_done) = (true, true);
+        Ok(names)
+    }
+
+    async fn next_page(&mut self, client: &Client) -> Result<Vec<String>> {
+        let first = self.recent.is_empty().then_some(None);
+        for after in self.recent.iter().rev().map(|name| Some(name.as_str())).chain(first) {
+            let page = Page { parent: &self.parent, count: BATCH, after };
+            match client.children(&page.to_string()).await {
+                Err(Error::Refused(ErrorCode::BadArguments)) => {}
+                result => {
+                    let names = result.map_err(at(&self.parent))?;
+                    self.is_done = names.len() < BATCH;
+                    self.recent = last(&names).to_vec();
+                    return Ok(names);
+                }
+            }
+        }
+        let why = format!("{}: children were deleted during the listing; start again", self.parent);
+        Err(FailureKind::Conflict.because(why))
+    }
+}
+
+fn last(names: &[String]) -> &[String] {
+    &names[names.len().saturating_sub(RECENT)..]
+}
+
+/// A position is the last name in a sorted listing. In an unsorted one it is the recent names, each
+/// after a slash.
+pub(crate) async fn children(user: &User<'_>, wanted: ListChildren) -> Result<Children> {
+    let ListChildren { path, after, filter } = wanted;
+    let (client, filter, began) = (user.client().await?, filter.to_lowercase(), Instant::now());
+    let total = existing(&client, &path).await?.num_children;
+    let mut listing = Listing::new(&path, total);
+    let sorted_after = after.as_deref().filter(|after| !after.starts_with('/'));
+    if let Some(recent) = after.as_deref().and_then(|after| after.strip_prefix('/')) {
+        listing.recent = recent.split('/').take(RECENT).map(str::to_owned).collect();
+    }
+    let mut shown = Vec::new();
+    let next = loop {
+        let names = listing.next(&client).await?;
+        let is_new = |name: &str| !listing.is_sorted || sorted_after.is_none_or(|it| name > it);
+        let matches = names.iter().enumerate().filter(|(_, name)| {
+            is_new(name) && (filter.is_empty() || name.to_lowercase().contains(&filter))
+        });
+        let mut end = names.len();
+        for (index, name) in matches.take(PAGE - shown.len()) {
+            shown.push(name.clone());
+            end = if shown.len() == PAGE { index + 1 } else { end };
+        }
+        if listing.is_done && end == names.len() {
+            break None;
+        } else if listing.is_sorted {
+            break Some(names[end - 1].clone());
+        } else if shown.len() == PAGE || began.elapsed() > FILTER_TIME_MAX {
+            break Some(format!("/{}", last(&names[..end]).join("/")));
+        }
+    };
+    let is_sorted = listing.is_sorted || total == 0;
+    Ok(Children { children: describe(&client, &path, shown).await?, total, is_sorted, next })
+}
+
+/// Omits children that were deleted since the listing.
+async fn describe(client: &Client, parent: &str, names: Vec<String>) -> Result<Vec<Child>> {
+    let calls: Vec<_> = names.iter().map(|name| client.exists(&join(parent, name))).collect();
+    let mut children = Vec::new();
+    for (name, call) in names.into_iter().zip(calls) {
+        let stat = match call.await {
+            Ok(None) => continue,
+            Err(Error::NoAuth | Error::InvalidPath(_)) => None,
+            result => result.map_err(at(parent))?,
+        };
+        children.push(Child {
+            name,
+            num_children: stat.map(|stat| stat.num_children),
+            data_length: stat.map(|stat| stat.data_length),
+            is_ephemeral: stat.is_some_and(|stat| stat.ephemeral_owner != 0),
+        });
+    }
+    Ok(children)
+}
+
+/// Counts one subtree at a time, because a server visits all of its znodes for that.
+pub(crate) async fn largest(user: &User<'_>, AtPath { path }: AtPath) -> Result<Largest> {
+    let (client, began) = (user.client().await?, Instant::now());
+    let mut listing = Listing::new(&path, existing(&client, &path).await?.num_children);
+    let (mut children, mut is_complete) = (Vec::new(), true);
+    while !listing.is_done && is_complete {
+        for names in listing.next(&client).await?.chunks(BATCH) {
+            is_complete &= began.elapsed() < COUNT_TIME_MAX / 2;
+            if is_complete {
+                children.extend(describe(&client, &path, names.to_vec()).await?);
+            }
+        }
+    }
+    // If the time runs out, the children that are most likely large have been counted.
+    children.sort_by_key(|child| std::cmp::Reverse(child.num_children));
+    let mut subtrees = Vec::new();
+    for child in children {
+        let path = join(&path, &child.name);
+        let descendants = match child.num_children {
+            Some(0) => Ok(0),
+            Some(_) if began.elapsed() < COUNT_TIME_MAX => client.descendant_count(&path).await,
+            Some(_) | None => Err(Error::NoAuth),
+        };
+        match descendants {
+            Err(Error::NoAuth) => is_complete = false,
+            Err(Error::NoNode) => {}
+            result => subtrees.push(Subtree { znodes: result.map_err(at(&path))? + 1, path }),
+        }
+    }
+    subtrees.sort_by_key(|subtree| std::cmp::Reverse(subtree.znodes));
+    subtrees.truncate(LARGEST);
+    Ok(Largest { subtrees, is_complete })
+}
+
+/// The number of children that the page shows at once.
+const PAGE: usize = 200;
+/// The number of names per request, and of requests in flight.
+pub(super) const BATCH: usize = 1_000;
+const RECENT: usize = 16;
+const LARGEST: usize = 50;
+const SORTED_MAX: i32 = 10_000;
+const WHOLE_MAX: i32 = 100_000;
+const FILTER_TIME_MAX: Duration = Duration::from_millis(500);
+const COUNT_TIME_MAX: Duration = Duration::from_millis(800);

@@ -1,0 +1,120 @@
+//! Searches names and values, a short step for each call of the page.
+
+use super::existing;
+use super::walk::{Visit, Walk};
+use crate::access::{User, random_id};
+use crate::api::access::FailureKind;
+use crate::api::tree::{Found, Match, Search};
+use crate::failure::{Result, invalid};
+use crate::{lock, value};
+use std::collections::VecDeque;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+/// The searches that can be continued, oldest first.
+#[derive(Default)]
+pub(crate) struct Searches(Mutex<VecDeque<Paused>>);
+
+struct Paused {
+    id: String,
+    /// The walk has this login's session.
+    login: Option<String>,
+    since: Instant,
+    walk: Walk,
+}
+
+impl Searches {
+    /// Forgets abandoned searches, which keep their sessions open.
+    pub(crate) fn expire(&self) {
+        lock(&self.0).retain(|paused| paused.since.elapsed() < PAUSE_MAX);
+    }
+
+    fn resume(&self, id: &str, login: &Option<String>) -> Result<Walk> {
+        let mut all = lock(&self.0);
+        let at = all.iter().position(|paused| paused.id == id && paused.login == *login);
+        let paused = at.and_then(|at| all.remove(at)).map(|paused| paused.walk);
+        paused.ok_or_else(|| FailureKind::NotFound.because("the search has expired; start again"))
+    }
+
+    fn pause(&self, walk: Walk, login: Option<String>) -> Result<String> {
+        let (id, mut all) = (random_id()?, lock(&self.0));
+        if all.len() == PAUSED_MAX {
+            all.pop_front();
+        }
+        all.push_back(Paused { id: id.clone(), login, since: Instant::now(), walk });
+        Ok(id)
+    }
+}
+
+pub(crate) async fn search(user: &User<'_>, wanted: Search) -> Result<Found> {
+    let Search { path, text, in_names, in_values, resume } = wanted;
+    if text.is_empty() || !(in_names || in_values) {
+        return Err(invalid("enter a text, and choose names or values"));
+    }
+    let (client, searches) = (user.client().await?, &user.console.searches);
+    let mut walk = match resume {
+        Some(id) => searches.resume(&id, &user.credentials.login)?,
+        None => {
+            existing(&client, &path).await?;
+            let walk = Walk::names(client, &path);
+            if in_values { walk.with_data() } else { walk }
+        }
+    };
+    let (text, began) = (text.to_lowercase(), Instant::now());
+    let mut found = Found { matches: Vec::new(), visited: 0, skipped: 0, next: None };
+    while !walk.is_done() && began.elapsed() < STEP_TIME && found.matches.len() < STEP_MATCHES {
+        for visit in walk.next().await? {
+            found.skipped += u64::from(!matches!(visit, Visit::Read(..)));
+            let (path, data) = match visit {
+                Visit::Read(path, data, _) => (path, data),
+                Visit::Denied(path) => (path, None),
+                Visit::Unlisted(_) => continue,
+            };
+            found.visited += 1;
+            let excerpt = data.and_then(|data| excerpt(&data, &text));
+            let name = path.rsplit('/').next().unwrap_or_default();
+            if excerpt.is_some() || in_names && name.to_lowercase().contains(&text) {
+                found.matches.push(Match { path, excerpt });
+            }
+        }
+    }
+    if !walk.is_done() {
+        found.next = Some(searches.pause(walk, user.credentials.login.clone())?);
+    }
+    Ok(found)
+}
+
+/// The characters around the first occurrence of the lowercase `text`.
+fn excerpt(stored: &[u8], text: &str) -> Option<String> {
+    let unpacked = value::gunzip(stored);
+    let value = String::from_utf8_lossy(unpacked.as_deref().unwrap_or(stored));
+    let lower = value.to_lowercase();
+    // Lowercasing can change the number of bytes, so the position is counted in characters.
+    let at = lower[..lower.find(text)?].chars().count();
+    let mut lowered = 0;
+    let is_before = |c: &char| {
+        lowered += c.to_lowercase().len();
+        lowered + CONTEXT_CHARS <= at
+    };
+    Some(value.chars().skip_while(is_before).take(3 * CONTEXT_CHARS).collect())
+}
+
+const STEP_TIME: Duration = Duration::from_millis(500);
+const STEP_MATCHES: usize = 100;
+const CONTEXT_CHARS: usize = 40;
+const PAUSED_MAX: usize = 16;
+const PAUSE_MAX: Duration = Duration::from_secs(600);
+
+#[cfg(test)]
+mod tests {
+    use super::excerpt;
+
+    #[test]
+    fn an_excerpt_contains_the_match_in_its_original_case() {
+        for before in ["", "x", "İ", "Ⱥ"] {
+            let value = format!("{}Needle{}", before.repeat(300), "y".repeat(300));
+            assert!(excerpt(value.as_bytes(), "needle").unwrap().contains("Needle"), "{before}");
+        }
+        assert_eq!(excerpt(b"\xffhay", "needle"), None);
+    }
+}

@@ -1,0 +1,229 @@
+//! Exports, imports and copies subtrees that fit into memory. `quorate backup` handles larger ones.
+
+use super::walk::{Visit, Walk};
+use super::{request_bytes, shown_acl, stored_acl};
+use crate::access::User;
+use crate::api::access::FailureKind;
+use crate::api::tree::{Acl, AtPath, CopyTree, Exported, Import, Imported};
+use crate::failure::{self, Result, at, invalid};
+use crate::value;
+use base64::Engine;
+use quorate_client::{Client, Error, Mode, Transaction};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// An exported file.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct File {
+    format: String,
+    /// The znodes by their paths below the top, whose own path is empty. In this order a parent
+    /// precedes its children.
+    znodes: BTreeMap<String, Entry>,
+}
+
+/// A znode. Without `text` and `base64` its data is null.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Entry {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    text: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    base64: Option<String>,
+    acl: Vec<Acl>,
+}
+
+/// One write of an import.
+struct Write {
+    path: String,
+    data: Option<Vec<u8>>,
+    acl: Vec<quorate_client::Acl>,
+    /// The version that is replaced; `None` for a create.
+    version: Option<i32>,
+    request_bytes: usize,
+}
+
+pub(crate) async fn export(user: &User<'_>, AtPath { path }: AtPath) -> Result<Exported> {
+    let (file, ephemerals) = read(user, &path).await?;
+    let text = serde_json::to_string_pretty(&file).expect("all keys are strings") + "\n";
+    if text.len() > FILE_BYTES_MAX {
+        return Err(too_large());
+    }
+    Ok(Exported { file: text, znodes: file.znodes.len() as u64, ephemerals })
+}
+
+pub(crate) async fn plan_import(user: &User<'_>, wanted: Import) -> Result<Imported> {
+    Ok(plan(user, &wanted.path, parse_file(&wanted.file)?, wanted.overwrite).await?.1)
+}
+
+pub(crate) async fn import(user: &User<'_>, wanted: Import) -> Result<Imported> {
+    let (writes, counts) =
+        plan(user, &wanted.path, parse_file(&wanted.file)?, wanted.overwrite).await?;
+    apply(user, writes).await.map(|()| counts)
+}
+
+pub(crate) async fn copy(user: &User<'_>, CopyTree { from, to }: CopyTree) -> Result<Imported> {
+    let (writes, counts) = plan(user, &to, read(user, &from).await?.0, false).await?;
+    if writes.first().is_none_or(|first| first.path != to) {
+        return Err(at(&to)(Error::NodeExists));
+    }
+    apply(user, writes).await.map(|()| counts)
+}
+
+/// Returns the subtree and the number of its ephemeral znodes. Fails rather than omit anything else.
+async fn read(user: &User<'_>, top: &str) -> Result<(File, u64)> {
+    let (client, chroot) = (user.client().await?, &user.servers()?.connect.chroot);
+    if client.descendant_count(top).await.map_err(at(top))? >= ZNODES_MAX as u64 {
+        return Err(too_large());
+    }
+    let mut walk = Walk::names(client.clone(), top).with_data();
+    let (mut znodes, mut ephemerals, mut bytes) = (BTreeMap::new(), 0, 0);
+    let is_system = |path: &str| top == "/" && (chroot.add(path) + "/").starts_with("/zookeeper/");
+    while !walk.is_done() {
+        let mut batch = Vec::new();
+        for visit in walk.next().await? {
+            match visit {
+                Visit::Read(path, ..) | Visit::Denied(path) if is_system(&path) => {}
+                Visit::Read(_, _, stat) if stat.ephemeral_owner != 0 => ephemerals += 1,
+                Visit::Read(path, data, _) => batch.push((client.acl(&path), path, data)),
+                Visit::Denied(path) => return Err(at(&path)(Error::NoAuth)),
+                Visit::Unlisted(failure) => return Err(failure),
+            }
+        }
+        for (acl, path, data) in batch {
+            let acl = shown_acl(acl.await.map_err(at(&path))?.0);
+            let text = data.as_deref().and_then(value::text).map(str::to_owned);
+            let binary = data.as_ref().filter(|_| text.is_none());
+            let base64 = binary.map(|data| base64::engine::general_purpose::STANDARD.encode(data));
+            bytes += path.len() + data.map_or(0, |data| data.len());
+            let below = if path == top { "" } else { &path[top.trim_end_matches('/').len()..] };
+            znodes.insert(below.to_owned(), Entry { text, base64, acl });
+        }
+        if bytes > FILE_BYTES_MAX || znodes.len() > ZNODES_MAX {
+            return Err(too_large());
+        }
+    }
+    if znodes.is_empty() {
+        return Err(invalid(format!("{top} is ephemeral, or has been deleted")));
+    }
+    Ok((File { format: FORMAT.to_owned(), znodes }, ephemerals))
+}
+
+pub(crate) fn parse_file(text: &str) -> Result<File> {
+    let wrong = |why: &str| invalid(format!("the file is not an export of the console: {why}"));
+    let file: File = serde_json::from_str(text.trim_start_matches('\u{feff}'))
+        .map_err(|error| wrong(&error.to_string()))?;
+    if file.format != FORMAT {
+        return Err(wrong(&format!("its format is {:?}, not {FORMAT:?}", file.format)));
+    }
+    if file.znodes.len() > ZNODES_MAX {
+        return Err(too_large());
+    }
+    for (below, entry) in &file.znodes {
+        let parent = below.rsplit_once('/').map(|(parent, _)| parent);
+        if !below.is_empty() && (below == "/" || wire::validate_path(below).is_err()) {
+            return Err(wrong(&format!("{below:?} is not a path")));
+        } else if parent.is_some_and(|parent| !file.znodes.contains_key(parent)) {
+            return Err(wrong(&format!("the parent of {below:?} is missing")));
+        } else if entry.text.is_some() && entry.base64.is_some() {
+            return Err(wrong(&format!("{below:?} has both text and base64")));
+        }
+    }
+    Ok(file)
+}
+
+/// Checks the whole file, so that a mistake in it changes nothing.
+async fn plan(
+    user: &User<'_>,
+    top: &str,
+    file: File,
+    overwrite: bool,
+) -> Result<(Vec<Write>, Imported)> {
+    let client = user.client().await?;
+    wire::validate_path(top).map_err(|_| at(top)(Error::InvalidPath(top.to_owned())))?;
+    if let Some((parent, _)) = top.rsplit_once('/').filter(|(parent, _)| !parent.is_empty())
+        && client.exists(parent).await == Ok(None)
+    {
+        return Err(at(parent)(Error::NoNode));
+    }
+    let (mut writes, mut counts) = (Vec::new(), Imported::default());
+    let mut entries = file.znodes.into_iter().peekable();
+    while entries.peek().is_some() {
+        let ask = |(below, entry): (String, Entry)| {
+            let path =
+                if top == "/" && !below.is_empty() { below } else { top.to_owned() + &below };
+            (client.get(&path), path, entry)
+        };
+        for (existing, path, entry) in Vec::from_iter(entries.by_ref().take(BATCH).map(ask)) {
+            let binary = entry.base64.as_deref().map(value::from_base64).transpose()?;
+            let data = binary.or(entry.text.map(String::into_bytes));
+            let existing = quorate_client::if_there(existing.await).map_err(at(&path))?;
+            let (count, version) = match existing {
+                None => (&mut counts.created, Some(None)),
+                Some((old, _)) if old == data.as_deref().unwrap_or_default() => {
+                    (&mut counts.unchanged, None)
+                }
+                Some((_, stat)) if overwrite => (&mut counts.changed, Some(Some(stat.version))),
+                Some(_) => (&mut counts.kept, None),
+            };
+            *count += 1;
+            let Some(version) = version else { continue };
+            let acl = if version.is_none() { stored_acl(&path, entry.acl)? } else { Vec::new() };
+            let size = request_bytes(user, &path, data.as_deref().unwrap_or_default(), &acl)?;
+            writes.push(Write { path, data, acl, version, request_bytes: size });
+        }
+    }
+    Ok((writes, counts))
+}
+
+/// Writes in as few multi requests as possible, so a small import is atomic.
+async fn apply(user: &User<'_>, writes: Vec<Write>) -> Result<()> {
+    let (client, limit) = (user.client().await?, user.servers()?.request_bytes_max / 2);
+    let (mut rest, total) = (&writes[..], writes.len());
+    while !rest.is_empty() {
+        let mut bytes = 0;
+        let fits = |write: &&Write| {
+            bytes += write.request_bytes;
+            bytes <= limit
+        };
+        let (batch, later) = rest.split_at(rest.iter().take(MULTI).take_while(fits).count().max(1));
+        if let Err(error) = commit(&client, batch).await {
+            let (path, cause) = if let Error::Transaction { index, error } = &error {
+                (&batch[*index % batch.len()].path, &**error)
+            } else {
+                (&batch[0].path, &error)
+            };
+            let why =
+                format!("{path}: {cause} ({} of {total} writes were done)", total - rest.len());
+            return Err(failure::kind(cause).because(why));
+        }
+        rest = later;
+    }
+    Ok(())
+}
+
+async fn commit(client: &Client, writes: &[Write]) -> std::result::Result<(), Error> {
+    let add = |multi: Transaction, write: &Write| {
+        let (path, data) = (&write.path, write.data.clone().unwrap_or_default());
+        let multi = match write.version {
+            None => multi.create_with_acl(path, data, Mode::Persistent, write.acl.clone()),
+            version => multi.set(path, data, version),
+        };
+        if write.data.is_none() { multi.null_data() } else { multi }
+    };
+    client.multi(writes.iter().fold(Transaction::new(), add)).await.map(drop)
+}
+
+fn too_large() -> crate::api::access::Failure {
+    FailureKind::Invalid.because(
+        "the subtree exceeds 100,000 znodes or 32 MiB: use `quorate backup` and `quorate restore`",
+    )
+}
+
+const FORMAT: &str = "quorate-znodes-1";
+const ZNODES_MAX: usize = 100_000;
+const FILE_BYTES_MAX: usize = 32 << 20;
+/// The number of reads in flight.
+const BATCH: usize = 64;
+/// The number of writes in one multi request.
+const MULTI: usize = 500;

@@ -1,0 +1,113 @@
+//! Reads a subtree in batches, with memory that does not grow with its size.
+
+use super::{Listing, join};
+use crate::api::access::{Failure, FailureKind};
+use crate::failure::{Result, at};
+use quorate_client::{Bytes, Client, Error, Stat, Status};
+use tokio::sync::watch;
+
+/// A walk in progress. It misses or includes znodes that change meanwhile.
+pub(super) struct Walk {
+    client: Client,
+    status: watch::Receiver<Status>,
+    reads_data: bool,
+    /// Paths that are listed but not yet read, in reverse.
+    unread: Vec<String>,
+    parents: Vec<Listing>,
+}
+
+/// What a walk has found.
+pub(super) enum Visit {
+    /// A znode's path, data and stat.
+    Read(String, Option<Bytes>, Stat),
+    /// A znode that the user may not read.
+    Denied(String),
+    /// A parent whose children cannot be listed.
+    Unlisted(Failure),
+}
+
+impl Walk {
+    pub(super) fn names(client: Client, top: &str) -> Walk {
+        let mut status = client.subscribe();
+        status.mark_unchanged();
+        Walk {
+            client,
+            status,
+            reads_data: false,
+            unread: vec![top.to_owned()],
+            parents: Vec::new(),
+        }
+    }
+
+    pub(super) fn with_data(self) -> Walk {
+        Walk { reads_data: true, ..self }
+    }
+
+    pub(super) fn is_done(&self) -> bool {
+        self.unread.is_empty() && self.parents.is_empty()
+    }
+
+    /// The next batch, which may be empty. A parent comes before its children.
+    pub(super) async fn next(&mut self) -> Result<Vec<Visit>> {
+        let visits = if self.unread.is_empty() { self.list().await } else { self.read().await }?;
+        // Another server pages a large parent in another order, so the walk would skip children.
+        if self.status.has_changed().unwrap_or(true) {
+            return Err(FailureKind::Unavailable.because("the connection was lost; start again"));
+        }
+        Ok(visits)
+    }
+
+    async fn list(&mut self) -> Result<Vec<Visit>> {
+        let Some(mut listing) = self.parents.pop() else { return Ok(Vec::new()) };
+        match listing.next(&self.client).await {
+            Ok(names) => {
+                self.unread.extend(names.iter().rev().map(|name| join(&listing.parent, name)));
+                self.parents.extend(Some(listing).filter(|listing| !listing.is_done));
+                Ok(Vec::new())
+            }
+            Err(failure) if failure.kind == FailureKind::NotFound => Ok(Vec::new()),
+            Err(failure) if failure.kind == FailureKind::Unavailable => Err(failure),
+            Err(failure) => Ok(vec![Visit::Unlisted(failure)]),
+        }
+    }
+
+    async fn read(&mut self) -> Result<Vec<Visit>> {
+        let paths = self.unread.split_off(self.unread.len().saturating_sub(IN_FLIGHT_MAX));
+        let calls: Vec<_> = paths.iter().rev().map(|path| self.ask(path)).collect();
+        let mut visits = Vec::new();
+        for (path, call) in paths.iter().rev().cloned().zip(calls) {
+            match call.await {
+                Err(Error::NoNode) => {}
+                Err(Error::NoAuth) => visits.push(Visit::Denied(path)),
+                result => {
+                    let (data, stat) = result.map_err(at(&path))?;
+                    if stat.num_children > 0 {
+                        self.parents.push(Listing::new(&path, stat.num_children));
+                    }
+                    visits.push(Visit::Read(path, data, stat));
+                }
+            }
+        }
+        Ok(visits)
+    }
+
+    /// Sends the request at once, so that the requests of a batch are in flight together.
+    fn ask(
+        &self,
+        path: &str,
+    ) -> impl Future<Output = std::result::Result<(Option<Bytes>, Stat), Error>> + use<> {
+        let call = match self.reads_data {
+            true => Ok(self.client.get_or_null(path)),
+            false => Err(self.client.exists(path)),
+        };
+        async {
+            match call {
+                Ok(get) => get.await,
+                Err(exists) => Ok((None, exists.await?.ok_or(Error::NoNode)?)),
+            }
+        }
+    }
+}
+
+/// Each response can have a megabyte, and other clients of the server wait behind a burst.
+const IN_FLIGHT_MAX: usize = 64;

@@ -1,0 +1,84 @@
+//! What the laboratory and the console share: the look, the components, Preact, and the code that
+//! serves embedded files.
+//!
+//! A page has its own files in its crate's directory `pages`. It finds the shared directories `kit`
+//! and `vendor` beside them.
+//!
+//! # Invariants
+//!
+//! - A page can load nothing from another origin, and no other site can embed it in a frame.
+
+use axum::body::Body;
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+
+/// Embedded files: each one's relative path and text.
+pub type Files = &'static [(&'static str, &'static str)];
+
+static SHARED: Files = include!(concat!(env!("OUT_DIR"), "/pages.rs"));
+
+/// Serves a page's file, or a shared one, below any path prefix. A path that ends with a slash is
+/// the page itself. A path without an extension redirects there, because the page's links are
+/// relative.
+#[must_use]
+pub fn serve(own: Files, path: &str) -> Response {
+    let wanted = if path.ends_with('/') { "/index.html" } else { path };
+    let is_wanted = |name: &str| wanted.strip_suffix(name).is_some_and(|rest| rest.ends_with('/'));
+    let found = own.iter().chain(SHARED).filter(|(name, _)| is_wanted(name));
+    if let Some((name, text)) = found.max_by_key(|(name, _)| name.len()) {
+        return respond(StatusCode::OK, name.rsplit('.').next().unwrap_or(""), *text);
+    }
+    match path.rsplit('/').next().filter(|last| !last.contains('.')) {
+        Some(last) => {
+            (StatusCode::FOUND, [(header::LOCATION, format!("./{last}/"))]).into_response()
+        }
+        None => respond(StatusCode::NOT_FOUND, "txt", "The page has no such file.\n"),
+    }
+}
+
+/// A response with the content type of a file name extension, and the security headers.
+pub fn respond(status: StatusCode, extension: &str, body: impl Into<Body>) -> Response {
+    let content_type = match extension {
+        "html" => "text/html; charset=utf-8",
+        "js" => "text/javascript; charset=utf-8",
+        "css" => "text/css; charset=utf-8",
+        "svg" => "image/svg+xml",
+        "json" => "application/json",
+        _ => "text/plain; charset=utf-8",
+    };
+    let headers = [
+        (header::CONTENT_TYPE, content_type),
+        (header::CONTENT_SECURITY_POLICY, POLICY),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        // The next binary on this port may have other files.
+        (header::CACHE_CONTROL, "no-cache"),
+    ];
+    (status, headers, body.into()).into_response()
+}
+
+/// WebAssembly is allowed for the laboratory's static site, which has the same files.
+const POLICY: &str = "default-src 'self'; script-src 'self' 'wasm-unsafe-eval'; \
+    img-src 'self' data: blob:; frame-ancestors 'none'";
+
+#[cfg(test)]
+mod tests {
+    use super::{Files, header, serve};
+
+    #[test]
+    fn files_are_found_below_any_prefix() {
+        const OWN: Files = &[("index.html", ""), ("look.css", ""), ("views/look.css", "")];
+        let answer = |path: &str, name| {
+            let response = serve(OWN, path);
+            let value = response.headers()[name].to_str().unwrap().to_owned();
+            format!("{} {value}", response.status().as_u16())
+        };
+        for prefix in ["", "/a", "/a/b.c"] {
+            let kind = |path| answer(&format!("{prefix}{path}"), &header::CONTENT_TYPE);
+            assert_eq!(kind("/"), "200 text/html; charset=utf-8");
+            assert_eq!(kind("/kit/view.js"), "200 text/javascript; charset=utf-8");
+            assert_eq!(kind("/outlook.css"), "404 text/plain; charset=utf-8");
+        }
+        assert_eq!(answer("/a/ui", &header::LOCATION), "302 ./ui/");
+        assert_eq!(answer("//evil:80", &header::LOCATION), "302 ./evil:80/");
+    }
+}
