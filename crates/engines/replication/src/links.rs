@@ -157,7 +157,8 @@ pub struct Links {
     /// The connection that this member dialled to each other one, ready or not. A member is in this
     /// map or in `retry`, never in both.
     dialled: BTreeMap<NodeId, LinkId>,
-    has_dialled_all: bool,
+    /// When [`Links::dial`] has work again, if the members stay the same.
+    dial_at: Option<Time>,
     /// The log index of the configuration that the connections follow, and whether it is final.
     followed: Option<(u64, bool)>,
     /// When to redial the members that were unreachable or whose connection broke.
@@ -175,7 +176,7 @@ impl Links {
         let (addresses, old_callers, old_releases, links, dialled, retry) = Default::default();
         let (history, numbers, is_unsent) = (0, 0, false);
         Links {
-            has_dialled_all: false,
+            dial_at: Some(Time::ZERO),
             followed: None,
             me,
             cluster,
@@ -196,6 +197,7 @@ impl Links {
     /// Stops dialling members that could not be reached.
     pub fn forget_retries(&mut self) {
         self.retry.clear();
+        self.dial_at = self.dial_at.and(Some(Time::ZERO));
     }
 
     /// Dials every member that has no connection, unless its retry is not due yet.
@@ -215,14 +217,14 @@ impl Links {
             let addresses = self.addresses_of(node, members).expect("a member").clone();
             out.push(Output::Dial { link, channel: PEERS, addresses });
         }
-        self.has_dialled_all = self.retry.is_empty();
+        self.dial_at = self.retry.values().min().copied();
     }
 
-    /// Whether [`Links::dial`] would do nothing if called with the same members again.
+    /// Whether [`Links::dial`] may do anything if called with the same members again.
     #[must_use]
     #[inline]
-    pub fn has_dialled_all(&self) -> bool {
-        self.has_dialled_all
+    pub fn is_dial_due(&self, now: Time) -> bool {
+        self.dial_at.is_some_and(|at| at <= now)
     }
 
     /// The addresses at which a member is dialled.
@@ -240,6 +242,7 @@ impl Links {
         let belongs = members.is_member(self.me) || self.admission.is_empty();
         let is_member = |node: NodeId| belongs && members.is_member(node);
         self.retry.retain(|node, _| is_member(*node));
+        self.dial_at = self.dial_at.and(Some(Time::ZERO));
         let gone = self.dialled.iter().filter(|(node, _)| !is_member(**node));
         let gone: Vec<LinkId> = gone.map(|(_, link)| *link).collect();
         gone.into_iter().for_each(|link| self.close(link, out));
@@ -278,7 +281,7 @@ impl Links {
         let is_dialled = self.dialled.get(&node) == Some(&id);
         if is_dialled {
             self.dialled.remove(&node);
-            self.has_dialled_all = false;
+            self.dial_at = Some(Time::ZERO);
             self.note_unanswered(node, &link);
             let retry = self.patience.connect_retry;
             self.retry.insert(node, now + retry + random_below(rng, retry));
@@ -298,7 +301,7 @@ impl Links {
         self.flush(id, out);
         if let Some(node) = self.links.remove(&id).and_then(|link| link.node) {
             self.dialled.retain(|_, link| *link != id);
-            self.has_dialled_all = false;
+            self.dial_at = Some(Time::ZERO);
             self.retry.remove(&node);
         }
         out.push(Output::Close { link: id });
@@ -438,6 +441,7 @@ impl Links {
         out.push(Output::Unlisten { channel: PEERS });
         out.extend(self.links.keys().map(|link| Output::Close { link: *link }));
         (self.links, self.dialled, self.retry) = Default::default();
+        self.dial_at = self.dial_at.and(Some(Time::ZERO));
     }
 }
 

@@ -291,7 +291,7 @@ impl Replica {
             self.pace.wrote(self.journal.lsn, now);
         }
         self.links.history = self.greeted_history();
-        if std::mem::take(&mut self.is_around_new) || !self.links.has_dialled_all() {
+        if std::mem::take(&mut self.is_around_new) || self.links.is_dial_due(now) {
             self.links.dial(&self.around, now, out);
         }
         self.links.flush_all(out);
