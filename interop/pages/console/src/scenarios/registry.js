@@ -148,7 +148,7 @@ async function writesConflictingOverrides(operator, urls) {
 /** @param {Operator} operator */
 async function showsFailedNodes(operator) {
   await operator.tab("Nodes").click();
-  await operator.seesRow("Nodes", { Node: "web-1 (this agent)", State: "Alive" });
+  await operator.seesRow("Nodes", { Node: "web-1 the chosen agent", State: "Alive" });
   await operator.seesRow("Nodes", { State: "Failed" });
   await operator.audit();
 }
