@@ -453,7 +453,7 @@ export type Deleted = { deleted: number, isDone: boolean, };
 export type Filter = { text: string, offset: number, };
 
 /**
- * The sessions, those with the most ephemeral znodes first. The data is up to five seconds old.
+ * The sessions, those with the most ephemeral znodes first.
  */
 export type Sessions = { sessions: Array<Session>,
 /**

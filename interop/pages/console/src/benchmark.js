@@ -1,9 +1,12 @@
 // Measures the console on a server with one large parent and many sessions.
 //
 // The browser, the console, the server and the load share this machine, so the change of the latency
-// includes their competition for processors.
+// includes their competition for processors. An operator's browser runs elsewhere, so it has the
+// lowest priority while the latency is measured.
 
 import assert from "node:assert/strict";
+import { existsSync, writeFileSync } from "node:fs";
+import { setPriority } from "node:os";
 import { parseArgs } from "node:util";
 import { launchChromium } from "../../src/chromium.js";
 import { quantile, requireUsage } from "../../src/script.js";
@@ -28,14 +31,16 @@ const { values, positionals } = parseArgs({
     znodes: { type: "string", default: "1000000" },
     sessions: { type: "string", default: "10000" },
     rate: { type: "string", default: "5000" },
-    seconds: { type: "string", default: "10" },
+    seconds: { type: "string", default: "30" },
     rounds: { type: "string", default: "7" },
+    openings: { type: "string", default: "5" },
   },
   allowPositionals: true,
 });
 requireUsage(
   positionals.length === 1 && Object.values(values).every((value) => /^[1-9]\d*$/.test(value)),
-  "console/benchmark QUORATE [--znodes N] [--sessions N] [--rate N] [--seconds N] [--rounds N]",
+  "console/benchmark QUORATE [--znodes N] [--sessions N] [--rate N] [--seconds N] [--rounds N] " +
+    "[--openings N]",
 );
 const [znodes, sessions, rounds] = [values.znodes, values.sessions, values.rounds].map(Number);
 
@@ -137,7 +142,7 @@ async function measureOpening(views) {
   console.log("| view | median time to open, ms | minimum | maximum |\n|---|---|---|---|");
   for (const view of views) {
     const times = [];
-    for (let round = 0; round < rounds; round++) {
+    for (let round = 0; round < Number(values.openings); round++) {
       const { time, close } = await open(view, `--agent=${urls[0]}`, `--tx=${tx.url}`);
       times.push(time);
       await close();
@@ -158,6 +163,7 @@ async function measureLatency(views) {
     for (const at of arms.keys()) {
       const { view, results } = arms[(at + round) % arms.length];
       const opened = view && (await open(view));
+      await lowerBrowserPriority();
       results.push(await runLoad());
       await opened?.close();
     }
@@ -179,6 +185,17 @@ async function measureLatency(views) {
       );
     }
   }
+}
+
+async function lowerBrowserPriority() {
+  const session = await browser.newBrowserCDPSession();
+  for (const { id, type } of (await session.send("SystemInfo.getProcessInfo")).processInfo) {
+    if (existsSync(`/proc/${id}`)) setPriority(id, 19);
+    // Linux first divides the processors among sessions, and the browser has a session of its own.
+    const group = `/proc/${id}/autogroup`;
+    if (type === "browser" && existsSync(group)) writeFileSync(group, "19");
+  }
+  await session.detach();
 }
 
 /** Returns the 99th percentile of each kind of request, in microseconds. */

@@ -10,7 +10,7 @@ types! {
         offset: usize,
     }
 
-    /// The sessions, those with the most ephemeral znodes first. The data is up to five seconds old.
+    /// The sessions, those with the most ephemeral znodes first.
     #[derive(Serialize)]
     struct Sessions {
         sessions: Vec<Session>,

@@ -68,10 +68,11 @@ async fn ask(server: &Server, before: Report) -> io::Result<Report> {
     // that does not serve hides its version; it gets the word unless it is known as ZooKeeper.
     let srvr = if before.is_native { None } else { Some(server.ask(Word::Srvr, &[]).await?) };
     match &srvr {
-        Some(Answer::Text(text)) => read_srvr(text, &mut report),
+        Some(Answer::Text(text)) if text.contains("\nMode: ") => read_srvr(text, &mut report),
         Some(Answer::NotServing) | None => report.status.version.clone_from(&before.status.version),
-        Some(Answer::NotAllowed | Answer::UnknownWord) => {
-            return Err(io::Error::other("no response to `srvr`; is this a client port with TLS?"));
+        Some(Answer::Text(_) | Answer::NotAllowed | Answer::UnknownWord) => {
+            let why = "no valid response to `srvr`; a port with TLS needs --client-configuration";
+            return Err(io::Error::other(why));
         }
     }
     if report.is_quorate() || report.status.version.is_empty() {

@@ -29,7 +29,7 @@ impl Cache {
     pub(super) async fn get(user: &User<'_>) -> Result<Arc<Census>> {
         let mut cached = user.console.census.0.lock().await;
         match &*cached {
-            Some((taken, census)) if taken.elapsed() < AGE_MAX => Ok(Arc::clone(census)),
+            Some((taken, census)) if taken.elapsed() < census.lifetime() => Ok(Arc::clone(census)),
             Some(_) | None => {
                 let census = Arc::new(Census::take(user.console, user.servers()?).await);
                 Ok(Arc::clone(&cached.insert((Instant::now(), census)).1))
@@ -81,7 +81,18 @@ impl Census {
             }
             Some(_) | None => census.hint("No member reports ephemeral znodes now."),
         }
+        if census.lifetime() > LIFETIME_MIN {
+            let seconds = census.lifetime().as_secs();
+            census.hint(&format!("To spare the servers, this data is up to {seconds} s old."));
+        }
         census
+    }
+
+    /// Listing an entry occupies a server for some microseconds. This keeps that time far below
+    /// one percent, where it would raise the 99th percentile of the latency.
+    fn lifetime(&self) -> Duration {
+        let entries = self.sessions.len() + self.ephemerals.values().map(Vec::len).sum::<usize>();
+        LIFETIME_MIN.max(LIFETIME_PER_ENTRY * u32::try_from(entries).unwrap_or(u32::MAX))
     }
 
     fn add_dump(&mut self, text: &str) {
@@ -150,7 +161,8 @@ pub(crate) fn parse_words(text: &str) {
     Census { sessions, ..Census::default() }.add_dump(text);
 }
 
-const AGE_MAX: Duration = Duration::from_secs(5);
+const LIFETIME_MIN: Duration = Duration::from_secs(5);
+const LIFETIME_PER_ENTRY: Duration = Duration::from_micros(1_500);
 /// The largest number of ephemeral znodes or watches that the console lets a server list.
 pub(super) const DUMP_MAX: u64 = 200_000;
 

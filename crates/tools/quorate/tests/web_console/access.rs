@@ -58,8 +58,11 @@ fn a_user_sees_only_what_the_acls_allow_and_changes_are_logged() {
     assert_eq!(column(&lock["contenders"], "isHolder"), json!([true, true, false, false]));
     assert_eq!(column(&lock["contenders"], "label"), json!(["a", "b", "c", "d"]));
     let all = json!({ "text": "", "offset": 0 });
-    assert_eq!(column(&console.ok("locks", all.clone())["locks"], "path"), json!(["/own"]));
-    let detail = console.ok("session", session.clone());
+    // On a busy machine a four-letter word can time out, and the result then has a hint.
+    let is_complete = |result: &serde_json::Value| result["hints"] == json!([]);
+    let locks = console.until("locks", all.clone(), is_complete);
+    assert_eq!(column(&locks["locks"], "path"), json!(["/own"]));
+    let detail = console.until("session", session.clone(), is_complete);
     assert_eq!(detail["ephemerals"].as_array().unwrap().len(), 4);
     assert_eq!(detail["watches"], json!([{ "path": "/own", "kind": "children" }]));
 
@@ -68,8 +71,9 @@ fn a_user_sees_only_what_the_acls_allow_and_changes_are_logged() {
         assert_eq!(console.failure(call, json!({ "path": "/own" })), "denied", "{call}");
     }
     assert_eq!(console.failure("export", json!({ "path": "/" })), "denied");
-    assert_eq!(console.ok("locks", all)["total"], 0);
-    assert_eq!(console.ok("session", session)["ephemerals"], json!([]));
+    assert_eq!(console.until("locks", all, is_complete)["total"], 0);
+    let hidden = console.until("session", session, |it| it["hints"].to_string().contains("hidden"));
+    assert_eq!(hidden["ephemerals"], json!([]));
     assert_eq!(console.failure("delete", json!({ "path": "/own", "znodes": 5 })), "denied");
 
     console.credentials = owner;

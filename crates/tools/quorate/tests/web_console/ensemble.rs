@@ -38,7 +38,7 @@ fn the_advice_follows_a_leader_change_and_a_lost_quorum() {
     ensemble.stop(leader(&degraded));
     let down = with_roles(["notServing", "unreachable", "unreachable"]);
     assert_eq!(down["health"], "down", "{down}");
-    assert!(down["problems"].to_string().contains("lost leader"), "{down}");
+    assert!(down["problems"].to_string().contains("has no quorum: it is"), "{down}");
     console.ok("logIn", json!({ "scheme": "digest", "user": "u", "password": "p" }));
     assert_eq!(console.failure("node", json!({ "path": "/" })), "unavailable");
 }
