@@ -70,7 +70,7 @@ fn without_any_source_the_defaults_hold() {
     assert_eq!(auth.digest_algorithm, DigestAlgorithm::Sha1);
     assert!(auth.digest && !auth.skip_acl);
     assert_eq!((auth.super_digest, auth.required_schemes), (None, None));
-    assert_eq!(words, Words::Only(BTreeSet::from(["srvr".to_owned()])));
+    assert_eq!(words, Words::Only(BTreeSet::from(["qsts", "srvr"].map(str::to_owned))));
     assert_eq!(containers.never_used_after, None);
     assert!(!features.extended_types && !features.enforce_quota && !features.reconfig);
 }
