@@ -1,6 +1,6 @@
 //! The JSON that the page and the console exchange. `pages/types.d.ts` is generated from it.
 //!
-//! The page sends `POST api/NAME` with a [`Credentials`] object as `credentials` and the call's
+//! The page sends `POST api/NAME` with a `Credentials` object as `credentials` and the call's
 //! arguments as `arguments`. The response is `{"ok": RESULT}` or `{"failure": FAILURE}`. Both have
 //! the status 200, because browsers log every other status as an error of the page. Times are
 //! milliseconds since 1970. Zxids and session ids are hexadecimal strings, because they exceed
