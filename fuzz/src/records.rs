@@ -35,6 +35,9 @@ pub(crate) fn requests(data: &[u8]) {
         round_trip!(data, DeleteRequest::decode, DeleteRequest::encode);
         round_trip!(data, SetDataRequest::decode, SetDataRequest::encode);
         round_trip!(data, PathWatchRequest::decode, PathWatchRequest::encode);
+        if let Some(excerpt) = wire::Excerpt::parse(data) {
+            assert!(excerpt.omitted(data.len()).end <= data.len());
+        }
         if let Some(request) = read(data, SetAclRequest::decode)
             && let Some(acls) = request.acl
         {

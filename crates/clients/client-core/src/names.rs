@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use wire::Strings;
 
 /// The names of a znode's children, unordered. They are not copied out of the response frame,
-/// because most waiters in a long lock queue need only two of the names.
+/// because a waiter in a long lock queue needs only two of the names.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Names(Bytes);
 

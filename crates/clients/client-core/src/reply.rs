@@ -22,6 +22,9 @@ pub enum Reply {
     Data(Option<Bytes>, Stat),
     /// Names of children.
     Children(Names),
+    /// Names of children, and the number of children that the server omitted after the first name.
+    /// If that number is 0, the names may be unordered.
+    Excerpt(Names, usize),
     /// Names of children, unordered, and the parent's stat.
     ChildrenWithStat(Vec<String>, Stat),
     /// A znode's ACL and stat.
@@ -71,6 +74,7 @@ pub(crate) enum Expect {
     Exists,
     Data,
     Children,
+    Excerpt,
     ChildrenWithStat,
     Acl,
     Multi,
@@ -117,6 +121,11 @@ impl Expect {
             Expect::Exists => Reply::Exists(Some(body.stat()?)),
             Expect::Data => Reply::Data(body.data()?, body.stat()?),
             Expect::Children => Reply::Children(Names::read(body.frame, &mut body.r)?),
+            Expect::Excerpt => {
+                let names = Names::read(body.frame, &mut body.r)?;
+                let omitted = if body.r.is_empty() { 0 } else { body.r.int()?.cast_unsigned() };
+                Reply::Excerpt(names, omitted as usize)
+            }
             Expect::ChildrenWithStat => Reply::ChildrenWithStat(body.names()?, body.stat()?),
             Expect::Acl => {
                 let acl = Acls::decode(&mut body.r)?.map(|acl| acl.to_vec()).unwrap_or_default();

@@ -9,7 +9,7 @@ use crate::watches::{Kind, Registration, WatcherId};
 use crate::{Chroot, Error};
 use bytes::Bytes;
 use jute::{Encode, put_bool, put_buffer, put_int, put_long, put_string};
-use wire::{Acl, AddWatchMode, OpCode, WatcherType};
+use wire::{Acl, AddWatchMode, Excerpt, OpCode, WatcherType};
 
 /// The version that matches every version.
 pub const ANY_VERSION: i32 = -1;
@@ -50,6 +50,14 @@ pub enum Request {
         path: String,
         /// The watcher to notify when a child is next created or deleted.
         watch: Option<WatcherId>,
+    },
+    /// Lists part of a lock queue, as [`Reply::Excerpt`](crate::Reply::Excerpt). A server without
+    /// this extension lists all children.
+    Excerpt {
+        /// The path of the parent.
+        path: String,
+        /// The children to list.
+        excerpt: Excerpt,
     },
     /// Lists a znode's children, and also returns the parent's stat.
     ChildrenWithStat {
@@ -148,6 +156,7 @@ impl Request {
             Request::Exists { path, .. }
             | Request::GetData { path, .. }
             | Request::Children { path, .. }
+            | Request::Excerpt { path, .. }
             | Request::ChildrenWithStat { path, .. }
             | Request::GetAcl { path }
             | Request::Sync { path }
@@ -175,6 +184,7 @@ impl Request {
             Request::Write(_)
             | Request::Multi(_)
             | Request::MultiRead(_)
+            | Request::Excerpt { .. }
             | Request::GetAcl { .. }
             | Request::SetAcl { .. }
             | Request::Sync { .. }
@@ -200,6 +210,7 @@ impl Request {
             | Request::GetData { .. }
             | Request::GetConfig { .. }
             | Request::Children { .. }
+            | Request::Excerpt { .. }
             | Request::ChildrenWithStat { .. }
             | Request::GetAcl { .. }
             | Request::Sync { .. }
@@ -233,6 +244,7 @@ impl Request {
             Request::Write(_)
             | Request::Multi(_)
             | Request::MultiRead(_)
+            | Request::Excerpt { .. }
             | Request::GetAcl { .. }
             | Request::SetAcl { .. }
             | Request::Sync { .. }
@@ -256,6 +268,7 @@ impl Request {
             Request::Exists { .. } => (OpCode::Exists, Expect::Exists),
             Request::GetData { .. } | Request::GetConfig { .. } => (OpCode::GetData, Expect::Data),
             Request::Children { .. } => (OpCode::GetChildren, Expect::Children),
+            Request::Excerpt { .. } => (OpCode::GetChildren, Expect::Excerpt),
             Request::ChildrenWithStat { .. } => (OpCode::GetChildren2, Expect::ChildrenWithStat),
             Request::GetAcl { .. } => (OpCode::GetAcl, Expect::Acl),
             Request::SetAcl { .. } => (OpCode::SetAcl, Expect::Stat),
@@ -285,6 +298,11 @@ impl Request {
             | Request::ChildrenWithStat { path, watch } => {
                 put_string(out, &chroot.add(path));
                 put_bool(out, watch.is_some());
+            }
+            Request::Excerpt { path, excerpt } => {
+                put_string(out, &chroot.add(path));
+                put_bool(out, false);
+                excerpt.encode(out);
             }
             Request::GetConfig { watch } => {
                 put_string(out, CONFIG_PATH);

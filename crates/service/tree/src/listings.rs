@@ -1,4 +1,4 @@
-//! Listings of large parents: pages, and a cache.
+//! Listings of large parents: pages, excerpts of lock queues, and a cache.
 //!
 //! The cache holds encoded child lists, in reply format, valid until the children change.
 //!
@@ -7,10 +7,16 @@
 //! children, and only after a client has requested it. So the cache takes at most as much memory as
 //! the children's names. The first reader after a change stores the encoded list, and needs only
 //! shared access to do so.
+//!
+//! Likewise, the first request for an excerpt sorts the parent's sequential children. Writes then
+//! keep that queue sorted, at a cost of eight bytes per child.
 
 use crate::{NodeIndex, Tree};
 use rustc_hash::FxHashMap;
+use std::borrow::Cow;
+use std::collections::VecDeque;
 use std::sync::OnceLock;
+use wire::{Excerpt, split_sequential};
 
 impl Tree {
     /// The names that follow the child `after` in [`Tree::children`]; `None` if there is no such
@@ -27,38 +33,73 @@ impl Tree {
         let children = self.nodes.siblings_from(first).skip(usize::from(after.is_some()));
         Some(children.map(|child| self.nodes.name(child)))
     }
+
+    /// The names that an excerpt selects, and the number of children that it omits.
+    #[must_use]
+    pub fn excerpt(&self, node: NodeIndex, excerpt: Excerpt) -> (Vec<&str>, usize) {
+        let sort = || {
+            let entry = |child| queue_entry(self.nodes.name(child).as_bytes(), child);
+            let mut entries: Vec<_> = self.nodes.children(node.0).filter_map(entry).collect();
+            entries.sort_unstable();
+            Queue::from(entries)
+        };
+        let queue = match self.nodes.cached(node.0) {
+            Some(cached) => Cow::Borrowed(cached.queue.get_or_init(sort)),
+            None => Cow::Owned(sort()),
+        };
+        let eligible = queue.partition_point(|(number, _)| *number <= excerpt.upto);
+        let omitted = excerpt.omitted(eligible);
+        let selected = (0..omitted.start).chain(omitted.end..eligible);
+        (selected.map(|at| self.nodes.name(queue[at].1)).collect(), omitted.len())
+    }
 }
 
-/// The cached listings, keyed by the slot of the parent's `Family` record. Used for lookups only,
-/// never iterated.
+/// Sequence numbers with their nodes, sorted. Lock queues grow at the back and shrink at the front.
+type Queue = VecDeque<(i32, u32)>;
+
+fn queue_entry(name: &[u8], node: u32) -> Option<(i32, u32)> {
+    Some((split_sequential(str::from_utf8(name).ok()?)?.1, node))
+}
+
+/// What readers have computed about the children of one large parent.
+#[derive(Default)]
+pub(crate) struct Cached {
+    /// All names, in reply format.
+    pub(crate) listing: OnceLock<Box<[u8]>>,
+    queue: OnceLock<Queue>,
+}
+
+/// The caches, keyed by the slot of the parent's `Family` record. Used for lookups only, never
+/// iterated.
 #[derive(Default)]
 pub(crate) struct Listings {
-    kept: FxHashMap<u32, OnceLock<Box<[u8]>>>,
+    cached: FxHashMap<u32, Cached>,
 }
 
 impl Listings {
-    /// Invalidates the cached listing of a parent whose children have changed. `children` is their
-    /// new number.
+    /// Updates the cache of a parent after `child` was added or removed. `children` is their new
+    /// number.
     #[inline]
-    pub(crate) fn changed(&mut self, family: u32, children: u32) {
+    pub(crate) fn changed(&mut self, family: u32, children: u32, child: u32, name: &[u8]) {
         if children >= CHILDREN_MIN {
-            self.kept.entry(family).or_default().take();
+            let cached = self.cached.entry(family).or_default();
+            cached.listing.take();
+            if let Some(queue) = cached.queue.get_mut()
+                && let Some(entry) = queue_entry(name, child)
+            {
+                match queue.binary_search(&entry) {
+                    Ok(at) => _ = queue.remove(at),
+                    Err(at) => queue.insert(at, entry),
+                }
+            }
         } else if children == CHILDREN_MIN - 1 {
-            self.kept.remove(&family);
+            self.cached.remove(&family);
         }
     }
 
-    /// The cached listing of the parent with this `Family` slot.
-    pub(crate) fn of(&self, family: u32) -> Option<&[u8]> {
-        self.kept.get(&family)?.get().map(|bytes| &bytes[..])
-    }
-
-    /// Caches an encoded listing, if the parent has enough children.
-    pub(crate) fn keep(&self, family: u32, bytes: &[u8]) {
-        if let Some(place) = self.kept.get(&family) {
-            // Another reader may have been first, with the same bytes.
-            let _ = place.set(bytes.into());
-        }
+    /// The cache of the parent with this `Family` slot, if the parent has enough children.
+    pub(crate) fn of(&self, family: u32) -> Option<&Cached> {
+        self.cached.get(&family)
     }
 }
 

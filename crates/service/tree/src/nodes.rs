@@ -3,16 +3,17 @@
 //! Invariants:
 //! - The root is node 0 and is never removed.
 //! - Every other node is in the index under its parent and name, and in its parent's list of
-//!   children.
+//!   children. Only a `TreeBuilder` delays adding nodes to the index.
 //! - A node has a `Family` record only if it has had children, or if a snapshot or a replayed
 //!   delete shows that it has.
 //! - A node has no children when it is removed.
 
 use crate::blobs::{Blob, Blobs};
 use crate::index::{self, Index};
-use crate::listings::Listings;
+use crate::listings::{Cached, Listings};
 use crate::slab::{NONE, Slab, Slot};
 use jute::{put_buffer, put_int};
+use std::sync::OnceLock;
 use wire::StatPersisted;
 
 /// The index of the root.
@@ -200,8 +201,9 @@ impl Nodes {
         if path == "/" { None } else { self.find(path) }
     }
 
-    /// Adds a node that does not exist yet. Its parent must have a `Family` record.
-    pub(crate) fn insert(
+    /// Adds a node that does not exist yet, but not to the index. Its parent must have a `Family`
+    /// record.
+    pub(crate) fn link(
         &mut self,
         parent: u32,
         name: &str,
@@ -214,13 +216,25 @@ impl Nodes {
         let next = std::mem::replace(&mut family.first, node);
         family.children += 1;
         let children = family.children;
-        self.listings.changed(self.records[parent].family, children);
+        self.listings.changed(self.records[parent].family, children, node, name.as_bytes());
         self.records[node].next = next;
         if next != NONE {
             self.records[next].prev = node;
         }
-        self.index.insert(index::hash(parent, name.as_bytes()), node);
         node
+    }
+
+    /// Makes a linked node findable. `hash` is [`index::hash`] of its parent and name.
+    #[inline]
+    pub(crate) fn add_to_index(&mut self, hash: u64, node: u32) {
+        self.index.insert(hash, node);
+    }
+
+    /// Whether the index has another node with the parent and the name of this linked node.
+    #[inline]
+    pub(crate) fn has_twin(&self, hash: u64, node: u32) -> bool {
+        let key = |node: u32| (self.records[node].parent, self.blobs.name(self.records[node].blob));
+        self.index.find(hash, |other| key(other) == key(node)).is_some()
     }
 
     /// Removes a node that has no children and is not the root.
@@ -238,8 +252,9 @@ impl Nodes {
         let siblings = self.families_of(parent);
         siblings.children -= 1;
         let children = siblings.children;
-        self.listings.changed(self.records[parent].family, children);
-        self.index.remove(index::hash(parent, self.blobs.name(blob)), node);
+        let name = self.blobs.name(blob);
+        self.listings.changed(self.records[parent].family, children, node, name);
+        self.index.remove(index::hash(parent, name), node);
         self.blobs.remove(blob);
         if family != NONE {
             self.families.remove(family);
@@ -265,8 +280,8 @@ impl Nodes {
     /// Appends the children's names as a jute vector.
     pub(crate) fn put_children(&self, node: u32, out: &mut Vec<u8>) {
         let Some(family) = self.family(node) else { return put_int(out, 0) };
-        let place = self.records[node].family;
-        if let Some(kept) = self.listings.of(place) {
+        let listing = self.cached(node).map(|cached| &cached.listing);
+        if let Some(kept) = listing.and_then(OnceLock::get) {
             return out.extend_from_slice(kept);
         }
         let start = out.len();
@@ -274,7 +289,13 @@ impl Nodes {
         for child in self.children(node) {
             put_buffer(out, Some(self.blobs.name(self.records[child].blob)));
         }
-        self.listings.keep(place, &out[start..]);
+        if let Some(listing) = listing {
+            listing.get_or_init(|| out[start..].into());
+        }
+    }
+
+    pub(crate) fn cached(&self, node: u32) -> Option<&Cached> {
+        self.listings.of(self.records[node].family)
     }
 
     /// The next node below `top` in pre-order.

@@ -4,12 +4,11 @@
 //! nodes their ACLs; until then they grant no permissions.
 //! Source: ZooKeeper's `DataTree`.
 
-use crate::acl_cache;
 use crate::nodes::{Nodes, ROOT};
 use crate::partial::Partial;
-use crate::quota;
 use crate::settings::SETTINGS_ACL_ID;
 use crate::tree::{Config, Tree, data_size};
+use crate::{acl_cache, index, quota};
 use base::{SessionId, Zxid};
 use rustc_hash::FxHashMap;
 use wire::{Acl, Id, NodeRecord, OPEN_ACL_ID};
@@ -28,7 +27,10 @@ pub enum RestoreError {
     NoRoot,
 }
 
-/// A tree that is being restored.
+/// The number of nodes that are added to the index together.
+const UNINDEXED_MAX: usize = 256;
+
+/// A tree that is being restored. After an error it must be discarded.
 pub struct TreeBuilder {
     tree: Tree,
     has_root: bool,
@@ -36,6 +38,9 @@ pub struct TreeBuilder {
     acls: FxHashMap<i64, u32>,
     /// The parent of the last node, which is usually also the parent of the next.
     parent: (String, u32),
+    /// The hashes and nodes that are not in the index yet. In a large tree, each addition to the
+    /// index misses the cache, and the processor overlaps these misses only in a short loop.
+    unindexed: Vec<(u64, u32)>,
 }
 
 impl TreeBuilder {
@@ -47,6 +52,7 @@ impl TreeBuilder {
             has_root: false,
             acls: FxHashMap::default(),
             parent: (String::new(), ROOT),
+            unindexed: Vec::new(),
         }
     }
 
@@ -70,7 +76,8 @@ impl TreeBuilder {
     /// Adds a node. The root has the path "" and must be added first.
     ///
     /// # Errors
-    /// If the node's parent has not been added, or the node was already added.
+    /// If the node's parent has not been added, or a node was added twice. A duplicate may be
+    /// reported only by a later call, or by [`TreeBuilder::finish`].
     pub fn node(&mut self, node: &NodeRecord<'_>) -> Result<(), RestoreError> {
         let path = &*node.path;
         if path.is_empty() {
@@ -81,28 +88,54 @@ impl TreeBuilder {
             return Err(missing());
         }
         let (parent_path, name) = wire::parent_and_name(path).ok_or_else(missing)?;
-        if self.parent.0 != parent_path {
+        let has_other_parent = self.parent.0 != parent_path;
+        if has_other_parent || self.unindexed.len() >= UNINDEXED_MAX {
+            self.update_index()?;
+        }
+        if has_other_parent {
             let parent = self.tree.nodes.find_parent(parent_path).ok_or_else(missing)?;
             parent_path.clone_into(&mut self.parent.0);
             self.parent.1 = parent;
         }
         let parent = self.parent.1;
-        if path == "/" || self.tree.nodes.child(parent, name).is_some() {
+        if path == "/" {
             return Err(RestoreError::Duplicate(path.to_owned()));
         }
         let acl = self.acl_slot(node.acl_id);
-        self.tree.insert_at((parent, name), path, node.data, acl, &node.stat, None);
+        let linked = self.tree.link((parent, name), path, node.data, acl, &node.stat, None);
+        self.unindexed.push((index::hash(parent, name.as_bytes()), linked));
+        Ok(())
+    }
+
+    fn update_index(&mut self) -> Result<(), RestoreError> {
+        let nodes = &mut self.tree.nodes;
+        // The first pass loads the index's memory into the cache, and almost never finds a twin.
+        let twin = self.unindexed.iter().position(|&(hash, node)| nodes.has_twin(hash, node));
+        let twin = twin.or_else(|| {
+            self.unindexed.iter().position(|&(hash, node)| {
+                let has_twin = nodes.has_twin(hash, node);
+                nodes.add_to_index(hash, node);
+                has_twin
+            })
+        });
+        if let Some(twin) = twin {
+            let mut path = String::new();
+            nodes.push_path(self.unindexed[twin].1, &mut path);
+            return Err(RestoreError::Duplicate(path));
+        }
+        self.unindexed.clear();
         Ok(())
     }
 
     /// The tree, as of `last_zxid`.
     ///
     /// # Errors
-    /// If there was no root.
+    /// If there was no root, or a node was added twice.
     pub fn finish(mut self, last_zxid: Zxid) -> Result<Tree, RestoreError> {
         if !self.has_root {
             return Err(RestoreError::NoRoot);
         }
+        self.update_index()?;
         (self.tree.last_zxid, self.tree.last_txn) = (last_zxid, last_zxid);
         self.tree.acls.purge();
         self.tree.restore_quotas();

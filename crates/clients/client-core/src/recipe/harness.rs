@@ -5,7 +5,7 @@
 //! A [`Scenario`] defines which recipes run, and which invariants must hold.
 
 mod client;
-mod server;
+pub(super) mod server;
 mod tree;
 
 use super::{Fact, Loss, News, Recipe, Step};

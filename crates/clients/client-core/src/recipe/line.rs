@@ -68,8 +68,18 @@ impl Line {
     /// the first non-reader.
     #[must_use]
     pub fn holders(sorted: &[String]) -> usize {
-        let is_reader = |name: &&String| name.contains("__READ__") || name.contains("__rlock__");
-        sorted.iter().take_while(is_reader).count().max(1).min(sorted.len())
+        sorted.iter().take_while(|name| Line::is_reader(name)).count().max(1).min(sorted.len())
+    }
+
+    /// Whether the contender with this name requests a read lock.
+    #[must_use]
+    pub fn is_reader(name: &str) -> bool {
+        name.contains("__READ__") || name.contains("__rlock__")
+    }
+
+    /// Whether this entry can hold the lock together with others.
+    pub(super) fn is_shared(&self) -> bool {
+        self.role == Role::Read
     }
 
     /// The path of a child of the queue's parent znode.
@@ -131,28 +141,14 @@ impl Line {
                 &["lock-", "__lock__", "__WRIT__", "__READ__", "__rlock__"]
             }
         };
-        let number = number(name)?;
-        let rest = &name[..name.len() - DIGITS];
+        let (rest, number) = wire::split_sequential(name)?;
         marks.iter().any(|mark| rest.ends_with(mark)).then_some(number)
     }
 }
 
-/// The sequence number at the end of a name, if there is one.
-fn number(name: &str) -> Option<i32> {
-    let at = name.len().checked_sub(DIGITS)?;
-    let digits = name.as_bytes().get(at..)?;
-    if !digits.iter().all(u8::is_ascii_digit) {
-        return None;
-    }
-    name.get(at..)?.parse().ok()
-}
-
-/// The number of digits in a sequence number.
-const DIGITS: usize = 10;
-
 #[cfg(test)]
 mod tests {
-    use super::{Layout, Line, Role, number};
+    use super::{Layout, Line, Role};
 
     fn line(layout: Layout, role: Role) -> Line {
         Line::new("/locks/a", layout, role, 0x1234_5678_9abc_def0_0fed_cba9_8765_4321)
@@ -214,7 +210,5 @@ mod tests {
             assert_eq!(line.own_number(&path), expected, "{text}");
             assert_eq!(line.rival(path.rsplit('/').next().unwrap()), expected, "{text}");
         }
-        assert_eq!(number("é000000000"), None);
-        assert_eq!(number("5"), None);
     }
 }

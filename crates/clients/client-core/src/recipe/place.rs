@@ -2,7 +2,8 @@
 //!
 //! The queue is a parent znode with ephemeral sequential children. The contender with the lowest
 //! sequence number holds the lock. Every other contender watches only its predecessor, so a release
-//! wakes one waiter and there is no herd effect.
+//! wakes one waiter and there is no herd effect. Where the server supports it, a contender reads
+//! only an [`Excerpt`] of the queue, so a handover does not take longer in a longer queue.
 //!
 //! ```text
 //! Entering -> Waiting -> Holding -> Leaving
@@ -22,7 +23,7 @@ use super::{Fact, Layout, Loss, News, Recipe, Step};
 use crate::{ANY_VERSION, Error, Mode, Names, Op, Reply, Request, WatcherId};
 use bytes::Bytes;
 use std::borrow::Cow;
-use wire::{Acl, ErrorCode};
+use wire::{Acl, ErrorCode, Excerpt};
 
 /// One attempt to reach the front of a lock queue.
 #[derive(Debug)]
@@ -34,8 +35,8 @@ pub struct LockAttempt {
     stage: Stage,
     /// This entry's znode, once it is known.
     own: Option<Node>,
-    /// Whether the children are being read.
-    is_listing: bool,
+    /// The children that are being read.
+    listing: Option<Scope>,
     /// Whether the caller cancelled the attempt while it was unknown whether the znode exists.
     is_stopped: bool,
     /// Whether the session may have expired.
@@ -75,6 +76,16 @@ enum Stage {
     Over,
 }
 
+/// The part of the queue that a listing requests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Scope {
+    /// The end of the queue, which usually has the znode that was just created.
+    Newest,
+    /// The znode with this sequence number, and its predecessor.
+    Before(i32),
+    All,
+}
+
 /// The request ids. At most one request with each id is in flight.
 mod ask {
     pub(super) const CREATE: u32 = 0;
@@ -99,7 +110,7 @@ impl LockAttempt {
             acl,
             stage: Stage::Entering,
             own: None,
-            is_listing: false,
+            listing: None,
             is_stopped: false,
             is_doubtful: false,
             is_lost: false,
@@ -124,10 +135,28 @@ impl LockAttempt {
     }
 
     fn look(&mut self, out: &mut Vec<Step>) {
-        if !std::mem::replace(&mut self.is_listing, true) {
-            let path = self.line.folder().to_owned();
-            out.push(Step::Ask(ask::LIST, Request::Children { path, watch: None }));
+        let scope = match &self.own {
+            // The nearest writer can be any number of readers ahead.
+            _ if self.line.is_shared() => Scope::All,
+            Some(own) => Scope::Before(own.number),
+            None if self.stage == Stage::Entering => Scope::Newest,
+            None => Scope::All,
+        };
+        self.list(scope, out);
+    }
+
+    fn list(&mut self, scope: Scope, out: &mut Vec<Step>) {
+        if self.listing.is_some() {
+            return;
         }
+        self.listing = Some(scope);
+        let path = self.line.folder().to_owned();
+        let request = match scope {
+            Scope::Newest => Request::Excerpt { path, excerpt: NEWEST },
+            Scope::Before(upto) => Request::Excerpt { path, excerpt: Excerpt { upto, count: 2 } },
+            Scope::All => Request::Children { path, watch: None },
+        };
+        out.push(Step::Ask(ask::LIST, request));
     }
 
     fn created(&mut self, outcome: Result<Reply, Error>, out: &mut Vec<Step>) {
@@ -180,13 +209,14 @@ impl LockAttempt {
     }
 
     fn listed(&mut self, outcome: Result<Reply, Error>, out: &mut Vec<Step>) {
-        self.is_listing = false;
+        let scope = self.listing.take();
         if matches!(self.stage, Stage::Entering | Stage::Holding | Stage::Leaving | Stage::Over) {
             return;
         }
-        let names = match outcome {
-            Ok(Reply::Children(names)) => Some(names),
-            Err(Error::Refused(ErrorCode::NoNode)) => None,
+        let (names, omitted) = match outcome {
+            Ok(Reply::Children(names)) => (names, 0),
+            Ok(Reply::Excerpt(names, omitted)) => (names, omitted),
+            Err(Error::Refused(ErrorCode::NoNode)) => (Names::default(), 0),
             Err(Error::ConnectionLost) => return self.look(out),
             Ok(_) => return self.fail(Error::BadReply.into(), out),
             Err(error) => return self.fail(error.into(), out),
@@ -194,8 +224,12 @@ impl LockAttempt {
         match self.stage {
             Stage::Homeless => self.ensure_path(out),
             Stage::Searching { is_synced: false } => self.sync(out),
-            Stage::Searching { is_synced: true } => self.search(&names.unwrap_or_default(), out),
-            Stage::Waiting => self.compare(&names.unwrap_or_default(), out),
+            Stage::Searching { is_synced: true } => self.search(&names, out),
+            Stage::Waiting if omitted == 0 || self.suffices(&names) => {
+                self.compare(&names, omitted, out);
+            }
+            Stage::Waiting if scope == Some(Scope::Newest) => self.look(out),
+            Stage::Waiting => self.list(Scope::All, out),
             Stage::Entering | Stage::Holding | Stage::Leaving | Stage::Over => {}
         }
     }
@@ -249,10 +283,21 @@ impl LockAttempt {
         out.push(Step::Ask(ask::OWN, Request::Exists { path: self.own_path(), watch }));
     }
 
-    fn compare(&mut self, names: &Names, out: &mut Vec<Step>) {
+    /// Whether an excerpt that omits children still shows this entry's position: either its znode
+    /// is the first, or both its znode and its predecessor follow the omitted children.
+    fn suffices(&self, names: &Names) -> bool {
+        let Some(own) = &self.own else { return false };
+        let blocks = |name: &str| self.line.rival(name).is_some_and(|number| number < own.number);
+        names
+            .iter()
+            .position(|name| name == own.name)
+            .is_some_and(|position| position == 0 || names.iter().skip(1).any(|name| blocks(&name)))
+    }
+
+    fn compare(&mut self, names: &Names, omitted: usize, out: &mut Vec<Step>) {
         let Some(own) = &self.own else { return };
-        // This code runs on every handover of the lock, so it makes a single pass over the names.
-        // With thousands of waiters, copying or sorting them would dominate the handover time.
+        // ZooKeeper lists the whole queue on every handover, so this makes a single pass over the
+        // names. With thousands of waiters, copying or sorting them would dominate the time.
         let mut ahead = 0;
         let (mut first, mut last) = ((i32::MAX, Cow::default()), (-1, Cow::default()));
         let mut is_there = false;
@@ -279,7 +324,7 @@ impl LockAttempt {
         let path = self.line.child(&last.1);
         let watch = Some(WatcherId(ask::RIVAL.into()));
         out.push(Step::Ask(ask::RIVAL, Request::GetData { path, watch }));
-        out.push(Step::Tell(News::Waiting { ahead, holder }));
+        out.push(Step::Tell(News::Waiting { ahead: ahead + omitted, holder }));
     }
 
     fn hold(&mut self, out: &mut Vec<Step>) {
@@ -415,3 +460,6 @@ impl Recipe for LockAttempt {
 /// How many times the parent znode is recreated. Retries are needed because the parent can be
 /// deleted whenever it is empty.
 const PATH_RETRIES_MAX: u32 = 10;
+
+/// If more contenders than these arrive between a create and its listing, the listing is repeated.
+const NEWEST: Excerpt = Excerpt { upto: i32::MAX, count: 16 };

@@ -1,9 +1,11 @@
 //! Contenders in one lock queue: at most one holds the lock, and no waiter starves.
 
+use super::harness::server::select;
 use super::harness::{Harness, Scenario, open, run};
 use super::{Fact, Layout, Line, LockAttempt, Loss, News, Recipe, Role, Step};
 use crate::{Error, Op, Reply, Request};
 use bytes::Bytes;
+use proptest::prelude::*;
 use wire::Stat;
 
 const FOLDER: &str = "/a/line";
@@ -75,6 +77,65 @@ fn a_waiter_watches_only_its_predecessor() {
     };
     assert_eq!(path, "/l/lock-0000000002");
     assert_eq!(*news, News::Waiting { ahead: 2, holder: "/l/lock-0000000001".to_owned() });
+}
+
+/// Joins a queue with the number `own`. Returns the path that the attempt then watches, whether it
+/// holds the lock, and how many names it has read.
+fn join(others: &[String], own: usize, has_excerpts: bool) -> (String, bool, usize) {
+    let (mut place, mut steps) = begun();
+    let (mut names, mut read, mut holds) = (others.to_vec(), 0, false);
+    loop {
+        let (n, request) = match steps.remove(0) {
+            Step::Ask(n, request) => (n, request),
+            step => {
+                assert!(matches!(step, Step::Tell(News::Held { .. })), "{step:?}");
+                holds = true;
+                continue;
+            }
+        };
+        let reply = if let Request::Write(Op::Create { path, .. }) = request {
+            names.push(format!("{}{own:010}", &path[3..]));
+            Reply::Created(format!("{path}{own:010}"), Stat { czxid: 9, ..Stat::default() })
+        } else if let Request::GetData { path, .. } | Request::Exists { path, .. } = request {
+            return (path, holds, read);
+        } else if let (Request::Excerpt { excerpt, .. }, true) = (request, has_excerpts) {
+            select(names.clone(), excerpt)
+        } else {
+            Reply::Children(names.iter().cloned().collect())
+        };
+        if let Reply::Excerpt(names, _) | Reply::Children(names) = &reply {
+            read += names.iter().count();
+        }
+        place.handle(Fact::Answered(n, Ok(reply)), &mut steps);
+    }
+}
+
+proptest! {
+    /// The other znodes are contenders with probability `share`, and the rest are unrelated.
+    #[test]
+    fn excerpts_lead_to_the_same_result_as_whole_listings(
+        draws in prop::collection::vec(0..100_u8, 0..60),
+        share in prop::sample::select(&[0, 3, 50, 100][..]),
+        own in 0..70_usize,
+    ) {
+        let name = |(at, draw): (usize, &u8)| {
+            let mark = if *draw < share { "lock" } else { "item" };
+            format!("{mark}-{:010}", at + usize::from(at >= own))
+        };
+        let others: Vec<String> = draws.iter().enumerate().map(name).collect();
+        let ((path, holds, _), whole) = (join(&others, own, true), join(&others, own, false));
+        prop_assert_eq!((path, holds), (whole.0, whole.1));
+    }
+}
+
+#[test]
+fn a_contender_reads_few_names_of_a_long_queue() {
+    for own in [0, 1, 5_000, 10_000] {
+        let numbers = (0..=10_000).filter(|number| *number != own);
+        let others: Vec<String> = numbers.map(|number| format!("lock-{number:010}")).collect();
+        let (_, holds, read) = join(&others, own, true);
+        assert!(holds == (own == 0) && read <= 20, "number {own} read {read} names");
+    }
 }
 
 /// After 2147483647 the sequence numbers turn negative, so a new znode would overtake all other

@@ -7,8 +7,8 @@ use base::{ConnectionId, SessionId, Time};
 use jute::{Decode, Encode, Reader, put_buffer, put_int, put_string};
 use tree::NodeIndex;
 use wire::{
-    Acl, AddWatchMode, AddWatchRequest, CheckWatchesRequest, ErrorCode, EventType, OpCode, Page,
-    PathRequest, PathWatchRequest, SetWatchesRequest, Strings, WatcherType, perms, xid,
+    Acl, AddWatchMode, AddWatchRequest, CheckWatchesRequest, ErrorCode, EventType, Excerpt, OpCode,
+    Page, PathRequest, PathWatchRequest, SetWatchesRequest, Strings, WatcherType, perms, xid,
 };
 
 /// The client of a read: the connection that gets the reply and the watch, the session, and the
@@ -104,9 +104,9 @@ impl Asker<'_> {
         match op {
             OpCode::Exists => self.exists(request, desk, out),
             OpCode::GetData => self.get_data(request, desk, out),
-            OpCode::GetChildren => self.get_children(request, desk, out).map(drop),
+            OpCode::GetChildren => self.get_children(request, true, desk, out).map(drop),
             OpCode::GetChildren2 => {
-                let node = self.get_children(request, desk, out)?;
+                let node = self.get_children(request, false, desk, out)?;
                 desk.tree.stat(node).encode(out);
                 Ok(())
             }
@@ -194,18 +194,39 @@ impl Asker<'_> {
 
     fn get_children(
         &self,
-        request: Reader<'_>,
+        mut request: Reader<'_>,
+        allows_excerpt: bool,
         desk: &mut Desk<'_>,
         out: &mut Vec<u8>,
     ) -> Result<NodeIndex, ErrorCode> {
-        let PathWatchRequest { path, watch } = decode(request)?;
-        let node = match self.put_children(&path, desk, out) {
+        let PathWatchRequest { path, watch } =
+            PathWatchRequest::decode(&mut request).map_err(|_| ErrorCode::MarshallingError)?;
+        let listed = match Excerpt::parse(request.rest()).filter(|_| allows_excerpt) {
+            Some(excerpt) => self.put_excerpt(&path, excerpt, desk, out),
+            None => self.put_children(&path, desk, out),
+        };
+        let node = match listed {
             Err(ErrorCode::NoNode) if !watch => return self.put_page(&path, desk, out),
             other => other?,
         };
         if watch {
             desk.watches.watches().watch_children(self.connection, &path);
         }
+        Ok(node)
+    }
+
+    fn put_excerpt(
+        &self,
+        path: &str,
+        excerpt: Excerpt,
+        desk: &mut Desk<'_>,
+        out: &mut Vec<u8>,
+    ) -> Result<NodeIndex, ErrorCode> {
+        let node = self.readable(path, desk)?;
+        let (names, omitted) = desk.tree.excerpt(node, excerpt);
+        put_names(out, &names);
+        put_int(out, count(omitted));
+        namespaces::read(desk.watches.metrics(), path, names.iter().map(|name| name.len()).sum());
         Ok(node)
     }
 
@@ -220,9 +241,7 @@ impl Asker<'_> {
         let Page { parent, count: wanted, after } = Page::parse(path).ok_or(ErrorCode::NoNode)?;
         let node = self.readable(parent, desk)?;
         let names = desk.tree.children_after(node, after).ok_or(ErrorCode::BadArguments)?;
-        let names: Vec<&str> = names.take(wanted).collect();
-        put_int(out, count(names.len()));
-        names.into_iter().for_each(|name| put_string(out, name));
+        put_names(out, &Vec::from_iter(names.take(wanted)));
         Ok(node)
     }
 
@@ -329,6 +348,11 @@ impl Asker<'_> {
         }
         Ok(())
     }
+}
+
+fn put_names(out: &mut Vec<u8>, names: &[&str]) {
+    put_int(out, count(names.len()));
+    names.iter().for_each(|name| put_string(out, name));
 }
 
 fn decode<'a, T: Decode<'a>>(mut request: Reader<'a>) -> Result<T, ErrorCode> {

@@ -18,7 +18,6 @@ fn malformed_snapshot_is_rejected() {
     builder.node(&node("", -1)).unwrap();
     assert_eq!(builder.node(&node("", -1)), Err(RestoreError::Duplicate(String::new())));
     builder.node(&node("/a", -1)).unwrap();
-    assert_eq!(builder.node(&node("/a", -1)), Err(RestoreError::Duplicate("/a".into())));
     for path in ["/b/c", "a", "//a"] {
         assert_eq!(builder.node(&node(path, -1)), Err(RestoreError::MissingParent(path.into())));
     }
@@ -26,6 +25,22 @@ fn malformed_snapshot_is_rejected() {
     assert!(builder.finish(Zxid(1)).is_ok());
     let empty = TreeBuilder::new(Config::default()).finish(Zxid(0));
     assert_eq!(empty.err(), Some(RestoreError::NoRoot));
+}
+
+/// The twins are in one batch of index updates, or in different ones.
+#[test]
+fn a_duplicate_is_found_at_any_distance() {
+    for (between, after) in [(0, 0), (0, 600), (255, 0), (256, 1), (600, 0), (600, 600)] {
+        let others = |range: std::ops::Range<i32>| range.map(|n| format!("/a/{n}"));
+        let paths = (["", "/a", "/a/twin"].map(str::to_owned).into_iter())
+            .chain(others(0..between))
+            .chain(["/a/twin".to_owned()])
+            .chain(others(between..between + after));
+        let mut builder = TreeBuilder::new(Config::default());
+        let added = { paths }.try_for_each(|path| builder.node(&node(&path, -1)));
+        let error = added.and_then(|()| builder.finish(Zxid(1))).err();
+        assert_eq!(error, Some(RestoreError::Duplicate("/a/twin".into())), "{between}, {after}");
+    }
 }
 
 #[test]

@@ -5,7 +5,16 @@ use super::tree::{Tree, apply, children, stat};
 use super::{Harness, Scenario, open};
 use crate::{ANY_VERSION, Error, Op, OpResult, Reply, Request};
 use std::rc::Rc;
-use wire::ErrorCode;
+use wire::{ErrorCode, Excerpt, split_sequential};
+
+/// A server's response to a request for an excerpt of these children.
+pub(in crate::recipe) fn select(mut names: Vec<String>, excerpt: Excerpt) -> Reply {
+    let number = |name: &String| split_sequential(name).map(|(_, number)| number);
+    names.retain(|name| number(name).is_some_and(|number| number <= excerpt.upto));
+    names.sort_by_key(number);
+    let omitted = names.drain(excerpt.omitted(names.len())).count();
+    Reply::Excerpt(names.into_iter().collect(), omitted)
+}
 
 impl<S: Scenario> Harness<S> {
     /// Executes a client's request on its server, and returns the response.
@@ -45,6 +54,15 @@ impl<S: Scenario> Harness<S> {
                 Ok(match request {
                     Request::Children { .. } => Reply::Children(names.into_iter().collect()),
                     _ => Reply::ChildrenWithStat(names, stat),
+                })
+            }
+            Request::Excerpt { path, excerpt } => {
+                let seen = &self.history[self.clients[at].view];
+                stat(seen, path).ok_or(Error::Refused(ErrorCode::NoNode))?;
+                let names = children(seen, path);
+                Ok(match self.is_old {
+                    true => Reply::Excerpt(names.into_iter().collect(), 0),
+                    false => select(names, *excerpt),
                 })
             }
             Request::GetData { path, watch } | Request::Exists { path, watch } => {

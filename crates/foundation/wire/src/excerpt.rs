@@ -1,0 +1,90 @@
+//! Excerpts of a lock queue, a Quorate extension of `getChildren`.
+//!
+//! A waiter needs only the front of the queue and its own predecessor, but a listing has every
+//! waiter. So a client may append an [`Excerpt`] to its request. The response then has only the
+//! selected sequential children, in ascending order, and after them an int: the number of children
+//! that were omitted between the first name and the second.
+//!
+//! ZooKeeper ignores bytes after a request, and responds with all children and no int. A client
+//! therefore needs no negotiation and no extra round trip.
+
+use jute::{Encode, Reader, put_int};
+use std::ops::Range;
+
+/// Selects the child with the lowest sequence number, and the last `count` children whose numbers
+/// are at most `upto`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Excerpt {
+    /// The highest sequence number to select.
+    pub upto: i32,
+    /// The number of children to select, in addition to the first.
+    pub count: u16,
+}
+
+impl Excerpt {
+    /// Parses the bytes after a `getChildren` request; `None` if they are not an excerpt.
+    #[must_use]
+    #[inline]
+    pub fn parse(trailer: &[u8]) -> Option<Excerpt> {
+        let mut reader = Reader::new(trailer.strip_prefix(MARK)?);
+        Some(Excerpt { upto: reader.int().ok()?, count: reader.int().ok()?.try_into().ok()? })
+    }
+
+    /// The positions to omit, among the `eligible` children whose numbers are at most `upto`.
+    #[must_use]
+    pub fn omitted(self, eligible: usize) -> Range<usize> {
+        let start = eligible.min(1);
+        start..eligible.saturating_sub(self.count.into()).max(start)
+    }
+}
+
+impl Encode for Excerpt {
+    fn encode(&self, out: &mut Vec<u8>) {
+        out.extend_from_slice(MARK);
+        put_int(out, self.upto);
+        put_int(out, self.count.into());
+    }
+}
+
+/// Splits the name of a sequential znode into its prefix and its sequence number. `None` for other
+/// names, and for numbers after the server's counter has overflowed.
+#[must_use]
+pub fn split_sequential(name: &str) -> Option<(&str, i32)> {
+    let (prefix, digits) = name.split_at_checked(name.len().checked_sub(DIGITS)?)?;
+    let is_number = digits.bytes().all(|byte| byte.is_ascii_digit());
+    Some((prefix, digits.parse().ok().filter(|_| is_number)?))
+}
+
+const MARK: &[u8] = b"qexc";
+/// The number of digits in a sequence number.
+const DIGITS: usize = 10;
+
+#[cfg(test)]
+mod tests {
+    use super::{Encode, Excerpt, split_sequential};
+    use proptest::prelude::*;
+
+    proptest! {
+        #[test]
+        fn only_a_whole_excerpt_is_parsed(upto: i32, count: u16, cut in 0..12_usize) {
+            let (excerpt, mut bytes) = (Excerpt { upto, count }, Vec::new());
+            excerpt.encode(&mut bytes);
+            prop_assert_eq!(Excerpt::parse(&bytes), Some(excerpt));
+            prop_assert_eq!(Excerpt::parse(&bytes[..cut]), None);
+        }
+    }
+
+    #[test]
+    fn the_first_and_the_last_children_are_kept() {
+        let omitted = |eligible| Excerpt { upto: 0, count: 2 }.omitted(eligible);
+        assert_eq!([0, 1, 3, 4, 10].map(omitted), [0..0, 1..1, 1..1, 1..2, 1..8]);
+    }
+
+    #[test]
+    fn a_sequence_number_has_ten_digits() {
+        assert_eq!(split_sequential("é-0000000012"), Some(("é-", 12)));
+        for name in ["5", "é000000000", "x+000000012", "x-000000005", "x-2147483648"] {
+            assert_eq!(split_sequential(name), None, "{name}");
+        }
+    }
+}
