@@ -1,8 +1,5 @@
 // The console's page: chooses the view for the route, and holds the dialogs and messages.
 
-/** @import { Route } from "./core/route.js" */
-/** @import { About } from "./types.js" */
-/** @import { ComponentChildren } from "./vendor/preact.js" */
 import { usePoll } from "./core/poll.js";
 import { currentRoute } from "./core/route.js";
 import { closeDialog, openLogin, state, update, useSharedState } from "./core/state.js";
@@ -20,26 +17,8 @@ import {
 import { Heading } from "./parts/common.js";
 import { loaded } from "./parts/loaded.js";
 import { AccessForm, LoginDialog } from "./views/access.js";
-import { EnsembleView } from "./views/ensemble.js";
 import { Header } from "./views/header.js";
-import { LocksView } from "./views/locks.js";
-import { RegistryView } from "./views/registry/registry.js";
-import { SessionsView } from "./views/sessions.js";
-import { TransactionsView } from "./views/transactions.js";
-import { TreeView } from "./views/tree/tree.js";
-
-/**
- * @type {{ name: string, component: (props: { route: Route }) => ComponentChildren,
- *   isOffered: (about: About) => boolean }[]}
- */
-const VIEWS = [
-  { name: "ensemble", component: EnsembleView, isOffered: ({ servers }) => servers !== null },
-  { name: "tree", component: TreeView, isOffered: ({ servers }) => servers !== null },
-  { name: "sessions", component: SessionsView, isOffered: ({ servers }) => servers !== null },
-  { name: "locks", component: LocksView, isOffered: ({ servers }) => servers !== null },
-  { name: "registry", component: RegistryView, isOffered: ({ agents }) => agents.length > 0 },
-  { name: "transactions", component: TransactionsView, isOffered: ({ tx }) => tx !== null },
-];
+import { preloadView, VIEWS, View } from "./views/views.js";
 
 const MESSAGE_MS = 8000;
 
@@ -69,7 +48,7 @@ function App() {
   let content;
   if (isLocked) content = h(AccessForm, null);
   else if (!about) content = [h(Heading, { title: "Connecting" }), loaded(poll, () => null)];
-  else if (view) content = h(view.component, { key: generation, route });
+  else if (view) content = h(View, { key: `${view.name} ${generation}`, view, route });
   else content = h(NoSuchView, null);
   return h(
     Fragment,
@@ -124,5 +103,6 @@ function Message({ message }) {
   );
 }
 
+preloadView(currentRoute().view);
 document.body.replaceChildren();
 render(h(App, null), document.body);

@@ -123,7 +123,7 @@ fn inside(user: &User<'_>, path: &str) -> Option<String> {
 }
 
 fn parent(path: &str) -> &str {
-    path.rsplit_once('/').map(|(parent, _)| parent).filter(|it| !it.is_empty()).unwrap_or("/")
+    wire::parent_and_name(path).map(|(parent, _)| parent).filter(|it| !it.is_empty()).unwrap_or("/")
 }
 
 const ROWS: usize = 100;

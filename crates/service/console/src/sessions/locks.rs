@@ -10,6 +10,7 @@ use crate::tree::{Listing, hex, join};
 use client_core::Line;
 use quorate_client::{Client, Error};
 use std::collections::BTreeMap;
+use wire::split_sequential;
 
 pub(crate) async fn locks(user: &User<'_>, Filter { text, offset }: Filter) -> Result<Locks> {
     let (census, text) = (Cache::get(user).await?, text.to_lowercase());
@@ -23,13 +24,32 @@ pub(crate) async fn locks(user: &User<'_>, Filter { text, offset }: Filter) -> R
         queues.filter(|(path, _)| path.to_lowercase().contains(&text)).collect();
     queues.sort_by_key(|(_, names)| std::cmp::Reverse(names.len()));
     let (client, mut total, mut locks) = (user.client().await?, queues.len(), Vec::new());
-    let start = |(path, names): (String, _)| {
-        (client.acl(&path), describe(&client, &census, path, names, |holders| holders + 1))
-    };
-    for (allowed, lock) in Vec::from_iter(queues.into_iter().skip(offset).take(ROWS).map(start)) {
+    let shown = queues.into_iter().skip(offset).take(ROWS);
+    let mut listings = Vec::new();
+    for (allowed, path, names) in Vec::from_iter(shown.map(|it| (client.acl(&it.0), it.0, it.1))) {
         match allowed.await {
             Err(Error::NoAuth | Error::NoNode) => total -= 1,
-            result => locks.push(result.map_err(at("a lock")).and(lock.await)?),
+            result => {
+                let is_small = result.map_err(at(&path))?.1.num_children <= REREAD_MAX;
+                listings.push((is_small.then(|| client.children(&path)), path, names));
+            }
+        }
+    }
+    let mut descriptions = Vec::new();
+    for (listing, path, mut names) in listings {
+        // The census is too old to tell who holds a lock now.
+        if let Some(listing) = listing {
+            match listing.await {
+                Err(Error::NoAuth | Error::NoNode) => names.clear(),
+                result => names = result.map_err(at(&path))?,
+            }
+        }
+        descriptions.push(describe(&client, &census, path, names, |holders| holders + 1));
+    }
+    for description in descriptions {
+        match description.await? {
+            Lock { total: 0, .. } => total -= 1,
+            lock => locks.push(lock),
         }
     }
     Ok(Locks { locks, total, hints: census.hints.clone() })
@@ -73,7 +93,7 @@ fn describe<'a>(
             };
             contenders.push(Contender {
                 is_holder: place < holders,
-                is_shared: is_reader(&name),
+                is_shared: Line::is_reader(&name),
                 name,
                 since: stat.ctime,
                 session: hex(stat.ephemeral_owner),
@@ -89,7 +109,9 @@ fn describe<'a>(
 fn kind(names: &[String]) -> LockKind {
     let has = |mark: &str| names.iter().any(|name| name.contains(mark));
     match () {
-        () if has("__WRIT__") || names.iter().any(|it| is_reader(it)) => LockKind::ReadWriteLock,
+        () if has("__WRIT__") || names.iter().any(|it| Line::is_reader(it)) => {
+            LockKind::ReadWriteLock
+        }
         () if has("lock-") || has("__lock__") => LockKind::Lock,
         () if has("latch-") => LockKind::Election,
         () if has("lease-") => LockKind::Semaphore,
@@ -97,15 +119,11 @@ fn kind(names: &[String]) -> LockKind {
     }
 }
 
-fn is_reader(name: &str) -> bool {
-    name.contains("__READ__") || name.contains("__rlock__")
+fn sequence(name: &str) -> Option<i32> {
+    split_sequential(name).map(|(_, number)| number)
 }
 
-/// The ten digits that a server appends to the name of a sequential znode.
-fn sequence(name: &str) -> Option<u64> {
-    let digits = name.get(name.len().checked_sub(10)?..)?;
-    digits.bytes().all(|byte| byte.is_ascii_digit()).then(|| digits.parse().ok())?
-}
-
+/// The list of locks reads a queue from the tree if its parent has at most this many children.
+const REREAD_MAX: i32 = 20_000;
 const CONTENDERS_MAX: i32 = 100_000;
 const LABEL_BYTES: usize = 200;
