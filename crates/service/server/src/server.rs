@@ -56,8 +56,8 @@ use tokio::sync::Notify;
 /// Server options that are not in the configuration file.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The number of threads that run connections; 0 for one per processor. More are of little use,
-    /// because workers never block on a client, and only briefly on the disk.
+    /// The number of threads that run connections; 0 for one fewer than there are processors, but
+    /// at least one.
     pub workers: usize,
     /// The version that `srvr` shows, in the form of [`four_letter_words::full_version`].
     pub version: String,
@@ -435,7 +435,9 @@ fn worker_count(asked: usize) -> usize {
     if asked > 0 {
         return asked;
     }
-    std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
+    // One processor is left for the threads that drive the member and sync the log. A worker that
+    // shares a processor waits for whole time slices, and so do all of its connections.
+    std::thread::available_parallelism().map_or(1, |processors| (processors.get() - 1).max(1))
 }
 
 fn start_purge<D>(disk: D, service: &Service) -> io::Result<Option<Purge>>

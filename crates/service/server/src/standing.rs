@@ -39,6 +39,17 @@ impl Standing {
         }
     }
 
+    /// The ensemble's identity in hexadecimal, once the member knows it.
+    pub(crate) fn identity(&self) -> Option<String> {
+        Some(format!("{:016x}", self.relations.as_ref()?.identity?))
+    }
+
+    /// The sorted names of the settings in which another member differs from this one.
+    pub(crate) fn differing_settings(&self) -> Option<Vec<String>> {
+        let names = self.relations.as_ref()?.differences.iter().map(|it| it.name.to_string());
+        Some(Vec::from_iter(std::collections::BTreeSet::from_iter(names)))
+    }
+
     /// The same status after the member has stopped serving.
     pub(crate) fn without_service(&self) -> Standing {
         let status = Status { serving: false, ..self.status.clone() };

@@ -82,7 +82,8 @@ impl Kind {
         Ok(match self {
             Kind::Reference38 => test_env::zookeeper("3.8"),
             Kind::Reference39 => test_env::zookeeper("3.9"),
-            Kind::Ours(engine) => serve(&["--engine", engine.name()])?,
+            // On two processors the default is one worker, which would hide races between workers.
+            Kind::Ours(engine) => serve(&["--engine", engine.name(), "--workers", "2"])?,
         })
     }
 }

@@ -64,7 +64,7 @@ pub(crate) struct Arguments {
     pub(crate) audit_file: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) rotation: Rotation,
-    /// Number of threads that serve connections [default: one per processor]
+    /// Number of threads that serve connections [default: processors minus one, at least 1]
     #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
     pub(crate) workers: usize,
 }

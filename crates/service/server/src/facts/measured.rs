@@ -5,7 +5,6 @@ use crate::counters::Counters;
 use crate::environment;
 use crate::sync::lock;
 use metrics::{Gauges, Identity, Metrics, QuotaGauges, Traffic, View};
-use std::collections::BTreeSet;
 
 /// A copy of all metrics.
 #[derive(Clone, Debug)]
@@ -45,13 +44,10 @@ impl Facts {
         let Counters { traffic, mut metrics, auth_failures, proposal_sizes, ring, .. } =
             self.service.counters();
         metrics.counters.digest_mismatches_count = self.service.hub.tree().digest_mismatches();
-        let relations = self.standing.as_ref().and_then(|standing| standing.relations.as_ref());
-        let differences = relations.iter().flat_map(|relations| &relations.differences);
-        let differing: BTreeSet<&str> = differences.map(|difference| &*difference.name).collect();
-        let differing = Vec::from_iter(differing);
+        let differing = self.standing.as_ref().and_then(|standing| standing.differing_settings());
         let gauges = Gauges {
-            differing_settings_count: relations
-                .map(|_| i64::try_from(differing.len()).unwrap_or(i64::MAX)),
+            differing_settings_count: (differing.as_ref())
+                .map(|names| i64::try_from(names.len()).unwrap_or(i64::MAX)),
             auth_failed_count: i64::try_from(auth_failures).unwrap_or(i64::MAX),
             leader: self.leader_gauges(proposal_sizes),
             quorum_size: self.quorum_size(),
@@ -64,8 +60,8 @@ impl Facts {
             server_state: self.known_mode().name(),
             peer_state: self.peer_state(),
             observer_master_id: self.observer_master_id(),
-            ensemble_identity: relations.and_then(|it| it.identity).map(|id| format!("{id:016x}")),
-            differing_settings: (!differing.is_empty()).then(|| differing.join(",")),
+            ensemble_identity: self.standing.as_ref().and_then(|standing| standing.identity()),
+            differing_settings: differing.filter(|it| !it.is_empty()).map(|it| it.join(",")),
             gauges,
             traffic,
             metrics,

@@ -6,7 +6,6 @@ use crate::sync::lock;
 use base::{NodeId, SessionId};
 use four_letter_words::{MemberStatus, Mode, SessionWatch, Source};
 use node::PeerState;
-use std::collections::BTreeSet;
 use storage::Disk;
 
 impl Facts {
@@ -45,12 +44,10 @@ impl Facts {
         let id = |node: &NodeId| node.0.cast_signed();
         // With `leaderServes=no` a leader has no mode, but the ensemble has a quorum.
         let leads = status.serving && status.role == PeerState::Leading;
-        let differences = relations.iter().flat_map(|relations| &relations.differences);
-        let differing: BTreeSet<String> = differences.map(|it| it.name.to_string()).collect();
         MemberStatus {
             id: Some(id(&ensemble.me)),
             engine: Some(ensemble.engine.kind.name().to_owned()),
-            identity: relations.and_then(|it| it.identity).map(|id| format!("{id:016x}")),
+            identity: standing.identity(),
             role: if leads { Some(Mode::Leader.name().to_owned()) } else { own.role },
             phase: Some(standing.peer_state()),
             is_vote_suspended: relations.is_some_and(|relations| !relations.votes),
@@ -60,7 +57,7 @@ impl Facts {
             write_quorum: ensemble.engine.write_quorum,
             synced: leads
                 .then(|| status.followers.iter().chain(&status.observers).map(id).collect()),
-            differing_settings: differing.into_iter().collect(),
+            differing_settings: standing.differing_settings().unwrap_or_default(),
             elections: elections.recent.into(),
             ..own
         }

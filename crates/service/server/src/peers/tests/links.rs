@@ -14,7 +14,15 @@ use std::time::{Duration, Instant};
 
 /// Bytes whose values depend on their offset in the stream.
 pub(super) fn pattern(from: usize, size: usize) -> Vec<u8> {
-    (from..from + size).map(|at| (at / 251 + at) as u8).collect()
+    // Copy whole periods: computing each byte would take most of the time of an unoptimized test.
+    static PERIOD: std::sync::LazyLock<Vec<u8>> =
+        std::sync::LazyLock::new(|| (0..251 * 256).map(|at| (at / 251 + at) as u8).collect());
+    let mut bytes = Vec::with_capacity(size);
+    while bytes.len() < size {
+        let rest = &PERIOD[(from + bytes.len()) % PERIOD.len()..];
+        bytes.extend_from_slice(&rest[..rest.len().min(size - bytes.len())]);
+    }
+    bytes
 }
 
 fn read_all(socket: &mut TcpStream, size: usize) -> Vec<u8> {
