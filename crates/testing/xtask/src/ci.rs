@@ -1,11 +1,11 @@
 //! `cargo xtask ci`: runs the gate (the checks for every change), the full tier, or single steps.
-//! [`steps`] lists the steps.
+//! [`steps`] lists the steps, and [`runner`] runs them.
 
+mod runner;
 mod steps;
 
-use crate::tree;
 use anyhow::{Context, Result, bail};
-use std::io::Write;
+use runner::{Runner, perform};
 use std::process::Command;
 use std::time::Instant;
 use steps::{Binary, Step, Tier};
@@ -28,24 +28,21 @@ pub(crate) fn run(flags: &[&str]) -> Result<()> {
         perform(&steps::install(options.tier))?;
     }
     let start = Instant::now();
-    let (mut built, mut failures) = (Vec::new(), Vec::new());
-    for group in chosen.chunk_by(|a, b| a.group.is_some() && a.group == b.group) {
-        // Build first, so that no step runs a stale binary.
-        for binary in group.iter().filter_map(|step| step.binary) {
-            if !built.contains(&binary) {
-                perform(&binary.build())?;
-                built.push(binary);
-            }
-        }
-        failures.extend(perform_together(group).into_iter().filter_map(Result::err));
-        if !failures.is_empty() && !options.keep_going {
-            break;
-        }
-    }
-    if !failures.is_empty() {
-        let failures: Vec<String> = failures.iter().map(|error| format!("{error:#}")).collect();
-        bail!("{}", failures.join("\n"));
-    }
+    // Steps that are chosen by name run one after the other, and show their output at once.
+    let is_background = |step: &mut Step| step.in_background && options.only.is_none();
+    let background: Vec<Step> = chosen.extract_if(.., is_background).collect();
+    let lints = chosen.iter().take_while(|step| step.tier == Tier::Gate && step.binary.is_none());
+    let (lints, rest) = chosen.split_at(lints.count());
+    let (gate, full) = rest.split_at(rest.partition_point(|step| step.tier == Tier::Gate));
+    let runner = Runner::new(options.keep_going);
+    runner.foreground(lints);
+    background.iter().for_each(|step| runner.build_for(step));
+    std::thread::scope(|scope| {
+        scope.spawn(|| runner.background(&background));
+        runner.foreground(gate);
+    });
+    runner.foreground(full);
+    runner.finish(chosen.iter().chain(&background))?;
     println!("ci: everything passed in {} s", start.elapsed().as_secs());
     Ok(())
 }
@@ -111,51 +108,6 @@ impl<'a> Options<'a> {
         all.retain(|step| step.tier <= self.tier);
         Ok(all)
     }
-}
-
-/// Runs steps concurrently, and prints the output of each step in one piece.
-fn perform_together(steps: &[Step]) -> Vec<Result<()>> {
-    if let [step] = steps {
-        return vec![perform(step)];
-    }
-    let run = |step: &Step| {
-        let start = Instant::now();
-        let output = command(step)?.output()?;
-        let seconds = start.elapsed().as_secs();
-        let mut out = std::io::stdout().lock();
-        writeln!(out, "ci: {}: {}", step.name, step.line)?;
-        out.write_all(&output.stdout)?;
-        out.write_all(&output.stderr)?;
-        writeln!(out, "ci: {} took {seconds} s in parallel with other steps", step.name)?;
-        if !output.status.success() {
-            bail!("{} failed: {}", step.name, step.line);
-        }
-        Ok(())
-    };
-    std::thread::scope(|scope| {
-        let threads: Vec<_> = steps.iter().map(|step| scope.spawn(|| run(step))).collect();
-        threads.into_iter().map(|thread| thread.join().expect("the step does not panic")).collect()
-    })
-}
-
-fn perform(step: &Step) -> Result<()> {
-    println!("ci: {}: {}", step.name, step.line);
-    let start = Instant::now();
-    let status = command(step)?.status()?;
-    println!("ci: {} took {} s", step.name, start.elapsed().as_secs());
-    if !status.success() {
-        bail!("{} failed: {}", step.name, step.line);
-    }
-    Ok(())
-}
-
-fn command(step: &Step) -> Result<Command> {
-    let mut command = tree::command("sh");
-    command.args(["-c", &step.line]);
-    if let Some(binary) = step.binary {
-        command.env("QUORATE_BIN", std::path::absolute(binary.path())?);
-    }
-    Ok(command)
 }
 
 /// The first digits of the commit's hash, as a number.

@@ -21,6 +21,8 @@ pub(super) struct Step {
     pub(super) binary: Option<Binary>,
     /// Adjacent steps of the same group run at the same time.
     pub(super) group: Option<Group>,
+    /// Whether the step only computes, and runs beside the other steps of the gate.
+    pub(super) in_background: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,6 +59,10 @@ impl Step {
         Step { binary: Some(binary), ..self }
     }
 
+    fn in_background(self) -> Step {
+        Step { in_background: true, ..self }
+    }
+
     fn within(self, group: Group) -> Step {
         Step { group: Some(group), ..self }
     }
@@ -89,23 +95,28 @@ pub(super) fn all(commit: u64) -> Result<Vec<Step>> {
 }
 
 fn gate(commit: u64) -> Vec<Step> {
+    // Cargo locks its directory, so in a shared one the other steps would wait for Clippy.
+    let clippy = format!(
+        "cargo clippy --workspace --all-targets --quiet --target-dir {} -- -D warnings",
+        tree::target().join("clippy").display()
+    );
     let mut steps = vec![
         step("fmt", "cargo fmt --all --check"),
         step("tidy", "cargo xtask tidy"),
         step("scripts", ".ci/scripts"),
         step("pages", ".ci/pages"),
-        step("clippy", "cargo clippy --workspace --all-targets --quiet -- -D warnings"),
+        step("clippy", clippy).in_background(),
         step("tests", TESTS).on(Binary::Test),
         step("peers", "cargo xtask ignored gate").on(Binary::Test),
     ];
     let samples = SIMULATIONS.iter().map(|it| it.step("", it.sample(commit)));
-    steps.extend(samples);
-    steps.extend([
-        step("explore", "\"$QUORATE_BIN\" sim explore").on(Binary::Test),
-        step("explore-raft", "\"$QUORATE_BIN\" sim explore --engine raft").on(Binary::Test),
-        step("explore-paxos", "\"$QUORATE_BIN\" sim explore --engine paxos").on(Binary::Test),
-        step("lab", "interop/pages/lab/browser \"$QUORATE_BIN\"").on(Binary::Test),
-    ]);
+    let explore = [
+        step("explore", "\"$QUORATE_BIN\" sim explore"),
+        step("explore-raft", "\"$QUORATE_BIN\" sim explore --engine raft"),
+        step("explore-paxos", "\"$QUORATE_BIN\" sim explore --engine paxos"),
+    ];
+    steps.extend(samples.chain(explore).map(|step| step.on(Binary::Test).in_background()));
+    steps.push(step("lab", "interop/pages/lab/browser \"$QUORATE_BIN\"").on(Binary::Test));
     steps.extend(clients().map(|step| step.on(Binary::Test).within(Group::Clients)));
     steps.extend(kazoo().map(|step| step.on(Binary::Test).within(Group::Kazoo)));
     steps
@@ -249,7 +260,9 @@ fn clients() -> impl Iterator<Item = Step> {
 
 fn kazoo() -> impl Iterator<Item = Step> {
     let ensemble = |name, flags, port| {
-        let line = format!("interop/kazoo-suite/run --ensemble {}", serve(flags));
+        // On two processors the default is one worker, which would hide races between workers.
+        let command = serve(&format!("--workers 2 {flags}"));
+        let line = format!("interop/kazoo-suite/run --ensemble {command}");
         step(name, format!("ZOOKEEPER_PORT_OFFSET={port} {line}"))
     };
     [
@@ -267,8 +280,9 @@ fn serve(flags: &str) -> String {
     format!("\"$QUORATE_BIN serve {flags}{{cfg}}\"")
 }
 
-fn step(name: impl Into<String>, line: impl Into<String>) -> Step {
-    Step { name: name.into(), line: line.into(), tier: Tier::Gate, binary: None, group: None }
+pub(super) fn step(name: impl Into<String>, line: impl Into<String>) -> Step {
+    let (name, line) = (name.into(), line.into());
+    Step { name, line, tier: Tier::Gate, binary: None, group: None, in_background: false }
 }
 
 /// The test command of the README.

@@ -1,0 +1,147 @@
+//! Runs steps, and collects their failures.
+//!
+//! Tests with real processes leave the processors idle for much of their time. Steps that only
+//! compute therefore run beside them, at the lowest priority, so that they do not slow down tests
+//! that have timeouts.
+
+use super::steps::{Binary, Step};
+use crate::tree;
+use anyhow::{Error, Result, bail, ensure};
+use std::io::Write;
+use std::process::Command;
+use std::sync::Mutex;
+use std::time::Instant;
+
+pub(super) struct Runner {
+    keep_going: bool,
+    /// The binaries whose build was started, and whether it succeeded.
+    built: Mutex<Vec<(Binary, bool)>>,
+    passed: Mutex<Vec<String>>,
+    failures: Mutex<Vec<Error>>,
+}
+
+impl Runner {
+    pub(super) fn new(keep_going: bool) -> Runner {
+        let (built, passed, failures) = Default::default();
+        Runner { keep_going, built, passed, failures }
+    }
+
+    /// Runs the steps in order. Adjacent steps of one group run at the same time.
+    pub(super) fn foreground(&self, steps: &[Step]) {
+        for group in steps.chunk_by(|a, b| a.group.is_some() && a.group == b.group) {
+            group.iter().for_each(|step| self.build_for(step));
+            match group {
+                _ if self.has_stopped() => return,
+                [step] => self.record(step, perform(step)),
+                _ => std::thread::scope(|scope| {
+                    for step in group {
+                        scope.spawn(|| self.record(step, perform_quietly(step, 0)));
+                    }
+                }),
+            }
+        }
+    }
+
+    /// Runs the steps in order, at the lowest priority. Their binaries must have been built.
+    pub(super) fn background(&self, steps: &[Step]) {
+        for step in steps.iter().take_while(|_| !self.has_stopped()) {
+            self.record(step, perform_quietly(step, NICENESS_MAX));
+        }
+    }
+
+    /// Builds the step's binary once per run, so that no step runs a stale binary.
+    pub(super) fn build_for(&self, step: &Step) {
+        let is_new = |binary: &Binary| lock(&self.built).iter().all(|(built, _)| built != binary);
+        if let Some(binary) = step.binary.filter(|binary| is_new(binary) && !self.has_stopped()) {
+            let result = perform(&binary.build());
+            lock(&self.built).push((binary, result.is_ok()));
+            lock(&self.failures).extend(result.err());
+        }
+    }
+
+    /// Fails unless all these steps have passed. Steps do not finish in the order of their list, so
+    /// the error names the remaining ones.
+    pub(super) fn finish<'a>(self, steps: impl Iterator<Item = &'a Step>) -> Result<()> {
+        let names = steps.map(|step| &step.name).filter(|name| !lock(&self.passed).contains(name));
+        let remaining = names.cloned().collect::<Vec<_>>().join(",");
+        let failures: String = lock(&self.failures).iter().map(|it| format!("{it:#}\n")).collect();
+        ensure!(remaining.is_empty(), "{failures}to continue: cargo xtask ci --only {remaining}");
+        Ok(())
+    }
+
+    /// A failed build stops even a run with `--keep-going`.
+    fn has_stopped(&self) -> bool {
+        let lacks_binary = lock(&self.built).iter().any(|(_, succeeded)| !succeeded);
+        lacks_binary || !(self.keep_going || lock(&self.failures).is_empty())
+    }
+
+    fn record(&self, step: &Step, result: Result<()>) {
+        match result {
+            Ok(()) => lock(&self.passed).push(step.name.clone()),
+            Err(error) => lock(&self.failures).push(error),
+        }
+    }
+}
+
+pub(super) fn perform(step: &Step) -> Result<()> {
+    println!("ci: {}: {}", step.name, step.line);
+    let start = Instant::now();
+    let status = command(step, 0)?.status()?;
+    println!("ci: {} took {} s", step.name, start.elapsed().as_secs());
+    if !status.success() {
+        bail!("{} failed: {}", step.name, step.line);
+    }
+    Ok(())
+}
+
+/// Prints the step's output in one piece at the end, because other steps run at the same time.
+fn perform_quietly(step: &Step, niceness: u8) -> Result<()> {
+    let start = Instant::now();
+    let output = command(step, niceness)?.output()?;
+    let seconds = start.elapsed().as_secs();
+    let mut out = std::io::stdout().lock();
+    writeln!(out, "ci: {}: {}", step.name, step.line)?;
+    out.write_all(&output.stdout)?;
+    out.write_all(&output.stderr)?;
+    writeln!(out, "ci: {} took {seconds} s in parallel with other steps", step.name)?;
+    if !output.status.success() {
+        bail!("{} failed: {}", step.name, step.line);
+    }
+    Ok(())
+}
+
+fn command(step: &Step, niceness: u8) -> Result<Command> {
+    let mut command = tree::command("nice");
+    command.args(["-n", &niceness.to_string(), "sh", "-c", &step.line]);
+    if let Some(binary) = step.binary {
+        command.env("QUORATE_BIN", std::path::absolute(binary.path())?);
+    }
+    Ok(command)
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex.lock().expect("no thread panics while it holds the lock")
+}
+
+const NICENESS_MAX: u8 = 19;
+
+#[cfg(test)]
+mod tests {
+    use super::Runner;
+    use crate::ci::steps::step;
+
+    #[test]
+    fn a_failure_in_the_background_counts_and_stops_later_steps() {
+        let steps = [step("a", "true"), step("b", "false"), step("c", "true"), step("d", "true")];
+        for (keep_going, remaining) in [(false, "b,c,d"), (true, "b")] {
+            let runner = Runner::new(keep_going);
+            runner.background(&steps[..3]);
+            runner.foreground(&steps[3..]);
+            let error = runner.finish(steps.iter()).unwrap_err().to_string();
+            assert_eq!(
+                error,
+                format!("b failed: false\nto continue: cargo xtask ci --only {remaining}")
+            );
+        }
+    }
+}
