@@ -88,7 +88,8 @@ pub enum Step {
 pub enum News {
     /// The recipe is waiting, because other contenders are ahead of it in the queue.
     Waiting {
-        /// The number of contenders ahead.
+        /// The number of contenders ahead. If a lock's parent also has unrelated sequential
+        /// children, this number may include them, and `holder` may be a later contender.
         ahead: usize,
         /// The path of the first contender's znode. That contender holds the resource.
         holder: String,

@@ -85,13 +85,11 @@ fn join(others: &[String], own: usize, has_excerpts: bool) -> (String, bool, usi
     let (mut place, mut steps) = begun();
     let (mut names, mut read, mut holds) = (others.to_vec(), 0, false);
     loop {
-        let (n, request) = match steps.remove(0) {
-            Step::Ask(n, request) => (n, request),
-            step => {
-                assert!(matches!(step, Step::Tell(News::Held { .. })), "{step:?}");
-                holds = true;
-                continue;
-            }
+        let step = steps.remove(0);
+        let Step::Ask(n, request) = step else {
+            assert!(matches!(step, Step::Tell(News::Held { .. })), "{step:?}");
+            holds = true;
+            continue;
         };
         let reply = if let Request::Write(Op::Create { path, .. }) = request {
             names.push(format!("{}{own:010}", &path[3..]));
