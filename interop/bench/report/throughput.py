@@ -34,7 +34,8 @@ def compare(plan: Plan, workloads: Sequence[str], targets: Mapping[str, str], *f
 
 def one_server(plan: Plan) -> Results:
     listed = subprocess.check_output([QUORATE, "bench", "list"], text=True)
-    workloads = [line.split()[0] for line in listed.splitlines()]
+    # Idle sessions have no throughput to compare.
+    workloads = [line.split()[0] for line in listed.splitlines() if not line.startswith("idle")]
     with started("Quorate", 1) as own, started(ZOOKEEPER, 1) as other:
         return compare(plan, workloads, {"Quorate": addresses(own), ZOOKEEPER: addresses(other)})
 
