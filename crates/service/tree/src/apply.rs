@@ -279,8 +279,7 @@ impl Tree {
             ephemeral_owner: owner_of(header, create),
             ..StatPersisted::default()
         };
-        let node = self.link((parent, name), path, create.data, acl, &stat, foreseen.1);
-        self.nodes.add_to_index(crate::index::hash(parent, name.as_bytes()), node);
+        let node = self.insert_at((parent, name), path, create.data, acl, &stat, foreseen.1);
         self.quota_after_create(path, parent_path, name, create.data);
         self.report(EventType::NodeCreated, path, acl, on_change);
         let parent_acl = self.nodes.record(parent).acl;

@@ -22,6 +22,7 @@ mod change;
 mod digest;
 mod foresight;
 mod index;
+mod insert;
 mod listings;
 mod nodes;
 mod owned;

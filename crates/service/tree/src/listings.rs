@@ -77,24 +77,39 @@ pub(crate) struct Listings {
 }
 
 impl Listings {
-    /// Updates the cache of a parent after `child` was added or removed. `children` is their new
-    /// number.
+    /// Updates the cache of a parent after `child` was added. `children` is their new number.
     #[inline]
-    pub(crate) fn changed(&mut self, family: u32, children: u32, child: u32, name: &[u8]) {
-        if children >= CHILDREN_MIN {
-            let cached = self.cached.entry(family).or_default();
-            cached.listing.take();
-            if let Some(queue) = cached.queue.get_mut()
-                && let Some(entry) = queue_entry(name, child)
-            {
-                match queue.binary_search(&entry) {
-                    Ok(at) => _ = queue.remove(at),
-                    Err(at) => queue.insert(at, entry),
-                }
-            }
-        } else if children == CHILDREN_MIN - 1 {
-            self.cached.remove(&family);
+    pub(crate) fn added(&mut self, family: u32, children: u32, child: u32, name: &[u8]) {
+        if let Some(queue) = self.invalidate(family, children)
+            && let Some(entry) = queue_entry(name, child)
+        {
+            queue.insert(queue.partition_point(|other| *other < entry), entry);
         }
+    }
+
+    /// Updates the cache of a parent after `child` was removed. `children` is their new number.
+    #[inline]
+    pub(crate) fn removed(&mut self, family: u32, children: u32, child: u32, name: &[u8]) {
+        if children == CHILDREN_MIN - 1 {
+            self.cached.remove(&family);
+        } else if let Some(queue) = self.invalidate(family, children)
+            && let Some(entry) = queue_entry(name, child)
+        {
+            queue.remove(
+                queue.binary_search(&entry).expect("the queue has all sequential children"),
+            );
+        }
+    }
+
+    /// Drops the listing of a large parent, and returns its queue if it has one.
+    #[inline]
+    fn invalidate(&mut self, family: u32, children: u32) -> Option<&mut Queue> {
+        if children < CHILDREN_MIN {
+            return None;
+        }
+        let cached = self.cached.entry(family).or_default();
+        cached.listing.take();
+        cached.queue.get_mut()
     }
 
     /// The cache of the parent with this `Family` slot, if the parent has enough children.

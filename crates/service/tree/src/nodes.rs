@@ -216,7 +216,7 @@ impl Nodes {
         let next = std::mem::replace(&mut family.first, node);
         family.children += 1;
         let children = family.children;
-        self.listings.changed(self.records[parent].family, children, node, name.as_bytes());
+        self.listings.added(self.records[parent].family, children, node, name.as_bytes());
         self.records[node].next = next;
         if next != NONE {
             self.records[next].prev = node;
@@ -253,7 +253,7 @@ impl Nodes {
         siblings.children -= 1;
         let children = siblings.children;
         let name = self.blobs.name(blob);
-        self.listings.changed(self.records[parent].family, children, node, name);
+        self.listings.removed(self.records[parent].family, children, node, name);
         self.index.remove(index::hash(parent, name), node);
         self.blobs.remove(blob);
         if family != NONE {

@@ -3,7 +3,6 @@
 use crate::acl_cache::{self, AclCache};
 use crate::digest::{DigestPrefix, Digests, counts, digest_of};
 use crate::foresight::{Foreseen, Neighbourhood};
-use crate::index;
 use crate::nodes::{Nodes, ROOT};
 use crate::owned::{Owned, ReapRules};
 use crate::quota::{self, Quota, QuotaPaths, QuotaText};
@@ -451,40 +450,6 @@ impl Tree {
             0
         };
         self.nodes.add_family(node, prefix);
-    }
-
-    /// Adds a node at an unused path whose parent exists.
-    pub(crate) fn insert(
-        &mut self,
-        path: &str,
-        data: Option<&[u8]>,
-        acl: u32,
-        stat: &StatPersisted,
-    ) -> u32 {
-        let (parent_path, name) = wire::parent_and_name(path).expect("a path with a slash");
-        let parent = self.nodes.find_parent(parent_path).expect("the parent exists");
-        let node = self.link((parent, name), path, data, acl, stat, None);
-        self.nodes.add_to_index(index::hash(parent, name.as_bytes()), node);
-        node
-    }
-
-    /// Adds a node at an unused path, and updates the links, the digest, the owner indexes and the
-    /// size. The caller must add the node to the index.
-    pub(crate) fn link(
-        &mut self,
-        (parent, name): (u32, &str),
-        path: &str,
-        data: Option<&[u8]>,
-        acl: u32,
-        stat: &StatPersisted,
-        foreseen: Option<Foreseen>,
-    ) -> u32 {
-        self.ensure_family(parent, &path[..path.len() - name.len() - 1]);
-        let node = self.nodes.link(parent, name, data, acl, stat);
-        self.redigest(node, path, data, foreseen);
-        self.owned.insert(self.config.owners.kind(stat.ephemeral_owner), node);
-        self.size += node_size(path, data);
-        node
     }
 }
 

@@ -1,0 +1,56 @@
+//! Adds a node to all structures of the tree.
+
+use crate::foresight::Foreseen;
+use crate::index;
+use crate::tree::{Tree, node_size};
+use wire::StatPersisted;
+
+impl Tree {
+    /// Adds a node at an unused path whose parent exists.
+    pub(crate) fn insert(
+        &mut self,
+        path: &str,
+        data: Option<&[u8]>,
+        acl: u32,
+        stat: &StatPersisted,
+    ) -> u32 {
+        let (parent_path, name) = wire::parent_and_name(path).expect("a path with a slash");
+        let parent = self.nodes.find_parent(parent_path).expect("the parent exists");
+        self.insert_at((parent, name), path, data, acl, stat, None)
+    }
+
+    /// Like [`Tree::insert`], for a caller that has found the parent.
+    #[inline]
+    pub(crate) fn insert_at(
+        &mut self,
+        (parent, name): (u32, &str),
+        path: &str,
+        data: Option<&[u8]>,
+        acl: u32,
+        stat: &StatPersisted,
+        foreseen: Option<Foreseen>,
+    ) -> u32 {
+        let node = self.link((parent, name), path, data, acl, stat, foreseen);
+        self.nodes.add_to_index(index::hash(parent, name.as_bytes()), node);
+        node
+    }
+
+    /// Adds a node at an unused path, and updates the links, the digest, the owner indexes and the
+    /// size. Only a `TreeBuilder` calls this directly, and adds the node to the index later.
+    pub(crate) fn link(
+        &mut self,
+        (parent, name): (u32, &str),
+        path: &str,
+        data: Option<&[u8]>,
+        acl: u32,
+        stat: &StatPersisted,
+        foreseen: Option<Foreseen>,
+    ) -> u32 {
+        self.ensure_family(parent, &path[..path.len() - name.len() - 1]);
+        let node = self.nodes.link(parent, name, data, acl, stat);
+        self.redigest(node, path, data, foreseen);
+        self.owned.insert(self.config.owners.kind(stat.ephemeral_owner), node);
+        self.size += node_size(path, data);
+        node
+    }
+}
