@@ -138,11 +138,11 @@ impl Source for Facts {
     }
 
     fn dump(&self) -> Dump {
-        let ephemerals = {
-            let tree = self.service.hub.tree();
-            let sessions = tree.sessions_with_ephemerals();
-            sessions.map(|session| (session, tree.ephemerals(session).collect())).collect()
-        };
+        // Writes wait while the tree is locked, so it is locked for one session at a time.
+        let tree = || self.service.hub.tree();
+        let sessions = Vec::from_iter(tree().sessions_with_ephemerals());
+        let paths = |session| (session, Vec::from_iter(tree().ephemerals(session)));
+        let ephemerals = sessions.into_iter().map(paths).filter(|it| !it.1.is_empty()).collect();
         Dump {
             local_sessions: self.local_sessions(),
             sessions: self.sessions(),

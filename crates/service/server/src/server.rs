@@ -391,6 +391,7 @@ where
         failure,
         workers,
         stopping: AtomicBool::new(false),
+        listing: tokio::sync::Mutex::default(),
         trace_mask: AtomicI64::new(TRACE_MASK),
     });
     service.settle();

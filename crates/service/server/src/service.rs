@@ -62,6 +62,8 @@ pub(crate) struct Service {
     pub(crate) workers: Vec<Arc<Worker>>,
     /// Whether the server is stopping. If so, no more requests are read.
     pub(crate) stopping: AtomicBool,
+    /// Held while a four-letter word lists connections, sessions or watches.
+    pub(crate) listing: tokio::sync::Mutex<()>,
     /// The value that `gtmk` shows and `stmk` sets. It has no other effect.
     pub(crate) trace_mask: AtomicI64,
 }

@@ -3,7 +3,6 @@
 
 use super::ConnectionTask;
 use crate::counters::Counters;
-use crate::facts;
 use crate::hub::Hub;
 use crate::service::Service;
 use crate::sync::lock;
@@ -57,7 +56,7 @@ impl ConnectionTask {
         match cut {
             BatchEnd::Incomplete(needed) => self.needed = needed,
             BatchEnd::Paused => self.has_backlog = !self.input.is_empty(),
-            BatchEnd::Word(word, argument) => self.answer(word, &argument),
+            BatchEnd::Word(word, argument) => self.answer(word, argument),
             BatchEnd::Refused => return Fed::Close,
         }
         Fed::GoOn
@@ -97,26 +96,6 @@ impl ConnectionTask {
             worker.kick.notify_one();
         }
         (consumed, cut)
-    }
-
-    fn answer(&mut self, word: Word, argument: &[u8]) {
-        tracing::debug!("Processing {} command from {}", word.name(), self.remote);
-        {
-            // A four-letter word and its response count as packets of both the connection and the
-            // server. Close the connection now, so that input after the word is not read and `cons`
-            // and `stat` show the connection as closing.
-            let connection = &mut self.entry.lock().connection;
-            connection.stats.received += 1;
-            connection.close();
-        }
-        lock(&self.worker.counters).traffic.packets_received += 1;
-        let text = if self.service.settings.whitelist.allows(word) {
-            facts::answer(&self.service, word, argument)
-        } else {
-            word.refusal()
-        };
-        lock(&self.worker.counters).traffic.packets_sent += 1;
-        self.outgoing.push(&text);
     }
 }
 

@@ -20,6 +20,7 @@ mod read;
 mod readers;
 mod send;
 mod stream;
+mod word;
 
 pub(crate) use handshake::{Handshakes, HandshakesError, begin, detect};
 pub(crate) use stream::Stream;
@@ -38,6 +39,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use wire::Id;
+use word::Listing;
 
 /// The task of one connection.
 pub(crate) struct ConnectionTask {
@@ -59,6 +61,7 @@ pub(crate) struct ConnectionTask {
     /// Whether the client has closed its side. It may still be reading.
     at_end: bool,
     outgoing: Outgoing,
+    listing: Option<Listing>,
     idle: Idle,
     stall: Stall,
     penalty: Penalty,
@@ -115,6 +118,7 @@ impl ConnectionTask {
             wants_more: true,
             at_end: false,
             outgoing: Outgoing::default(),
+            listing: None,
             idle: Idle::default(),
             stall: Stall::default(),
             penalty: Penalty::default(),
@@ -152,6 +156,9 @@ impl ConnectionTask {
         let takes_no_more =
             is_closed || self.service.is_stopping() || (self.at_end && !self.has_backlog);
         if takes_no_more {
+            if self.listing.is_some() {
+                return if self.poll_listing(cx).is_ready() { Turn::Again } else { Turn::Wait };
+            }
             let is_done = sent_all && (is_closed || outstanding == 0);
             return if is_done { Turn::End } else { self.wait(cx, sent_all) };
         }

@@ -22,8 +22,9 @@ pub(super) struct Outgoing {
 
 impl Outgoing {
     /// Adds the response to a four-letter word.
-    pub(super) fn push(&mut self, text: &str) {
-        self.bytes.extend_from_slice(text.as_bytes());
+    pub(super) fn push(&mut self, text: String) {
+        debug_assert!(self.bytes.is_empty(), "a word is the first input of its connection");
+        self.bytes = text.into_bytes();
     }
 
     /// Passes the connection's last bytes to the socket, to be sent together with the end of the

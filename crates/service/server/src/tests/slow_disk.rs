@@ -3,7 +3,8 @@
 use super::client::{Client, create, word};
 use super::{NO_NODE, config, options};
 use crate::{Options, Server};
-use std::io;
+use std::io::{self, Write};
+use std::net::{Shutdown, TcpStream};
 use std::path::Path;
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
@@ -164,6 +165,26 @@ fn while_a_slow_disk_hangs_reads_and_words_are_answered_by_the_same_worker() {
 #[test]
 fn while_a_quick_disk_hangs_once_reads_and_words_are_answered_for_the_only_worker() {
     hang_after(Syncs::Quick);
+}
+
+/// `dump` waits for the disk, which stands in for the time that a long listing takes.
+#[test]
+fn a_listing_does_not_delay_the_other_connections_of_its_worker() {
+    let (server, gate) = start();
+    let [mut writer, mut reader] = [(); 2].map(|()| Client::open(server.address()));
+    gate.set(Syncs::Hang);
+    writer.send(OpCode::Create, |out| create("/a", b"").encode(out));
+    gate.wait_until_one_hangs();
+    let mut dump = TcpStream::connect(server.address()).unwrap();
+    dump.write_all(b"dump").unwrap();
+    dump.shutdown(Shutdown::Write).unwrap();
+    // The worker accepts connections in order, so it has read `dump` when it answers this word.
+    assert!(word(server.address(), b"mntr").contains("zk_num_alive_connections\t4\n"));
+    assert_eq!(reader.get("/a", false), Err(NO_NODE));
+    gate.set(Syncs::Quick);
+    let text = io::read_to_string(dump).unwrap();
+    assert!(text.contains(")/(2):\n") && text.contains("Connections dump:"), "{text}");
+    server.stop();
 }
 
 fn hang_after(before: Syncs) {

@@ -1,0 +1,68 @@
+//! Responds to a four-letter word.
+//!
+//! Some words list all connections, sessions or watches, which takes tens of milliseconds on a busy
+//! server. They run on another thread, so that the worker's other connections do not wait.
+
+use super::ConnectionTask;
+use crate::facts;
+use crate::service::Service;
+use crate::sync::lock;
+use four_letter_words::Word;
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use tokio::task::{JoinHandle, spawn_blocking};
+
+/// A response that another thread computes. Its output is `None` if that thread panicked.
+pub(super) type Listing = JoinHandle<Option<String>>;
+
+impl ConnectionTask {
+    pub(super) fn answer(&mut self, word: Word, argument: Vec<u8>) {
+        tracing::debug!("Processing {} command from {}", word.name(), self.remote);
+        {
+            // A four-letter word and its response count as packets of both the connection and the
+            // server. Close the connection now, so that input after the word is not read and `cons`
+            // and `stat` show the connection as closing.
+            let connection = &mut self.entry.lock().connection;
+            connection.stats.received += 1;
+            connection.close();
+        }
+        lock(&self.worker.counters).traffic.packets_received += 1;
+        if !self.service.settings.whitelist.allows(word) {
+            self.respond(word.refusal());
+        } else if is_listing(word) {
+            self.listing = Some(tokio::spawn(list(Arc::clone(&self.service), word, argument)));
+        } else {
+            self.respond(facts::answer(&self.service, word, &argument));
+        }
+    }
+
+    /// Waits for the response to a listing, and queues it for sending.
+    pub(super) fn poll_listing(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        if let Some(listing) = &mut self.listing {
+            let text = ready!(Pin::new(listing).poll(cx));
+            self.listing = None;
+            self.respond(text.ok().flatten().unwrap_or_default());
+        }
+        Poll::Ready(())
+    }
+
+    fn respond(&mut self, text: String) {
+        lock(&self.worker.counters).traffic.packets_sent += 1;
+        self.outgoing.push(text);
+    }
+}
+
+/// Whether the work for a word grows with the number of connections, sessions or watches.
+fn is_listing(word: Word) -> bool {
+    use Word::{Cons, Crst, Dump, Stat, Wchc, Wchp};
+    matches!(word, Cons | Crst | Dump | Stat | Wchc | Wchp)
+}
+
+/// Listings run one at a time, so that they occupy at most one processor.
+async fn list(service: Arc<Service>, word: Word, argument: Vec<u8>) -> Option<String> {
+    let _turn = service.listing.lock().await;
+    let service = Arc::clone(&service);
+    spawn_blocking(move || facts::answer(&service, word, &argument)).await.ok()
+}
