@@ -93,11 +93,11 @@ def serves(port: int) -> bool:
         return False
 
 
-def wait_until(holds: Callable[[], bool], seconds: float = START_MAX) -> bool:
+def wait_until(holds: Callable[[], bool], seconds: float = START_MAX, interval: float = 0.05) -> bool:
     """Polls a condition that depends on another process. Returns false if the timeout expires first."""
     deadline = time.monotonic() + seconds
     while not holds():
         if time.monotonic() > deadline:
             return False
-        time.sleep(0.05)
+        time.sleep(interval)
     return True

@@ -37,6 +37,7 @@ QUANTITIES = {
 }
 SIBLINGS = 1_000
 WRITES_PER_SECOND = 2_000
+PROBE_PAUSE = 0.005
 
 
 def buffer(data: bytes) -> bytes:
@@ -68,13 +69,14 @@ def write(servers: Sequence[Server], seconds: float) -> Sample:
     load = ["--workload", "set", "--connections", "10", "--rate", str(WRITES_PER_SECOND), "--warm-up", "0.5"]
     with ThreadPoolExecutor(1) as pool, (servers[0].directory / "probe").open("wb", buffering=0) as probe:
         measured, slowest = pool.submit(bench, "run", addresses(servers), *load, "--seconds", str(seconds)), 0.0
-        # Syncs of an unrelated file show whether a delay comes from the disk or from the server.
+        # Syncs of an unrelated file show whether a delay comes from the machine or from the server. The pause
+        # between them is timed too, because a virtual machine can stall at any moment.
         while not measured.done():
             began = time.monotonic()
             os.pwrite(probe.fileno(), b"x", 0)
             os.fdatasync(probe)
-            slowest = max(slowest, time.monotonic() - began)
-            time.sleep(0.01)
+            time.sleep(PROBE_PAUSE)
+            slowest = max(slowest, time.monotonic() - began - PROBE_PAUSE)
     return {**measured.result(), "disk": slowest * 1000}
 
 

@@ -8,12 +8,11 @@ import socket
 import subprocess
 import sys
 import tempfile
-import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from types import TracebackType
 
-from harness import free_ports, running, serves
+from harness import free_ports, running, serves, wait_until
 
 ROOT = Path(__file__).resolve().parents[3]
 RELEASE = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "release"
@@ -55,11 +54,8 @@ class Server:
         self.pid = self.stack.enter_context(running(log, *command, configuration, environment=environment)).pid
 
     def wait(self) -> None:
-        deadline = time.monotonic() + START_MAX
-        while not serves(self.port):
-            if time.monotonic() > deadline:
-                sys.exit(f"report: {self.system} does not serve:\n{(self.directory / 'log').read_text()}")
-            time.sleep(0.002)
+        if not wait_until(lambda: serves(self.port), START_MAX, interval=0.002):
+            sys.exit(f"report: {self.system} does not serve:\n{(self.directory / 'log').read_text()}")
 
     def stop(self) -> None:
         self.stack.close()
