@@ -6,15 +6,14 @@
 
 import assert from "node:assert/strict";
 import { existsSync, writeFileSync } from "node:fs";
-import { setPriority } from "node:os";
 import { parseArgs } from "node:util";
 import { launchChromium } from "../../src/chromium.js";
 import { quantile, requireUsage } from "../../src/script.js";
 import { startAgents } from "./fixtures/agents.js";
 import { childName } from "./fixtures/client.js";
 import { startConsole } from "./fixtures/console.js";
-import { Ensemble } from "./fixtures/ensemble.js";
-import { Fixture } from "./fixtures/processes.js";
+import { ALL_WORDS, Ensemble } from "./fixtures/ensemble.js";
+import { eventually, Fixture } from "./fixtures/processes.js";
 import { startTransactions } from "./fixtures/transactions.js";
 import { Operator } from "./operator.js";
 
@@ -45,7 +44,10 @@ requireUsage(
 const [znodes, sessions, rounds] = [values.znodes, values.sessions, values.rounds].map(Number);
 
 const fixture = new Fixture(positionals[0]);
-const ensemble = await Ensemble.start(fixture);
+// A snapshot would raise the latency of whichever measurement it falls into.
+const ensemble = await Ensemble.start(fixture, {
+  settings: [ALL_WORDS, "snapCount=2000000000", "snapSizeLimitInKb=-1"],
+});
 const client = await ensemble.connect();
 await client.createChildren("/large", znodes);
 await openSessions();
@@ -152,9 +154,12 @@ async function measureOpening(views) {
   others.close();
 }
 
-/** @param {View[]} views */
+/**
+ * Two arms have no console. Their difference shows how much of a change is noise.
+ * @param {View[]} views
+ */
 async function measureLatency(views) {
-  const arms = [undefined, ...views].map((view) => ({
+  const arms = [undefined, ...views, undefined].map((view) => ({
     view,
     results: /** @type {Record<string, number>[]} */ ([]),
   }));
@@ -165,6 +170,7 @@ async function measureLatency(views) {
       const opened = view && (await open(view));
       await lowerBrowserPriority();
       results.push(await runLoad());
+      console.error(`round ${round + 1}, ${view?.name ?? "no console"}:`, results.at(-1));
       await opened?.close();
     }
   }
@@ -179,7 +185,7 @@ async function measureLatency(views) {
     const samples = arms.map(({ results }) => results.map((result) => result[request]));
     for (const [at, { view }] of arms.entries()) {
       const change = 100 * (quantile(samples[at], 0.5) / quantile(samples[0], 0.5) - 1);
-      const shown = view ? `${change < 0 ? "" : "+"}${change.toFixed(1)} %` : "";
+      const shown = at === 0 ? "" : `${change < 0 ? "" : "+"}${change.toFixed(1)} %`;
       console.log(
         `| ${[request, view?.name ?? "no console", ...spread(samples[at]), shown].join(" | ")} |`,
       );
@@ -190,7 +196,9 @@ async function measureLatency(views) {
 async function lowerBrowserPriority() {
   const session = await browser.newBrowserCDPSession();
   for (const { id, type } of (await session.send("SystemInfo.getProcessInfo")).processInfo) {
-    if (existsSync(`/proc/${id}`)) setPriority(id, 19);
+    // Each thread has its own priority. The call fails if a thread exits meanwhile.
+    const lower = () => fixture.run(["chrt", "--all-tasks", "--idle", "--pid", "0", `${id}`]);
+    await eventually(async () => existsSync(`/proc/${id}`) && (await lower()));
     // Linux first divides the processors among sessions, and the browser has a session of its own.
     const group = `/proc/${id}/autogroup`;
     if (type === "browser" && existsSync(group)) writeFileSync(group, "19");
