@@ -156,8 +156,8 @@ impl ConnectionTask {
         let takes_no_more =
             is_closed || self.service.is_stopping() || (self.at_end && !self.has_backlog);
         if takes_no_more {
-            if self.listing.is_some() {
-                return if self.poll_listing(cx).is_ready() { Turn::Again } else { Turn::Wait };
+            if let Some(turn) = self.poll_listing(cx) {
+                return turn;
             }
             let is_done = sent_all && (is_closed || outstanding == 0);
             return if is_done { Turn::End } else { self.wait(cx, sent_all) };

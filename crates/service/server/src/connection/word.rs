@@ -3,7 +3,7 @@
 //! Some words list all connections, sessions or watches, which takes tens of milliseconds on a busy
 //! server. They run on another thread, so that the worker's other connections do not wait.
 
-use super::ConnectionTask;
+use super::{ConnectionTask, Turn};
 use crate::facts;
 use crate::service::Service;
 use crate::sync::lock;
@@ -11,7 +11,7 @@ use four_letter_words::Word;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 use tokio::task::{JoinHandle, spawn_blocking};
 
 /// A response that another thread computes. Its output is `None` if that thread panicked.
@@ -38,14 +38,14 @@ impl ConnectionTask {
         }
     }
 
-    /// Waits for the response to a listing, and queues it for sending.
-    pub(super) fn poll_listing(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        if let Some(listing) = &mut self.listing {
-            let text = ready!(Pin::new(listing).poll(cx));
-            self.listing = None;
-            self.respond(text.ok().flatten().unwrap_or_default());
-        }
-        Poll::Ready(())
+    /// Queues the response to a listing once it is ready. Returns `None` if no listing is running.
+    pub(super) fn poll_listing(&mut self, cx: &mut Context<'_>) -> Option<Turn> {
+        let Poll::Ready(text) = Pin::new(self.listing.as_mut()?).poll(cx) else {
+            return Some(Turn::Wait);
+        };
+        self.listing = None;
+        self.respond(text.ok().flatten().unwrap_or_default());
+        Some(Turn::Again)
     }
 
     fn respond(&mut self, text: String) {
