@@ -136,16 +136,20 @@ const OF_TRANSPORT: [&str; 5] = [
     "a_lost_answer_is_of_unknown_outcome",
 ];
 
-async fn conform(server: Server) {
+/// The number of Quorate servers among which the scenarios are divided. Scenarios mostly wait for
+/// timeouts.
+const PARALLEL_SERVERS: usize = 4;
+
+async fn conform(server: Server, scenarios: &[(&str, Scenario)]) {
     let (hosts, is_ours) = (server.hosts.clone(), server.is_ours());
-    conform_with(&Fixture { hosts, root: String::new(), is_ours, tls: None }).await;
+    conform_with(&Fixture { hosts, root: String::new(), is_ours, tls: None }, scenarios).await;
 }
 
-/// Runs all scenarios, each under its own root. `QUORATE_TEST_SCENARIO` selects the scenarios whose
-/// names contain its value.
-async fn conform_with(place: &Fixture) {
+/// Runs each scenario under its own root. `QUORATE_TEST_SCENARIO` selects the scenarios whose names
+/// contain its value.
+async fn conform_with(place: &Fixture, scenarios: &[(&str, Scenario)]) {
     let only = std::env::var("QUORATE_TEST_SCENARIO").unwrap_or_default();
-    for (name, scenario) in SCENARIOS.iter().filter(|(name, _)| name.contains(&only)) {
+    for (name, scenario) in scenarios.iter().filter(|(name, _)| name.contains(&only)) {
         if place.tls.is_some() && !OF_TRANSPORT.contains(name) {
             continue;
         }
@@ -174,7 +178,7 @@ async fn remove(client: &Client, path: &str) {
 }
 
 fn run(server: impl Future<Output = Server>) {
-    run_test(async { conform(server.await).await });
+    run_test(async { conform(server.await, SCENARIOS).await });
 }
 
 fn run_test(test: impl Future<Output = ()>) {
@@ -197,8 +201,14 @@ fn the_newest_reference_conforms() {
 #[test]
 fn quorate_conforms() {
     match Server::named() {
-        Some(server) => run_test(conform(server)),
-        None => run(Server::quorate()),
+        Some(server) => run_test(conform(server, SCENARIOS)),
+        None => std::thread::scope(|scope| {
+            for part in SCENARIOS.chunks(SCENARIOS.len().div_ceil(PARALLEL_SERVERS)) {
+                scope.spawn(move || {
+                    run_test(async { conform(Server::quorate().await, part).await })
+                });
+            }
+        }),
     }
 }
 

@@ -1,7 +1,7 @@
 //! TLS connections, and the error messages for those that fail.
 
 use crate::servers::{Server, quorate_serve};
-use crate::{Fixture, conform_with, run_test};
+use crate::{Fixture, SCENARIOS, conform_with, run_test};
 use quorate_client::tls::{Options, Store};
 use quorate_client::{Client, Error};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
@@ -98,7 +98,7 @@ async fn goes_by_tls(server: Server, secure: u16, keys: &Keys) {
     let missing = Options { trust_store: Some(Store::at("/no/such.pem")), ..keys.options() };
     assert!(refusal(&hosts, missing).await.contains("/no/such.pem"));
     let place = Fixture { hosts, root: String::new(), is_ours: true, tls: Some(keys.options()) };
-    conform_with(&place).await;
+    conform_with(&place, SCENARIOS).await;
 }
 
 #[test]
