@@ -20,7 +20,7 @@ impl Tree {
     }
 
     /// Like [`Tree::insert`], for a caller that has found the parent.
-    #[inline]
+    #[inline(always)] // saves a copy of the arguments on the hot path
     pub(crate) fn insert_at(
         &mut self,
         (parent, name): (u32, &str),

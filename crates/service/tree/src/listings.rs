@@ -102,7 +102,7 @@ impl Listings {
     }
 
     /// Drops the listing of a large parent, and returns its queue if it has one.
-    #[inline]
+    #[inline(always)] // every create and delete runs the first check
     fn invalidate(&mut self, family: u32, children: u32) -> Option<&mut Queue> {
         if children < CHILDREN_MIN {
             return None;
