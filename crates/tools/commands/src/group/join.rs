@@ -151,30 +151,49 @@ const HOPS: u32 = 1;
 mod tests {
     use super::{member, talk};
     use quorate_group::{Guarantee, NodeId, Options};
-    use std::io::{BufReader, Cursor};
+    use std::io::{self, BufRead, BufReader, Write};
+    use std::net::SocketAddr;
     use std::thread;
     use std::time::Duration;
 
     #[test]
-    fn two_shells_talk() {
-        let members =
-            [1, 2].map(|_| std::net::SocketAddr::from(([127, 0, 0, 1], test_env::free_port())));
-        let shells = [1, 2].map(|id| {
-            let members = [1, 2].map(NodeId).into_iter().zip(members);
+    fn two_members_print_the_same_messages_in_the_same_order() {
+        let addresses = [1, 2].map(|_| SocketAddr::from(([127, 0, 0, 1], test_env::free_port())));
+        let mut members = [1, 2].map(|id| {
+            let members = [1, 2].map(NodeId).into_iter().zip(addresses);
             // Each member waits this long for the other.
             let token = Duration::from_secs(4);
             let options = Options { token, ..Options::new(NodeId(id), members) };
-            thread::spawn(move || {
-                let input = BufReader::new(Cursor::new(format!("hello from {id}\nbye")));
-                let mut output = Vec::new();
-                talk(options, Guarantee::Safe, Some(input), &mut output).unwrap();
-                String::from_utf8(output).unwrap()
-            })
+            let (input, mut stdin) = io::pipe().unwrap();
+            let (stdout, mut output) = io::pipe().unwrap();
+            write!(stdin, "hello from {id}\nbye\n").unwrap();
+            let input = Some(BufReader::new(input));
+            let member = thread::spawn(move || talk(options, Guarantee::Safe, input, &mut output));
+            (stdin, BufReader::new(stdout).lines().map(Result::unwrap), member)
         });
-        for text in shells.map(|shell| shell.join().unwrap()) {
-            assert!(text.starts_with("= 1 2\n"), "{text}");
-            assert!(text.contains("1: hello from 1\n1: bye\n"), "{text}");
+        // Stdin stays open until here: a member that has left misses the other's later messages.
+        let [first, second] =
+            members.each_mut().map(|(_, lines, _)| lines.take(5).collect::<Vec<_>>());
+        assert_eq!(first, second);
+        assert_eq!(first[0], "= 1 2");
+        for id in [1, 2] {
+            let prefix = format!("{id}: ");
+            let sent: Vec<_> = first.iter().filter_map(|line| line.strip_prefix(&prefix)).collect();
+            assert_eq!(sent, [&format!("hello from {id}"), "bye"]);
         }
+        for (stdin, _lines, member) in members {
+            drop(stdin);
+            member.join().unwrap().unwrap();
+        }
+    }
+
+    #[test]
+    fn last_line_is_sent_without_a_newline() {
+        let address = SocketAddr::from(([127, 0, 0, 1], test_env::free_port()));
+        let options = Options::new(NodeId(1), [(NodeId(1), address)]);
+        let mut output = Vec::new();
+        talk(options, Guarantee::Safe, Some(&b"hello\nbye"[..]), &mut output).unwrap();
+        assert_eq!(String::from_utf8(output).unwrap(), "= 1\n1: hello\n1: bye\n");
     }
 
     #[test]
