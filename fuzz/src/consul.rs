@@ -4,7 +4,6 @@ use base::{Rng, Time, WallTime};
 use consul::{Api, Cache, Filter, Reply, Request, Site};
 use registry::model::{Key, Node, Service, Value};
 use registry::{Config, Registry};
-use std::collections::BTreeMap;
 
 /// A filter expression on instances. A parse error must name a position within the expression.
 pub(crate) fn filter(data: &[u8]) {
@@ -37,7 +36,7 @@ pub(crate) fn request(data: &[u8]) {
     let site = Site {
         wide: Vec::new(),
         others: Vec::new(),
-        distances: BTreeMap::new(),
+        distances: Default::default(),
         datacenter: "east".into(),
         name: "a1".into(),
         id: String::new(),

@@ -12,16 +12,16 @@ use crate::secure::{Stream, refusal};
 use crate::socket::{self, Link, Probed, Tls, Used};
 use crate::status::Status;
 use crate::watch::Notifier;
-use base::Time;
+use base::{Boxed, Time};
 use client_core::{
     Config, Ctx, FrameError, Host, Input, LinkId, News, Output, RecipeId, Recipes, Reply, Session,
     State, WatcherId,
 };
 use sasl::{Credentials, Initiator};
-use std::collections::{BTreeMap, HashMap};
+use sorted::SortedMap;
+use std::collections::HashMap;
 use std::future::pending;
 use std::io;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -39,8 +39,6 @@ const NAP_MAX: Duration = Duration::from_secs(1);
 
 /// A new connection, and the SASL exchange that it starts with.
 type Opened = (Stream, Option<(String, Box<dyn Initiator>)>);
-type Boxed<T> = Pin<Box<dyn Future<Output = T> + Send>>;
-
 /// The task that owns the session.
 pub(crate) struct Driver {
     session: Recipes,
@@ -54,11 +52,11 @@ pub(crate) struct Driver {
     /// The listener for each recipe's updates.
     listeners: HashMap<RecipeId, Listener>,
     /// The connection attempt in progress.
-    dial: Option<(LinkId, Boxed<io::Result<Opened>>)>,
+    dial: Option<(LinkId, Boxed<'static, io::Result<Opened>>)>,
     /// The connection in use.
     link: Option<Link>,
     /// The probe in progress, which checks whether another server accepts writes.
-    probe: Option<Boxed<Probed>>,
+    probe: Option<Boxed<'static, Probed>>,
     /// The addresses that were already used, so that the next attempt prefers a different one.
     used: Used,
     tls: Tls,
@@ -68,7 +66,7 @@ pub(crate) struct Driver {
     host: Option<Host>,
     /// The servers on which TLS or SASL has failed since the client was last connected, each with
     /// the cause.
-    refusals: BTreeMap<String, String>,
+    refusals: SortedMap<String, String>,
     /// The number of servers.
     hosts: usize,
     /// Publishes TLS and SASL failures to callers.
@@ -103,7 +101,7 @@ impl Driver {
             tls,
             credentials,
             host: None,
-            refusals: BTreeMap::new(),
+            refusals: SortedMap::new(),
             hosts: config.servers.hosts.len(),
             trouble,
             session: Recipes::new(Session::new(config, clock::now())),

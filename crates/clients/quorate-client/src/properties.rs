@@ -9,7 +9,7 @@ use crate::login::Login;
 use crate::tls::{Format, Online, Options, Password, Store, Version};
 use java_config::DecodedText;
 use sasl::{Credentials, Jaas, Mechanism, Section};
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -123,7 +123,7 @@ impl Properties {
 
 /// Values by key, each with its source location for error messages.
 #[derive(Default)]
-struct Entries(BTreeMap<String, (String, String)>);
+struct Entries(SortedMap<String, (String, String)>);
 
 impl Entries {
     fn read(&mut self, path: &Path) -> Result<(), Error> {

@@ -153,7 +153,7 @@ async fn conform_with(place: &Fixture, scenarios: &[(&str, Scenario)]) {
         if place.tls.is_some() && !OF_TRANSPORT.contains(name) {
             continue;
         }
-        eprintln!("{name}");
+        eprintln!("{name} starts");
         let root = format!("/conformance-{name}-{}", std::process::id());
         let client = place.client().await;
         client.create(&root, "").await.unwrap();
@@ -163,6 +163,7 @@ async fn conform_with(place: &Fixture, scenarios: &[(&str, Scenario)]) {
         }
         remove(&client, &root).await;
         client.close().await;
+        eprintln!("{name} passed");
     }
 }
 
@@ -177,8 +178,8 @@ async fn remove(client: &Client, path: &str) {
     }
 }
 
-fn run(server: impl Future<Output = Server>) {
-    run_test(async { conform(server.await, SCENARIOS).await });
+fn run(server: impl Future<Output = Server>, scenarios: &[(&str, Scenario)]) {
+    run_test(async { conform(server.await, scenarios).await });
 }
 
 fn run_test(test: impl Future<Output = ()>) {
@@ -188,13 +189,13 @@ fn run_test(test: impl Future<Output = ()>) {
 #[test]
 #[ignore = "needs ZooKeeper; slow"]
 fn the_reference_conforms() {
-    run(Server::reference());
+    run(Server::reference(), SCENARIOS);
 }
 
 #[test]
 #[ignore = "needs ZooKeeper 3.9"]
 fn the_newest_reference_conforms() {
-    run(Server::newest_reference());
+    run(Server::newest_reference(), SCENARIOS);
 }
 
 /// `QUORATE_TEST_HOSTS` names running servers to test instead of a new one.
@@ -204,9 +205,7 @@ fn quorate_conforms() {
         Some(server) => run_test(conform(server, SCENARIOS)),
         None => std::thread::scope(|scope| {
             for part in SCENARIOS.chunks(SCENARIOS.len().div_ceil(PARALLEL_SERVERS)) {
-                scope.spawn(move || {
-                    run_test(async { conform(Server::quorate().await, part).await })
-                });
+                scope.spawn(move || run(Server::quorate(), part));
             }
         }),
     }

@@ -11,7 +11,7 @@ use crate::frames::Message;
 use base::{Lsn, NodeId, Time};
 use broadcast::{LinkId, Output};
 use replication::emit;
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use trace::Ensemble as Event;
 
 /// A candidate or pre-candidate.
@@ -22,7 +22,7 @@ pub(crate) struct Candidate {
     pub(crate) since: Time,
     /// The voters that have answered, and whether they agreed. This member's own vote is among them
     /// once it is durable.
-    votes: BTreeMap<NodeId, bool>,
+    votes: SortedMap<NodeId, bool>,
 }
 
 /// The kinds of a campaign. `Pre` is followed by `Real` if a quorum agrees.
@@ -79,7 +79,7 @@ impl Raft {
         }
         core.last_contact = None;
         core.reset_election(now);
-        let mut votes = BTreeMap::new();
+        let mut votes = SortedMap::new();
         if kind == Campaign::Pre {
             votes.insert(core.config.me, true);
         }

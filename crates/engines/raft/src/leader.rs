@@ -22,14 +22,14 @@ use ::replication::{LeadershipTransfer, Reads, emit, reject};
 use base::{NodeId, Time};
 use broadcast::{LinkId, Output, Proposal, Refusal};
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use trace::Ensemble as Event;
 
 /// The state of one leadership.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Leader {
     /// All other members, including learners and members that are being removed.
-    pub(crate) peers: BTreeMap<NodeId, Progress>,
+    pub(crate) peers: SortedMap<NodeId, Progress>,
     /// The index of the leader's own first entry. Only when that is committed does the leader know
     /// what earlier leaders have committed.
     first: u64,

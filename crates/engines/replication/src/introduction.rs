@@ -8,7 +8,7 @@ use crate::frames::{self, HEADER, bytes, flags, frame, put_bytes, put_words, sho
 use crate::identity::Identity;
 use base::NodeId;
 use bytes::{BufMut, Bytes};
-use std::collections::BTreeSet;
+use sorted::SortedSet;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Control {
@@ -72,8 +72,8 @@ pub(crate) struct Introduction {
 /// a member often lists itself as `0.0.0.0`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Roles {
-    pub(crate) voters: BTreeSet<NodeId>,
-    pub(crate) learners: BTreeSet<NodeId>,
+    pub(crate) voters: SortedSet<NodeId>,
+    pub(crate) learners: SortedSet<NodeId>,
 }
 
 impl Roles {
@@ -90,7 +90,7 @@ impl Roles {
     }
 
     fn read(body: &mut &[u8]) -> Result<Roles, &'static str> {
-        let mut nodes = || -> Result<BTreeSet<NodeId>, &'static str> {
+        let mut nodes = || -> Result<SortedSet<NodeId>, &'static str> {
             (0..short_word(body)?).map(|_| words(body).map(|[node]| NodeId(node))).collect()
         };
         Ok(Roles { voters: nodes()?, learners: nodes()? })

@@ -23,7 +23,8 @@ use crate::persisted::Persisted;
 use base::{Lsn, NodeId, Rng, Time};
 use broadcast::{Addresses, Channel, Inbound, LinkId, Output};
 use bytes::Bytes;
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The port that carries all messages between members.
@@ -149,20 +150,20 @@ pub struct Links {
     /// This member's admission state.
     pub admission: Admission,
     /// Members whose last greeting came without an introduction.
-    old_callers: BTreeSet<NodeId>,
+    old_callers: SortedSet<NodeId>,
     /// Members that may run an older release. The next connection to them omits the introduction.
-    old_releases: BTreeSet<NodeId>,
+    old_releases: SortedSet<NodeId>,
     patience: Patience,
-    links: BTreeMap<LinkId, Link>,
+    links: SortedMap<LinkId, Link>,
     /// The connection that this member dialled to each other one, ready or not. A member is in this
     /// map or in `retry`, never in both.
-    dialled: BTreeMap<NodeId, LinkId>,
+    dialled: SortedMap<NodeId, LinkId>,
     /// When [`Links::dial`] has work again, if the members stay the same.
     dial_at: Option<Time>,
     /// The log index of the configuration that the connections follow, and whether it is final.
     followed: Option<(u64, bool)>,
     /// When to redial the members that were unreachable or whose connection broke.
-    retry: BTreeMap<NodeId, Time>,
+    retry: SortedMap<NodeId, Time>,
     /// The number of the last connection that was dialled.
     numbers: u64,
     /// Whether some `outgoing` may hold messages.

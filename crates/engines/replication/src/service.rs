@@ -18,7 +18,8 @@ use crate::reads::{ReadIndex, Reader};
 use base::{Lsn, NodeId, Zxid};
 use broadcast::{Context, LinkId, Output, ReadLevel, Refusal, View};
 use bytes::Bytes;
-use std::collections::{BTreeMap, VecDeque};
+use sorted::SortedMap;
+use std::collections::VecDeque;
 use trace::{Ensemble as Event, SyncMethod};
 
 /// The view of a member's service, the leader that the member follows, and pending requests.
@@ -39,7 +40,7 @@ pub struct Service {
 struct Following {
     leader: Option<(NodeId, LinkId)>,
     /// The service's reads that wait for the leader's response, by request number.
-    reads: BTreeMap<u64, Context>,
+    reads: SortedMap<u64, Context>,
     /// Answers from the primary, oldest first, each with the log index that must be delivered
     /// before the answer.
     answers: VecDeque<(u64, Bytes)>,

@@ -13,7 +13,7 @@ use crate::ring_id::RingId;
 use crate::store::{PACKETS_MAX, Store};
 use base::{NodeId, Time};
 use bytes::Bytes;
-use std::collections::BTreeSet;
+use sorted::SortedSet;
 use std::time::Duration;
 
 /// A ring with its packets.
@@ -41,7 +41,7 @@ pub(crate) struct Circle {
     /// This member's backlog at the token's last visit, in bytes.
     backlog: u64,
     /// The packets whose most recent retransmission came from this member.
-    resent: BTreeSet<u64>,
+    resent: SortedSet<u64>,
     asked: Asked,
 }
 

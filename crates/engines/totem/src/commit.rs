@@ -13,7 +13,7 @@ use crate::ring::{Ring, State, Timer};
 use crate::ring_id::RingId;
 use base::{NodeId, Time};
 use bytes::Bytes;
-use std::collections::BTreeSet;
+use sorted::SortedSet;
 
 /// A ring that is being committed and is not in use yet.
 #[derive(Clone, Debug, Hash)]
@@ -27,7 +27,7 @@ pub(crate) struct Forming {
 }
 
 impl Forming {
-    pub(crate) fn nodes(&self) -> BTreeSet<NodeId> {
+    pub(crate) fn nodes(&self) -> SortedSet<NodeId> {
         self.members.iter().copied().collect()
     }
 }
@@ -37,7 +37,7 @@ impl Ring {
     pub(crate) fn make_ring(
         &mut self,
         now: Time,
-        members: BTreeSet<NodeId>,
+        members: SortedSet<NodeId>,
         out: &mut Vec<Output>,
     ) {
         // The numbers between `highest` and the new ring number stay unused, so that nodes that

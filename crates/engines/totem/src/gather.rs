@@ -19,8 +19,8 @@ use crate::frames::MEMBERS_MAX;
 use crate::message::{Join, Message};
 use crate::ring::{Ring, State, Timer};
 use base::{NodeId, Time};
+use sorted::{SortedMap, SortedSet};
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// A period in which a node is kept out of the ring.
@@ -42,25 +42,25 @@ impl Ban {
 pub(crate) struct Gather {
     me: NodeId,
     /// All nodes that it knows of, including itself.
-    pub(crate) nodes: BTreeSet<NodeId>,
+    pub(crate) nodes: SortedSet<NodeId>,
     /// The nodes that are excluded from the next ring.
-    pub(crate) failed: BTreeSet<NodeId>,
+    pub(crate) failed: SortedSet<NodeId>,
     /// The nodes that have announced exactly these sets.
-    agreed: BTreeSet<NodeId>,
+    agreed: SortedSet<NodeId>,
     /// For this node and each node that has sent a Join in this gather: the nodes from which it
     /// receives messages.
-    hears: BTreeMap<NodeId, BTreeSet<NodeId>>,
+    hears: SortedMap<NodeId, SortedSet<NodeId>>,
     /// Whether this node has waited long enough for nodes that have not responded yet.
     has_settled: bool,
     /// Whether this node has already waited once for the others to proceed.
     has_waited: bool,
     /// The nodes to exclude last.
-    vital: BTreeSet<NodeId>,
+    vital: SortedSet<NodeId>,
 }
 
 impl Gather {
     /// The members of the next ring, if all agree.
-    pub(crate) fn members(&self) -> BTreeSet<NodeId> {
+    pub(crate) fn members(&self) -> SortedSet<NodeId> {
         self.nodes.difference(&self.failed).copied().collect()
     }
 
@@ -77,7 +77,7 @@ impl Gather {
     }
 
     /// Records the nodes from which `from` receives messages.
-    fn note_reachability(&mut self, from: NodeId, hears: BTreeSet<NodeId>) {
+    fn note_reachability(&mut self, from: NodeId, hears: SortedSet<NodeId>) {
         self.hears.insert(from, hears);
         self.note_received_from(from);
     }
@@ -103,7 +103,7 @@ impl Gather {
     /// A fully connected subset of the members. Nodes are removed one at a time: non-vital nodes
     /// first, then the node with the fewest links, then the largest id. All nodes therefore choose
     /// the same subset.
-    fn circle(&self) -> BTreeSet<NodeId> {
+    fn circle(&self) -> SortedSet<NodeId> {
         let mut circle = self.members();
         loop {
             let links = |node: &NodeId| {
@@ -143,8 +143,8 @@ impl Ring {
     pub(crate) fn gather(
         &mut self,
         now: Time,
-        mut nodes: BTreeSet<NodeId>,
-        mut failed: BTreeSet<NodeId>,
+        mut nodes: SortedSet<NodeId>,
+        mut failed: SortedSet<NodeId>,
         why: &'static str,
         out: &mut Vec<Output>,
     ) {
@@ -199,7 +199,7 @@ impl Ring {
                 }
                 let nodes = self.circle.members.iter().copied().chain([from]).collect();
                 self.highest = self.highest.max(join.highest);
-                self.gather(now, nodes, BTreeSet::new(), "another node wants to form a ring", out);
+                self.gather(now, nodes, SortedSet::new(), "another node wants to form a ring", out);
             }
             State::Gather(_) => {}
             // Ignore the Join unless its sender is a member of the new ring and knows that ring's
@@ -209,7 +209,7 @@ impl Ring {
                     return;
                 }
                 let nodes = forming.nodes();
-                self.gather(now, nodes, BTreeSet::new(), "a member has abandoned the ring", out);
+                self.gather(now, nodes, SortedSet::new(), "a member has abandoned the ring", out);
             }
             State::Recovery(recovery) => {
                 let members = &recovery.circle.members;
@@ -217,7 +217,7 @@ impl Ring {
                     return;
                 }
                 let nodes = members.iter().copied().collect();
-                self.gather(now, nodes, BTreeSet::new(), "a member has abandoned the ring", out);
+                self.gather(now, nodes, SortedSet::new(), "a member has abandoned the ring", out);
             }
         }
         self.highest = self.highest.max(join.highest);

@@ -13,7 +13,8 @@ mod tests;
 
 use base::NodeId;
 use bytes::{Buf, BufMut, Bytes};
-use std::collections::{BTreeMap, VecDeque};
+use sorted::SortedMap;
+use std::collections::VecDeque;
 
 /// When a message may be delivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -89,7 +90,7 @@ impl Sending {
 /// Partly received messages, by sender.
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct Assembly {
-    parts: BTreeMap<NodeId, Vec<u8>>,
+    parts: SortedMap<NodeId, Vec<u8>>,
 }
 
 impl Assembly {

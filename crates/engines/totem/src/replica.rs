@@ -70,6 +70,7 @@ use reads::Reads;
 use replication::log::{Log, Stored};
 use replication::{Admission, Corrupt, Links, Persisted, Search};
 use settings::Agreement;
+use sorted::SortedMap;
 use state::Fetching;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -86,7 +87,7 @@ pub struct Replica {
     journal: Persisted,
     links: Links,
     /// The last announcement on each connection.
-    announcements: BTreeMap<LinkId, Announcement>,
+    announcements: SortedMap<LinkId, Announcement>,
     settings: Agreement,
     pace: Pace,
     udp: Udp,
@@ -124,7 +125,7 @@ pub struct Replica {
     own_told: Option<Arc<replication::Configuration>>,
     /// The configuration that each other member has sent, with the log index of the last
     /// configuration that this peer knows to be committed.
-    added: BTreeMap<NodeId, (u64, Arc<replication::Configuration>)>,
+    added: SortedMap<NodeId, (u64, Arc<replication::Configuration>)>,
     /// The last configuration that the service has requested. `applied` is the position up to which
     /// the service has applied the order.
     wanted: Option<replication::Configuration>,
@@ -222,7 +223,7 @@ impl Replica {
             log,
             journal,
             links,
-            announcements: BTreeMap::new(),
+            announcements: SortedMap::new(),
             settings: Agreement::new(decided),
             pace: Pace::default(),
             udp: Udp::default(),
@@ -245,7 +246,7 @@ impl Replica {
             is_around_new: true,
             allowed: BTreeSet::new(),
             own_told: None,
-            added: BTreeMap::new(),
+            added: SortedMap::new(),
             wanted: None,
             applied: Zxid::ZERO,
             has_proposed_members: None,

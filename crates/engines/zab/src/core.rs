@@ -10,7 +10,8 @@ use crate::reconfiguration::Shown;
 use crate::safeguards::Safeguards;
 use base::{Lsn, NodeId, Zxid};
 use broadcast::{Addresses, LinkId, Output, Record};
-use std::collections::{BTreeSet, VecDeque};
+use sorted::SortedSet;
+use std::collections::VecDeque;
 use std::time::Duration;
 use trace::Event;
 use wire::quorum::Address;
@@ -127,7 +128,7 @@ impl Core {
             Some((_, port)) => format!("{}:{port}", Address::ANY_HOST),
             None => address.clone(),
         };
-        let everywhere: BTreeSet<String> = addresses.iter().map(everywhere).collect();
+        let everywhere: SortedSet<String> = addresses.iter().map(everywhere).collect();
         everywhere.into_iter().collect()
     }
 

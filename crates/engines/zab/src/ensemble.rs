@@ -5,7 +5,7 @@
 
 use base::NodeId;
 use broadcast::Addresses;
-use std::collections::BTreeSet;
+use sorted::SortedSet;
 use wire::quorum::{Address, Membership, PeerAddress};
 
 /// The configurations in effect. Invariant: `next` has a later version than `committed`.
@@ -55,7 +55,7 @@ impl Ensemble {
     }
 
     /// Whether `members` are a quorum of every configuration in effect.
-    pub(crate) fn is_quorum(&self, members: &BTreeSet<NodeId>) -> bool {
+    pub(crate) fn is_quorum(&self, members: &SortedSet<NodeId>) -> bool {
         let is_quorum = |of: &Membership| of.is_quorum(members.iter().map(|node| sid(*node)));
         is_quorum(&self.committed) && self.next.as_ref().is_none_or(is_quorum)
     }
@@ -64,7 +64,7 @@ impl Ensemble {
     /// only this member and the oracle allows it to continue without the other voter. `members`
     /// must include all connected voters, because this member may not decide alone while the other
     /// voter is connected.
-    pub(crate) fn decides(&self, members: &BTreeSet<NodeId>) -> bool {
+    pub(crate) fn decides(&self, members: &SortedSet<NodeId>) -> bool {
         let is_alone = || members.len() == 1 && members.contains(&self.me) && self.has_oracle();
         self.is_quorum(members) || (self.oracle == Some(true) && is_alone())
     }
@@ -81,7 +81,7 @@ impl Ensemble {
     }
 
     /// Whether `members` are a quorum of the committed configuration.
-    pub(crate) fn is_committed_quorum(&self, members: &BTreeSet<NodeId>) -> bool {
+    pub(crate) fn is_committed_quorum(&self, members: &SortedSet<NodeId>) -> bool {
         self.committed.is_quorum(members.iter().map(|node| sid(*node)))
     }
 
@@ -93,7 +93,7 @@ impl Ensemble {
             return members.pop().map(|(value, _)| value).filter(|_| self.decides(&[only].into()));
         }
         members.sort_unstable();
-        let mut have = BTreeSet::new();
+        let mut have = SortedSet::new();
         while let Some((place, who)) = members.pop() {
             have.insert(who);
             if self.is_quorum(&have) {
@@ -120,8 +120,8 @@ impl Ensemble {
     }
 
     /// The voters of both configurations.
-    pub(crate) fn voters(&self) -> BTreeSet<NodeId> {
-        let mut voters: BTreeSet<NodeId> = self.committed.voters().map(node).collect();
+    pub(crate) fn voters(&self) -> SortedSet<NodeId> {
+        let mut voters: SortedSet<NodeId> = self.committed.voters().map(node).collect();
         voters.extend(self.next.iter().flat_map(Membership::voters).map(node));
         voters
     }

@@ -26,7 +26,7 @@ use bytes::Bytes;
 pub(crate) use liveness::LISTEN_RETRY;
 use peers::{Learner, Learners, Stage};
 use reads::Reads;
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 use trace::Ensemble as Event;
 use wire::quorum::{Packet, PacketKind, packet_len};
 
@@ -43,14 +43,14 @@ pub(crate) struct Leading {
     pub(crate) learners: Learners,
     /// The connected voters, including this member, each with the largest epoch that it had
     /// promised. Once they form a quorum, discovery proposes a later epoch.
-    connected: BTreeMap<NodeId, i64>,
+    connected: SortedMap<NodeId, i64>,
     /// The voters that have promised this leader's epoch.
-    promised: BTreeSet<NodeId>,
+    promised: SortedSet<NodeId>,
     /// The voters that have the initial history and the epoch on their disks.
-    installed: BTreeSet<NodeId>,
+    installed: SortedSet<NodeId>,
     /// Voters that joined as observers, because they did not know the latest configuration yet.
     /// They will connect again as followers, and count as alive until then.
-    returning: BTreeSet<NodeId>,
+    returning: SortedSet<NodeId>,
     /// The leader designated by the configuration that took effect with this epoch, if it is
     /// another member.
     successor: Option<NodeId>,
@@ -66,7 +66,7 @@ pub(crate) struct Leading {
     reads: Reads,
     /// The voters that elected this member, and the time when this member began to wait for a
     /// quorum.
-    electors: (BTreeSet<NodeId>, Time),
+    electors: (SortedSet<NodeId>, Time),
     /// A voter that has promised a later epoch than this leader's, and the epoch that it promised.
     /// Such a voter can never join this leader, so the leader steps down. Set only after the leader
     /// is established.
@@ -99,7 +99,7 @@ impl Leading {
     /// Opens the port for learners. `electors` are the voters that elected this member.
     pub(crate) fn begin(
         core: &mut Core,
-        electors: BTreeSet<NodeId>,
+        electors: SortedSet<NodeId>,
         now: Time,
         out: &mut Vec<Output>,
     ) -> Leading {
@@ -108,10 +108,10 @@ impl Leading {
             epoch: 0,
             initial: core.standing(),
             learners: Learners::new(),
-            connected: BTreeMap::from([(core.me, core.accepted_epoch)]),
-            promised: BTreeSet::new(),
-            installed: BTreeSet::new(),
-            returning: BTreeSet::new(),
+            connected: SortedMap::from([(core.me, core.accepted_epoch)]),
+            promised: SortedSet::new(),
+            installed: SortedSet::new(),
+            returning: SortedSet::new(),
             successor: None,
             until: now + core.limits.gather_time(),
             tick_at: now + core.limits.tick / 2,

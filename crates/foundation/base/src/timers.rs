@@ -1,17 +1,17 @@
 //! A table of named timers for a core, whose `deadline()` is the earliest timer.
 
 use crate::Time;
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 
 /// Named timers, with at most one expiry time per name.
 #[derive(Clone, Debug, Hash)]
 pub struct Timers<Name> {
-    due: BTreeMap<Name, Time>,
+    due: SortedMap<Name, Time>,
 }
 
 impl<Name> Default for Timers<Name> {
     fn default() -> Self {
-        Timers { due: BTreeMap::new() }
+        Timers { due: SortedMap::new() }
     }
 }
 

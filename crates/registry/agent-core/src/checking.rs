@@ -6,7 +6,7 @@ use base::{Machine, Rng, Time};
 use health::{Accepted, Checks, Definition, Finding, Input, Kind, Origin, Refused, RunId, Subject};
 use registry::model::{Key, Status, Value, is_maintenance};
 use registry::{Found, Registry, Topic};
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use std::time::Duration;
 
 /// The checks of this host, and what must be saved about them.
@@ -14,14 +14,14 @@ use std::time::Duration;
 pub(crate) struct Checking {
     checks: Checks,
     /// The checks that API clients have defined, by id. The files define the others at each start.
-    pub(crate) by_clients: BTreeMap<String, Definition>,
+    pub(crate) by_clients: SortedMap<String, Definition>,
     pub(crate) local: Local,
     /// Counts the changes of `by_clients` and `local`.
     pub(crate) versions: Versions,
     /// The results from before the restart, of the checks that have not been defined again yet.
-    earlier: BTreeMap<String, Finding>,
+    earlier: SortedMap<String, Finding>,
     /// The targets of alias checks, each with the health that was last mirrored.
-    aliases: BTreeMap<Subject, Option<Option<Finding>>>,
+    aliases: SortedMap<Subject, Option<Option<Finding>>>,
     /// Whether the health of such a target may have changed.
     is_stale: bool,
     pub(crate) runs_programs: bool,
@@ -49,7 +49,7 @@ impl Checking {
             local,
             versions: Versions::default(),
             earlier: earlier.collect(),
-            aliases: BTreeMap::new(),
+            aliases: SortedMap::new(),
             is_stale: false,
             runs_programs: false,
         }

@@ -7,7 +7,7 @@ use consul::acl::Acl;
 use consul::{Reply, Request};
 use registry::Health;
 use registry::model::{Key, Node, Value};
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
@@ -15,9 +15,9 @@ use std::sync::Arc;
 #[derive(Clone, Debug, Default)]
 pub struct Configuration {
     /// The host's metadata.
-    pub meta: BTreeMap<String, String>,
+    pub meta: SortedMap<String, String>,
     /// The host's addresses by tag, which override the default ones.
-    pub tagged_addresses: BTreeMap<String, String>,
+    pub tagged_addresses: SortedMap<String, String>,
     /// The services, and then the separate checks.
     pub definitions: Vec<Registration>,
     /// Whether these may run programs. The checks of API clients never may.
@@ -51,24 +51,24 @@ impl Configuration {
 
     /// The keys of the services and checks that the configuration defines. Its checks may refer to
     /// the `given` instances.
-    fn keys(&self, name: &str, given: &[(Key, Value)]) -> Result<BTreeSet<Key>, String> {
+    fn keys(&self, name: &str, given: &[(Key, Value)]) -> Result<SortedSet<Key>, String> {
         let setup = Setup {
             swim: swim::Config::lan(""),
             registry: registry::Config::new(name, 0),
             address: SocketAddr::from(([0; 4], 0)),
-            tags: BTreeMap::new(),
+            tags: SortedMap::new(),
             datacenter: String::new(),
             id: String::new(),
         };
         let mut trial = AgentCore::new(setup, Saved::default(), WallTime(0), Rng::new(0));
         let (now, out) = (Time::ZERO, &mut Vec::new());
         trial.define(now, self, &[], out, |it| it.is_service)?;
-        let services: BTreeSet<Key> = trial.registry.all_own().map(|(key, _)| key).collect();
+        let services: SortedSet<Key> = trial.registry.all_own().map(|(key, _)| key).collect();
         let given: Vec<_> =
             given.iter().filter(|(key, _)| !services.contains(key)).cloned().collect();
         trial.define(now, self, &given, out, |it| !it.is_service)?;
         let keys = trial.registry.all_own().map(|(key, _)| key);
-        let given: BTreeSet<&Key> = given.iter().map(|(key, _)| key).collect();
+        let given: SortedSet<&Key> = given.iter().map(|(key, _)| key).collect();
         let is_defined = |key: &Key| !matches!(key, Key::Node(_)) && !given.contains(key);
         Ok(keys.filter(is_defined).collect())
     }

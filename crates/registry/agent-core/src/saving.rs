@@ -6,7 +6,7 @@ use health::Definition;
 use minicbor::{Decode, Encode};
 use registry::State;
 use registry::model::Key;
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 
 /// The contents of an agent's files. Any of them may be missing.
 #[derive(Clone, Debug, Default)]
@@ -24,11 +24,11 @@ pub struct Saved {
 pub struct Local {
     /// For each TTL check, when it expires in milliseconds since 1970, and its last output.
     #[n(0)]
-    pub(crate) leases: BTreeMap<String, (i64, String)>,
+    pub(crate) leases: SortedMap<String, (i64, String)>,
     /// The services and checks that the configuration defines. They are deregistered when it no
     /// longer does, even if it was edited while the agent was down.
     #[n(1)]
-    pub(crate) configured: BTreeSet<Key>,
+    pub(crate) configured: SortedSet<Key>,
 }
 
 /// Counts the changes to each part of [`Saved`].

@@ -15,7 +15,7 @@ use consul::kv::Session;
 use registry::Registry;
 use registry::model::{Key, Status, Value};
 use registry::view::MEMBER_CHECK;
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 use std::time::Duration;
 
 /// The sessions that one agent is responsible for.
@@ -23,7 +23,7 @@ use std::time::Duration;
 pub struct SessionKeeper {
     /// This agent's [id](Session::agent_id).
     me: String,
-    kept: BTreeMap<String, Kept>,
+    kept: SortedMap<String, Kept>,
 }
 
 #[derive(Clone, Debug)]
@@ -57,7 +57,7 @@ impl SessionKeeper {
     /// Creates the keeper of the agent with this id.
     #[must_use]
     pub fn new(me: String) -> SessionKeeper {
-        SessionKeeper { me, kept: BTreeMap::new() }
+        SessionKeeper { me, kept: SortedMap::new() }
     }
 
     /// Adds a session if it belongs to this agent: a new one, or one from before a restart.
@@ -78,8 +78,8 @@ impl SessionKeeper {
     pub fn survey(
         &mut self,
         now: Time,
-        sessions: &BTreeMap<String, Session>,
-        present: &BTreeSet<String>,
+        sessions: &SortedMap<String, Session>,
+        present: &SortedSet<String>,
     ) {
         let is_abandoned = |it: &Session| !it.agent.is_empty() && !present.contains(&it.agent);
         let me = &self.me;

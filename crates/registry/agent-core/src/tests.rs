@@ -4,7 +4,7 @@ use crate::{AgentCore, Configuration, Output, Registration, Saved, SessionKeeper
 use base::{Machine, Rng, Time, WallTime};
 use consul::kv::Session;
 use consul::{Reply, Request};
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 use std::time::Duration;
 
 struct Running {
@@ -29,7 +29,7 @@ impl Running {
             swim: swim::Config::lan("dc1"),
             registry: registry::Config::new("a", 1 + at * 1000),
             address: ([10, 0, 0, 1], 8301).into(),
-            tags: BTreeMap::new(),
+            tags: SortedMap::new(),
             datacenter: "dc1".into(),
             id: String::new(),
         };
@@ -153,7 +153,7 @@ fn reaper_ends_the_sessions_of_an_absent_agent_as_consul_does() {
         let node_checks = checks.iter().map(|check| (*check).to_owned()).collect();
         Session { agent: agent.into(), node_checks, ttl_ms, ..Session::default() }
     };
-    let sessions = BTreeMap::from([
+    let sessions = SortedMap::from([
         ("serf".to_owned(), session("gone", &["serfHealth"], 0)),
         ("ttl".to_owned(), session("gone", &["other"], 10_000)),
         ("plain".to_owned(), session("gone", &[], 0)),
@@ -161,7 +161,7 @@ fn reaper_ends_the_sessions_of_an_absent_agent_as_consul_does() {
         ("ephemeral".to_owned(), session("", &["serfHealth"], 10_000)),
     ]);
     let mut keeper = SessionKeeper::new("r".into());
-    keeper.survey(Time::ZERO, &sessions, &BTreeSet::from(["here".to_owned()]));
+    keeper.survey(Time::ZERO, &sessions, &SortedSet::from(["here".to_owned()]));
     let mut ended = Vec::new();
     while let Some(now) = keeper.deadline() {
         for step in keeper.due(now, &registry) {

@@ -15,7 +15,7 @@
 
 use consul::acl::{ANONYMOUS, Access, Acl, Policy};
 use consul_config::{Config, DefaultPolicy, Format, Node, Value, parse_document};
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
@@ -64,7 +64,7 @@ pub(crate) fn read(config: &Config, node: &str) -> Result<Acl, String> {
     Ok(acl)
 }
 
-type Policies = BTreeMap<String, Policy>;
+type Policies = SortedMap<String, Policy>;
 
 /// The named files, and the JSON and HCL files in the named directories.
 fn paths(named: &[PathBuf]) -> Result<Vec<PathBuf>, String> {

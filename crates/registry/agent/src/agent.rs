@@ -11,9 +11,10 @@ use crate::settings::Settings;
 use crate::start::StartError;
 use crate::watches::Watches;
 use crate::{bridging, consul_bridge};
+use base::boxed;
 use registry::model::{Key, Value};
 use rustix::process::{Resource, getrlimit};
-use std::collections::BTreeSet;
+use sorted::SortedSet;
 use std::net::SocketAddr;
 use std::num::NonZero;
 use std::sync::Arc;
@@ -88,7 +89,7 @@ impl Agent {
         Dispatcher { centres, face: face.clone(), naming: naming.clone() }.open();
         let mut bridges = bridging::start(&host, &options);
         if let Some(client) = consul {
-            bridges.spawn(consul_bridge::run(host.clone(), client));
+            bridges.spawn(boxed(consul_bridge::run(host.clone(), client)));
         }
         let watches = Watches::new(face.clone(), host.clone(), &options);
         let (http, dns) = (Vec::new(), Vec::new());
@@ -223,7 +224,7 @@ fn release_external_records(host: &Host) {
     host.with_registry(|registry, now, out| {
         let own: Vec<(Key, Value)> = registry.all_own().collect();
         let bridged = own.iter().filter(|(_, value)| bridging::is_target(value));
-        let kept: BTreeSet<&str> =
+        let kept: SortedSet<&str> =
             bridged.map(|(key, _)| key.node()).chain([registry.name()]).collect();
         let keys = own.iter().map(|(key, _)| key).filter(|key| !kept.contains(key.node()));
         let keys: Vec<Key> = keys.cloned().collect();

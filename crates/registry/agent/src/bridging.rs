@@ -13,11 +13,11 @@ use crate::clock::wall_time;
 use crate::ensemble::servers_and_root;
 use crate::host::Host;
 use crate::options::Options;
-use base::mix;
+use base::{boxed, mix};
 use quorate_client::{Builder, Cache, Error, Guard, Mode, Nodes, Transaction};
 use registry::view::Instance;
 use registry::{Registry, Topic};
-use std::collections::BTreeSet;
+use sorted::SortedSet;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -40,9 +40,9 @@ pub(crate) fn start(host: &Host, options: &Options) -> JoinSet<()> {
             lock: format!("{root}/bridges/{}", target.to_string().replace('/', "%2F")),
             name: options.name.clone(),
             trouble: None,
-            told: BTreeSet::new(),
+            told: SortedSet::new(),
         };
-        bridges.spawn(bridge.run());
+        bridges.spawn(boxed(bridge.run()));
     }
     bridges
 }
@@ -60,7 +60,7 @@ struct Bridge {
     /// The last error that paused the bridge. It is kept so that it is logged only once. `told`
     /// does the same for the problems of the last pass.
     trouble: Option<Error>,
-    told: BTreeSet<String>,
+    told: SortedSet<String>,
 }
 
 /// All registered instances, each with a flag that says whether clients should use it.
@@ -162,7 +162,7 @@ impl Bridge {
 
     /// Logs the problems that did not already occur in the previous pass.
     fn tell(&mut self, wrong: Vec<String>) {
-        let wrong: BTreeSet<String> = wrong.into_iter().collect();
+        let wrong: SortedSet<String> = wrong.into_iter().collect();
         for why in wrong.difference(&self.told) {
             tracing::warn!(target = %self.target, "not bridged: {why}");
         }

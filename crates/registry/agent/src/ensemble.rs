@@ -13,6 +13,7 @@ mod trouble;
 use crate::host::Host;
 use crate::options::Options;
 use agent_core::SessionKeeper;
+use base::boxed;
 use consul::kv::{Layout, Operation, Session};
 use consul::{Answer, Stored, Task};
 use quorate_client::{Builder, Client, Error};
@@ -71,9 +72,9 @@ impl Ensemble {
             link: Mutex::new(Link::None),
             large: Semaphore::new(LARGE_ANSWERS_MAX),
         }));
-        tokio::spawn(ensemble.clone().clean());
-        tokio::spawn(ensemble.clone().keep_sessions());
-        tokio::spawn(ensemble.clone().attend_and_reap());
+        tokio::spawn(boxed(ensemble.clone().clean()));
+        tokio::spawn(boxed(ensemble.clone().keep_sessions()));
+        tokio::spawn(boxed(ensemble.clone().attend_and_reap()));
         ensemble
     }
 

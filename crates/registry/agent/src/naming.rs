@@ -6,6 +6,7 @@ use crate::peer_requests::Query;
 use crate::ports;
 use crate::recursors::Recursors;
 use crate::start::StartError;
+use base::boxed;
 use dns::{NameServer, Transport};
 use std::io;
 use std::net::SocketAddr;
@@ -57,15 +58,15 @@ impl DnsServer {
         let failed = |error| StartError::Names(address, error);
         let (datagrams, streams) = ports::open(address).await.map_err(failed)?;
         let both = datagrams.local_addr().map_err(failed)?;
-        tokio::spawn(self.clone().receive_datagrams(datagrams.into()));
+        tokio::spawn(boxed(self.clone().receive_datagrams(datagrams.into())));
         let naming = self.clone();
-        tokio::spawn(ports::accept(streams, CONNECTIONS_MAX, move |stream, _| {
+        tokio::spawn(boxed(ports::accept(streams, CONNECTIONS_MAX, move |stream, _| {
             let naming = naming.clone();
             async move {
                 // The client has disconnected or timed out.
                 let _ = naming.converse(stream).await;
             }
-        }));
+        })));
         Ok(both)
     }
 
@@ -125,11 +126,11 @@ impl DnsServer {
             && let Ok(seat) = Arc::clone(&self.0.away).try_acquire_owned()
         {
             let (naming, datagrams, query) = (self.clone(), Arc::clone(datagrams), query.to_vec());
-            tokio::spawn(async move {
+            tokio::spawn(boxed(async move {
                 let answer = naming.complete(help, Transport::Udp, &query, answer).await;
                 let _ = datagrams.send_to(&answer, from).await;
                 drop(seat);
-            });
+            }));
         } else {
             let _ = datagrams.send_to(&answer, from).await;
         }

@@ -6,7 +6,7 @@ use crate::centres::DATACENTER;
 use consul_config::{Config, Secret};
 use keyring::Keyring;
 use quorate_client::{Builder, Client, Properties};
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
@@ -29,13 +29,13 @@ pub struct Options {
     /// The agents to join, as `HOST` or `HOST:PORT`.
     pub join: Vec<String>,
     /// The operator's metadata for this host.
-    pub meta: BTreeMap<String, String>,
+    pub meta: SortedMap<String, String>,
     /// The directory for persistent state. `None` persists nothing.
     pub data: Option<PathBuf>,
     /// The cluster's encryption keys.
     pub keys: Keyring,
     /// The tags that this agent advertises to other agents along with its address.
-    pub tags: BTreeMap<String, String>,
+    pub tags: SortedMap<String, String>,
     /// The addresses of the HTTP API.
     pub http: Vec<SocketAddr>,
     /// Further addresses of the HTTP API, with the TLS settings in `config`.
@@ -93,10 +93,10 @@ impl Options {
             bind,
             advertise: None,
             join: Vec::new(),
-            meta: BTreeMap::new(),
+            meta: SortedMap::new(),
             data: None,
             keys: Keyring::default(),
-            tags: BTreeMap::new(),
+            tags: SortedMap::new(),
             http: Vec::new(),
             https: Vec::new(),
             protection: web::PortFlags::default(),

@@ -1,5 +1,6 @@
 //! Ports that serve both UDP and TCP.
 
+use base::boxed;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -35,10 +36,10 @@ pub(crate) async fn accept<F: Future<Output = ()> + Send + 'static>(
         match streams.accept().await {
             Ok((stream, from)) => {
                 let serving = serve(stream, from);
-                tokio::spawn(async move {
+                tokio::spawn(boxed(async move {
                     serving.await;
                     drop(seat);
-                });
+                }));
             }
             Err(error) => {
                 tracing::warn!(%error, "cannot accept a connection");

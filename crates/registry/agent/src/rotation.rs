@@ -6,7 +6,7 @@ use crate::peer_requests::{Letter, PeerRequest};
 use keyring::Order;
 use minicbor::{Decode, Encode};
 use serde::Serialize;
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 use swim::State;
@@ -25,10 +25,10 @@ pub(crate) struct KeyringStatus {
     segment: String,
     /// Each key, with the number of agents that have it.
     #[n(3)]
-    keys: BTreeMap<String, u32>,
+    keys: SortedMap<String, u32>,
     /// Each primary key, with the number of agents that encrypt with it.
     #[n(4)]
-    primary_keys: BTreeMap<String, u32>,
+    primary_keys: SortedMap<String, u32>,
     #[n(5)]
     num_nodes: u32,
     /// The agents on which the command failed, each with the reason.

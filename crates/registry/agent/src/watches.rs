@@ -6,6 +6,7 @@
 use crate::host::Host;
 use crate::http_api::HttpApi;
 use crate::options::Options;
+use base::boxed;
 use consul::Answer;
 use consul_config::{Handler, HttpHandler, Origin, Watch, WatchKind};
 use health::{Accepted, Definition, Kind, Tls};
@@ -45,7 +46,7 @@ impl Watches {
             self.running.push(kept.map(|at| old.swap_remove(at)).unwrap_or_else(|| {
                 let task =
                     run(self.face.clone(), self.host.clone(), watch.clone(), self.expects_peers);
-                (plain, self.tasks.spawn(task))
+                (plain, self.tasks.spawn(boxed(task)))
             }));
         }
         old.iter().for_each(|(_, task)| task.abort());

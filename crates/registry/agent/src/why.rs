@@ -7,7 +7,7 @@ use registry::model::Status;
 use registry::view::{Guard, Instance, Listed, Standing};
 use registry::{Note, Reason, Registry, Says, Subject};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use sorted::SortedSet;
 
 /// An instance, with the reasons for its status.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,7 +35,7 @@ pub struct Explained {
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct Summary {
     name: String,
-    tags: BTreeSet<String>,
+    tags: SortedSet<String>,
     instances: usize,
     offered: usize,
     passing: usize,

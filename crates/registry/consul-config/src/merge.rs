@@ -11,7 +11,7 @@ use crate::network::Host;
 use crate::rules;
 use crate::slot::Draft;
 use crate::sources::Loaded;
-use std::collections::BTreeSet;
+use sorted::SortedSet;
 
 /// One occurrence of a key.
 pub(crate) struct Entry<'a> {
@@ -49,7 +49,7 @@ pub(crate) fn entries<'a>(document: &Field<'a>, report: &mut Report) -> Vec<Entr
     let mut ranked = Vec::new();
     flatten(document, &mut ranked, report);
     let mut entries = Vec::new();
-    let mut best = std::collections::BTreeMap::new();
+    let mut best = sorted::SortedMap::new();
     for (rank, entry) in &ranked {
         let best = best.entry(entry.name).or_insert(*rank);
         *best = (*best).min(*rank);
@@ -98,7 +98,7 @@ pub(crate) fn merge(
     host: &Host,
     mut report: Report,
 ) -> Result<Loaded, Error> {
-    let mut seen = BTreeSet::new();
+    let mut seen = SortedSet::new();
     entries.reverse();
     entries.retain(|entry| entry.accumulates() || seen.insert(entry.name));
     entries.reverse();
@@ -129,7 +129,7 @@ pub(crate) fn merge(
 
 /// Reports each key that does not work, once per source.
 fn report_inactive(entries: &[Entry<'_>], has_gossip_key: bool, report: &mut Report) {
-    let mut seen = BTreeSet::new();
+    let mut seen = SortedSet::new();
     for entry @ Entry { key, name, field } in entries {
         if matches!(key.effect, Effect::Works(_)) || entry.is_quiet() {
             continue;

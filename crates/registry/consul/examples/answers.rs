@@ -10,7 +10,6 @@ use base::{Rng, Time, WallTime};
 use consul::{Api, Cache, Reply, Request, Site};
 use registry::model::{Key, Node, Service, Value};
 use registry::{Config, Registry};
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 const INSTANCES: usize = 1000;
@@ -30,7 +29,7 @@ fn main() {
     let site = Site {
         wide: Vec::new(),
         others: Vec::new(),
-        distances: BTreeMap::new(),
+        distances: Default::default(),
         datacenter: "east".into(),
         name: "a1".into(),
         id: String::new(),

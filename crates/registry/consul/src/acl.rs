@@ -14,7 +14,7 @@ use crate::contract::{Answer, Reply};
 use crate::refusal::Refusal;
 use serde_json::json;
 use sha2::{Digest, Sha256};
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ use std::sync::Arc;
 #[derive(Clone, Default)]
 pub struct Acl {
     /// By the SHA-256 of the secret, so that the time of a lookup reveals nothing about secrets.
-    tokens: BTreeMap<[u8; 32], Token>,
+    tokens: SortedMap<[u8; 32], Token>,
     /// The token of requests without a secret. `None` if access control is off.
     anonymous: Option<Token>,
     allows_by_default: bool,

@@ -6,7 +6,7 @@
 //! Unused bodies are thus evicted without bookkeeping on each hit.
 
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use std::fmt::Write;
 
 /// A cache of an agent's frequent responses. Use each cache with only one registry.
@@ -20,7 +20,7 @@ pub struct Cache {
 
 #[derive(Clone, Debug, Default)]
 struct Half {
-    bodies: BTreeMap<Box<str>, (u64, Body)>,
+    bodies: SortedMap<Box<str>, (u64, Body)>,
     bytes: usize,
 }
 

@@ -10,7 +10,7 @@ use crate::site::GossipMember;
 use registry::Presence;
 use serde::Serialize;
 use serde_json::json;
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 
 /// Describes this agent. Clients read the datacenter, the name and the version from the response.
 pub(crate) fn this(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
@@ -134,7 +134,7 @@ struct MemberShape<'a> {
     name: &'a str,
     addr: &'a str,
     port: u16,
-    tags: BTreeMap<&'a str, &'a str>,
+    tags: SortedMap<&'a str, &'a str>,
     status: u8,
     protocol_min: u8,
     protocol_max: u8,
@@ -146,7 +146,7 @@ struct MemberShape<'a> {
 
 impl<'a> MemberShape<'a> {
     fn new(member: &'a GossipMember, datacenter: &'a str) -> MemberShape<'a> {
-        let mut tags = BTreeMap::from([("dc", datacenter), ("role", "node")]);
+        let mut tags = SortedMap::from([("dc", datacenter), ("role", "node")]);
         tags.extend(member.tags.iter().map(|(key, value)| (&**key, &**value)));
         MemberShape {
             name: &member.name,

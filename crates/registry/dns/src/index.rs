@@ -8,7 +8,7 @@
 use crate::location::Location;
 use registry::view::NodeView;
 use registry::{Nodes, Registry};
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -18,10 +18,10 @@ pub(crate) struct Index {
     nodes: Arc<Nodes>,
     /// The positions in `nodes` of the hosts whose names contain capitals, by their lowercase
     /// names.
-    hosts: BTreeMap<String, usize>,
+    hosts: SortedMap<String, usize>,
     /// The parent domains of host names that contain dots: `b` for the host `a.b`.
-    above: BTreeSet<String>,
-    addresses: BTreeMap<IpAddr, Vec<usize>>,
+    above: SortedSet<String>,
+    addresses: SortedMap<IpAddr, Vec<usize>>,
 }
 
 impl Index {
@@ -72,8 +72,8 @@ impl Index {
 
 /// Maps the lowercase form of each name that contains capitals to its value. On a collision the
 /// first name wins.
-fn folded<'a, T>(names: impl Iterator<Item = (&'a String, T)>) -> BTreeMap<String, T> {
-    let mut folded = BTreeMap::new();
+fn folded<'a, T>(names: impl Iterator<Item = (&'a String, T)>) -> SortedMap<String, T> {
+    let mut folded = SortedMap::new();
     for (name, value) in names.filter(|(name, _)| name.bytes().any(|b| b.is_ascii_uppercase())) {
         folded.entry(name.to_ascii_lowercase()).or_insert(value);
     }

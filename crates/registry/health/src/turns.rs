@@ -6,7 +6,7 @@
 
 use crate::RunId;
 use base::Time;
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 use std::sync::Arc;
 
 /// A check's id.
@@ -26,12 +26,12 @@ pub(crate) enum Turn {
 /// The scheduling state of all checks.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Turns {
-    turns: BTreeMap<Id, Turn>,
+    turns: SortedMap<Id, Turn>,
     /// Sleeping and running checks, ordered by deadline.
-    alarms: BTreeSet<(Time, Id)>,
+    alarms: SortedSet<(Time, Id)>,
     /// Queued checks, longest-waiting first.
-    queue: BTreeSet<(Time, Id)>,
-    runs: BTreeMap<RunId, Id>,
+    queue: SortedSet<(Time, Id)>,
+    runs: SortedMap<RunId, Id>,
 }
 
 impl Turns {

@@ -26,8 +26,8 @@ use base::Time;
 use claims::{Claim, Rivals};
 use group::{EntryId, Group};
 use host::Host;
+use sorted::{SortedMap, SortedSet};
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -37,19 +37,19 @@ pub(crate) struct Directory {
     health: Health,
     /// The index of the last change.
     index: u64,
-    hosts: BTreeMap<Arc<str>, Host>,
+    hosts: SortedMap<Arc<str>, Host>,
     /// By the lowercase name, because service names are case-insensitive.
-    services: BTreeMap<Arc<str>, Group>,
+    services: SortedMap<Arc<str>, Group>,
     rivals: Rivals,
     /// Vanished records: they disappeared from their owner's state without being deleted.
-    vanished: BTreeMap<Key, Vanished>,
+    vanished: SortedMap<Key, Vanished>,
     /// The effect of operators' notes on services and instances.
     /// A service is listed under its lowercase name, with a mark for each spelling that has notes.
-    marks: BTreeMap<Subject, BTreeMap<Subject, Mark>>,
+    marks: SortedMap<Subject, SortedMap<Subject, Mark>>,
     /// Checks that are not passing: status, host and ID.
-    failing: BTreeSet<(Status, EntryId)>,
+    failing: SortedSet<(Status, EntryId)>,
     /// When each service must be re-evaluated.
-    due: BTreeSet<(Time, Arc<str>)>,
+    due: SortedSet<(Time, Arc<str>)>,
     next_sweep: Time,
     /// Indexes of the last change to the list of services, the hosts, and the checks.
     names_index: u64,
@@ -74,13 +74,13 @@ struct Vanished {
 #[derive(Clone, Debug, Default)]
 struct Touched {
     /// Instances whose health must be re-evaluated.
-    instances: BTreeSet<EntryId>,
+    instances: SortedSet<EntryId>,
     /// Hosts whose own record, checks or membership state changed.
-    hosts: BTreeSet<Arc<str>>,
+    hosts: SortedSet<Arc<str>>,
     /// Hosts on which anything has changed.
-    around: BTreeSet<Arc<str>>,
+    around: SortedSet<Arc<str>>,
     /// Services whose query results changed.
-    services: BTreeSet<Arc<str>>,
+    services: SortedSet<Arc<str>>,
     /// Whether the set of services or of tags changed.
     names: bool,
     checks: bool,
@@ -95,13 +95,13 @@ impl Directory {
         Directory {
             health,
             index,
-            hosts: BTreeMap::new(),
-            services: BTreeMap::new(),
+            hosts: SortedMap::new(),
+            services: SortedMap::new(),
             rivals: Rivals::default(),
-            vanished: BTreeMap::new(),
-            marks: BTreeMap::new(),
-            failing: BTreeSet::new(),
-            due: BTreeSet::new(),
+            vanished: SortedMap::new(),
+            marks: SortedMap::new(),
+            failing: SortedSet::new(),
+            due: SortedSet::new(),
             next_sweep,
             names_index: index,
             nodes_index: index,

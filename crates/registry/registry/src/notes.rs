@@ -20,7 +20,7 @@ use crate::model::Weights;
 use crate::owner::Packed;
 use base::Time;
 use minicbor::{Decode, Encode};
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -94,7 +94,7 @@ pub(crate) struct Mark {
 /// behind the client. The text form fits in a header or a cookie.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(transparent)]
-pub struct Session(#[n(0)] BTreeMap<Subject, Context>);
+pub struct Session(#[n(0)] SortedMap<Subject, Context>);
 
 /// The agent has not yet received a note that the client has seen. The client can wait and retry,
 /// or use another agent.
@@ -121,7 +121,7 @@ struct Record {
 #[derive(Clone, Debug)]
 pub(crate) struct NoteStore {
     actor: Actor,
-    subjects: BTreeMap<Subject, Entry>,
+    subjects: SortedMap<Subject, Entry>,
     /// Notes that arrived before their dependencies, with the arrival time.
     waiting: Vec<(Subject, Record, Time)>,
 }
@@ -131,13 +131,13 @@ struct Entry {
     /// The visible state.
     known: Record,
     /// For each owner, the causal context of its record for this subject.
-    owners: BTreeMap<Arc<str>, Context>,
-    misses: BTreeSet<Subject>,
+    owners: SortedMap<Arc<str>, Context>,
+    misses: SortedSet<Subject>,
 }
 
 impl NoteStore {
     pub(crate) fn new(actor: Actor) -> NoteStore {
-        NoteStore { actor, subjects: BTreeMap::new(), waiting: Vec::new() }
+        NoteStore { actor, subjects: SortedMap::new(), waiting: Vec::new() }
     }
 
     pub(crate) fn get(&self, subject: &Subject) -> Notes {
@@ -238,7 +238,7 @@ impl NoteStore {
     /// The notes that this agent should adopt because no live agent holds a complete copy.
     /// Rendezvous hashing picks the adopter: the agent with the highest combined hash of agent name
     /// and subject.
-    pub(crate) fn orphans(&self, me: &str, living: &BTreeSet<Arc<str>>) -> Vec<(Packed, Packed)> {
+    pub(crate) fn orphans(&self, me: &str, living: &SortedSet<Arc<str>>) -> Vec<(Packed, Packed)> {
         let orphans = self.subjects.iter().filter(|(subject, entry)| {
             let context = entry.known.siblings.context();
             let mut holders = entry.owners.iter().filter(|(_, held)| held.covers(context));

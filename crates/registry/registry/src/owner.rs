@@ -10,7 +10,7 @@
 //! that an instance has failed.
 
 use crate::message::{Delta, Have, Item, Rumour, Statement};
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use std::sync::Arc;
 
 /// A key or a value, as encoded by its owner. Clones share the bytes.
@@ -25,7 +25,7 @@ pub(crate) struct Owner {
     /// Tombstones up to this version were garbage-collected. A peer whose replica is older than
     /// this version must discard it and start over.
     collected: u64,
-    records: BTreeMap<Packed, Record>,
+    records: SortedMap<Packed, Record>,
     /// The owner's newest version summary, kept while this replica lacks some of the records that
     /// it lists.
     statement: Option<Box<Statement>>,
@@ -54,7 +54,7 @@ pub(crate) type Changed = (Packed, ChangeKind);
 
 impl Owner {
     pub(crate) fn new(generation: u64) -> Owner {
-        let records = BTreeMap::new();
+        let records = SortedMap::new();
         Owner { generation, version: 0, collected: 0, records, statement: None }
     }
 

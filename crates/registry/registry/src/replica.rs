@@ -19,8 +19,8 @@ use crate::provider::{Write, pack};
 use base::{Machine, Rng, Time, Timers};
 use comparing::AntiEntropy;
 use dead::Dead;
+use sorted::SortedSet;
 use stable_buckets::StableBuckets;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -195,7 +195,7 @@ impl Replica {
     }
 
     /// All other agents that the membership considers alive.
-    pub(crate) fn alive(&self) -> &BTreeSet<Arc<str>> {
+    pub(crate) fn alive(&self) -> &SortedSet<Arc<str>> {
         self.dead.alive()
     }
 

@@ -16,7 +16,7 @@ use crate::model::{Key, Value};
 use crate::owner::{ChangeKind, Packed};
 use crate::provider::{Write, pack};
 use minicbor::{Decode, Encode};
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 use std::sync::Arc;
 
 /// The owner that queries report for external records.
@@ -49,11 +49,11 @@ pub(crate) struct Pruned {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Shared {
     /// By the encoded [`Key`] of an external record, or by the encoded [`Marker::Pruned`].
-    slots: BTreeMap<Packed, Slot>,
+    slots: SortedMap<Packed, Slot>,
     /// The number of external records that are not removed.
     live: usize,
     /// The keys of this agent's copies that are no longer needed.
-    surplus: BTreeSet<Packed>,
+    surplus: SortedSet<Packed>,
 }
 
 #[derive(Clone, Debug)]
@@ -213,7 +213,12 @@ impl Shared {
 
     /// The writes that leave each shared record with one live holder. Markers that are older than
     /// `oldest` expire.
-    pub(crate) fn tend(&mut self, me: &str, alive: &BTreeSet<Arc<str>>, oldest: u64) -> Vec<Write> {
+    pub(crate) fn tend(
+        &mut self,
+        me: &str,
+        alive: &SortedSet<Arc<str>>,
+        oldest: u64,
+    ) -> Vec<Write> {
         let mut writes = Vec::new();
         self.slots.retain(|_, slot| {
             let is_mine = slot.holders.iter().any(|holder| **holder == *me);

@@ -4,18 +4,18 @@
 //! next one. A member that suspects half of its cluster has hundreds of timers.
 
 use base::Time;
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 
 /// Named timers; each name is set at most once at a time.
 #[derive(Clone, Debug)]
 pub(crate) struct Agenda<Name> {
-    at: BTreeMap<Name, Time>,
-    due: BTreeSet<(Time, Name)>,
+    at: SortedMap<Name, Time>,
+    due: SortedSet<(Time, Name)>,
 }
 
 impl<Name> Default for Agenda<Name> {
     fn default() -> Self {
-        Agenda { at: BTreeMap::new(), due: BTreeSet::new() }
+        Agenda { at: SortedMap::new(), due: SortedSet::new() }
     }
 }
 

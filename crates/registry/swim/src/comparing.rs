@@ -15,14 +15,14 @@ use crate::swim::{Purpose, Stage, Swim, Timer};
 use crate::wire::{self, Answer, Asked, Kind, Question, Update};
 use base::Time;
 use bytes::Bytes;
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
 /// The peers whose digests differ from this member's.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Comparing {
-    differences: BTreeMap<Id, Difference>,
+    differences: SortedMap<Id, Difference>,
     /// Whether a comparison is in flight. One at a time is enough.
     is_asking: bool,
     /// The two digests at the last comparison, and how many consecutive comparisons found the same
@@ -136,10 +136,10 @@ impl Swim {
         self.seed_answered(address, answer.as_ref().map(|answer| answer.from));
         let Some(answer) = answer.filter(|answer| answer.from != self.me) else { return };
         self.last_heard = now;
-        let theirs: BTreeMap<Id, (Version, State)> =
+        let theirs: SortedMap<Id, (Version, State)> =
             answer.claims.iter().map(|claim| (claim.record.id(), settled(claim.rank()))).collect();
         self.learn(now, answer.claims, out);
-        let differ: BTreeSet<u32> = answer.parts.into_iter().collect();
+        let differ: SortedSet<u32> = answer.parts.into_iter().collect();
         let differs = |id| differ.contains(&(part_of(id, parts) as u32));
         // A privately suspected member that is still considered dead after merging the peer's table
         // may now be reported to others as dead.

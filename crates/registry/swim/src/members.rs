@@ -9,7 +9,7 @@ use crate::id::{Id, Short, mix};
 use crate::record::{Record, State};
 use crate::round_trip::RoundTrip;
 use base::{Rng, Time};
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use std::net::SocketAddr;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::ops::RangeBounds;
@@ -40,7 +40,7 @@ impl TableEntry {
 #[derive(Clone, Debug)]
 pub(crate) struct Members {
     me: Id,
-    all: BTreeMap<Id, TableEntry>,
+    all: SortedMap<Id, TableEntry>,
     digest: u64,
     /// The other live members, in shuffled probe order.
     turn: Vec<Id>,
@@ -51,7 +51,7 @@ pub(crate) struct Members {
 
 impl Members {
     pub(crate) fn new(me: Id) -> Members {
-        Members { me, all: BTreeMap::new(), digest: 0, turn: Vec::new(), next: 0, dead: 0 }
+        Members { me, all: SortedMap::new(), digest: 0, turn: Vec::new(), next: 0, dead: 0 }
     }
 
     pub(crate) fn get(&self, id: Id) -> Option<&TableEntry> {

@@ -4,11 +4,11 @@
 
 use crate::id::Id;
 use crate::wire::Rumour;
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Heard {
-    origins: BTreeMap<Id, Window>,
+    origins: SortedMap<Id, Window>,
 }
 
 /// The rumours received from one generation of a member.

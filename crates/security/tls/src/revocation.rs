@@ -19,6 +19,7 @@ use crate::link::Link;
 use crate::path;
 use crate::purpose::Purpose;
 use answers::{Answer, ResponseCache};
+use base::{Boxed, boxed};
 use http::Address;
 use ocsp::OcspQuery;
 use rustls::RootCertStore;
@@ -103,15 +104,15 @@ impl Revocation {
     /// # Errors
     /// If one of them is revoked or has an unknown status. The error names the certificate and the
     /// reason.
-    pub(crate) async fn check(
+    pub(crate) fn check(
         &self,
         chain: (&CertificateDer<'_>, &[CertificateDer<'_>]),
         purpose: Purpose,
-    ) -> io::Result<()> {
+    ) -> Boxed<'_, io::Result<()>> {
         let path = path::find(chain, &self.trusted.roots, purpose, UnixTime::now());
-        let path =
-            path.map_err(|why| refusal(format!("the peer's certificate is not trusted: {why}")))?;
         let all = async {
+            let path = path
+                .map_err(|why| refusal(format!("the peer's certificate is not trusted: {why}")))?;
             for link in path {
                 let name = link.to_string();
                 match self.verdict(link).await {
@@ -127,7 +128,9 @@ impl Revocation {
             }
             Ok(())
         };
-        timeout(CHECK_TIMEOUT, all).await.unwrap_or_else(|_| Err(refusal(TOO_LATE.to_owned())))
+        boxed(async {
+            timeout(CHECK_TIMEOUT, all).await.unwrap_or_else(|_| Err(refusal(TOO_LATE.to_owned())))
+        })
     }
 
     async fn verdict(&self, link: Link) -> Verdict {

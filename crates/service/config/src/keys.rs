@@ -224,7 +224,7 @@ pub fn nearest(written: &str) -> Option<&'static Key> {
     let reach = (bare.chars().count() / 3).min(NEAR_EDITS_MAX);
     all()
         .filter(|key| !key.name.ends_with(".*") && bare.len().abs_diff(key.name.len()) <= reach)
-        .map(|key| (edit_distance(&bare, &key.name.to_ascii_lowercase()), key))
+        .map(|key| (strsim::levenshtein(&bare, &key.name.to_ascii_lowercase()), key))
         .filter(|&(distance, _)| distance <= reach)
         .min_by_key(|&(distance, key)| (distance, key.name))
         .map(|(_, key)| key)
@@ -398,23 +398,6 @@ fn matching(name: &str, allowed: impl Fn(Spelling) -> bool) -> Option<(&'static 
 
 /// A name that needs more edits than this is considered a different name, not a typo.
 const NEAR_EDITS_MAX: usize = 3;
-
-/// The Levenshtein distance: the minimum number of insertions, deletions and substitutions that
-/// turn one word into the other.
-fn edit_distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, from) in a.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, to) in b.iter().enumerate() {
-            let replaced = diagonal + usize::from(from != *to);
-            diagonal = row[j + 1];
-            row[j + 1] = replaced.min(diagonal + 1).min(row[j] + 1);
-        }
-    }
-    row[b.len()]
-}
 
 /// The maximum value of ZooKeeper's 32-bit settings.
 pub(crate) const INT_MAX: i64 = i32::MAX as i64;

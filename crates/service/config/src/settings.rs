@@ -8,7 +8,7 @@
 //! Errors are collected. An invalid value is replaced by the default, so that one mistake does not
 //! cause further errors.
 
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -71,20 +71,20 @@ pub(crate) struct Setting {
 /// The winning entries, by canonical key name.
 #[derive(Default)]
 pub(crate) struct Settings {
-    map: BTreeMap<String, Setting>,
+    map: SortedMap<String, Setting>,
     /// All `-D` flags, including unknown ones.
-    pub(crate) flags: BTreeMap<String, String>,
+    pub(crate) flags: SortedMap<String, String>,
     /// The names of the flags that a JAAS file refers to.
     pub(crate) used_flags: Vec<String>,
     /// Keys with an invalid value. They count as set, so that they are not also reported as
     /// missing.
-    bad: BTreeSet<String>,
+    bad: SortedSet<String>,
     /// Errors that matter only in an ensemble, with their keys. They are deferred until it is known
     /// whether this server runs standalone.
     between_servers: Vec<(String, Error)>,
     /// Unknown keys in the file that resemble a known key. Maps the known name to the line and the
     /// spelling found.
-    pub(crate) misspelt: BTreeMap<&'static str, (u32, String)>,
+    pub(crate) misspelt: SortedMap<&'static str, (u32, String)>,
     pub(crate) warnings: Vec<Warning>,
     pub(crate) errors: Vec<Error>,
 }
@@ -92,7 +92,7 @@ pub(crate) struct Settings {
 impl Settings {
     pub(crate) fn resolve(layers: &[Layer]) -> Self {
         let mut settings = Self::default();
-        let mut holding: BTreeMap<String, (&'static Key, &Entry, Names)> = BTreeMap::new();
+        let mut holding: SortedMap<String, (&'static Key, &Entry, Names)> = SortedMap::new();
         for layer in layers {
             let of_layer = settings.sort_layer(layer).into_iter();
             holding.extend(of_layer.map(|(name, (key, entry))| (name, (key, entry, layer.names))));
@@ -122,8 +122,8 @@ impl Settings {
         self.flags.get(name).cloned()
     }
 
-    fn sort_layer<'a>(&mut self, layer: &'a Layer) -> BTreeMap<String, (&'static Key, &'a Entry)> {
-        let mut holding: BTreeMap<String, (&'static Key, &Entry)> = BTreeMap::new();
+    fn sort_layer<'a>(&mut self, layer: &'a Layer) -> SortedMap<String, (&'static Key, &'a Entry)> {
+        let mut holding: SortedMap<String, (&'static Key, &Entry)> = SortedMap::new();
         for entry in &layer.entries {
             let found = match layer.names {
                 Names::File => keys::find_in_file(&entry.key),

@@ -11,7 +11,8 @@ use crate::api::ensemble::{Election, Overview, Role, Sample};
 use crate::failure::Result;
 use crate::{Console, lock};
 use client_core::Host;
-use std::collections::{BTreeMap, VecDeque};
+use sorted::SortedMap;
+use std::collections::VecDeque;
 use std::sync::Mutex;
 use std::time::{Duration, SystemTime};
 
@@ -25,7 +26,7 @@ struct State {
     /// The text of `/zookeeper/config`, if no member reports its configuration.
     configuration: Option<String>,
     /// By epoch.
-    elections: BTreeMap<i64, Election>,
+    elections: SortedMap<i64, Election>,
     /// The epoch and the index of the last leader.
     leader: Option<(i64, usize)>,
 }

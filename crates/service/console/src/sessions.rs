@@ -16,7 +16,7 @@ use crate::failure::{Result, at, invalid};
 use crate::servers::Answer;
 use four_letter_words::{SessionWatch, Word};
 use quorate_client::Error;
-use std::collections::BTreeSet;
+use sorted::SortedSet;
 
 pub(crate) async fn list(user: &User<'_>, Filter { text, offset }: Filter) -> Result<Sessions> {
     let (census, text) = (Cache::get(user).await?, text.trim().to_lowercase());
@@ -97,10 +97,10 @@ async fn watches(
     Ok(Vec::new())
 }
 
-async fn readable_parents(user: &User<'_>, paths: &[&str]) -> Result<BTreeSet<String>> {
+async fn readable_parents(user: &User<'_>, paths: &[&str]) -> Result<SortedSet<String>> {
     let paths = paths.iter().filter_map(|path| inside(user, path));
-    let parents: BTreeSet<String> = paths.map(|path| parent(&path).to_owned()).collect();
-    let (client, mut readable) = (user.client().await?, BTreeSet::new());
+    let parents: SortedSet<String> = paths.map(|path| parent(&path).to_owned()).collect();
+    let (client, mut readable) = (user.client().await?, SortedSet::new());
     // Unlike `exists`, `getACL` checks the ACL in every version of ZooKeeper.
     for (call, parent) in Vec::from_iter(parents.into_iter().map(|it| (client.acl(&it), it))) {
         match call.await {

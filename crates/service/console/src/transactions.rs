@@ -9,7 +9,7 @@ use crate::failure::{Result, invalid};
 use crate::registry::shapes::{list, number, text};
 use crate::upstream::Caller;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use web::encoded;
 
 fn server<'a>(user: &'a User<'_>) -> Result<Caller<'a>> {
@@ -42,7 +42,7 @@ pub(crate) async fn resolve(user: &User<'_>, wanted: Resolve) -> Result<Resolved
 
 /// Groups the server's lists by transaction.
 fn group(doubts: &Value) -> InDoubt {
-    let mut all: BTreeMap<String, Transaction> = BTreeMap::new();
+    let mut all: SortedMap<String, Transaction> = SortedMap::new();
     for step in list(&doubts["steps"]) {
         let transaction = entry(&mut all, text(&step["transaction"]), &step["age_seconds"]);
         let outcome = if step["action"] == "confirm" { "committed" } else { "aborted" };
@@ -92,7 +92,7 @@ fn group(doubts: &Value) -> InDoubt {
 }
 
 fn entry<'a>(
-    all: &'a mut BTreeMap<String, Transaction>,
+    all: &'a mut SortedMap<String, Transaction>,
     id: String,
     age: &Value,
 ) -> &'a mut Transaction {

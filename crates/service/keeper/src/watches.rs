@@ -9,7 +9,8 @@
 use base::ConnectionId;
 use metrics::{Distribution, Metrics};
 use rustc_hash::FxHashMap;
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use wire::{AddWatchMode, EventType, WatcherType};
 
@@ -40,7 +41,7 @@ impl Modes {
 #[derive(Debug)]
 enum Watchers {
     One(ConnectionId, Modes),
-    Many(BTreeMap<ConnectionId, Modes>),
+    Many(SortedMap<ConnectionId, Modes>),
 }
 
 /// One of the two sets of watches: data watches or child watches.
@@ -49,7 +50,7 @@ struct Manager {
     /// The watchers of each path.
     paths: FxHashMap<Arc<str>, Watchers>,
     /// The paths that each connection watches.
-    connections: FxHashMap<ConnectionId, BTreeSet<Arc<str>>>,
+    connections: FxHashMap<ConnectionId, SortedSet<Arc<str>>>,
     /// The number of (path, connection) pairs.
     watches: usize,
     /// The number of recursive watches. If there are none, an event needs no lookup at the
@@ -201,7 +202,7 @@ impl Watches {
     /// For `wchc` and `wchp`: the data manager's paths by connection.
     #[must_use]
     pub fn data_by_connection(&self) -> BTreeMap<ConnectionId, Vec<Arc<str>>> {
-        let paths = |set: &BTreeSet<Arc<str>>| set.iter().map(Arc::clone).collect();
+        let paths = |set: &SortedSet<Arc<str>>| set.iter().map(Arc::clone).collect();
         self.data.connections.iter().map(|(c, set)| (*c, paths(set))).collect()
     }
 }
@@ -345,7 +346,7 @@ impl Watchers {
         match self {
             Watchers::One(c, m) if *c == connection => *m = modes,
             Watchers::One(c, m) => {
-                *self = Watchers::Many(BTreeMap::from([(*c, *m), (connection, modes)]));
+                *self = Watchers::Many(SortedMap::from([(*c, *m), (connection, modes)]));
             }
             Watchers::Many(map) if modes == Modes::default() => {
                 map.remove(&connection);

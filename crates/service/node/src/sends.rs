@@ -4,13 +4,14 @@
 use base::Lsn;
 use broadcast::LinkId;
 use bytes::Bytes;
-use std::collections::{BTreeMap, VecDeque};
+use sorted::SortedMap;
+use std::collections::VecDeque;
 
 /// Frames that wait for a record to become durable, and the frames queued after them on the same
 /// link.
 #[derive(Debug, Default)]
 pub(crate) struct Sends {
-    waiting: BTreeMap<LinkId, VecDeque<(Lsn, Sent)>>,
+    waiting: SortedMap<LinkId, VecDeque<(Lsn, Sent)>>,
 }
 
 /// An item to send on a link.

@@ -110,7 +110,7 @@ pub fn list_logs<D: Disk>(disk: &D, dir: &Path) -> Result<Vec<LogFile>, Error> {
             Some(LogFile { path: dir.join(&entry.name), first, len: entry.len })
         })
         .collect();
-    logs.sort_by(|a, b| (a.first, &a.path).cmp(&(b.first, &b.path)));
+    logs.sort_unstable_by(|a, b| (a.first, &a.path).cmp(&(b.first, &b.path)));
     Ok(logs)
 }
 
@@ -128,7 +128,7 @@ pub fn list_snapshots<D: Disk>(disk: &D, dir: &Path) -> Result<Vec<SnapshotFile>
             Some(SnapshotFile { path: dir.join(&entry.name), zxid, compression, len: entry.len })
         })
         .collect();
-    snapshots.sort_by(|a, b| (b.zxid, &b.path).cmp(&(a.zxid, &a.path)));
+    snapshots.sort_unstable_by(|a, b| (b.zxid, &b.path).cmp(&(a.zxid, &a.path)));
     Ok(snapshots)
 }
 

@@ -4,6 +4,7 @@
 //! request body as a [`Read`], and a [`Download`] sends the bytes that such a thread reads.
 
 use axum::body::Body;
+use base::boxed;
 use hyper::body::{Body as _, Bytes, Frame};
 use std::future::poll_fn;
 use std::io::{self, Read};
@@ -69,14 +70,14 @@ impl Upload {
     #[must_use]
     pub fn begin(mut body: Body, idle_max: Duration) -> Upload {
         let (sender, pieces) = mpsc::channel(PIECES_MAX);
-        tokio::spawn(async move {
+        tokio::spawn(boxed(async move {
             while let Some(piece) = next(&mut body, idle_max).await {
                 let is_over = piece.is_err();
                 if sender.send(piece).await.is_err() || is_over {
                     return; // the reader is done, or the client failed
                 }
             }
-        });
+        }));
         Upload { pieces, current: Bytes::new() }
     }
 }

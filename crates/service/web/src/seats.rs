@@ -3,7 +3,7 @@
 //! When all seats are taken, a new connection evicts the connection that has been idle longest. So
 //! clients that open connections and send nothing cannot lock out other clients.
 
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -18,7 +18,7 @@ pub(crate) struct Seats {
 }
 
 /// The connections by the address of their activity, so that thousands can close at once.
-type Taken = BTreeMap<usize, Arc<Activity>>;
+type Taken = SortedMap<usize, Arc<Activity>>;
 
 /// The activity of one connection.
 #[derive(Debug)]

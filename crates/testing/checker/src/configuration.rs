@@ -7,14 +7,14 @@ use crate::errors::{
 use crate::model::{Change, EventKind, Model};
 use crate::record::{Body, perms};
 use crate::writes::{Context, Outcome};
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use std::fmt;
 
 /// The members of the ensemble, as the znode `/zookeeper/config` shows them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Configuration {
     /// The text after `server.N=`, by N: addresses, ports and role.
-    pub servers: BTreeMap<i64, String>,
+    pub servers: SortedMap<i64, String>,
     /// The zxid at which the configuration took effect.
     pub version: i64,
 }

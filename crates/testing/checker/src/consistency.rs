@@ -10,7 +10,8 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, VecDeque};
+use sorted::SortedMap;
+use std::collections::VecDeque;
 
 /// The value of the register before the first write.
 pub const INITIAL: u64 = 0;
@@ -52,7 +53,7 @@ pub enum Consistency {
 #[must_use]
 pub fn violation(model: Consistency, calls: &[RegisterCall]) -> Option<Vec<usize>> {
     let writes = calls.iter().enumerate().filter(|(_, call)| call.is_write);
-    let writes: BTreeMap<u64, usize> = writes.map(|(at, call)| (call.value, at)).collect();
+    let writes: SortedMap<u64, usize> = writes.map(|(at, call)| (call.value, at)).collect();
     let is_invented =
         |call: &RegisterCall| call.value != INITIAL && !writes.contains_key(&call.value);
     if let Some(read) = calls.iter().position(is_invented) {
@@ -93,7 +94,7 @@ impl History<'_> {
     /// order of their own. Returns the calls of a shortest cycle among the groups.
     fn cycle(&self, precedes: &dyn Fn(usize, usize) -> bool) -> Option<Vec<usize>> {
         // For each pair of groups, two calls that order them.
-        let mut edges: BTreeMap<usize, BTreeMap<usize, [usize; 2]>> = BTreeMap::new();
+        let mut edges: SortedMap<usize, SortedMap<usize, [usize; 2]>> = SortedMap::new();
         let all = 0..self.calls.len();
         for (a, b) in all.clone().flat_map(|a| all.clone().map(move |b| (a, b))) {
             match (self.sources[a], self.sources[b]) {
@@ -183,9 +184,9 @@ impl History<'_> {
 /// The calls on a shortest cycle through the group `start`.
 fn cycle_through(
     start: usize,
-    edges: &BTreeMap<usize, BTreeMap<usize, [usize; 2]>>,
+    edges: &SortedMap<usize, SortedMap<usize, [usize; 2]>>,
 ) -> Option<Vec<usize>> {
-    let mut paths = BTreeMap::from([(start, Vec::new())]);
+    let mut paths = SortedMap::from([(start, Vec::new())]);
     let mut queue = VecDeque::from([start]);
     while let Some(group) = queue.pop_front() {
         for (next, calls) in edges.get(&group).into_iter().flatten() {

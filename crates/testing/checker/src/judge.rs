@@ -19,7 +19,7 @@ use crate::record::{
 };
 use crate::watches::Watches;
 use crate::writes::{Context, Outcome};
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 
 /// Checks a history that starts with an empty tree.
 ///
@@ -40,18 +40,18 @@ struct HistoryChecker<'a> {
     model: Model,
     lanes: Vec<Lane<'a>>,
     /// The lane and the index of the request of every write, by session and xid.
-    asked: BTreeMap<(i64, i32), (usize, usize)>,
+    asked: SortedMap<(i64, i32), (usize, usize)>,
     next_tree: usize,
     /// The zxid of the last transaction that was replayed.
     last: i64,
     /// The last sequence number given under each parent. The key is the parent's path and its
     /// czxid, since a parent that is deleted and created again starts over.
-    numbers: BTreeMap<(String, i64), i32>,
+    numbers: SortedMap<(String, i64), i32>,
     /// The xid of each session's last committed write, to check that writes commit in the order in
     /// which the client sent them.
-    done: BTreeMap<i64, i32>,
+    done: SortedMap<i64, i32>,
     /// Every session that was ever opened, with the zxid that opened it. No id may be used twice.
-    sessions: BTreeMap<i64, i64>,
+    sessions: SortedMap<i64, i64>,
     counts: Counts,
 }
 
@@ -75,7 +75,7 @@ struct Effect {
 
 impl<'a> HistoryChecker<'a> {
     fn new(history: &'a History, config: ModelConfig) -> Result<HistoryChecker<'a>, Violation> {
-        let mut asked = BTreeMap::new();
+        let mut asked = SortedMap::new();
         for (lane, connection) in history.connections.iter().enumerate() {
             for (index, request) in connection.requests.iter().enumerate() {
                 let key = (connection.session, request.xid);
@@ -104,9 +104,9 @@ impl<'a> HistoryChecker<'a> {
             asked,
             next_tree: 0,
             last: 0,
-            numbers: BTreeMap::new(),
-            done: BTreeMap::new(),
-            sessions: BTreeMap::new(),
+            numbers: SortedMap::new(),
+            done: SortedMap::new(),
+            sessions: SortedMap::new(),
             counts: Counts::default(),
         })
     }

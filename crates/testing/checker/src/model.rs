@@ -3,7 +3,7 @@
 
 use crate::configuration::{CONFIG_PATH, Configuration};
 use crate::record::{Acl, SeenTree, Stat, perms};
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 
 /// The server settings that affect replies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -47,7 +47,7 @@ pub struct Node {
     pub aversion: i32,
     /// The number of children that were ever created here, which is the next sequence number.
     pub created: i32,
-    pub children: BTreeSet<String>,
+    pub children: SortedSet<String>,
 }
 
 /// The kinds of events, with ZooKeeper's numbers.
@@ -75,15 +75,15 @@ pub struct Change {
 #[derive(Clone, Debug)]
 pub struct Model {
     pub(crate) config: ModelConfig,
-    pub(crate) nodes: BTreeMap<String, Node>,
+    pub(crate) nodes: SortedMap<String, Node>,
     /// The timeout in ms of each open session, by its id.
-    pub(crate) sessions: BTreeMap<i64, i32>,
+    pub(crate) sessions: SortedMap<i64, i32>,
     pub(crate) configuration: Option<Configuration>,
     /// The configurations that the operator has written into the servers' files: see
     /// [`History::edits`](crate::History::edits).
     pub(crate) edits: Vec<Configuration>,
     /// All sessions that a transaction ever opened. Any other session is a local one.
-    pub(crate) opened: BTreeSet<i64>,
+    pub(crate) opened: SortedSet<i64>,
 }
 
 impl Model {
@@ -92,11 +92,11 @@ impl Model {
     pub fn new(config: ModelConfig) -> Model {
         let mut model = Model {
             config,
-            nodes: BTreeMap::new(),
-            sessions: BTreeMap::new(),
+            nodes: SortedMap::new(),
+            sessions: SortedMap::new(),
             configuration: None,
             edits: Vec::new(),
-            opened: BTreeSet::new(),
+            opened: SortedSet::new(),
         };
         for path in ["/", "/zookeeper", CONFIG_PATH, "/zookeeper/quota"] {
             let mut node = Node {
@@ -111,7 +111,7 @@ impl Model {
                 version: 0,
                 aversion: 0,
                 created: 0,
-                children: BTreeSet::new(),
+                children: SortedSet::new(),
             };
             if path == CONFIG_PATH {
                 node.acl[0].perms = perms::READ;
@@ -155,7 +155,7 @@ impl Model {
         if sessions != seen.sessions {
             return Some(format!("sessions: model {sessions:x?}, seen {:x?}", seen.sessions));
         }
-        let mut paths: BTreeSet<&str> = seen.nodes.iter().map(|node| &*node.path).collect();
+        let mut paths: SortedSet<&str> = seen.nodes.iter().map(|node| &*node.path).collect();
         if paths.len() != seen.nodes.len() {
             return Some("a path is in the tree twice".into());
         }

@@ -4,7 +4,7 @@
 use crate::errors::*;
 use crate::model::{Change, EventKind, Kind, Model, Node, split};
 use crate::record::{Acl, Body, Mode, Op, Part, perms};
-use std::collections::BTreeSet;
+use sorted::SortedSet;
 
 /// The transaction that a write belongs to, and the client that requested it.
 #[derive(Clone, Copy, Debug)]
@@ -207,7 +207,7 @@ impl Model {
             version: 0,
             aversion: 0,
             created: 0,
-            children: BTreeSet::new(),
+            children: SortedSet::new(),
         };
         self.nodes.insert(path.into(), node);
     }

@@ -83,7 +83,7 @@ impl Campaign {
             work();
         });
         let (sum, mut failed, _) = found.into_inner().unwrap_or_else(PoisonError::into_inner);
-        failed.sort_by_key(SeedReport::seed);
+        failed.sort_unstable_by_key(SeedReport::seed);
         (sum, failed)
     }
 }

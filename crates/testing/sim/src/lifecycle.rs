@@ -13,7 +13,7 @@ use broadcast::{Log, Slot};
 use checker::Violation;
 use node::{CheckpointConfig, Durable, JournalFiles, Member, Recorder, SnapshotOptions, Start};
 use sim_kit::Fault;
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::journal::Identity;
@@ -322,7 +322,7 @@ impl World {
     }
 
     /// The session contact times after a start: each session gets its full timeout again.
-    fn contacts(&self, member: usize, tree: &Tree) -> BTreeMap<i64, Contact> {
+    fn contacts(&self, member: usize, tree: &Tree) -> SortedMap<i64, Contact> {
         let (earliest, latest) = (self.local(member), self.local(member));
         let full = |(session, ms): (SessionId, i32)| {
             (session.0, Contact { earliest, latest, timeout: millis(ms) })

@@ -12,7 +12,8 @@ use crate::events::{Event, Owner, World};
 use base::{Machine, Zxid};
 use node::Output;
 use sim_kit::view::{LOG_ENTRIES_MAX, LogEntry, MemberView, Progress};
-use std::collections::{BTreeMap, VecDeque};
+use sorted::SortedMap;
+use std::collections::VecDeque;
 use trace::view::{RoleClass, RoleView};
 use wire::{Txn, TxnRecord};
 
@@ -20,12 +21,12 @@ use wire::{Txn, TxnRecord};
 #[derive(Debug, Default)]
 pub(crate) struct Observer {
     /// A summary of each transaction, by its key in the ledger.
-    texts: BTreeMap<i64, String>,
+    texts: SortedMap<i64, String>,
     /// With an engine that orders requests: each member's last logged requests. The ledger learns of
     /// them only when they are applied.
-    requests: BTreeMap<usize, Vec<LoggedRequest>>,
+    requests: SortedMap<usize, Vec<LoggedRequest>>,
     /// The messages in flight on each client connection, with their bytes that have yet to arrive.
-    in_flight: BTreeMap<(u32, Direction), VecDeque<(u64, usize)>>,
+    in_flight: SortedMap<(u32, Direction), VecDeque<(u64, usize)>>,
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -1,9 +1,13 @@
 //! The table of allowed dependencies between the crates of the workspace. Adding one is a design
 //! decision.
 
+/// The crate that all others may use.
+const EVERYWHERE: &str = "sorted";
+
 /// Each crate with the crates of the workspace that it may use, in the order of the layers.
 #[rustfmt::skip]
 pub(crate) const LAYERS: &[(&str, &str)] = &[
+    (EVERYWHERE, ""),
     ("base", ""),
     ("java-config", ""),
     ("jute", ""),
@@ -13,7 +17,7 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("sasl", ""),
     ("kerberos", "sasl"),
     ("keyring", "base"),
-    ("tls", "java-config"),
+    ("tls", "base java-config"),
     ("broadcast", "base trace"),
     ("replication", "base trace broadcast"),
     ("paxos", "base trace broadcast replication"),
@@ -47,13 +51,13 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("consul", "base registry health"),
     ("consul-config", ""),
     ("dns", "base registry"),
-    ("probes", "tls registry health"),
+    ("probes", "base tls registry health"),
     ("agent-core", "base swim registry health consul"),
     ("agent", "base keyring tls web quorate-client console swim registry health consul \
         consul-config dns probes agent-core"),
     ("atomic-commit", "base"),
     ("quorate-tx", "base tls quorate-client atomic-commit"),
-    ("tx-service", "web quorate-client probes quorate-tx"),
+    ("tx-service", "base web quorate-client probes quorate-tx"),
     ("checker", "base trace"),
     ("counts", "base jute wire broadcast raft totem zab tree keeper storage node"),
     ("sim-kit", "base trace broadcast replication checker"),
@@ -82,7 +86,8 @@ pub(crate) fn complaint(from: &str, to: &str) -> Option<String> {
     let Some((_, allowed)) = LAYERS.iter().find(|(name, _)| *name == from) else {
         return Some(format!("crate {from} has no row in the table of layers"));
     };
-    allowed.split(' ').all(|name| name != to).then(|| format!("crate {from} may not use {to}"))
+    let is_allowed = to == EVERYWHERE || allowed.split(' ').any(|name| name == to);
+    (!is_allowed).then(|| format!("crate {from} may not use {to}"))
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use crate::report::outcome::{Cost, Outcome, Point};
 use crate::report::{plot, text};
 use crate::target::Target;
 use expect_test::expect;
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
@@ -88,7 +88,7 @@ fn a_plot_has_a_curve_per_measure_and_escapes_names() {
 }
 
 /// The number of connections that each stub server has accepted.
-static OPENED: Mutex<BTreeMap<SocketAddr, usize>> = Mutex::new(BTreeMap::new());
+static OPENED: Mutex<SortedMap<SocketAddr, usize>> = Mutex::new(SortedMap::new());
 
 /// Starts a minimal stub server. It replies to the handshake, and to each request with only a
 /// header. Writes and watches fail. With `drops` it closes the connection instead of sending every

@@ -21,7 +21,7 @@ use crate::bench::Bench;
 use crate::recording::NoteKind;
 use crate::{script, systems};
 use fact::Scope;
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 
 pub(crate) static FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/lessons.rs"));
 
@@ -49,7 +49,7 @@ impl Lesson {
     pub(crate) fn parse(name: &'static str, text: &'static str) -> Result<Lesson, String> {
         let id = name.split_once('-').and_then(|(_, rest)| rest.strip_suffix(".txt"));
         let (header, body) = text.split_once("\n\n").ok_or("an empty line must end the header")?;
-        let mut fields = BTreeMap::new();
+        let mut fields = SortedMap::new();
         for line in header.lines() {
             let is_known = |(key, _): &(&str, _)| {
                 ["title", "topic", "about", "system", "versus", "seed"].contains(key)
@@ -84,7 +84,7 @@ impl Lesson {
         let mut run = LessonRun {
             benches,
             now: 0,
-            names: BTreeMap::new(),
+            names: SortedMap::new(),
             commands: Vec::new(),
             chapters: Vec::new(),
         };
@@ -116,7 +116,7 @@ struct LessonRun {
     benches: Vec<Bench>,
     now: u64,
     /// The id of each named server.
-    names: BTreeMap<String, String>,
+    names: SortedMap<String, String>,
     /// The commands so far, as in a script.
     commands: Vec<String>,
     chapters: Vec<Chapter>,

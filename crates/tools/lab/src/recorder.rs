@@ -9,8 +9,8 @@ use crate::recording::{
 use base::Time;
 use sim_kit::view::MemberView;
 use sim_kit::{Command, Event, Trace};
+use sorted::SortedMap;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 use tables::Tables;
@@ -29,9 +29,9 @@ pub(crate) struct Recorder {
     pub(crate) accesses: Vec<(usize, bool, u64)>,
     tables: Tables,
     /// For each write in flight, its messages.
-    in_flight: BTreeMap<u64, Range<usize>>,
+    in_flight: SortedMap<u64, Range<usize>>,
     /// The number of blocks on each blocked link.
-    blocks: BTreeMap<(usize, usize), u32>,
+    blocks: SortedMap<(usize, usize), u32>,
     /// The number of recorded items other than messages.
     items: usize,
 }

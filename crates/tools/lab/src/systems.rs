@@ -17,7 +17,7 @@ use crate::verdicts::Invariant;
 use base::Time;
 use sim_kit::packets::PacketNet;
 use sim_kit::{Command, Violation};
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use std::time::Duration;
 
 /// All systems, in the order of the page.
@@ -96,7 +96,7 @@ pub(crate) struct Definition {
 type Start = fn(&Settings, u64, &Shared) -> Result<Box<dyn System>, String>;
 
 /// The value of each setting of a system, by name.
-type Settings = BTreeMap<&'static str, u64>;
+type Settings = SortedMap<&'static str, u64>;
 
 /// Parses an id with settings, such as `raft size=5`.
 pub(crate) fn parse(text: &str) -> Result<(&'static Definition, Settings), String> {

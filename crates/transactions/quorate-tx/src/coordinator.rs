@@ -9,8 +9,9 @@ use crate::writer::Entry;
 use crate::{Domain, Error, Resource, Transaction, parse_id};
 use atomic_commit::Outcome;
 use atomic_commit::sweep::Id;
+use base::boxed;
 use quorate_client::{Builder, Client};
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -29,8 +30,8 @@ pub struct Coordinator {
 /// The state that the transactions of a process share.
 pub(crate) struct Shared {
     pub(crate) ledger: Arc<Ledger>,
-    databases: Mutex<BTreeMap<String, Arc<dyn Database>>>,
-    under_way: Mutex<BTreeMap<Id, Instant>>,
+    databases: Mutex<SortedMap<String, Arc<dyn Database>>>,
+    under_way: Mutex<SortedMap<Id, Instant>>,
     pub(crate) sweep: tokio::sync::Mutex<Sweep>,
     pub(crate) figures: Figures,
 }
@@ -264,7 +265,7 @@ impl Setup {
             figures: Figures::default(),
         });
         if let Some(every) = self.sweep_every {
-            tokio::spawn(recover::keep_sweeping(Arc::downgrade(&shared), every));
+            tokio::spawn(boxed(recover::keep_sweeping(Arc::downgrade(&shared), every)));
         }
         Ok(Coordinator { shared })
     }
@@ -272,7 +273,7 @@ impl Setup {
 
 impl Shared {
     /// The transactions that are in progress in this process.
-    pub(crate) fn under_way(&self) -> std::sync::MutexGuard<'_, BTreeMap<Id, Instant>> {
+    pub(crate) fn under_way(&self) -> std::sync::MutexGuard<'_, SortedMap<Id, Instant>> {
         self.under_way.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

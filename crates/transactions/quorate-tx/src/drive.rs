@@ -12,7 +12,7 @@ use crate::{Abort, Committed, Error, Failure, show_id};
 use atomic_commit::Outcome;
 use atomic_commit::manager::{Answer, Branch, Fact, Manager, Order, Why};
 use atomic_commit::sweep::Id;
-use base::{Machine, Time};
+use base::{Machine, Time, boxed};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -129,7 +129,7 @@ impl Drive {
             let (ledger, id) = (self.under_way.shared.ledger.clone(), show_id(self.under_way.id));
             let seat = Arc::clone(&self.seat);
             // Report in the background: the ensemble may be unreachable, and the client is waiting.
-            tokio::spawn(async move {
+            tokio::spawn(boxed(async move {
                 // A sweep by another process can explain the missing branch only if this process
                 // has lost its session. In that case no report is needed.
                 if (!may_be_swept || seat.is_live().await)
@@ -137,7 +137,7 @@ impl Drive {
                 {
                     tracing::warn!(transaction = id, %error, "the report cannot be stored");
                 }
-            });
+            }));
         }
         self.slots[branch] = Some(slot);
     }

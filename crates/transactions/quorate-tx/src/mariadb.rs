@@ -18,10 +18,10 @@ mod dialect;
 use crate::error::{SetupError, resource_name};
 use crate::pool::{Driver, Fault, Lease, Pool, Rows, first};
 use crate::resource::LastSeen;
-use crate::slot::Boxed;
 use crate::trust;
 use crate::{Advice, BranchName, Failure, Found, Listing, Prepared, Resource, Statements};
 use atomic_commit::Outcome;
+use base::Boxed;
 use dialect::{
     DETACHED, DUPLICATE_XID, DURABILITY, ENDS, FORMAT, IDLE_LIMIT, LIST, OLDEST, PREPARE,
     RESOURCE_MANAGER_ERROR, ROLLED_BACK, UNKNOWN_CONNECTION, UNKNOWN_XID, VARIABLES, WAITING,

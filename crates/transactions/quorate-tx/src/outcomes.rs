@@ -8,7 +8,7 @@ use crate::seat::Seat;
 use atomic_commit::Outcome;
 use atomic_commit::sweep::Id;
 use quorate_client::{Client, Error as Refusal, Transaction, if_there};
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -88,7 +88,7 @@ impl Coordinator {
 pub(crate) struct Expiry {
     last: Option<Instant>,
     /// The ensemble's time at which the outcomes of an ended epoch expire.
-    due: BTreeMap<u64, u64>,
+    due: SortedMap<u64, u64>,
 }
 
 impl Ledger {

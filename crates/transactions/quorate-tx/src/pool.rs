@@ -1,7 +1,7 @@
 //! A bounded pool of connections that replaces dead ones.
 
 use crate::Failure;
-use crate::slot::Boxed;
+use base::Boxed;
 use std::fmt;
 use std::ops::{Deref, DerefMut};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

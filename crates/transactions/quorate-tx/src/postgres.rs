@@ -6,10 +6,10 @@
 use crate::error::{SetupError, resource_name};
 use crate::pool::{Driver, Fault, Lease, Pool, Rows, first};
 use crate::resource::LastSeen;
-use crate::slot::Boxed;
 use crate::trust;
 use crate::{Advice, BranchName, Failure, Found, Listing, Prepared, Resource, Statements};
 use atomic_commit::Outcome;
+use base::{Boxed, boxed};
 use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
@@ -332,10 +332,10 @@ where
     T::Stream: Send + 'static,
 {
     let (client, connection) = config.connect(tls).await?;
-    tokio::spawn(async move {
+    tokio::spawn(boxed(async move {
         // The client gets the error, too.
         let _ = connection.await;
-    });
+    }));
     Ok(client)
 }
 

@@ -12,7 +12,7 @@ use atomic_commit::Outcome;
 use atomic_commit::manager::Branch;
 use atomic_commit::sweep::{Id, Listed, Step, plan};
 use quorate_client::{Client, Watch};
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -24,7 +24,7 @@ pub(crate) struct Sweep {
     /// Branches whose outcome the previous sweep could not determine. They are reported only if the
     /// next sweep finds them too, because the view of the ensemble may merely have been older than
     /// the database's list.
-    strangers: BTreeSet<String>,
+    strangers: SortedSet<String>,
     /// The leftovers that the last full sweep saw.
     seen: Option<Observation>,
     /// The backoff: the number of upcoming sweeps that stop early if nothing has changed, and the
@@ -34,7 +34,7 @@ pub(crate) struct Sweep {
 
 /// What a sweep finds in its first step: dead epochs that left records, abandoned branches, and the
 /// databases that responded.
-type Observation = (Vec<u64>, BTreeSet<(DatabaseKey, Id, Branch)>, BTreeSet<DatabaseKey>);
+type Observation = (Vec<u64>, SortedSet<(DatabaseKey, Id, Branch)>, SortedSet<DatabaseKey>);
 
 /// The state of the other processes, as seen by a sweep.
 pub(crate) struct Others {
@@ -73,7 +73,7 @@ impl Coordinator {
 }
 
 /// Branches with their exact names, and how long they have been prepared.
-pub(crate) type Branches = BTreeMap<(Id, Branch), (BranchName, Option<Duration>)>;
+pub(crate) type Branches = SortedMap<(Id, Branch), (BranchName, Option<Duration>)>;
 
 /// The prepared branches of one database, by transaction and branch index.
 struct Left {

@@ -4,12 +4,10 @@ use crate::record::{DatabaseKey, Part};
 use crate::{Advice, BranchName, Failure, Found, Listing, Resource};
 use atomic_commit::Outcome;
 use atomic_commit::manager::{Fact, Order};
+use base::Boxed;
 use std::any::Any;
 use std::future::Future;
-use std::pin::Pin;
 use std::time::Duration;
-
-pub(crate) type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// A branch with its resource type erased.
 pub(crate) trait Slot: Send {

@@ -2,19 +2,21 @@
 
 use crate::calls::{Calls, unclear};
 use crate::step::{Objection, Step, Trouble};
+use base::boxed;
 use quorate_client::{Client, Error, if_there};
 use quorate_tx::{BranchName, Failure, Found, Id, Outcome, show_id};
 use serde::Serialize;
-use std::collections::{BTreeSet, VecDeque};
+use sorted::SortedSet;
+use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 /// The znodes whose steps this process is currently delivering.
 #[derive(Debug, Default)]
-pub(crate) struct Deliveries(Mutex<BTreeSet<String>>);
+pub(crate) struct Deliveries(Mutex<SortedSet<String>>);
 
 impl Deliveries {
-    fn lock(&self) -> MutexGuard<'_, BTreeSet<String>> {
+    fn lock(&self) -> MutexGuard<'_, SortedSet<String>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -67,11 +69,11 @@ impl Calls {
         if !self.shared.deliveries.lock().insert(node.clone()) {
             return Err(in_flight());
         }
-        let task = tokio::spawn(async move {
+        let task = tokio::spawn(boxed(async move {
             let result = calls.send_all(id, &node, outcome).await;
             calls.shared.deliveries.lock().remove(&node);
             result
-        });
+        }));
         let result = tokio::time::timeout(WAIT_MAX, task).await;
         result.ok().and_then(Result::ok).unwrap_or_else(|| Err(in_flight()))
     }

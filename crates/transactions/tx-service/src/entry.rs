@@ -2,6 +2,7 @@
 
 use crate::Database;
 use crate::calls::ENSEMBLE_MAX;
+use base::boxed;
 use quorate_tx::{BranchName, Committed, Coordinator, Error, Id, Status, Transaction, show_id};
 use serde::Serialize;
 use std::time::Duration;
@@ -105,7 +106,7 @@ impl Entry {
             self.state.send_replace(State::Committed);
         }
         if state != State::Committed && !lent.is_empty() {
-            tokio::spawn(disconnect(lent, self.until.min(Instant::now() + GRACE)));
+            tokio::spawn(boxed(disconnect(lent, self.until.min(Instant::now() + GRACE))));
         }
         state
     }

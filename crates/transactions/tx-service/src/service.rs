@@ -9,11 +9,13 @@ use crate::calls::{ENSEMBLE_MAX, NotTried, Tried};
 use crate::entry::{ASK_EVERY, Entry, State};
 use crate::keys::Keys;
 use crate::step::{Objection, Step};
+use base::boxed;
 use quorate_tx::{
     BranchName, Coordinator, Error, Failure, Id, Lent, MariaDb, Postgres, Resource, Statements,
     Status, Transaction, is_name, parse_id, show_id,
 };
-use std::collections::{BTreeMap, VecDeque};
+use sorted::SortedMap;
+use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -55,7 +57,7 @@ impl Default for Limits {
 /// The transactions of the clients of this server.
 pub struct Service {
     pub(crate) coordinator: Coordinator,
-    pub(crate) databases: BTreeMap<String, Database>,
+    pub(crate) databases: SortedMap<String, Database>,
     pub(crate) calls: Calls,
     pub(crate) allows_resolve: bool,
     keys: Keys,
@@ -65,9 +67,9 @@ pub struct Service {
 
 #[derive(Default)]
 struct Table {
-    entries: BTreeMap<Id, Arc<Entry>>,
+    entries: SortedMap<Id, Arc<Entry>>,
     /// Recent outcomes, with the reasons for aborts, which the ensemble does not store.
-    recent: BTreeMap<Id, State>,
+    recent: SortedMap<Id, State>,
     oldest_first: VecDeque<Id>,
 }
 
@@ -123,7 +125,7 @@ impl Service {
     #[must_use]
     pub fn new(
         coordinator: Coordinator,
-        databases: BTreeMap<String, Database>,
+        databases: SortedMap<String, Database>,
         calls: Calls,
         limits: Limits,
     ) -> Arc<Service> {
@@ -140,7 +142,7 @@ impl Service {
             open_max,
             table,
         });
-        tokio::spawn(expire_keys(Arc::downgrade(&service), service.keys.period()));
+        tokio::spawn(boxed(expire_keys(Arc::downgrade(&service), service.keys.period())));
         service
     }
 
@@ -212,10 +214,10 @@ impl Service {
         let entry = Arc::new(Entry::new(transaction, time));
         self.table().entries.insert(id, Arc::clone(&entry));
         let (service, running) = (Arc::clone(self), Arc::clone(&entry));
-        tokio::spawn(async move {
+        tokio::spawn(boxed(async move {
             let state = running.run(id, &service.coordinator).await;
             service.table().retire(id, state);
-        });
+        }));
         Ok((id, entry))
     }
 

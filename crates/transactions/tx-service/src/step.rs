@@ -7,7 +7,7 @@ use crate::{Allowed, Secrets};
 use axum::http::{HeaderName, HeaderValue};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use std::time::Duration;
 
 /// The try, confirm and cancel requests of one participating service.
@@ -23,7 +23,7 @@ pub(crate) struct Step {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) cancel: Option<Request>,
     /// Headers for all three requests.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(default, skip_serializing_if = "SortedMap::is_empty")]
     pub(crate) headers: Headers,
     /// The timeout of one call, in seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -49,7 +49,7 @@ pub(crate) struct Request {
     pub(crate) url: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) body: Option<Body>,
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(default, skip_serializing_if = "SortedMap::is_empty")]
     pub(crate) headers: Headers,
 }
 
@@ -64,7 +64,7 @@ impl PartialEq for Body {
     }
 }
 
-pub(crate) type Headers = BTreeMap<String, Header>;
+pub(crate) type Headers = SortedMap<String, Header>;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(
@@ -150,7 +150,7 @@ impl Step {
                 "this server may not call this URL; the operator allows addresses with --allow";
             return Err(Objection::Forbidden(format!("{url}: {why}")));
         }
-        let mut all = BTreeMap::new();
+        let mut all = SortedMap::new();
         for (name, value) in self.headers.iter().chain(&request.headers) {
             let value = match value {
                 Header::Text(text) => text.clone(),

@@ -27,7 +27,7 @@ use super::{Fact, News, Recipe, Step};
 use crate::{Error, Event, EventKind, Reply, Request, WatcherId};
 use bytes::Bytes;
 use questions::{CacheRead, CacheReads, What};
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use std::sync::Arc;
 use wire::{AddWatchMode, ErrorCode, Stat};
 
@@ -93,9 +93,9 @@ pub struct Cache {
     nodes: Nodes,
     questions: CacheReads,
     /// Known changes that are held back because earlier changes may still be unknown.
-    changes: BTreeMap<(Moment, Rank, Arc<str>), State>,
+    changes: SortedMap<(Moment, Rank, Arc<str>), State>,
     /// The changes found while the copy is not current: the latest state of each znode.
-    missed: BTreeMap<Arc<str>, State>,
+    missed: SortedMap<Arc<str>, State>,
     /// During a full scan, the znodes that have not been visited yet.
     unseen: Nodes,
     standing: Standing,
@@ -129,8 +129,8 @@ impl Cache {
             watching: if depth == Depth::Node { Watching::Apart } else { watching },
             nodes: Nodes::default(),
             questions: CacheReads::default(),
-            changes: BTreeMap::new(),
-            missed: BTreeMap::new(),
+            changes: SortedMap::new(),
+            missed: SortedMap::new(),
             unseen: Nodes::default(),
             standing: Standing::Behind,
             events: 0,

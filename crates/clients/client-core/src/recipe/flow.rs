@@ -14,7 +14,8 @@
 
 use super::{Fact, LockAttempt, Loss, News, Recipe, Step};
 use crate::{Error, Op, Reply, Request, WatcherId};
-use std::collections::{BTreeMap, VecDeque};
+use sorted::SortedMap;
+use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::ops::Range;
 use std::pin::Pin;
@@ -50,7 +51,7 @@ struct State {
     /// The id of the last request without a watch.
     last: u32,
     /// Responses that the function has not consumed yet.
-    answers: BTreeMap<u32, Result<Reply, Error>>,
+    answers: SortedMap<u32, Result<Reply, Error>>,
     /// Watches that have fired since they were last set.
     fired: Vec<u32>,
     turns: Vec<Inner>,

@@ -49,13 +49,13 @@ fn score(member: &str, task: &str) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::share;
-    use std::collections::BTreeMap;
+    use sorted::SortedMap;
 
     fn names(of: &str, count: usize) -> Vec<String> {
         (0..count).map(|n| format!("{of}-{n}")).collect()
     }
 
-    fn owners(members: &[String], tasks: &[String]) -> BTreeMap<String, String> {
+    fn owners(members: &[String], tasks: &[String]) -> SortedMap<String, String> {
         let [members, tasks] = [members, tasks].map(|names| names.iter().map(String::as_str));
         let shares = share(&members.collect::<Vec<_>>(), &tasks.collect::<Vec<_>>());
         let owners =
@@ -68,7 +68,7 @@ mod tests {
         for (members, tasks) in [(1, 0), (1, 5), (3, 10), (7, 7), (10, 3), (20, 1000)] {
             let owners = owners(&names("m", members), &names("t", tasks));
             assert_eq!(owners.len(), tasks);
-            let mut loads = BTreeMap::<_, usize>::new();
+            let mut loads = SortedMap::<_, usize>::new();
             owners.values().for_each(|member| *loads.entry(member).or_default() += 1);
             assert!(loads.values().all(|load| *load <= tasks.div_ceil(members)), "{loads:?}");
         }

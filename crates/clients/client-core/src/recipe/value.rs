@@ -176,12 +176,12 @@ mod tests {
     use crate::recipe::harness::{Harness, Scenario, open, run};
     use crate::recipe::{Loss, News, Recipe};
     use bytes::Bytes;
-    use std::collections::BTreeMap;
+    use sorted::SortedMap;
 
     /// Every client increments the counter.
     #[derive(Default)]
     struct Count {
-        values: BTreeMap<usize, Value>,
+        values: SortedMap<usize, Value>,
         /// The increments that succeeded, and those whose session ended before the outcome was
         /// known.
         done: usize,

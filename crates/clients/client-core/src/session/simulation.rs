@@ -17,7 +17,8 @@ use base::{Machine, Rng, Time};
 use bytes::Bytes;
 use model::{Connection, Tree};
 use sim_kit::{add_fields, seeds};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use sorted::{SortedMap, SortedSet};
+use std::collections::VecDeque;
 use std::time::Duration;
 use wire::{Acl, AddWatchMode};
 
@@ -88,11 +89,11 @@ struct Harness {
     tree: Tree,
     paths: Vec<String>,
     next: u64,
-    asked: BTreeMap<u64, (Asked, Option<(Waits, String)>)>,
-    cancelled: BTreeSet<u64>,
-    outcomes: BTreeMap<u64, Result<Reply, Error>>,
+    asked: SortedMap<u64, (Asked, Option<(Waits, String)>)>,
+    cancelled: SortedSet<u64>,
+    outcomes: SortedMap<u64, Result<Reply, Error>>,
     last_answered: u64,
-    watchers: BTreeMap<u64, Watcher>,
+    watchers: SortedMap<u64, Watcher>,
     marks: Marks,
 }
 
@@ -115,11 +116,11 @@ impl Harness {
             tree: Tree::new("/c"),
             paths,
             next: 1,
-            asked: BTreeMap::new(),
-            cancelled: BTreeSet::new(),
-            outcomes: BTreeMap::new(),
+            asked: SortedMap::new(),
+            cancelled: SortedSet::new(),
+            outcomes: SortedMap::new(),
             last_answered: 0,
-            watchers: BTreeMap::new(),
+            watchers: SortedMap::new(),
             marks: Marks::default(),
             rng,
         }

@@ -8,12 +8,12 @@ use super::Vote;
 use crate::Ballot;
 use base::NodeId;
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Learner {
     /// The highest vote received from each acceptor.
-    votes: BTreeMap<NodeId, Vote>,
+    votes: SortedMap<NodeId, Vote>,
     /// The chosen value, once it is known.
     pub(super) chosen: Option<Bytes>,
 }

@@ -16,6 +16,7 @@ use super::Replica;
 use super::announcements::Announcement;
 use base::{NodeId, Time};
 use broadcast::{LinkId, Output};
+use sorted::SortedMap;
 use std::collections::BTreeMap;
 
 /// The source of a member's origin settings, from the weakest evidence to the strongest.
@@ -62,7 +63,7 @@ pub(super) struct Agreement {
     decided_at_start: u64,
     /// The file settings of legacy members. They are kept after a disconnect, because a member
     /// whose settings differ is disconnected immediately.
-    legacy_files: BTreeMap<NodeId, Vec<String>>,
+    legacy_files: SortedMap<NodeId, Vec<String>>,
     refuses_legacy: bool,
     /// See [`Replica::take_files_changed`].
     pub(super) files_changed: bool,

@@ -19,7 +19,7 @@ use base::{Lsn, Machine, NodeId, Time};
 use broadcast::{Addresses, Channel, LinkId, Output};
 use bytes::Bytes;
 use replication::Message;
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 
 /// The UDP port. It has the same address as the port for connections.
 pub const DATAGRAMS: Channel = Channel::datagrams(0);
@@ -29,9 +29,9 @@ pub const DATAGRAMS: Channel = Channel::datagrams(0);
 pub(super) struct Udp {
     /// The link that receives from all senders; `None` while the port is closed.
     inlet: Option<LinkId>,
-    outlets: BTreeMap<To, Outlet>,
+    outlets: SortedMap<To, Outlet>,
     /// When each member last sent an offer that matches this member's.
-    offers: BTreeMap<NodeId, Time>,
+    offers: SortedMap<NodeId, Time>,
     /// The number of outlets (outgoing links) dialled so far.
     dialled: u64,
 }
@@ -219,7 +219,7 @@ impl Replica {
         [&self.config.me.0.to_le_bytes(), datagram].concat().into()
     }
 
-    fn connected(&self) -> BTreeSet<NodeId> {
+    fn connected(&self) -> SortedSet<NodeId> {
         self.links.ready().map(|(_, node)| node).collect()
     }
 }

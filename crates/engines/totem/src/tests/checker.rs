@@ -3,7 +3,7 @@
 use super::cluster::id;
 use crate::{Delivery, RingId};
 use base::NodeId;
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 use std::fmt;
 
 /// Identifies a message: its sender, the sender's run, and its number in that run.
@@ -60,7 +60,7 @@ struct Life {
     /// The messages delivered in the current ring.
     here: Vec<Name>,
     /// The messages delivered in all rings.
-    all: BTreeSet<Name>,
+    all: SortedSet<Name>,
     sent: Vec<Name>,
     place: Option<MessagePosition>,
     safe: u64,
@@ -71,29 +71,29 @@ pub(super) struct Checker {
     lives: Vec<Life>,
     /// The ring that each node installed last, in any of its runs.
     newest: Vec<RingId>,
-    members: BTreeMap<RingId, Vec<NodeId>>,
+    members: SortedMap<RingId, Vec<NodeId>>,
     /// The message at each position of each ring, as delivered by any member.
-    places: BTreeMap<RingId, BTreeMap<MessagePosition, Name>>,
+    places: SortedMap<RingId, SortedMap<MessagePosition, Name>>,
     /// The messages that each ring delivered before it broke. This sequence has no gaps.
-    order: BTreeMap<RingId, Vec<(MessagePosition, Name)>>,
+    order: SortedMap<RingId, Vec<(MessagePosition, Name)>>,
     /// For each pair of successive rings, the messages that a member which installed both rings
     /// delivered in between.
-    between: BTreeMap<(RingId, RingId), (Vec<Name>, Farewell)>,
+    between: SortedMap<(RingId, RingId), (Vec<Name>, Farewell)>,
     /// The highest safe mark that any member has reported in each ring.
-    safe: BTreeMap<RingId, u64>,
+    safe: SortedMap<RingId, u64>,
     /// For each member that has left a ring, the number of messages that it delivered before the
     /// ring broke.
-    left: BTreeMap<RingId, Vec<(usize, usize)>>,
+    left: SortedMap<RingId, Vec<(usize, usize)>>,
     /// The causal history of each message: its sender's ring, and the number of messages that the
     /// sender had delivered in it.
-    causes: BTreeMap<Name, (RingId, usize)>,
-    gone: BTreeMap<RingId, Vec<Gone>>,
-    questions: BTreeMap<u64, Question>,
+    causes: SortedMap<Name, (RingId, usize)>,
+    gone: SortedMap<RingId, Vec<Gone>>,
+    questions: SortedMap<u64, Question>,
     pub(super) delivered: usize,
 }
 
 /// A member that has left a ring, its transitional configuration, and its deliveries in that ring.
-type Gone = (NodeId, Vec<NodeId>, BTreeSet<Name>);
+type Gone = (NodeId, Vec<NodeId>, SortedSet<Name>);
 
 /// The state at the time when a member was asked to confirm its ring.
 #[derive(Clone, Debug, Hash)]
@@ -246,7 +246,7 @@ impl Checker {
             // The messages that a member delivers before it leaves a ring must also be delivered by
             // the members of its transitional configuration, even if they continue without that
             // member.
-            let (me, mine) = (id(node), life.here.iter().copied().collect::<BTreeSet<Name>>());
+            let (me, mine) = (id(node), life.here.iter().copied().collect::<SortedSet<Name>>());
             let gone = self.gone.entry(life.ring).or_default();
             for (other, together, theirs) in gone.iter() {
                 let is_good = !together.contains(&me) || theirs.is_subset(&mine);

@@ -4,13 +4,13 @@
 use super::vote::{ReceivedVote, State};
 use crate::core::Core;
 use base::NodeId;
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 
 /// The last vote received from each voter.
-pub(crate) type Votes = BTreeMap<NodeId, ReceivedVote>;
+pub(crate) type Votes = SortedMap<NodeId, ReceivedVote>;
 
 /// The voters that agree with this vote.
-pub(crate) fn supporters(votes: &Votes, heard: &ReceivedVote) -> BTreeSet<NodeId> {
+pub(crate) fn supporters(votes: &Votes, heard: &ReceivedVote) -> SortedSet<NodeId> {
     votes.iter().filter(|(_, vote)| vote.agrees(heard)).map(|(node, _)| *node).collect()
 }
 

@@ -10,7 +10,7 @@ use super::vote::{ReceivedVote, State, Vote, notification};
 use crate::core::{Core, NOT_INITIALISED, millis, tell};
 use base::{NodeId, Time};
 use broadcast::Output;
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 use std::time::Duration;
 use trace::{Ensemble as Event, Notice};
 use wire::quorum::ServerState;
@@ -29,7 +29,7 @@ pub(crate) struct Looking {
     settled: Votes,
     /// The last vote of each looking voter, with its arrival time. Used only if this member has no
     /// vote of its own.
-    joinable: BTreeMap<NodeId, (ReceivedVote, Time)>,
+    joinable: SortedMap<NodeId, (ReceivedVote, Time)>,
     /// The time at which this member will return to an earlier round, provided that the voters are
     /// still in that round.
     back_at: Option<Time>,
@@ -42,14 +42,14 @@ pub(crate) struct Looking {
     decide_at: Option<Time>,
     empty: EmptyVoter,
     /// For each voter whose file lists different voters and that already has a leader: that leader.
-    led_elsewhere: BTreeMap<NodeId, NodeId>,
+    led_elsewhere: SortedMap<NodeId, NodeId>,
 }
 
 /// The outcome of an election: the winning vote, and the voters that agreed.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Decided {
     pub(crate) vote: Vote,
-    pub(crate) supporters: BTreeSet<NodeId>,
+    pub(crate) supporters: SortedSet<NodeId>,
 }
 
 impl Looking {
@@ -70,13 +70,13 @@ impl Looking {
             began: now,
             received: Votes::new(),
             settled: Votes::new(),
-            joinable: BTreeMap::new(),
+            joinable: SortedMap::new(),
             back_at: None,
             interval,
             resend_at: now + interval,
             decide_at: None,
             empty: EmptyVoter::default(),
-            led_elsewhere: BTreeMap::new(),
+            led_elsewhere: SortedMap::new(),
         };
         looking.propose(core, mesh, out);
         looking.weigh(core, mesh, now);
@@ -336,7 +336,7 @@ impl Looking {
 
     /// Whether members with a different file have, or could elect, a leader other than the proposed
     /// one.
-    fn could_split(&self, core: &Core, mesh: &Mesh, supporters: &BTreeSet<NodeId>) -> bool {
+    fn could_split(&self, core: &Core, mesh: &Mesh, supporters: &SortedSet<NodeId>) -> bool {
         let has_other_leader = |(voter, leader): (&NodeId, &NodeId)| {
             core.other_files.differs(*voter) && *leader != self.proposal.leader
         };

@@ -8,13 +8,13 @@
 use crate::core::Core;
 use base::NodeId;
 use broadcast::{Difference, Output};
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 
 /// This member's settings, and the differences found in each other member's last notification.
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct Settings {
     pub(crate) own: Vec<String>,
-    differences: BTreeMap<NodeId, Vec<Difference>>,
+    differences: SortedMap<NodeId, Vec<Difference>>,
 }
 
 impl Settings {

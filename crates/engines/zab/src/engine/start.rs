@@ -10,7 +10,7 @@ use crate::reconfiguration::Shown;
 use crate::safeguards::Safeguards;
 use base::Time;
 use broadcast::{Output, Relations, View};
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use wire::quorum::Membership;
 
 impl Zab {
@@ -39,7 +39,7 @@ impl Zab {
         out.push(Output::View(View::WithoutQuorum));
         let looking = Looking::begin(&mut core, &mut mesh, now, out);
         let looking = Role::Looking(Box::new(looking));
-        let mut zab = Zab { core, mesh, role: looking, looking: BTreeMap::new() };
+        let mut zab = Zab { core, mesh, role: looking, looking: SortedMap::new() };
         zab.look_again(now, out);
         zab
     }

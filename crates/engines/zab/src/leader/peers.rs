@@ -7,7 +7,8 @@ use crate::identity::Identity;
 use base::{NodeId, Time, Zxid};
 use broadcast::Inbound;
 use broadcast::LinkId;
-use std::collections::{BTreeMap, VecDeque};
+use sorted::SortedMap;
+use std::collections::VecDeque;
 use std::time::Duration;
 
 /// The state of one learner connection.
@@ -94,7 +95,7 @@ impl Learner {
 }
 
 /// All learners by link.
-pub(crate) type Learners = BTreeMap<LinkId, Learner>;
+pub(crate) type Learners = SortedMap<LinkId, Learner>;
 
 /// The connection of a member.
 pub(crate) fn link_of(learners: &Learners, node: NodeId) -> Option<LinkId> {

@@ -20,7 +20,7 @@ use base::{Lsn, NodeId, Time};
 use broadcast::{LinkId, Output};
 use bytes::Bytes;
 use relay::PendingRequests;
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use std::time::Duration;
 use trace::Ensemble as Event;
 use wire::quorum::{PacketKind, packet_len, put_packet};
@@ -41,7 +41,7 @@ pub(crate) struct ObserverMaster {
     asked: PendingRequests,
     /// The sessions that have been active on observers since this follower last responded to the
     /// leader's ping, each with its timeout in ms.
-    touched: BTreeMap<i64, i32>,
+    touched: SortedMap<i64, i32>,
 }
 
 impl ObserverMaster {
@@ -60,7 +60,7 @@ impl ObserverMaster {
             tick_at: now + core.limits.tick / 2,
             listen_at: None,
             asked: PendingRequests::default(),
-            touched: BTreeMap::new(),
+            touched: SortedMap::new(),
         };
         master.listen(core, out);
         Some(master)

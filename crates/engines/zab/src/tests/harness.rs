@@ -24,7 +24,8 @@ use disk::Disk;
 use net::Ports;
 use peer::Peer;
 use sim_kit::cluster::{Net, Node};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use sorted::{SortedMap, SortedSet};
+use std::collections::VecDeque;
 use std::time::Duration;
 use transcript::Transcript;
 use wire::quorum::{Membership, Rules, Status, put_touch};
@@ -44,12 +45,12 @@ pub(super) struct Cluster {
     pub(super) now: Time,
     pub(super) setup: Setup,
     pub(super) transcript: Transcript,
-    members: BTreeMap<u64, Node<Zab, HostState>>,
-    disks: BTreeMap<u64, Disk>,
-    peers: BTreeMap<u64, Peer>,
+    members: SortedMap<u64, Node<Zab, HostState>>,
+    disks: SortedMap<u64, Disk>,
+    peers: SortedMap<u64, Peer>,
     events: VecDeque<(u64, Input)>,
     /// The queued inputs of each paused member.
-    paused: BTreeMap<u64, Vec<Input>>,
+    paused: SortedMap<u64, Vec<Input>>,
     net: Net,
     ports: Ports,
     /// All entries that any member has applied, in order.
@@ -60,7 +61,7 @@ pub(super) struct Cluster {
 /// The state that the harness keeps for each running member.
 #[derive(Default)]
 pub(super) struct HostState {
-    listening: BTreeSet<Channel>,
+    listening: SortedSet<Channel>,
     fetching: Option<Fetching>,
     /// Whether the test answers requests to read the log, and the link of the last such request.
     log_by_hand: bool,
@@ -111,11 +112,11 @@ impl Cluster {
                 limits: Limits::default(),
             },
             transcript: Transcript::default(),
-            members: BTreeMap::new(),
-            disks: BTreeMap::new(),
-            peers: BTreeMap::new(),
+            members: SortedMap::new(),
+            disks: SortedMap::new(),
+            peers: SortedMap::new(),
             events: VecDeque::new(),
-            paused: BTreeMap::new(),
+            paused: SortedMap::new(),
             net: Net::default(),
             ports: Ports::default(),
             order: Vec::new(),
@@ -328,7 +329,7 @@ impl Harness for Cluster {
     const WAIT_MAX: Duration = Duration::from_secs(30);
     const STEPS_MAX: usize = 100_000;
 
-    fn nodes(&self) -> &BTreeMap<u64, Node<Zab, HostState>> {
+    fn nodes(&self) -> &SortedMap<u64, Node<Zab, HostState>> {
         &self.members
     }
 

@@ -11,7 +11,7 @@ use registry::view::{Instance, Listed};
 use registry::{Output, Registry};
 use serde::Deserialize;
 use serde_json::json;
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 
 /// The instances of one side.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub(super) struct Catalog {
 }
 
 /// By the name of the copy's node, and by ID.
-type Instances = BTreeMap<String, BTreeMap<String, Copied>>;
+type Instances = SortedMap<String, SortedMap<String, Copied>>;
 
 /// The parts of an instance that the bridge copies.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,8 +63,8 @@ struct EntryPart {
     address: String,
     port: i64,
     tags: Option<Vec<String>>,
-    meta: Option<BTreeMap<String, String>>,
-    weights: Option<BTreeMap<String, u16>>,
+    meta: Option<SortedMap<String, String>>,
+    weights: Option<SortedMap<String, u16>>,
     status: String,
 }
 

@@ -8,7 +8,7 @@ use consul::Which;
 use consul::kv::{Layout, Session};
 use quorate_client::{Client, Error, Mode, Transaction};
 use registry::{Registry, Topic};
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 use std::convert::Infallible;
 use std::sync::{MutexGuard, PoisonError};
 
@@ -108,7 +108,7 @@ impl Ensemble {
                 return;
             }
             tracing::debug!(%error, "cannot look after sessions");
-            self.keeper().survey(self.0.host.now(), &BTreeMap::new(), &BTreeSet::new());
+            self.keeper().survey(self.0.host.now(), &SortedMap::new(), &SortedSet::new());
             tokio::time::sleep(PAUSE).await;
         }
     }
@@ -149,11 +149,11 @@ impl Ensemble {
             self.keeper().keep(host.now(), &id, &session);
         }
         let guard = client.leadership(&self.0.layout.reaper()).take().await?;
-        let mut sessions: BTreeMap<String, Session> = BTreeMap::new();
+        let mut sessions: SortedMap<String, Session> = SortedMap::new();
         loop {
             let (mut names, mut of_sessions) =
                 client.children_watched(&self.0.layout.sessions()).await?;
-            let ids: BTreeSet<String> =
+            let ids: SortedSet<String> =
                 names.iter().filter_map(|name| Layout::named(name)).collect();
             // A session without an agent is read again, because an upgraded agent may adopt it.
             sessions.retain(|id, session| ids.contains(id) && !session.agent.is_empty());

@@ -4,6 +4,7 @@ use super::operations::{PIPELINE_MAX, unsigned};
 use super::{CONNECT_MAX, Ensemble, EnsembleError, REQUEST_MAX};
 use crate::start::new_id;
 use agent_core::complaint;
+use base::boxed;
 use consul::kv::{Layout, Operation, Session};
 use consul::{Stored, Wait, Which};
 use quorate_client::{Bytes, Client, Error, Mode, Stat, Transaction, if_there};
@@ -26,14 +27,14 @@ impl Ensemble {
         }
         // The task continues if the client disconnects, so that no session is left without a keeper.
         let (ensemble, client, session) = (self.clone(), client.clone(), session.clone());
-        let task = tokio::spawn(async move {
+        let task = tokio::spawn(boxed(async move {
             let id = new_id();
             let created = ensemble.write_session(&client, &id, &session).await;
             // After an error the session may exist all the same.
             ensemble.keeper().keep(ensemble.0.host.now(), &id, &session);
             ensemble.0.has_sessions.notify_one();
             created.map(|()| id)
-        });
+        }));
         task.await.unwrap_or(Err(Error::Closed.into()))
     }
 

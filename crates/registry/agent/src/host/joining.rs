@@ -2,6 +2,7 @@
 
 use super::Host;
 use crate::ports::with_port;
+use base::boxed;
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -26,7 +27,7 @@ impl Host {
                 }
             }
             for seed in &seeds {
-                tokio::spawn(self.clone().diagnose(*seed));
+                tokio::spawn(boxed(self.clone().diagnose(*seed)));
             }
             self.tell(Input::Join(seeds));
             names = later;

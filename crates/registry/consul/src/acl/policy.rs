@@ -1,10 +1,10 @@
 //! Policies in Consul's rule language.
 
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 
 /// A set of rules, each of which grants or denies access to the resources with a name or a prefix.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Policy(pub(super) BTreeMap<(Resource, Scope, String), Access>);
+pub struct Policy(pub(super) SortedMap<(Resource, Scope, String), Access>);
 
 /// The kinds of resources.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -7,8 +7,8 @@ use super::policy::{Access, Policy, RESOURCES, Resource, Scope};
 use crate::contract::Answer;
 use crate::refusal::Refusal;
 use sha2::{Digest, Sha256};
+use sorted::SortedMap;
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
 /// What one token may do.
@@ -25,7 +25,7 @@ pub struct Rules {
 /// The rules for one kind of resource.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Table {
-    exact: BTreeMap<String, Access>,
+    exact: SortedMap<String, Access>,
     /// The longest prefix first. The last entry is the empty prefix.
     prefixes: Vec<(String, Access)>,
 }
@@ -42,7 +42,7 @@ impl Rules {
         }
         let default = if allows_by_default { Access::Write } else { Access::Deny };
         let mut all = Policy::everything(default);
-        all.0.append(&mut merged.0);
+        all.0.extend(merged.0);
         let mut tables: [Table; RESOURCES.len()] = Default::default();
         for ((resource, scope, name), access) in all.0 {
             let table = &mut tables[resource as usize];

@@ -7,7 +7,7 @@ use crate::kv::plan::{NOW, Write};
 use crate::kv::record::Record;
 use crate::kv::view::{Node, Read, View};
 use bytes::Bytes;
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 use std::ops::Bound;
 
 /// A plan under construction.
@@ -18,14 +18,14 @@ pub(crate) struct Draft<'a> {
     /// The reads that are still needed: directories first, then the rest. Directories go first
     /// because a directory's version validates only data that was read after the directory.
     missing: (Vec<Read>, Vec<Read>),
-    keys: BTreeMap<String, Slot>,
+    keys: SortedMap<String, Slot>,
     /// The znodes that are not keys.
-    others: BTreeMap<String, Other>,
+    others: SortedMap<String, Other>,
     /// Whether any operation may write. Writes require additional reads.
     has_writes: bool,
     /// The directories and marks (see `Layout::mark`) that must stay unchanged for the plan to be
     /// valid.
-    guards: BTreeMap<String, Option<State>>,
+    guards: SortedMap<String, Option<State>>,
     /// The index of the data read so far.
     pub(crate) index: u64,
 }
@@ -69,9 +69,9 @@ pub(crate) struct Changes {
     pub(crate) proof: Vec<(String, Option<State>)>,
     pub(crate) writes: Vec<Write>,
     /// The directories above the changed keys.
-    pub(crate) folders: BTreeSet<String>,
+    pub(crate) folders: SortedSet<String>,
     /// The marks of the deleted keys.
-    pub(crate) touched: BTreeSet<String>,
+    pub(crate) touched: SortedSet<String>,
 }
 
 pub(crate) type Found<T> = Result<T, Stop>;
@@ -82,10 +82,10 @@ impl<'a> Draft<'a> {
             layout,
             view,
             missing: Default::default(),
-            keys: BTreeMap::new(),
-            others: BTreeMap::new(),
+            keys: SortedMap::new(),
+            others: SortedMap::new(),
             has_writes,
-            guards: BTreeMap::new(),
+            guards: SortedMap::new(),
             index: 0,
         }
     }
@@ -305,7 +305,7 @@ impl<'a> Draft<'a> {
         let (first, then) = &mut self.missing;
         first.append(then);
         if !first.is_empty() {
-            let mut known = BTreeSet::new();
+            let mut known = SortedSet::new();
             first.retain(|read| known.insert(read.clone()));
             return Err(self.missing.0);
         }

@@ -8,7 +8,7 @@
 use crate::model::{Key, Value};
 use crate::owner::Packed;
 use crate::shared::EXTERNAL;
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use std::sync::Arc;
 
 /// One agent's record for a key.
@@ -29,7 +29,7 @@ impl Claim {
 /// The competing claims for each key that several agents claim.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Rivals {
-    claims: BTreeMap<Key, Vec<Claim>>,
+    claims: SortedMap<Key, Vec<Claim>>,
 }
 
 impl Rivals {

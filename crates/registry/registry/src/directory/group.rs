@@ -11,7 +11,7 @@ use crate::config::Health;
 use crate::model::Status;
 use crate::view::{Guard, Instance, Listed, ServiceView, Standing};
 use base::Time;
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -52,10 +52,10 @@ impl Verdict {
 /// A service.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Group {
-    members: BTreeMap<EntryId, InstanceState>,
+    members: SortedMap<EntryId, InstanceState>,
     pub(super) spellings: Spellings,
     /// Instances that have failed recently.
-    troubles: BTreeMap<EntryId, FailureHistory>,
+    troubles: SortedMap<EntryId, FailureHistory>,
     /// Number of instances that appear healthy.
     good: usize,
     /// Number of recently failed instances that count toward the guard.

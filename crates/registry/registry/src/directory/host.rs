@@ -7,7 +7,7 @@ use crate::model::{Check, Node, Status, Value, is_maintenance};
 use crate::notes::Mark;
 use crate::view::{CheckView, MEMBER_CHECK, NodeView};
 use base::Time;
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use std::sync::Arc;
 
 /// A host with its instances and checks.
@@ -16,11 +16,11 @@ pub(super) struct Host {
     /// Its agent's membership state, and when that state began.
     pub(super) presence: Option<(Presence, Time)>,
     pub(super) record: Option<Claim>,
-    pub(super) instances: BTreeMap<Arc<str>, Entry>,
-    pub(super) checks: BTreeMap<Arc<str>, CheckEntry>,
+    pub(super) instances: SortedMap<Arc<str>, Entry>,
+    pub(super) checks: SortedMap<Arc<str>, CheckEntry>,
     /// The check IDs by instance ID, including instances that are not registered yet. The host's
     /// own checks are under the key "".
-    links: BTreeMap<Arc<str>, Box<[Arc<str>]>>,
+    links: SortedMap<Arc<str>, Box<[Arc<str>]>>,
     pub(super) created: u64,
     pub(super) modified: u64,
     /// Index of the last change to anything on this host.

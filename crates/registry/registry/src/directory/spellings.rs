@@ -2,11 +2,11 @@
 //! tags of the instances with each name.
 
 use crate::model::Service;
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 
 /// For each name, how many instances have it, and how many of those have each tag.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Spellings(BTreeMap<String, (u32, BTreeMap<String, u32>)>);
+pub(super) struct Spellings(SortedMap<String, (u32, SortedMap<String, u32>)>);
 
 impl Spellings {
     /// Counts an instance. Returns whether that adds a name or a tag.
@@ -40,7 +40,7 @@ impl Spellings {
     }
 
     /// Each name with its tags.
-    pub(super) fn all(&self) -> impl Iterator<Item = (String, BTreeSet<String>)> {
+    pub(super) fn all(&self) -> impl Iterator<Item = (String, SortedSet<String>)> {
         self.0.iter().map(|(name, (_, tags))| (name.clone(), tags.keys().cloned().collect()))
     }
 }

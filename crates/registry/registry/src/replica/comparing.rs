@@ -11,7 +11,8 @@ use crate::contract::Output;
 use crate::message::{self, Answer, Buried, Delta, Have, Question};
 use base::{Rng, Time};
 use bytes::Bytes;
-use std::collections::{BTreeMap, VecDeque};
+use sorted::SortedMap;
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 use swim::CallId;
@@ -20,8 +21,8 @@ use swim::CallId;
 #[derive(Clone, Debug)]
 pub(super) struct AntiEntropy {
     /// Peers whose last hash differed from ours.
-    peers: BTreeMap<Arc<str>, Peer>,
-    running: BTreeMap<CallId, Comparison>,
+    peers: SortedMap<Arc<str>, Peer>,
+    running: SortedMap<CallId, Comparison>,
     calls: u64,
     rng: Rng,
 }
@@ -64,7 +65,7 @@ struct Known {
 
 impl AntiEntropy {
     pub(super) fn new(rng: Rng) -> AntiEntropy {
-        AntiEntropy { peers: BTreeMap::new(), running: BTreeMap::new(), calls: 0, rng }
+        AntiEntropy { peers: SortedMap::new(), running: SortedMap::new(), calls: 0, rng }
     }
 
     /// Drops a peer that has failed or left.
@@ -226,7 +227,7 @@ impl Replica {
         theirs: &[Have<'_>],
         buried: &[Buried<'_>],
     ) {
-        let mut known = BTreeMap::new();
+        let mut known = SortedMap::new();
         for have in theirs {
             known.insert(have.owner, Known::from(have));
             let state = (have.generation, have.version);

@@ -8,19 +8,19 @@ use super::{Replica, Timer};
 use crate::catalogue::Change;
 use crate::contract::Presence;
 use base::Time;
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// The liveness of owners.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Dead {
-    alive: BTreeSet<Arc<str>>,
+    alive: SortedSet<Arc<str>>,
     /// Owners that are not alive, or not known to be.
-    absent: BTreeMap<Arc<str>, Absence>,
+    absent: SortedMap<Arc<str>, Absence>,
     /// Purged owners, each with the purged generation and the time until which the purge is
     /// remembered.
-    buried: BTreeMap<Arc<str>, (u64, Time)>,
+    buried: SortedMap<Arc<str>, (u64, Time)>,
     missing: Vec<Arc<str>>,
     /// Owners that were purged since the registry last asked.
     purged: Vec<Arc<str>>,
@@ -71,7 +71,7 @@ impl Dead {
     }
 
     /// All other agents that the membership considers alive.
-    pub(super) fn alive(&self) -> &BTreeSet<Arc<str>> {
+    pub(super) fn alive(&self) -> &SortedSet<Arc<str>> {
         &self.alive
     }
 

@@ -9,7 +9,7 @@ use crate::{Config, Input, Output, Presence, Registry, Topic};
 use base::{Machine, Rng, Time};
 use sim_kit::Queue;
 use sim_kit::packets::PacketNet;
-use std::collections::BTreeSet;
+use sorted::SortedSet;
 use std::time::Duration;
 use swim::CallId;
 
@@ -21,7 +21,7 @@ pub(super) struct Network {
     /// not used.
     pub(super) net: PacketNet,
     /// Pairs (from, to) where `from` cannot connect, though datagrams pass.
-    pub(super) closed: BTreeSet<(usize, usize)>,
+    pub(super) closed: SortedSet<(usize, usize)>,
     hashes: Vec<u64>,
     events: Queue<Event>,
     starts: u64,
@@ -60,7 +60,7 @@ impl Network {
             now: Time::from_millis(1),
             rng: Rng::new(seed),
             net: PacketNet::default(),
-            closed: BTreeSet::new(),
+            closed: SortedSet::new(),
             hashes: vec![0; agents],
             events: Queue::default(),
             starts: 0,

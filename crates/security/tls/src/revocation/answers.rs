@@ -3,8 +3,9 @@
 //!
 //! The lock is held only for a table lookup, never during a query.
 
+use base::boxed;
 use rustls::pki_types::UnixTime;
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use std::sync::{Mutex, PoisonError};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -12,7 +13,7 @@ use tokio::sync::watch;
 /// Cached and pending results, by query.
 #[derive(Debug)]
 pub(crate) struct ResponseCache<T> {
-    known: Mutex<BTreeMap<Vec<u8>, Waiting<T>>>,
+    known: Mutex<SortedMap<Vec<u8>, Waiting<T>>>,
     max: usize,
 }
 
@@ -65,7 +66,7 @@ impl<T: Clone + Send + Sync + 'static> ResponseCache<T> {
         }
         let (answered, waiting) = watch::channel(None);
         known.insert(question, waiting.clone());
-        threads.spawn(async move { answered.send_replace(Some(ask.await)) });
+        threads.spawn(boxed(async move { drop(answered.send_replace(Some(ask.await))) }));
         waiting
     }
 }

@@ -1,6 +1,6 @@
 //! Tests when server lines form an ensemble, which settings it gets, and what is refused.
 
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use std::path::PathBuf;
 
 use base::NodeId;
@@ -13,7 +13,7 @@ const THREE: &str = "initLimit=10\nsyncLimit=5\n\
 
 /// Loads the lines together with other files, such as `myid` and dynamic files.
 fn load_with(lines: &str, files: &[(&str, &str)]) -> Result<Loaded, Errors> {
-    let files: BTreeMap<PathBuf, Vec<u8>> =
+    let files: SortedMap<PathBuf, Vec<u8>> =
         files.iter().map(|(name, text)| (PathBuf::from(name), text.as_bytes().to_vec())).collect();
     let text = format!("dataDir=/d\nclientPort=2181\n{lines}");
     let sources = Sources::new().file("zoo.cfg", text.as_bytes());

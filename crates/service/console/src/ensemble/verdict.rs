@@ -10,7 +10,7 @@ mod tests;
 use super::{Polled, Report, State};
 use crate::api::ensemble::{Health, Member, Overview, Role};
 use roster::Roster;
-use std::collections::BTreeSet;
+use sorted::SortedSet;
 
 pub(super) fn overview(state: &State, now: u64) -> Overview {
     let roster = Roster::of(state);
@@ -104,7 +104,7 @@ fn detail(report: &Report) -> Option<String> {
 
 fn advise(member: Member, id: Option<i64>, roster: &Roster) -> Member {
     let is_voter = id.is_some_and(|id| roster.is_voter(id));
-    let others: BTreeSet<i64> =
+    let others: SortedSet<i64> =
         roster.in_sync.iter().copied().filter(|it| Some(*it) != id).collect();
     let remain = format!("{} of {} voters would remain", others.len(), roster.voters());
     let (may_restart, advice) = match (member.role, roster.is_quorum(&others)) {
@@ -162,8 +162,8 @@ fn summary(members: &[Member], roster: &Roster, problems: &[String]) -> (Health,
 fn conflicts(state: &State) -> Vec<String> {
     let with_role = |role| state.members.iter().filter(move |it| it.role() == role);
     let identity = |it: &Polled| it.fresh()?.status.identity.clone();
-    let identities: BTreeSet<String> = state.members.iter().filter_map(identity).collect();
-    let leaders: BTreeSet<String> = with_role(Role::Leader).map(Polled::name).collect();
+    let identities: SortedSet<String> = state.members.iter().filter_map(identity).collect();
+    let leaders: SortedSet<String> = with_role(Role::Leader).map(Polled::name).collect();
     let mut conflicts = Vec::new();
     if identities.len() > 1 {
         conflicts.push(format!("The members belong to different ensembles: {}", list(&identities)));
@@ -212,9 +212,9 @@ fn differences(polled: &Polled) -> Option<String> {
 
 fn hints(state: &State, roster: &Roster) -> Vec<String> {
     let reports = state.members.iter().filter_map(Polled::fresh);
-    let mut words: BTreeSet<&str> = reports.flat_map(|it| it.refused.iter().copied()).collect();
+    let mut words: SortedSet<&str> = reports.flat_map(|it| it.refused.iter().copied()).collect();
     if words.contains("qsts") {
-        words = BTreeSet::from(["qsts"]); // it has all that the others have
+        words = SortedSet::from(["qsts"]); // it has all that the others have
     }
     let mut hints = Vec::new();
     if !words.is_empty() {

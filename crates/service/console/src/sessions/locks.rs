@@ -9,12 +9,12 @@ use crate::failure::{Result, at};
 use crate::tree::{Listing, hex, join};
 use client_core::Line;
 use quorate_client::{Client, Error};
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use wire::split_sequential;
 
 pub(crate) async fn locks(user: &User<'_>, Filter { text, offset }: Filter) -> Result<Locks> {
     let (census, text) = (Cache::get(user).await?, text.to_lowercase());
-    let mut queues: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    let mut queues: SortedMap<&str, Vec<String>> = SortedMap::new();
     for path in census.ephemerals.values().flatten().filter(|path| sequence(path).is_some()) {
         let name = path.rsplit('/').next().unwrap_or_default();
         queues.entry(parent(path)).or_default().push(name.to_owned());

@@ -10,7 +10,7 @@ use crate::value;
 use base64::Engine;
 use quorate_client::{Client, Error, Mode, Transaction};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 
 /// An exported file.
 #[derive(Serialize, Deserialize)]
@@ -19,7 +19,7 @@ pub(crate) struct File {
     format: String,
     /// The znodes by their paths below the top, whose own path is empty. In this order a parent
     /// precedes its children.
-    znodes: BTreeMap<String, Entry>,
+    znodes: SortedMap<String, Entry>,
 }
 
 /// A znode. Without `text` and `base64` its data is null.
@@ -77,7 +77,7 @@ async fn read(user: &User<'_>, top: &str) -> Result<(File, u64)> {
         return Err(too_large());
     }
     let mut walk = Walk::names(client.clone(), top).with_data();
-    let (mut znodes, mut ephemerals, mut bytes) = (BTreeMap::new(), 0, 0);
+    let (mut znodes, mut ephemerals, mut bytes) = (SortedMap::new(), 0, 0);
     let is_system = |path: &str| top == "/" && (chroot.add(path) + "/").starts_with("/zookeeper/");
     while !walk.is_done() {
         let mut batch = Vec::new();

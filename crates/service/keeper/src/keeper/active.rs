@@ -25,7 +25,8 @@ use crate::{Clients, Config, Recorded};
 use base::{ConnectionId, SessionId, Time, Zxid};
 use broadcast::{Context, Proposal, ReadLevel};
 use jute::{put_bool, put_buffer, put_int};
-use std::collections::{BTreeSet, VecDeque};
+use sorted::SortedSet;
+use std::collections::VecDeque;
 use trace::Event;
 use tree::Tree;
 use wire::quorum::{Asker, OrderedRequest, put_touch};
@@ -141,7 +142,7 @@ impl Active {
         self.awaits_view = false;
         let me = service.config.server_id;
         let keeps_time = self.keeps_time;
-        let mut left = BTreeSet::new();
+        let mut left = SortedSet::new();
         self.proposed.retain(|request| {
             let is_wanted = match request.cause {
                 Cause::Client(session) => {

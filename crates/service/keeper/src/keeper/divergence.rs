@@ -9,7 +9,8 @@
 use super::{Keeper, Moment, Section, Serving};
 use base::{SessionId, WallTime, Zxid};
 use jute::Reader;
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::SortedMap;
+use std::collections::BTreeSet;
 use trace::Event;
 use wire::OpCode;
 use wire::quorum::{Asker, OrderedRequest};
@@ -26,7 +27,7 @@ pub(super) struct Divergence {
     /// request.
     checked: Seen,
     /// Digests that differ from this member's, each with the members that reported it.
-    dissent: BTreeMap<Seen, BTreeSet<u8>>,
+    dissent: SortedMap<Seen, BTreeSet<u8>>,
     /// The entry of `dissent` that has gained a member since the last call of
     /// [`Keeper::check_dissent`].
     grown: Option<Seen>,

@@ -11,6 +11,7 @@ use super::{Keeper, Moment, Outgoing, Serving};
 use crate::settings::{DIGEST, RECONFIG};
 use crate::{Config, Recorded};
 use base::{NodeId, Time, WallTime};
+use sorted::SortedMap;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use trace::Level;
@@ -37,7 +38,7 @@ pub(super) struct InForce {
     /// The last warning, so that it is not repeated in each view.
     warned: Option<String>,
     /// The latest notice of each log level that the host has not taken yet.
-    notices: BTreeMap<Level, String>,
+    notices: SortedMap<Level, String>,
 }
 
 impl InForce {
@@ -49,7 +50,7 @@ impl InForce {
             files: None,
             needs_review: false,
             warned: None,
-            notices: BTreeMap::new(),
+            notices: SortedMap::new(),
         }
     }
 

@@ -11,7 +11,8 @@ use super::syncs::Syncs;
 use super::{Ready, ReplyTarget};
 use base::Zxid;
 use broadcast::{Context, ReadLevel};
-use std::collections::{BTreeSet, VecDeque};
+use sorted::SortedSet;
+use std::collections::VecDeque;
 use wire::ErrorCode;
 
 /// The requests that are prepared and not answered, oldest first.
@@ -97,7 +98,7 @@ impl Inflight {
 
     /// Replaces the proposals with these contexts by error replies, which are sent in request
     /// order. The proposals are not in the log and will not be proposed again.
-    pub(super) fn refuse(&mut self, refused: &BTreeSet<Context>, err: ErrorCode) {
+    pub(super) fn refuse(&mut self, refused: &SortedSet<Context>, err: ErrorCode) {
         for entry in &mut self.entries {
             if let Entry::Proposed { context, origin } = entry
                 && refused.contains(context)

@@ -29,7 +29,7 @@ impl Preparation<'_> {
     /// The session's ephemeral znodes once all pending changes are applied, with siblings in name
     /// order.
     fn ephemerals(&self, session: SessionId) -> Vec<String> {
-        let mut paths: std::collections::BTreeSet<String> = self.tree.ephemerals(session).collect();
+        let mut paths: sorted::SortedSet<String> = self.tree.ephemerals(session).collect();
         for (path, node) in self.changes.iter() {
             let owner = node.map(|node| self.config.owners.kind(node.stat.ephemeral_owner));
             if owner == Some(OwnerKind::Ephemeral(session)) {

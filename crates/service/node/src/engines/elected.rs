@@ -18,6 +18,7 @@ use base::{Machine, NodeId, Rng, Time, Zxid};
 use broadcast::{Addresses, Input, LinkId, Log, Order, Output, Slot};
 use keeper::Members;
 use replication::{Configuration, ConfigurationError, Profile, Relations};
+use sorted::SortedMap;
 use std::collections::BTreeMap;
 use std::fmt;
 use trace::view::RoleView;
@@ -111,7 +112,7 @@ pub(super) struct EngineStatus {
     /// The configuration in effect according to the log.
     pub(super) configuration: Configuration,
     /// On a leader: each other member's progress, and whether it is in sync.
-    pub(super) followers: BTreeMap<NodeId, (u64, bool)>,
+    pub(super) followers: SortedMap<NodeId, (u64, bool)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

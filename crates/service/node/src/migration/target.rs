@@ -6,7 +6,7 @@ use super::source::{End, Source};
 use crate::{SnapshotOptions, SnapshotTask, StoppedLog};
 use base::Lsn;
 use broadcast::Base;
-use std::collections::BTreeSet;
+use sorted::SortedSet;
 use std::io;
 use std::path::{Path, PathBuf};
 use storage::journal::{Identity, Journal, Options, Record};
@@ -198,7 +198,7 @@ fn is_elsewhere(renamed: &io::Result<()>) -> bool {
 /// share a history. Its highest bit is set, so it never equals one of the small reserved numbers.
 fn history(source: &Source, period: u64) -> u64 {
     let (standing, first) = (&source.standing, 0xcbf2_9ce4_8422_2325_u64);
-    let voters: BTreeSet<i64> = standing.voters.iter().copied().collect();
+    let voters: SortedSet<i64> = standing.voters.iter().copied().collect();
     let words = [standing.zxid.0.cast_unsigned(), period, standing.digest];
     let words = words.into_iter().chain(voters.into_iter().map(i64::cast_unsigned));
     let hash = words

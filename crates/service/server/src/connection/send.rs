@@ -21,8 +21,8 @@ pub(super) struct Outgoing {
 }
 
 impl Outgoing {
-    /// Adds the response to a four-letter word.
-    pub(super) fn push(&mut self, text: String) {
+    /// Makes the response to a four-letter word the only output.
+    pub(super) fn set_text(&mut self, text: String) {
         debug_assert!(self.bytes.is_empty(), "a word is the first input of its connection");
         self.bytes = text.into_bytes();
     }

@@ -50,7 +50,7 @@ impl ConnectionTask {
 
     fn respond(&mut self, text: String) {
         lock(&self.worker.counters).traffic.packets_sent += 1;
-        self.outgoing.push(text);
+        self.outgoing.set_text(text);
     }
 }
 

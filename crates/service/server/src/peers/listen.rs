@@ -11,6 +11,7 @@ use super::task::{self, NewConnection, Seat};
 use super::udp;
 use crate::listener::{LogLimiter, bind_to, canonical};
 use crate::sync::lock;
+use base::boxed;
 use broadcast::{Addresses, Channel, LinkId};
 use rustix::io::Errno;
 use std::future::poll_fn;
@@ -96,7 +97,7 @@ impl Listening {
         tracing::debug!(link = id.0, channel = self.channel.0, %remote, "accepted a connection");
         let accepted = Accepted { home: Arc::clone(&self.home), id, channel: self.channel, seat };
         let runtime = place.runtime.clone();
-        runtime.spawn(accepted.open(place, stream, remote));
+        runtime.spawn(boxed(accepted.open(place, stream, remote)));
         Ok(())
     }
 }

@@ -34,13 +34,14 @@ pub(crate) use queue::Queued;
 pub(crate) use source::Source;
 
 use crate::listener::canonical;
-use base::{NodeId, WallTime};
+use base::{NodeId, WallTime, boxed};
 use broadcast::{Addresses, Channel, LinkId};
 use bytes::Bytes;
 use link::Link;
 use listen::Listening;
 use node::Input;
-use std::collections::{BTreeMap, VecDeque};
+use sorted::SortedMap;
+use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::task::{AbortHandle, JoinHandle};
@@ -51,9 +52,9 @@ use wire::quorum::Membership;
 #[derive(Debug)]
 pub(crate) struct Peers {
     home: Arc<LinkContext>,
-    open: BTreeMap<LinkId, Open>,
-    dialling: BTreeMap<LinkId, AbortHandle>,
-    ports: BTreeMap<Channel, Port>,
+    open: SortedMap<LinkId, Open>,
+    dialling: SortedMap<LinkId, AbortHandle>,
+    ports: SortedMap<Channel, Port>,
     udp: Option<Box<Udp>>,
     /// Datagrams that were read but not yet passed to the member.
     datagrams: VecDeque<Bytes>,
@@ -93,9 +94,9 @@ impl Peers {
     pub(crate) fn new(home: Arc<LinkContext>) -> Peers {
         Peers {
             home,
-            open: BTreeMap::new(),
-            dialling: BTreeMap::new(),
-            ports: BTreeMap::new(),
+            open: SortedMap::new(),
+            dialling: SortedMap::new(),
+            ports: SortedMap::new(),
             udp: None,
             datagrams: VecDeque::new(),
             listenings: 0,
@@ -195,7 +196,7 @@ impl Peers {
     pub(crate) fn dial(&mut self, link: LinkId, channel: Channel, to: Addresses) {
         let place = self.home.place();
         let dial = dial::run(Arc::clone(&self.home), place.clone(), link, channel, to);
-        let task = place.runtime.spawn(dial);
+        let task = place.runtime.spawn(boxed(dial));
         self.dialling.insert(link, task.abort_handle());
     }
 
@@ -233,7 +234,7 @@ impl Peers {
         let (home, place) = (Arc::clone(home), place.clone());
         let runtime = place.runtime.clone();
         let listening = Listening { home, place, channel, number, addresses };
-        let task = runtime.spawn(listening.run(before));
+        let task = runtime.spawn(boxed(listening.run(before)));
         self.ports.insert(channel, Port { current, task });
     }
 

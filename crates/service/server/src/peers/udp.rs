@@ -9,12 +9,12 @@ use super::dial::resolve;
 use super::home::LinkEvent;
 use super::listen::Listening;
 use crate::listener::LogLimiter;
-use base::NodeId;
+use base::{NodeId, boxed};
 use broadcast::{Addresses, Channel, LinkId};
 use bytes::Bytes;
 use datagrams::{Event, Options, Port, PortCounters};
 use keyring::Keyring;
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use std::io;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::os::fd::{AsFd, OwnedFd};
@@ -34,7 +34,7 @@ pub(crate) struct Udp {
     port: Port,
     /// The group address on which all members receive, if there is one.
     group: Option<SocketAddr>,
-    outlets: BTreeMap<LinkId, Outlet>,
+    outlets: SortedMap<LinkId, Outlet>,
     /// Signals to the task that the driver has read from the port, so that the task may notify the
     /// driver again.
     was_read: Arc<Notify>,
@@ -167,7 +167,7 @@ pub(super) async fn listen(listening: &Listening) -> Result<(), String> {
         inlet: home.next_accepted(),
         port,
         group: options.reach.group(),
-        outlets: BTreeMap::new(),
+        outlets: SortedMap::new(),
         was_read: Arc::clone(&was_read),
         events: Vec::new(),
         troubles: LogLimiter::default(),
@@ -177,7 +177,7 @@ pub(super) async fn listen(listening: &Listening) -> Result<(), String> {
     home.tell(&place.worker, LinkEvent::UdpOpened { udp: Box::new(udp), listening });
     let mut beside = JoinSet::new(); // aborted when this task ends
     if is_encrypted {
-        beside.spawn(follow(options.keys.clone()));
+        beside.spawn(boxed(follow(options.keys.clone())));
     }
     while let Ok(mut ready) = watched.readable().await {
         ready.clear_ready();

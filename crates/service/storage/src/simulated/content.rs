@@ -2,14 +2,14 @@
 
 use super::SECTOR_SIZE;
 use base::Rng;
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 use std::sync::Arc;
 
 /// Sparse file content. Missing sectors read as zeros.
 #[derive(Clone, Debug, Default)]
 struct Content {
     len: u64,
-    sectors: BTreeMap<u64, Arc<Sector>>,
+    sectors: SortedMap<u64, Arc<Sector>>,
 }
 
 type Sector = [u8; SECTOR_SIZE as usize];
@@ -20,7 +20,7 @@ pub(super) struct Inode {
     cached: Content,
     durable: Content,
     /// Sectors written since the last sync.
-    dirty: BTreeSet<u64>,
+    dirty: SortedSet<u64>,
     /// The file's minimum length since the last sync, if it was truncated.
     cut_to: Option<u64>,
 }

@@ -2,21 +2,21 @@
 
 use super::MetadataMode;
 use base::Rng;
-use std::collections::BTreeSet;
+use sorted::SortedSet;
 use std::path::{Path, PathBuf};
 
 /// The directories, the root included.
 #[derive(Clone, Debug)]
 pub(super) struct Directories {
     mode: MetadataMode,
-    all: BTreeSet<PathBuf>,
+    all: SortedSet<PathBuf>,
     /// The directories that are not durable yet, in creation order.
     pending: Vec<PathBuf>,
 }
 
 impl Directories {
     pub(super) fn new(mode: MetadataMode) -> Directories {
-        Directories { mode, all: BTreeSet::from([PathBuf::from("/")]), pending: Vec::new() }
+        Directories { mode, all: SortedSet::from([PathBuf::from("/")]), pending: Vec::new() }
     }
 
     pub(super) fn contains(&self, dir: &Path) -> bool {

@@ -23,7 +23,7 @@ pub use model::{Action, Shown, Write};
 use crate::linear::{Call, Verdict, linearize};
 use crate::record::Violation;
 use model::Group;
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 
 /// What a client requested.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -172,7 +172,7 @@ pub fn judge_registers(registers: &Registers, reads: Reads) -> Result<Held, Viol
 }
 
 /// For every value that was read: its version, and the time of the first reply with it.
-type FirstReads = BTreeMap<u64, (i32, u64)>;
+type FirstReads = SortedMap<u64, (i32, u64)>;
 
 fn first_reads(registers: &Registers) -> FirstReads {
     let mut first = FirstReads::new();

@@ -2,7 +2,7 @@
 
 use super::{Answer, Asked, Operation, Registers, Shown};
 use crate::record::Violation;
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 
 /// A register, identified by the index of its group and its index in that group.
 pub(super) type Register = (usize, usize);
@@ -12,7 +12,7 @@ pub(super) type Register = (usize, usize);
 pub(super) struct Writes {
     /// For each register, the state after every write that was acknowledged or read, by the write's
     /// zxid.
-    known: BTreeMap<Register, BTreeMap<i64, Shown>>,
+    known: SortedMap<Register, SortedMap<i64, Shown>>,
     /// For each acknowledged write: when it was sent, when its reply arrived, and its zxid.
     answered: Vec<(u64, u64, i64)>,
 }
@@ -26,7 +26,7 @@ impl Writes {
     pub(super) fn of(registers: &Registers) -> Result<Writes, Violation> {
         let mut writes = Writes::default();
         // For each value: its register, when it was sent, and whether the write was refused.
-        let mut sent = BTreeMap::new();
+        let mut sent = SortedMap::new();
         let operations = || registers.sessions.iter().flat_map(|session| &session.operations);
         for operation in operations() {
             writes.answer(operation)?;
@@ -70,7 +70,7 @@ impl Writes {
         let Operation { group, invoked, returned, zxid, .. } = *operation;
         self.answered.push((invoked, returned, zxid));
         // A multi may write a register more than once; readers see only the last of these writes.
-        let mut left = BTreeMap::new();
+        let mut left = SortedMap::new();
         for (part, version) in parts.iter().zip(versions) {
             if let Some(value) = part.value {
                 left.insert((group, part.register), Shown { version: *version, value });

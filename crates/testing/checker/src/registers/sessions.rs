@@ -4,12 +4,12 @@
 use super::order::{Register, Writes};
 use super::{Answer, Asked, Heard, Operation, Session};
 use crate::record::Violation;
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 
 /// Checks a session's replies and events in order of arrival. Returns the number of events.
 pub(super) fn check(number: usize, session: &Session, writes: &Writes) -> Result<usize, Violation> {
     let mut seen =
-        Seen { last: 0, next: 0, armed: BTreeMap::new(), notified: BTreeMap::new(), events: 0 };
+        Seen { last: 0, next: 0, armed: SortedMap::new(), notified: SortedMap::new(), events: 0 };
     for heard in &session.heard {
         let outcome = match heard {
             Heard::Reply(index) => seen.reply(*index, &session.operations[*index], writes),
@@ -32,10 +32,10 @@ struct Seen {
     next: usize,
     /// Pending watches, with the zxid of the read that set them. The first change after that zxid
     /// must trigger the event.
-    armed: BTreeMap<Register, i64>,
+    armed: SortedMap<Register, i64>,
     /// Registers whose watch has fired and that have not been read since, each with a zxid. The
     /// next read of the register must show a write after that zxid.
-    notified: BTreeMap<Register, i64>,
+    notified: SortedMap<Register, i64>,
     events: usize,
 }
 

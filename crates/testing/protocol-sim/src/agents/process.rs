@@ -10,7 +10,7 @@ use consul::{Answer, Reply, Request};
 use health::{Finding, RunId};
 use registry::model::Status;
 use registry::{Note, Notes, Registry, State, Subject};
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use swim::{Input, Swim};
 use trace::view::{Fields, list};
 
@@ -62,7 +62,7 @@ impl Gossiper for AgentProcess {
             swim: swarm.config.clone(),
             registry: registry::Config::new(name, wall + u64::from(host.life)),
             address: address(at),
-            tags: BTreeMap::new(),
+            tags: SortedMap::new(),
             datacenter: "dc1".to_owned(),
             id: String::new(),
         };

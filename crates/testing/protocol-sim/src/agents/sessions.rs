@@ -8,17 +8,17 @@ use base::{Rng, Time};
 use consul::kv::Session;
 use registry::model::Status;
 use sim_kit::Violation;
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 use std::time::Duration;
 
 /// The sessions, and which agents are connected.
 #[derive(Debug, Default)]
 pub(super) struct Ensemble {
-    sessions: BTreeMap<String, Stored>,
+    sessions: SortedMap<String, Stored>,
     /// When each agent was last connected, by name.
-    seen: BTreeMap<String, Time>,
+    seen: SortedMap<String, Time>,
     /// The agents whose sessions may end for the lack of a check.
-    excused: BTreeSet<String>,
+    excused: SortedSet<String>,
     pub(super) created: u64,
     pub(super) ended: u64,
 }
@@ -93,7 +93,7 @@ impl Ensemble {
             }
         }
         let present = self.seen.iter().filter(|(_, seen)| now.since(**seen) < GRACE);
-        let present: BTreeSet<String> = present.map(|(name, _)| name.clone()).collect();
+        let present: SortedSet<String> = present.map(|(name, _)| name.clone()).collect();
         let all = self.sessions.iter().map(|(id, it)| (id.clone(), it.session.clone())).collect();
         act(swarm, 0, |agent, now, _| agent.keeper.survey(now, &all, &present));
         for at in 0..swarm.hosts.len() {

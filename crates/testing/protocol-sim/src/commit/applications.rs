@@ -10,7 +10,7 @@ use base::{Machine, Rng, Time};
 use sim_kit::Violation;
 use sim_kit::hash::{hash_bytes, mix};
 use sim_kit::{Queue, Trace};
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 use std::time::Duration;
 
 /// The state of one run.
@@ -24,7 +24,7 @@ pub(crate) struct AppCluster {
     pub(crate) loss: u64,
     /// The maximum message latency, in microseconds.
     pub(crate) slowest: u64,
-    pub(crate) answers: BTreeMap<Id, Answer>,
+    pub(crate) answers: SortedMap<Id, Answer>,
     databases: Vec<Database>,
     ledger: OutcomeStore,
     processes: Vec<Process>,
@@ -36,15 +36,15 @@ struct Process {
     /// The number of restarts. Events for an earlier incarnation are dropped.
     life: u32,
     epoch: u64,
-    mine: BTreeSet<u64>,
+    mine: SortedSet<u64>,
     number: u64,
-    running: BTreeMap<Id, Running>,
+    running: SortedMap<Id, Running>,
     /// The process is paused until this time.
     paused_until: Time,
     /// Whether a sweep is in progress.
     sweeps: bool,
     /// The transactions that the last sweep did not recognize.
-    strangers: BTreeSet<Id>,
+    strangers: SortedSet<Id>,
 }
 
 #[derive(Debug)]
@@ -80,7 +80,7 @@ impl AppCluster {
             breach: None,
             loss: 0,
             slowest: 1_000,
-            answers: BTreeMap::new(),
+            answers: SortedMap::new(),
             databases: (0..databases).map(|_| Database::default()).collect(),
             ledger: OutcomeStore::new(),
             processes: (0..processes).map(|_| Process::default()).collect(),
@@ -383,7 +383,7 @@ impl AppCluster {
         if self.breach.is_some() {
             return;
         }
-        let mut outcomes: BTreeMap<Id, Outcome> = BTreeMap::new();
+        let mut outcomes: SortedMap<Id, Outcome> = SortedMap::new();
         for database in &self.databases {
             for ((id, _), outcome) in &database.ended {
                 if *outcomes.entry(*id).or_insert(*outcome) != *outcome {
@@ -431,7 +431,7 @@ impl AppCluster {
     }
 }
 
-fn process_of(processes: &mut [Process], at: usize) -> &mut BTreeMap<Id, Running> {
+fn process_of(processes: &mut [Process], at: usize) -> &mut SortedMap<Id, Running> {
     &mut processes[at].running
 }
 

@@ -5,7 +5,7 @@ use base::{Lsn, Machine, NodeId, Rng, Time};
 use bytes::Bytes;
 use paxos::synod::{Config, Input, Message, Output, Record, Synod};
 use sim_kit::disk::RecordDisk;
-use std::collections::BTreeSet;
+use sorted::SortedSet;
 use std::time::Duration;
 
 /// One member of the ensemble.
@@ -15,7 +15,7 @@ pub(crate) struct EnsembleMember {
     synod: Synod,
     disk: RecordDisk<Record, (NodeId, Message)>,
     /// The processes that are waiting for the outcome.
-    askers: BTreeSet<NodeId>,
+    askers: SortedSet<NodeId>,
     /// The number of restarts.
     life: u32,
 }
@@ -38,7 +38,7 @@ impl EnsembleMember {
             id,
             synod: synod(id, Record::FIRST, rng),
             disk,
-            askers: BTreeSet::new(),
+            askers: SortedSet::new(),
             life: 0,
         }
     }

@@ -3,7 +3,7 @@
 
 use atomic_commit::{Outcome, Record, Stage};
 use sim_kit::Violation;
-use std::collections::BTreeSet;
+use sorted::SortedSet;
 
 /// The contents of the disks and the outcome that the client received.
 #[derive(Clone, Debug, Default)]
@@ -26,7 +26,7 @@ pub fn check(facts: &Facts) -> Result<(), Violation> {
         Some(Record::Participant(_) | Record::Committed | Record::Ended) | None => None,
     });
     let recorded = matches!(facts.coordinator, Some(Record::Committed | Record::Ended));
-    let outcomes: BTreeSet<Outcome> =
+    let outcomes: SortedSet<Outcome> =
         finished.chain(facts.answer).chain(recorded.then_some(Outcome::Commit)).collect();
     if outcomes.len() > 1 {
         return Err(Violation::new("AC1", "some processes committed and others aborted"));

@@ -13,7 +13,7 @@ use sim_kit::disk::RecordDisk;
 use sim_kit::hash::mix;
 use sim_kit::packets::PacketNet;
 use sim_kit::{Command, Queue, Simulation, Trace, Violation};
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 use std::time::Duration;
 
 /// The process that collects the votes. Participants are numbered after it.
@@ -36,13 +36,13 @@ pub struct World {
     /// The first invariant violation.
     pub breach: Option<Violation>,
     config: Config,
-    pub(super) processes: BTreeMap<NodeId, Process>,
-    pub(super) keepers: BTreeMap<NodeId, EnsembleMember>,
+    pub(super) processes: SortedMap<NodeId, Process>,
+    pub(super) keepers: SortedMap<NodeId, EnsembleMember>,
     /// The clocks that a command has moved forward.
-    pub(super) clocks: BTreeMap<NodeId, Clock>,
+    pub(super) clocks: SortedMap<NodeId, Clock>,
     /// The processes that a command has paused, each with the end of its pause.
-    pub(super) paused: BTreeMap<NodeId, Time>,
-    pub(super) down: BTreeSet<NodeId>,
+    pub(super) paused: SortedMap<NodeId, Time>,
+    pub(super) down: SortedSet<NodeId>,
     pub(super) events: Queue<Event>,
     answer: Option<Outcome>,
 }
@@ -99,15 +99,15 @@ impl World {
             slowest: (1_000, 1_000),
             hash: seed,
             breach: None,
-            processes: BTreeMap::new(),
+            processes: SortedMap::new(),
             keepers: if protocol == Protocol::Replicated {
                 keepers.into()
             } else {
-                BTreeMap::new()
+                SortedMap::new()
             },
-            clocks: BTreeMap::new(),
-            paused: BTreeMap::new(),
-            down: BTreeSet::new(),
+            clocks: SortedMap::new(),
+            paused: SortedMap::new(),
+            down: SortedSet::new(),
             events: Queue::default(),
             answer: None,
             config,
@@ -347,9 +347,7 @@ impl World {
         let now = event.target().map_or(self.now, |id| self.local(id));
         match event {
             Event::Command(command) => drop(self.apply(command)),
-            Event::Resumes(id) => {
-                _ = self.paused.extract_if(id..=id, |_, it| *it <= self.now).count()
-            }
+            Event::Resumes(id) => self.paused.retain(|it, until| *it != id || *until > self.now),
             Event::Arrives { from, to, message } if self.reaches(from, to) => {
                 self.trace_line(|| {
                     format!("{} -> {}: {}", name(from), name(to), describe_message(message))

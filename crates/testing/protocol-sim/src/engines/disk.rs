@@ -11,7 +11,8 @@ use broadcast::{Base, Item, Log, Record, Slot};
 use replication::{InForce, in_force};
 use sim_kit::disk::WriteBuffer;
 use sim_kit::hash::hash_bytes;
-use std::collections::{BTreeMap, VecDeque};
+use sorted::SortedMap;
+use std::collections::VecDeque;
 
 /// An entry of the log, with the history that ends with it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,8 +29,8 @@ pub(crate) struct Image {
     pub(crate) entries: VecDeque<Logged>,
     /// The last entry that was purged from the start of the log, and the history that ends with it.
     pub(crate) purged: (Zxid, Chain),
-    pub(crate) registers: BTreeMap<&'static str, i64>,
-    pub(crate) texts: BTreeMap<&'static str, String>,
+    pub(crate) registers: SortedMap<&'static str, i64>,
+    pub(crate) texts: SortedMap<&'static str, String>,
     /// For an engine with its own log, the slots after the first `Base` (a starting point of that
     /// log).
     pub(crate) slots: VecDeque<Slot>,
@@ -194,9 +195,9 @@ pub struct Durable {
     /// The log, without gaps. It may begin before the snapshot.
     pub entries: Vec<(Zxid, Item)>,
     /// The numbers that the engine has persisted.
-    pub registers: BTreeMap<&'static str, i64>,
+    pub registers: SortedMap<&'static str, i64>,
     /// The texts that the engine has persisted.
-    pub texts: BTreeMap<&'static str, String>,
+    pub texts: SortedMap<&'static str, String>,
     /// The slots, for an engine with its own log.
     pub slots: Vec<Slot>,
     /// The possible starting points of the engine's own log. The last one that the recovered state

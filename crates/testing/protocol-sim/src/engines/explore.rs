@@ -26,7 +26,7 @@ use crate::engines::judge::Violation;
 use crate::engines::subject::{Setup, Subject};
 use moves::Move;
 use small::ExploreState;
-use std::collections::BTreeSet;
+use sorted::SortedSet;
 use std::fmt;
 use std::hash::Hash;
 
@@ -170,7 +170,7 @@ fn search<S: Subject>(subject: &S, root: ExploreState<S>, bounds: &Bounds, explo
 where
     S::Engine: Clone + Hash,
 {
-    let mut seen = BTreeSet::from([root.fingerprint()]);
+    let mut seen = SortedSet::from([root.fingerprint()]);
     let fork =
         |state: ExploreState<S>| state.moves(subject).map(|moves| Fork { state, moves, next: 0 });
     let first = root.clone();

@@ -16,7 +16,8 @@ use base::{Lsn, Machine, NodeId, Rng, Time, Zxid};
 use broadcast::{Addresses, Channel, Input, LinkId, Order, Output, Record, View};
 use bytes::Bytes;
 use sim_kit::{Event, Trace};
-use std::collections::{BTreeMap, VecDeque};
+use sorted::SortedMap;
+use std::collections::VecDeque;
 
 /// An action that a host requests from the simulated network or disk.
 #[derive(Clone, Debug)]
@@ -91,7 +92,7 @@ pub(crate) struct StepContext<'a, S> {
     pub(crate) judge: &'a mut Checker,
     pub(crate) effects: &'a mut Vec<Effect>,
     /// The member at the other end of each link of this host, and the end of each member's log.
-    pub(crate) peers: &'a BTreeMap<LinkId, usize>,
+    pub(crate) peers: &'a SortedMap<LinkId, usize>,
     pub(crate) logs: &'a [crate::engines::history::Chain],
     pub(crate) notices: &'a mut Vec<Notice>,
     pub(crate) trace: &'a mut Trace,
@@ -111,7 +112,7 @@ pub(crate) struct Host<E> {
     pub(crate) tampering: Tampering,
     pub(crate) state: State,
     pub(crate) view: Option<View>,
-    pub(crate) links: BTreeMap<LinkId, Link>,
+    pub(crate) links: SortedMap<LinkId, Link>,
     pub(crate) service: Service,
     pub(crate) silent: bool,
     /// Whether the engine is currently handling the failure of its disk.
@@ -138,7 +139,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
             tampering: Tampering::default(),
             state: State::default(),
             view: None,
-            links: BTreeMap::new(),
+            links: SortedMap::new(),
             service: Service::new(usize::MAX),
             silent: false,
             is_failing: false,
@@ -459,7 +460,11 @@ fn shortened(mut text: String) -> String {
     text
 }
 
-fn show_output<S: Subject>(subject: &S, links: &BTreeMap<LinkId, Link>, output: &Output) -> String {
+fn show_output<S: Subject>(
+    subject: &S,
+    links: &SortedMap<LinkId, Link>,
+    output: &Output,
+) -> String {
     let Output::Send { link, frame, after } = output else {
         return shortened(format!("{output:?}"));
     };

@@ -14,7 +14,7 @@ use base::{NodeId, Zxid};
 use broadcast::Item;
 pub(crate) use sim_kit::Violation;
 use sim_kit::hash::hash_bytes;
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 
 /// The result of a step: success, or the invariant that it violated.
 pub(crate) type Step = Result<(), Violation>;
@@ -64,18 +64,18 @@ pub(crate) struct Checker {
     pub(super) accept: u16,
     pub(crate) fallback: Fallback,
     pub(super) nodes: Vec<NodeId>,
-    pub(super) changes: BTreeMap<Chain, Change>,
+    pub(super) changes: SortedMap<Chain, Change>,
     /// For engines with their own log: the history that ends with each slot, by period and index.
-    pub(super) slots: BTreeMap<(u64, u64), Chain>,
-    pub(super) entries: BTreeMap<Chain, Entry>,
-    by_zxid: BTreeMap<Zxid, Chain>,
+    pub(super) slots: SortedMap<(u64, u64), Chain>,
+    pub(super) entries: SortedMap<Chain, Entry>,
+    by_zxid: SortedMap<Zxid, Chain>,
     /// The decided entries, each as the history that ends with it.
     pub(super) order: Vec<Chain>,
     pub(crate) holdings: Vec<Holding>,
-    established: BTreeMap<i64, NodeId>,
+    established: SortedMap<i64, NodeId>,
     /// For an engine that orders requests: the position at which each request was delivered, or
     /// `None` if it was dropped.
-    requests: BTreeMap<u64, Option<Zxid>>,
+    requests: SortedMap<u64, Option<Zxid>>,
     /// For each member, whether it is a voter whose disk was wiped and that has not received a
     /// snapshot since. Such a member cannot vote.
     pub(crate) lost: Vec<bool>,
@@ -106,14 +106,14 @@ impl Checker {
             accept,
             fallback: Fallback::default(),
             nodes,
-            changes: BTreeMap::from([(Chain::ROOT, first)]),
-            slots: BTreeMap::new(),
-            entries: BTreeMap::new(),
-            by_zxid: BTreeMap::new(),
+            changes: SortedMap::from([(Chain::ROOT, first)]),
+            slots: SortedMap::new(),
+            entries: SortedMap::new(),
+            by_zxid: SortedMap::new(),
             order: Vec::new(),
             holdings: vec![Holding::default(); members],
-            established: BTreeMap::new(),
-            requests: BTreeMap::new(),
+            established: SortedMap::new(),
+            requests: SortedMap::new(),
             lost: vec![false; members],
             forgotten: vec![Chain::ROOT; members],
             waiting: vec![false; members],

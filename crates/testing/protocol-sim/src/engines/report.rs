@@ -1,7 +1,7 @@
 //! Coverage counters. A passing run proves little if it never reached the rare cases.
 
 use sim_kit::{Fault, add_fields};
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use std::fmt;
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ pub struct Counts {
     pub grouped: u64,
     pub refused: u64,
     pub changes: u64,
-    pub faults: BTreeMap<Fault, u64>,
+    pub faults: SortedMap<Fault, u64>,
     /// The slowest convergence of a healed core, in thousandths of the allowed time, and its seed.
     pub slowest: (u64, u64),
 }

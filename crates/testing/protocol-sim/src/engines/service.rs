@@ -18,7 +18,8 @@ use broadcast::{
     Context, Decision, Input, Item, LinkId, Order, Output, Proposal, ReadLevel, Refusal, View,
 };
 use sim_kit::hash::hash_bytes;
-use std::collections::{BTreeMap, VecDeque};
+use sorted::SortedMap;
+use std::collections::VecDeque;
 
 /// An output queued for the service, with the last record that was appended before it.
 #[derive(Clone, Debug)]
@@ -81,13 +82,13 @@ pub(crate) struct Service {
     /// The maximum number of outstanding proposals. Further requests are dropped.
     pub(crate) window: usize,
     /// Proposals without an outcome, from this view and from earlier views.
-    outstanding: BTreeMap<u64, PendingProposal>,
-    lapsed: BTreeMap<u64, PendingProposal>,
+    outstanding: SortedMap<u64, PendingProposal>,
+    lapsed: SortedMap<u64, PendingProposal>,
     /// Proposals that followed a refused one, and so must be refused as well.
-    void: BTreeMap<u64, PendingProposal>,
-    reads: BTreeMap<u64, Read>,
+    void: SortedMap<u64, PendingProposal>,
+    reads: SortedMap<u64, Read>,
     /// On a primary: the reads that replicas have requested, and the links to respond on.
-    asked: BTreeMap<u64, LinkId>,
+    asked: SortedMap<u64, LinkId>,
     /// The last entry in a snapshot received from another member. Entries up to this one may be
     /// delivered again.
     pub(crate) fuzzy: Zxid,
@@ -101,11 +102,11 @@ impl Service {
             busy: None,
             proposer: None,
             window,
-            outstanding: BTreeMap::new(),
-            lapsed: BTreeMap::new(),
-            void: BTreeMap::new(),
-            reads: BTreeMap::new(),
-            asked: BTreeMap::new(),
+            outstanding: SortedMap::new(),
+            lapsed: SortedMap::new(),
+            void: SortedMap::new(),
+            reads: SortedMap::new(),
+            asked: SortedMap::new(),
             fuzzy: Zxid::ZERO,
         }
     }
@@ -169,13 +170,13 @@ impl Service {
 
     fn lapse(&mut self) {
         self.proposer = None;
-        self.lapsed.append(&mut self.outstanding);
+        self.lapsed.extend(std::mem::take(&mut self.outstanding));
     }
 
     /// Rolls back a proposal that the engine has refused while it continues to accept others. The
     /// next proposal reuses the zxid of the refused one.
     fn turn_back(&mut self, asked: PendingProposal) {
-        let behind = self.outstanding.extract_if(.., |_, other| other.at > asked.at);
+        let behind = self.outstanding.remove_where(|_, other| other.at > asked.at);
         self.void.extend(behind);
         if let Some(proposer) = &mut self.proposer {
             (proposer.last, proposer.work) = (Zxid(asked.at.0 - 1), asked.before);
@@ -454,7 +455,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
 fn proposal<S: Subject>(
     subject: &S,
     proposer: &mut Proposer,
-    outstanding: &mut BTreeMap<u64, PendingProposal>,
+    outstanding: &mut SortedMap<u64, PendingProposal>,
     (id, more): (u64, &[u8]),
 ) -> Proposal {
     let (at, before) = (proposer.last.next(), proposer.work);

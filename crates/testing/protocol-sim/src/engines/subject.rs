@@ -13,12 +13,12 @@ use base::{NodeId, Rng, Time, Zxid};
 use broadcast::{Channel, Engine, Item, Order, Output};
 use bytes::Bytes;
 use sim_kit::Fault;
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use std::time::Duration;
 use trace::view::{MessageView, RoleClass, RoleView};
 
 /// The numbers that an engine persists, by name.
-pub type Registers = BTreeMap<&'static str, i64>;
+pub type Registers = SortedMap<&'static str, i64>;
 
 /// The initial members of a run and their roles.
 #[derive(Clone, Debug, PartialEq, Eq)]

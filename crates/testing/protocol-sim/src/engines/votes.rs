@@ -10,7 +10,8 @@ use base::Zxid;
 use broadcast::{Base, Item, Slot, SlotKind};
 use bytes::Bytes;
 use sim_kit::hash::hash_bytes;
-use std::collections::{BTreeMap, VecDeque};
+use sorted::SortedMap;
+use std::collections::VecDeque;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Vote {
@@ -30,7 +31,7 @@ pub type Counted = (u64, Zxid, Item);
 /// A member's votes by slot, after the base slot of its log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Votes {
-    slots: BTreeMap<u64, Vote>,
+    slots: SortedMap<u64, Vote>,
     root: u64,
     /// The proposer and the last item at the base slot.
     begins: (Option<u64>, Zxid),

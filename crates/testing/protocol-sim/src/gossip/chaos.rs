@@ -7,7 +7,7 @@ use base::{Rng, Time};
 use sim_kit::Fault;
 use sim_kit::chance::{between, log_uniform};
 use sim_kit::partition::Cut;
-use std::collections::BTreeSet;
+use sorted::SortedSet;
 use std::time::Duration;
 use swim::Input;
 
@@ -150,8 +150,8 @@ pub(crate) fn end_fault(
                 }
             }
         }
-        FaultStep::Unblock => swarm.net.blocked = BTreeSet::new(),
-        FaultStep::Hear => swarm.net.datagrams_blocked = BTreeSet::new(),
+        FaultStep::Unblock => swarm.net.blocked = SortedSet::new(),
+        FaultStep::Hear => swarm.net.datagrams_blocked = SortedSet::new(),
         FaultStep::KeepDatagrams => swarm.net.loss = 0,
         FaultStep::Order => {
             let calm = sim_kit::packets::PacketNet::default();

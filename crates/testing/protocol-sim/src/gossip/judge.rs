@@ -4,7 +4,7 @@
 use crate::gossip::swarm::{Notification, NotificationKind, Swarm};
 use base::Time;
 use sim_kit::Violation;
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use std::time::Duration;
 use swim::{DATAGRAM_MAX, Event, Name, SEAL_MAX, State};
 
@@ -20,13 +20,13 @@ struct Belief {
 #[derive(Debug, Default)]
 pub(crate) struct Checker {
     /// For each host, the start count of its process and that process's view.
-    beliefs: BTreeMap<usize, (u32, BTreeMap<Name, Belief>)>,
+    beliefs: SortedMap<usize, (u32, SortedMap<Name, Belief>)>,
     /// The highest generation and incarnation that each member has announced for itself.
-    own: BTreeMap<Name, (u64, u32)>,
+    own: SortedMap<Name, (u64, u32)>,
     /// How often each broadcast was received, by host, start count and payload.
-    heard: BTreeMap<(usize, u32, Vec<u8>), u32>,
+    heard: SortedMap<(usize, u32, Vec<u8>), u32>,
     /// Until when each host, or its network, was affected by a fault.
-    disturbed: BTreeMap<usize, Time>,
+    disturbed: SortedMap<usize, Time>,
     /// Whether members forget departed members in this run. If so, a member may later learn of a
     /// forgotten member again.
     pub(crate) forgets: bool,
@@ -79,7 +79,7 @@ impl Checker {
         }
         let before = self.beliefs.remove(&host).filter(|(known, _)| *known == life);
         let before = before.map(|(_, beliefs)| beliefs).unwrap_or_default();
-        let mut beliefs = BTreeMap::new();
+        let mut beliefs = SortedMap::new();
         for seen in swim.members() {
             let version = (seen.record.generation, seen.record.incarnation);
             let belief = Belief { version, state: seen.state, is_private: seen.is_private };

@@ -4,7 +4,7 @@
 use crate::gossip::host::{Host, Power};
 use crate::gossip::swarm::{Notification, NotificationKind, Swarm};
 use base::Time;
-use std::collections::BTreeSet;
+use sorted::SortedSet;
 use std::fmt::Write;
 use std::time::Duration;
 use swim::{Config, Event, Input};
@@ -112,10 +112,10 @@ struct ObservedCluster {
     began: Time,
     stalling: usize,
     /// The live members that were suspected, by name and second.
-    suspected: BTreeSet<(String, u64)>,
+    suspected: SortedSet<(String, u64)>,
     killed: u64,
     /// The members that have crashed or left.
-    gone: BTreeSet<String>,
+    gone: SortedSet<String>,
     count: usize,
 }
 
@@ -127,9 +127,9 @@ impl ObservedCluster {
             began: swarm.now,
             swarm,
             stalling: measure.members * measure.stalling / 100,
-            suspected: BTreeSet::new(),
+            suspected: SortedSet::new(),
             killed: 0,
-            gone: BTreeSet::new(),
+            gone: SortedSet::new(),
             count: 0,
         }
     }

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use paxos::Ballot;
 use paxos::synod::{Message, Record, Vote};
 use sim_kit::Violation;
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 
 /// The history of a decision. It detects proposals by their messages, so its checks are valid only
 /// with two or more members.
@@ -25,15 +25,15 @@ pub struct Checker {
     /// How many votes make a value chosen.
     accept: usize,
     /// The values that hosts have asked their members to propose.
-    pub requested: BTreeSet<Bytes>,
+    pub requested: SortedSet<Bytes>,
     /// The value that was proposed in each ballot.
-    pub proposed: BTreeMap<Ballot, Bytes>,
+    pub proposed: SortedMap<Ballot, Bytes>,
     /// The last durable promise of each member.
-    promised: BTreeMap<u64, Ballot>,
+    promised: SortedMap<u64, Ballot>,
     /// The members whose vote in each ballot was durable or was sent.
-    votes: BTreeMap<Ballot, BTreeSet<u64>>,
+    votes: SortedMap<Ballot, SortedSet<u64>>,
     /// The values for which a quorum has voted in one ballot.
-    pub chosen: BTreeSet<Bytes>,
+    pub chosen: SortedSet<Bytes>,
     /// All violations, oldest first.
     pub violations: Vec<Violation>,
 }

@@ -7,7 +7,8 @@ use base::{Lsn, Machine, NodeId, Rng, Time, Zxid};
 use broadcast::{Channel, Context, Engine, Input, Item, LinkId, Output, ReadLevel, Record, View};
 use bytes::Bytes;
 use protocol_sim::engines::{Claim, Durable, Registers, Setup, Subject};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use sorted::{SortedMap, SortedSet};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 /// The flaw of a variant of the engine.
@@ -137,9 +138,9 @@ pub struct FixedEngine {
     period: i64,
     primary: bool,
     replica: bool,
-    contexts: BTreeMap<Zxid, Context>,
-    peers: BTreeMap<LinkId, Peer>,
-    buffers: BTreeMap<LinkId, Vec<u8>>,
+    contexts: SortedMap<Zxid, Context>,
+    peers: SortedMap<LinkId, Peer>,
+    buffers: SortedMap<LinkId, Vec<u8>>,
     uplink: Option<LinkId>,
     next_link: u64,
     redial: Option<Time>,
@@ -179,9 +180,9 @@ impl FixedEngine {
             period: durable.registers.get("currentEpoch").copied().unwrap_or(0),
             primary: false,
             replica: false,
-            contexts: BTreeMap::new(),
-            peers: BTreeMap::new(),
-            buffers: BTreeMap::new(),
+            contexts: SortedMap::new(),
+            peers: SortedMap::new(),
+            buffers: SortedMap::new(),
             uplink: None,
             next_link: 0,
             redial: None,
@@ -417,7 +418,7 @@ impl FixedEngine {
         if self.flaw == Flaw::SwapsEntries {
             frames.reverse();
         }
-        let links: BTreeSet<LinkId> = self.peers.keys().copied().collect();
+        let links: SortedSet<LinkId> = self.peers.keys().copied().collect();
         for link in links {
             for (at, item, lsn) in &frames {
                 send(link, ENTRY, &[at.0], item, *lsn, out);

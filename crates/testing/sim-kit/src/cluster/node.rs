@@ -2,7 +2,8 @@
 
 use base::{Lsn, Zxid};
 use broadcast::{Context, Decision, Item, LinkId, Output, View};
-use std::collections::{BTreeMap, VecDeque};
+use sorted::SortedMap;
+use std::collections::VecDeque;
 
 /// A running member with the engine `E`.
 pub struct Node<E, H> {
@@ -24,11 +25,11 @@ pub struct Node<E, H> {
     /// Whether outgoing snapshots, and all later outputs on their links, are held back.
     pub holds_snapshots: bool,
     /// The outcomes of its proposals; `None` if the proposal was delivered at this member.
-    pub outcomes: BTreeMap<Context, Option<Decision>>,
+    pub outcomes: SortedMap<Context, Option<Decision>>,
     /// The reads that may run, each with the position that it must wait for.
-    pub ready: BTreeMap<Context, Zxid>,
+    pub ready: SortedMap<Context, Zxid>,
     /// The reads that were refused.
-    pub refused: BTreeMap<Context, Decision>,
+    pub refused: SortedMap<Context, Decision>,
     /// The forwarded requests, responses and heartbeats that the service has received.
     pub messages: Vec<Item>,
     /// The connection of the last forwarded request.
@@ -38,9 +39,9 @@ pub struct Node<E, H> {
     /// The fatal error that the engine has reported.
     pub fatal: Option<String>,
     /// The earliest position at which each requested read may run.
-    pub(super) read_bounds: BTreeMap<Context, Zxid>,
+    pub(super) read_bounds: SortedMap<Context, Zxid>,
     /// The outputs that wait for their gates: a queue for each link, and one for the service.
-    pub(super) links: BTreeMap<LinkId, VecDeque<Output>>,
+    pub(super) links: SortedMap<LinkId, VecDeque<Output>>,
     pub(super) stream: VecDeque<Output>,
 }
 
@@ -56,15 +57,15 @@ impl<E, H: Default> Node<E, H> {
             durable: Lsn::ZERO,
             paused: false,
             holds_snapshots: false,
-            outcomes: BTreeMap::new(),
-            ready: BTreeMap::new(),
-            refused: BTreeMap::new(),
+            outcomes: SortedMap::new(),
+            ready: SortedMap::new(),
+            refused: SortedMap::new(),
             messages: Vec::new(),
             forwarder: None,
             events: Vec::new(),
             fatal: None,
-            read_bounds: BTreeMap::new(),
-            links: BTreeMap::new(),
+            read_bounds: SortedMap::new(),
+            links: SortedMap::new(),
             stream: VecDeque::new(),
         }
     }

@@ -187,7 +187,9 @@ impl World {
         let Process { recipes: Some(recipes), running, .. } = &mut self.apps[app] else {
             return Ok(());
         };
-        let over: Vec<RecipeId> = running.extract_if(.., |id| !recipes.is_running(*id)).collect();
+        let over: Vec<RecipeId> =
+            running.iter().copied().filter(|id| !recipes.is_running(*id)).collect();
+        running.retain(|id| !over.contains(id));
         for id in over {
             self.call_program(app, |program, cx| program.over(app, id, cx))?;
         }

@@ -19,7 +19,7 @@ use client_core::{
     ANY_VERSION, Cache, Depth, Error, Loss, Mode, News, Nodes, Op, RecipeId, Reply, Request,
     Watching,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 use wire::Acl;
 
 /// Creates the program for this number of clients.
@@ -39,7 +39,7 @@ struct Caches {
 struct Client {
     copy: Option<Copy>,
     /// The writes in flight.
-    writes: BTreeSet<u64>,
+    writes: SortedSet<u64>,
     /// The request that creates the final znode.
     last: Option<u64>,
     has_last: bool,
@@ -126,7 +126,7 @@ impl Copy {
     /// Checks the reported changes against the copies before and after them.
     fn take(&mut self, nodes: Nodes, changes: &[client_core::Change]) -> Result<(), String> {
         let Some(before) = self.nodes.replace(nodes.clone()) else { return Ok(()) };
-        let stats = |nodes: &Nodes| -> BTreeMap<String, i64> {
+        let stats = |nodes: &Nodes| -> SortedMap<String, i64> {
             nodes.iter().map(|(path, node)| (path.to_owned(), node.stat.mzxid)).collect()
         };
         let mut known = stats(&before);
@@ -236,7 +236,7 @@ impl Program for Caches {
     }
 
     fn judge(&self, changes: &[Change]) -> Step {
-        type Tree<'t> = BTreeMap<&'t str, (i64, &'t [u8])>;
+        type Tree<'t> = SortedMap<&'t str, (i64, &'t [u8])>;
         let mut copies: Vec<(usize, i64, Tree<'_>)> = Vec::new();
         for (at, client) in self.clients.iter().enumerate() {
             let Some(copy) = &client.result else { continue };

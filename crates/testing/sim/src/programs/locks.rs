@@ -21,7 +21,7 @@ use client_core::{
     ANY_VERSION, Error, Layout, Line, LockAttempt, Loss, Mode, News, Op, RecipeId, Reply, Request,
     Role,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 use wire::Acl;
 
 /// Creates the program for this number of clients.
@@ -34,9 +34,9 @@ pub(super) fn program(rng: &mut Rng, clients: usize) -> Box<dyn Program> {
         layouts,
         locks: rng.between(1, 2),
         turns: Turns::new(clients),
-        looks: BTreeMap::new(),
-        store: BTreeMap::new(),
-        deleted: BTreeSet::new(),
+        looks: SortedMap::new(),
+        store: SortedMap::new(),
+        deleted: SortedSet::new(),
     })
 }
 
@@ -59,11 +59,11 @@ struct Locks {
     locks: u64,
     turns: Turns<LockRequest>,
     /// The pending child listings that look for a znode to delete, each with its parent path.
-    looks: BTreeMap<u64, String>,
+    looks: SortedMap<u64, String>,
     /// For each lock, the greatest token that the store has seen from an exclusive holder.
-    store: BTreeMap<u64, i64>,
+    store: SortedMap<u64, i64>,
     /// The znodes that were deleted manually, or are about to be.
-    deleted: BTreeSet<String>,
+    deleted: SortedSet<String>,
 }
 
 /// Which lock a client wants, and in which role.
@@ -234,7 +234,7 @@ impl Program for Locks {
 
     /// Checks that tokens never decrease across guarded writes, except among shared holders.
     fn judge(&self, changes: &[Change]) -> Step {
-        let mut greatest: BTreeMap<&str, [i64; 2]> = BTreeMap::new();
+        let mut greatest: SortedMap<&str, [i64; 2]> = SortedMap::new();
         for Change { zxid, path, what } in changes {
             let Changed::Set(data) = what else { continue };
             let text = String::from_utf8_lossy(data);

@@ -12,7 +12,7 @@ use base::Rng;
 use bytes::Bytes;
 use checker::Violation;
 use client_core::{Layout, News, RecipeId, Semaphore};
-use std::collections::BTreeSet;
+use sorted::SortedSet;
 use wire::Acl;
 
 /// Creates the program for this number of clients.
@@ -103,7 +103,7 @@ impl Program for Semaphores {
 
     fn judge(&self, changes: &[Change]) -> Step {
         let parent_path = format!("{}/", self.semaphore(&mut Rng::new(0)).leases());
-        let mut leases = BTreeSet::new();
+        let mut leases = SortedSet::new();
         for Change { zxid, path, what } in changes {
             if !path.starts_with(&parent_path) || path[parent_path.len()..].contains('/') {
                 continue;

@@ -10,7 +10,8 @@ use base::{ConnectionId, Time};
 use broadcast::LinkId;
 use keeper::Submissions;
 use node::{Member, Recorder};
-use std::collections::{BTreeMap, VecDeque};
+use sorted::SortedMap;
+use std::collections::VecDeque;
 
 /// A running member, with everything that its server keeps in memory for it.
 pub(crate) struct Host {
@@ -23,14 +24,14 @@ pub(crate) struct Host {
     pub(crate) news: VecDeque<sim_kit::net::LinkNotice>,
     pub(crate) snapshot: Option<Snapshot>,
     /// State transfers in progress to other members.
-    pub(crate) sources: BTreeMap<LinkId, StateTransfer>,
+    pub(crate) sources: SortedMap<LinkId, StateTransfer>,
     /// Disk reads that the member has requested.
     pub(crate) reads: VecDeque<Read>,
-    pub(crate) wires: BTreeMap<ConnectionId, ServerEnd>,
+    pub(crate) wires: SortedMap<ConnectionId, ServerEnd>,
     /// The number of accepted connections, from which connection ids are derived.
     pub(crate) generation: u32,
     /// The time of the last contact with each session's client.
-    pub(crate) contacts: BTreeMap<i64, Contact>,
+    pub(crate) contacts: SortedMap<i64, Contact>,
     /// Whether an fsync of the journal is in progress.
     pub(crate) committing: bool,
     /// The time of the scheduled cycle, if there is one.
@@ -50,7 +51,7 @@ impl Host {
         shared: Shared,
         member: Member<Shared>,
         journal: Recorder<PoweredDisk>,
-        contacts: BTreeMap<i64, Contact>,
+        contacts: SortedMap<i64, Contact>,
     ) -> Host {
         Host {
             shared,
@@ -59,9 +60,9 @@ impl Host {
             inbox: Submissions::default(),
             news: VecDeque::new(),
             snapshot: None,
-            sources: BTreeMap::new(),
+            sources: SortedMap::new(),
             reads: VecDeque::new(),
-            wires: BTreeMap::new(),
+            wires: SortedMap::new(),
             generation: 0,
             contacts,
             committing: false,

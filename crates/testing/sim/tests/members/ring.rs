@@ -15,7 +15,8 @@ use bytes::Bytes;
 use node::{Beginning, EngineConfig, MemberEngine, PeerState, RecoverError, StartEngine, Status};
 use protocol_sim::engines::Setup;
 use sim::OtherEngine;
-use std::collections::{BTreeMap, VecDeque};
+use sorted::SortedMap;
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 use wire::quorum::Membership;
@@ -62,8 +63,8 @@ impl StartEngine for Config {
             next_view: None,
             is_serving: false,
             mine: VecDeque::new(),
-            peers: BTreeMap::new(),
-            buffers: BTreeMap::new(),
+            peers: SortedMap::new(),
+            buffers: SortedMap::new(),
             uplink: None,
             links: 0,
             timer: Some(now),
@@ -143,8 +144,8 @@ struct Ring {
     is_serving: bool,
     /// This member's undelivered proposals in the current view.
     mine: VecDeque<Context>,
-    peers: BTreeMap<LinkId, Peer>,
-    buffers: BTreeMap<LinkId, Vec<u8>>,
+    peers: SortedMap<LinkId, Peer>,
+    buffers: SortedMap<LinkId, Vec<u8>>,
     uplink: Option<LinkId>,
     links: u64,
     timer: Option<Time>,

@@ -13,7 +13,7 @@ use crate::inspect::{Verdict, log};
 use anyhow::{Context, Result, bail};
 use base::Zxid;
 use clap::Args;
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use storage::{
@@ -150,7 +150,7 @@ impl Check<'_> {
 
     /// Checks every log, and that each log continues the previous one.
     fn logs(&mut self, dir: &Path) -> Result<()> {
-        let mut files: BTreeMap<PathBuf, (u64, Zxid, Zxid)> = BTreeMap::new();
+        let mut files: SortedMap<PathBuf, (u64, Zxid, Zxid)> = SortedMap::new();
         let mut reader = LogReader::open(self.disk.clone(), dir, Zxid::ZERO, self.options)?;
         let failure = loop {
             match reader.next_record() {

@@ -2,7 +2,7 @@
 
 use crate::shell::failure::{About, Failure};
 use quorate_client::{Bytes, Client, Error, ReadOp, ReadResult, Stat};
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 
 /// The maximum number of requests in flight.
 pub(crate) const BATCH: usize = 500;
@@ -52,7 +52,7 @@ pub(crate) async fn paths_to_depth(
 /// Reorders depth-first paths into zkCli's order: all children of a node, then the descendants of
 /// the first child, and so on.
 pub(crate) fn children_together(paths: Vec<String>) -> Vec<String> {
-    let mut children: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    let mut children: SortedMap<&str, Vec<&str>> = SortedMap::new();
     for path in paths.iter().skip(1) {
         children.entry(parent(path)).or_default().push(path);
     }

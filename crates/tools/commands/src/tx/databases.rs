@@ -2,13 +2,13 @@
 
 use anyhow::{Context, Result, bail};
 use quorate_tx::{MariaDb, Postgres, Setup};
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use std::path::Path;
 use tx_service::{Calls, Database};
 
 /// Databases by name.
 #[derive(Debug)]
-pub(crate) struct Databases(pub(crate) BTreeMap<String, Database>);
+pub(crate) struct Databases(pub(crate) SortedMap<String, Database>);
 
 impl Databases {
     pub(crate) fn read(path: &Path) -> Result<Databases> {
@@ -20,7 +20,7 @@ impl Databases {
     /// never quote it.
     fn parse(text: &str) -> Result<Databases> {
         let text = text.trim_start_matches('\u{feff}');
-        let mut databases = BTreeMap::new();
+        let mut databases = SortedMap::new();
         for (number, line) in text.lines().enumerate() {
             let (line, number) = (line.trim(), number + 1);
             if line.is_empty() || line.starts_with('#') {

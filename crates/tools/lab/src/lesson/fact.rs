@@ -19,12 +19,12 @@
 use crate::bench::Bench;
 use crate::recorder::Recorder;
 use crate::recording::{ActorKind, Argument, Outcome, State, Tone};
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 
 /// What the words of a fact refer to.
 pub(super) struct Scope<'l> {
     /// The id of each named server.
-    pub(super) names: &'l BTreeMap<String, String>,
+    pub(super) names: &'l SortedMap<String, String>,
     /// The start of the chapter.
     pub(super) since: u64,
 }

@@ -5,7 +5,7 @@ use crate::command::Order;
 use crate::recorder::Shared;
 use crate::recording::{ActorKind, Argument, Control, Tone};
 use sim_kit::Command;
-use std::collections::BTreeSet;
+use sorted::SortedSet;
 
 const PROCESSES: &str = "Processes";
 const NETWORK: &str = "Network";
@@ -111,7 +111,7 @@ pub(crate) fn perform(
 /// the blocks of a link, and `heal` removes only one.
 fn links_to_block(recorder: &Shared, groups: &[Vec<usize>]) -> Result<Vec<(usize, usize)>, Stop> {
     let recorder = recorder.borrow();
-    let blocked: BTreeSet<_> = recorder.blocked().collect();
+    let blocked: SortedSet<_> = recorder.blocked().collect();
     let members = recorder.recording.members.iter().enumerate();
     let servers: Vec<usize> =
         members.filter(|(_, it)| it.kind == ActorKind::Server).map(|(at, _)| at).collect();

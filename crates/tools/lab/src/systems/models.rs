@@ -20,7 +20,7 @@ use sim::sandbox::CLIENT_LATENCY;
 use sim_kit::packets::{self, PacketNet};
 use sim_kit::view::{LOG_ENTRIES_MAX, LogEntry, MemberView};
 use sim_kit::{Command, Event, Queue, Trace, Violation};
-use std::collections::BTreeSet;
+use sorted::SortedSet;
 use std::time::Duration;
 use trace::view::{MessageView, RoleClass, RoleView};
 
@@ -65,7 +65,7 @@ struct Host {
     events: Queue<Scheduled>,
     net: PacketNet,
     rng: Rng,
-    down: BTreeSet<usize>,
+    down: SortedSet<usize>,
 }
 
 const CLIENTS: [&str; 3] = ["A", "B", "C"];
@@ -160,7 +160,7 @@ fn start(
         events: Queue::default(),
         net: packet_net(),
         rng: Rng::new(seed),
-        down: BTreeSet::new(),
+        down: SortedSet::new(),
     };
     for (at, name) in CLIENTS.into_iter().enumerate() {
         let role =

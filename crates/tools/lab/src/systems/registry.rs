@@ -17,7 +17,7 @@ use registry::model::Weights;
 use serde_json::{Value, json};
 use sim_kit::Simulation;
 use sim_kit::view::MemberView;
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use trace::view::{RoleClass, RoleView, list};
 
 pub(super) const REGISTRY: Definition = Definition {
@@ -63,7 +63,7 @@ struct Agents {
     swarm: Swarm<AgentProcess>,
     recorder: Shared,
     /// The agent at which each client has registered.
-    homes: BTreeMap<usize, usize>,
+    homes: SortedMap<usize, usize>,
 }
 
 fn start(settings: &Settings, seed: u64, recorder: &Shared) -> Result<Box<dyn System>, String> {
@@ -72,7 +72,7 @@ fn start(settings: &Settings, seed: u64, recorder: &Shared) -> Result<Box<dyn Sy
     swarm.show_members();
     let size = swarm.hosts.len();
     (0..size).for_each(|host| AgentProcess::start(&mut swarm, host));
-    let mut agents = Agents { swarm, recorder: recorder.clone(), homes: BTreeMap::new() };
+    let mut agents = Agents { swarm, recorder: recorder.clone(), homes: SortedMap::new() };
     (size..size + CLIENTS.len()).for_each(|client| agents.show(client, true));
     Ok(Box::new(agents))
 }

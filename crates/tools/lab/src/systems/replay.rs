@@ -8,8 +8,9 @@ use crate::verdicts::{self, Invariant};
 use base::Time;
 use sim::Replay;
 use sim_kit::{Event, Trace};
+use sorted::SortedMap;
 use std::cell::RefCell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -44,7 +45,7 @@ struct Tail {
     /// The number of messages that the recording may have.
     room: usize,
     /// The last state of each member before `from`.
-    states: BTreeMap<usize, Event>,
+    states: SortedMap<usize, Event>,
     /// The times of the last events that a recording has room for.
     recent: VecDeque<Time>,
     is_cut: bool,

@@ -8,7 +8,8 @@
 //! request id.
 
 use super::Moment;
-use std::collections::{BTreeMap, VecDeque};
+use sorted::SortedMap;
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// What a read fetches about a znode.
@@ -67,11 +68,11 @@ pub(super) struct CacheReads {
     free: Vec<u32>,
     /// For each znode, the ids of its reads, indexed by `What`; [`NONE`] where there is no such
     /// read.
-    numbers: BTreeMap<Arc<str>, [u32; 3]>,
+    numbers: SortedMap<Arc<str>, [u32; 3]>,
     queue: VecDeque<u32>,
     asked: usize,
     /// The number of pending reads for each value of `since`.
-    since: BTreeMap<Moment, usize>,
+    since: SortedMap<Moment, usize>,
     /// The number of reads after which the znode's descendants must be visited too.
     walking: usize,
     answered: usize,

@@ -2,11 +2,11 @@
 
 use crate::{ANY_VERSION, Mode, Op, OpResult};
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use wire::{Acl, ErrorCode, Stat};
 
 /// The znodes after one transaction.
-pub(in crate::recipe) type Tree = BTreeMap<String, Node>;
+pub(in crate::recipe) type Tree = SortedMap<String, Node>;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::recipe) struct Node {

@@ -7,22 +7,22 @@ use crate::Role;
 use crate::frames::Message;
 use crate::log::Payload;
 use base::{NodeId, Zxid};
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 
 /// Everything observed during the run.
 #[derive(Default)]
 pub(in crate::tests) struct Checker {
     /// The leader of each term.
-    pub(super) leaders: BTreeMap<u64, u64>,
+    pub(super) leaders: SortedMap<u64, u64>,
     /// The content of the entry with each index and term, and the term of the previous entry.
-    entries: BTreeMap<(u64, u64), (u64, Zxid, Payload)>,
+    entries: SortedMap<(u64, u64), (u64, Zxid, Payload)>,
     /// For every committed index: the entry's term, and the term in which the commit was first
     /// seen.
-    committed: BTreeMap<u64, (u64, u64)>,
+    committed: SortedMap<u64, (u64, u64)>,
     /// Each leader's term, and its commit index at the last check.
-    decided: BTreeMap<u64, (u64, u64)>,
+    decided: SortedMap<u64, (u64, u64)>,
     /// Each member's term. After a restart it must be at least the term on disk.
-    terms: BTreeMap<u64, u64>,
+    terms: SortedMap<u64, u64>,
 }
 
 /// A member has restarted from its durable state.

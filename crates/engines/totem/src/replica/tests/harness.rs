@@ -9,6 +9,7 @@ use bytes::Bytes;
 use replication::{Configuration, Limits, Message as _};
 use sim_kit::cluster::{CLUSTER, Disk, Protocol, address, configuration, named_configuration};
 pub(super) use sim_kit::cluster::{Harness, ms};
+use sorted::SortedMap;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -24,8 +25,8 @@ pub(super) struct Setup {
     pub(super) odd: Option<u64>,
     /// `files` holds the setting in each member's file, and `origins` the origin that the member's
     /// service finds at startup.
-    pub(super) files: BTreeMap<u64, &'static str>,
-    pub(super) origins: BTreeMap<u64, (&'static str, Evidence)>,
+    pub(super) files: SortedMap<u64, &'static str>,
+    pub(super) origins: SortedMap<u64, (&'static str, Evidence)>,
     /// Whether the members are started with all their registers, as a server does.
     pub(super) stores_identity: bool,
 }
@@ -34,7 +35,7 @@ pub(super) struct Setup {
 #[derive(Default)]
 pub(super) struct Checker {
     /// The ring of each epoch that has begun.
-    epochs: BTreeMap<u64, RingId>,
+    epochs: SortedMap<u64, RingId>,
 }
 
 impl Protocol for Setup {
@@ -54,8 +55,8 @@ impl Protocol for Setup {
             limits,
             timing: Timing::default(),
             odd: None,
-            files: BTreeMap::new(),
-            origins: BTreeMap::new(),
+            files: SortedMap::new(),
+            origins: SortedMap::new(),
             stores_identity: false,
         }
     }

@@ -5,7 +5,7 @@ use crate::{Durable, ENSEMBLE_ID, Safeguards};
 use base::{Lsn, Zxid};
 use broadcast::{Input, Item, LinkId, Record};
 use sim_kit::disk::WriteBuffer;
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use wire::quorum::{CONFIGURATION, NEXT_CONFIGURATION};
 use wire::quorum::{Membership, Rules};
 
@@ -19,8 +19,8 @@ pub(super) struct Disk {
     pub(super) base: Zxid,
     /// The zxid of the newest snapshot. Earlier entries are not replayed, even if the log has them.
     pub(super) snapshot: Zxid,
-    pub(super) registers: BTreeMap<&'static str, i64>,
-    texts: BTreeMap<&'static str, String>,
+    pub(super) registers: SortedMap<&'static str, i64>,
+    texts: SortedMap<&'static str, String>,
     /// The version of the configuration in the service's state.
     pub(super) shown_configuration: i64,
     /// Whether the previous disk was lost, and the member has not installed an epoch since.

@@ -6,15 +6,15 @@ use crate::ELECTION;
 use broadcast::{Channel, Input};
 use bytes::Bytes;
 use sim_kit::cluster::{End, Packet};
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 
 /// What ZAB's three ports add to the kit's connections.
 #[derive(Default)]
 pub(super) struct Ports {
     /// The channel of each end that was ever connected.
-    channels: BTreeMap<End, Channel>,
+    channels: SortedMap<End, Channel>,
     /// Directions in which nothing arrives.
-    held: BTreeSet<(u64, u64, Channel)>,
+    held: SortedSet<(u64, u64, Channel)>,
     /// The size of the chunks in which bytes are delivered.
     chunk: Option<usize>,
 }

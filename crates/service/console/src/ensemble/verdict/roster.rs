@@ -2,7 +2,7 @@
 
 use crate::api::ensemble::Role;
 use crate::ensemble::{Polled, State};
-use std::collections::BTreeSet;
+use sorted::SortedSet;
 use wire::quorum::{Membership, Rules};
 
 /// Who votes, and who is in sync.
@@ -15,7 +15,7 @@ pub(super) struct Roster {
     /// The members that are missing from `--server`.
     pub(super) unlisted: Vec<i64>,
     /// The voters that count toward a quorum now.
-    pub(super) in_sync: BTreeSet<i64>,
+    pub(super) in_sync: SortedSet<i64>,
     pub(super) has_leader: bool,
     membership: Option<Membership>,
     write_quorum: Option<usize>,
@@ -52,7 +52,7 @@ impl Roster {
                 && (role == Role::Leader
                     || role == Role::Follower && ids[*at].is_some_and(is_confirmed))
         };
-        let mut in_sync: BTreeSet<i64> =
+        let mut in_sync: SortedSet<i64> =
             (0..ids.len()).filter(counts).filter_map(|at| ids[at]).collect();
         if is_guessed {
             unlisted.clear(); // these ids may belong to polled addresses
@@ -84,7 +84,7 @@ impl Roster {
     }
 
     /// Whether these voters can both elect a leader and commit.
-    pub(super) fn is_quorum(&self, voters: &BTreeSet<i64>) -> Option<bool> {
+    pub(super) fn is_quorum(&self, voters: &SortedSet<i64>) -> Option<bool> {
         let membership = self.membership.as_ref()?;
         Some(match self.write_quorum {
             Some(writers) => {

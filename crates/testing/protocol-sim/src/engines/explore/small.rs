@@ -13,7 +13,8 @@ use base::{Rng, Time, Zxid};
 use broadcast::{Addresses, Channel, Input, LinkId};
 use bytes::Bytes;
 use sim_kit::net::{End, Packet};
-use std::collections::{BTreeMap, VecDeque};
+use sorted::SortedMap;
+use std::collections::VecDeque;
 use std::hash::Hash;
 use std::sync::Arc;
 
@@ -29,10 +30,10 @@ pub(super) enum Job {
 #[derive(Clone, Debug)]
 pub(super) struct Node<E> {
     pub(super) host: Host<E>,
-    pub(super) peers: BTreeMap<LinkId, usize>,
-    pub(super) conns: BTreeMap<LinkId, (u64, usize)>,
+    pub(super) peers: SortedMap<LinkId, usize>,
+    pub(super) conns: SortedMap<LinkId, (u64, usize)>,
     pub(super) jobs: VecDeque<Job>,
-    pub(super) listening: BTreeMap<Channel, Addresses>,
+    pub(super) listening: SortedMap<Channel, Addresses>,
     /// The number of connections accepted from each member. Link ids are derived from it, so they
     /// do not depend on the order in which members connect.
     pub(super) accepted: Vec<u64>,
@@ -55,7 +56,7 @@ pub(super) struct Budget {
 #[derive(Debug)]
 pub(super) struct ExploreState<S: Subject> {
     pub(super) nodes: Vec<Arc<Node<S::Engine>>>,
-    pub(super) conns: BTreeMap<u64, Arc<Conn>>,
+    pub(super) conns: SortedMap<u64, Arc<Conn>>,
     pub(super) judge: Arc<Checker>,
     pub(super) now: Time,
     /// The time of the last fault or proposal. The time limit for convergence counts from here.
@@ -86,10 +87,10 @@ where
             }
             Arc::new(Node {
                 host,
-                peers: BTreeMap::new(),
-                conns: BTreeMap::new(),
+                peers: SortedMap::new(),
+                conns: SortedMap::new(),
                 jobs: VecDeque::new(),
-                listening: BTreeMap::new(),
+                listening: SortedMap::new(),
                 accepted: vec![0; members.len()],
                 print: 0,
             })
@@ -97,7 +98,7 @@ where
         let count = members.len();
         let mut small = ExploreState {
             nodes: members.iter().copied().enumerate().map(node).collect(),
-            conns: BTreeMap::new(),
+            conns: SortedMap::new(),
             judge: Arc::new(Checker::new(S::UNIQUE_ZXIDS, setup, subject.accept_size())),
             now: BEGIN,
             since: BEGIN,

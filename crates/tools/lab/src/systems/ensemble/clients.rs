@@ -10,7 +10,7 @@ use client_core::{
 };
 use sim::sandbox::{Learned, REGISTER};
 use sim_kit::Violation;
-use std::collections::BTreeMap;
+use sorted::SortedMap;
 use trace::view::list;
 use wire::{Acl, ErrorCode};
 
@@ -18,7 +18,7 @@ use wire::{Acl, ErrorCode};
 #[derive(Debug, Default)]
 pub(super) struct Client {
     /// The operation of each open request, by the request's number.
-    open: BTreeMap<u64, usize>,
+    open: SortedMap<u64, usize>,
     /// The attempt to get the lock, and its operation.
     lock: Option<(RecipeId, usize)>,
     /// The fencing token of the last lock that it held.

@@ -7,7 +7,7 @@ use crate::recording::Control;
 use crate::systems::{Definition, ROUND_TRIP, SERVER, control, setting};
 use base::Time;
 use sim_kit::view::{LogEntry, Progress};
-use std::collections::{BTreeMap, BTreeSet};
+use sorted::{SortedMap, SortedSet};
 use trace::view::{MessageView, RoleClass, RoleView};
 
 pub(crate) const PRIMARY_BACKUP: Definition = Definition {
@@ -34,9 +34,9 @@ pub(crate) const PRIMARY_BACKUP: Definition = Definition {
         let model = PrimaryBackup {
             is_synchronous,
             primary: 0,
-            retired: BTreeSet::new(),
+            retired: SortedSet::new(),
             logs,
-            waiting: BTreeMap::new(),
+            waiting: SortedMap::new(),
         };
         Ok(super::start(model, size, seed, recorder))
     },
@@ -46,17 +46,17 @@ struct PrimaryBackup {
     is_synchronous: bool,
     primary: usize,
     /// The former primaries, which are no backups.
-    retired: BTreeSet<usize>,
+    retired: SortedSet<usize>,
     logs: Vec<Vec<u64>>,
     /// For each write, the backups that have not confirmed it.
-    waiting: BTreeMap<usize, BTreeSet<usize>>,
+    waiting: SortedMap<usize, SortedSet<usize>>,
 }
 
 impl PrimaryBackup {
     fn write(&mut self, host: &mut Host, packet: &Packet) {
         self.logs[self.primary].extend(&packet.values);
         let is_backup = |server: &usize| *server != self.primary && !self.retired.contains(server);
-        let backups: BTreeSet<usize> = (0..host.servers).filter(is_backup).collect();
+        let backups: SortedSet<usize> = (0..host.servers).filter(is_backup).collect();
         for backup in &backups {
             let view = MessageView::new("Replicate", "Copies the primary's log to a backup.");
             host.send(

@@ -1,0 +1,30 @@
+//! [`SortedMap`] and [`SortedSet`]: replacements for `BTreeMap` and `BTreeSet` that compile to much
+//! less code.
+//!
+//! The compiler generates a collection's code again for each type of key and value, and Quorate has
+//! hundreds of those. These collections keep their entries in sorted vectors of limited length,
+//! called chunks, which need a fraction of a B-tree's code. Their methods have the names and the
+//! behavior of those in the standard library.
+//!
+//! # Invariants
+//!
+//! - Iteration is in the order of the keys, so simulations are reproducible.
+//! - A lookup takes logarithmic time. An insertion or a removal also moves part of one chunk and,
+//!   when chunks split or merge, part of the list of chunks. That list grows with the collection,
+//!   so use a `BTreeMap` for more than a few million entries.
+//! - Comparison, hashing, formatting and serialization give the same results as for `BTreeMap` and
+//!   `BTreeSet`.
+
+mod chunks;
+mod encoding;
+mod entry;
+pub mod iter;
+mod map;
+mod set;
+
+pub use entry::{Entry, OccupiedEntry, VacantEntry};
+pub use map::SortedMap;
+pub use set::SortedSet;
+
+#[cfg(test)]
+mod tests;
