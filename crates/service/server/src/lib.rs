@@ -38,6 +38,7 @@ mod listener;
 mod migration;
 mod oracle;
 mod peers;
+mod periodic;
 mod published;
 mod purge;
 mod reads;

@@ -4,68 +4,38 @@
 //! server may continue without the other voter. Only that program can know whether the other server
 //! is dead or merely partitioned.
 
+use crate::periodic::Periodic;
 use crate::service::Service;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
-/// The polling thread. Dropping this value stops it.
-pub(crate) struct Oracle {
-    stop: Option<Sender<()>>,
-    thread: Option<JoinHandle<()>>,
+/// Starts the polling thread, if an oracle is configured.
+pub(crate) fn start(service: &Arc<Service>) -> io::Result<Option<Periodic>> {
+    let ensemble = service.settings.config.ensemble.as_ref();
+    let Some(path) = ensemble.and_then(|ensemble| ensemble.oracle.clone()) else {
+        return Ok(None);
+    };
+    let (service, mut last) = (Arc::clone(service), None);
+    Periodic::start("oracle", INTERVAL, Box::new(move || poll(&service, &path, &mut last)))
+        .map(Some)
 }
 
-impl Oracle {
-    /// Starts the thread, if an oracle is configured.
-    pub(crate) fn start(service: &Arc<Service>) -> io::Result<Option<Oracle>> {
-        let ensemble = service.settings.config.ensemble.as_ref();
-        let Some(path) = ensemble.and_then(|ensemble| ensemble.oracle.clone()) else {
-            return Ok(None);
-        };
-        let (stop, stopped) = channel();
-        let service = Arc::clone(service);
-        let thread = std::thread::Builder::new()
-            .name("oracle".to_owned())
-            .spawn(move || run(&service, &path, &stopped))?;
-        Ok(Some(Oracle { stop: Some(stop), thread: Some(thread) }))
-    }
-}
-
-impl Drop for Oracle {
-    fn drop(&mut self) {
-        self.stop = None;
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join(); // a panic was logged where it happened
+/// Tells the member if the oracle's answer differs from the `last` one.
+fn poll(service: &Arc<Service>, path: &Path, last: &mut Option<bool>) {
+    let may_go_on = ask(path).unwrap_or_else(|error| {
+        if *last != Some(false) {
+            let path = path.display();
+            tracing::warn!(%path, %error, "cannot read the oracle: treating it as a no");
         }
-    }
-}
-
-fn run(service: &Arc<Service>, path: &Path, stopped: &Receiver<()>) {
-    let mut last = None;
-    loop {
-        let may_go_on = match ask(path) {
-            Ok(answer) => answer,
-            Err(error) => {
-                if last != Some(false) {
-                    let path = path.display();
-                    tracing::warn!(%path, %error, "cannot read the oracle: treating it as a no");
-                }
-                false
-            }
-        };
-        if last.replace(may_go_on) != Some(may_go_on) {
-            tracing::info!(may_go_on, "the oracle decided whether this server may continue alone");
-            service.look(|driver| driver.oracle_says(may_go_on));
-            service.settle(); // process the resulting work
-        }
-        match stopped.recv_timeout(INTERVAL) {
-            Err(RecvTimeoutError::Timeout) => {}
-            Ok(()) | Err(RecvTimeoutError::Disconnected) => return,
-        }
+        false
+    });
+    if last.replace(may_go_on) != Some(may_go_on) {
+        tracing::info!(may_go_on, "the oracle decided whether this server may continue alone");
+        service.look(|driver| driver.oracle_says(may_go_on));
+        service.settle(); // process the resulting work
     }
 }
 

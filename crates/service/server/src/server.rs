@@ -27,10 +27,11 @@ use crate::journalist::{self, Journalist};
 use crate::ledger::DiskLedger;
 use crate::limits::Limits;
 use crate::listener::{self, Port};
-use crate::oracle::Oracle;
+use crate::oracle;
 use crate::peers::{LinkContext, PeerSettings, Peers, WorkerRuntime};
+use crate::periodic::Periodic;
 use crate::published::Published;
-use crate::purge::Purge;
+use crate::purge;
 use crate::recovered::{self, Found, RecoveryTimes};
 use crate::relief::{self, Relief};
 use crate::restore;
@@ -73,8 +74,8 @@ pub struct Server {
     workers: Vec<JoinHandle<()>>,
     relief: JoinHandle<()>,
     journalist: JoinHandle<()>,
-    purge: Option<Purge>,
-    oracle: Option<Oracle>,
+    purge: Option<Periodic>,
+    oracle: Option<Periodic>,
     locks: Vec<DirLock>,
 }
 
@@ -240,7 +241,7 @@ impl<D: Disk + Send + Sync + 'static> Recovered<D> {
         let relief = relief::start(&service, &runtimes).map_err(StartError::System)?;
         let workers = threads::start(&service, &runtimes);
         let workers = workers.map_err(StartError::System)?;
-        let oracle = Oracle::start(&service).map_err(StartError::System)?;
+        let oracle = oracle::start(&service).map_err(StartError::System)?;
         let message = if service.settings.config.ensemble.is_some() {
             "listening; clients are served while there is a leader"
         } else {
@@ -441,7 +442,7 @@ fn worker_count(asked: usize) -> usize {
     std::thread::available_parallelism().map_or(1, |processors| (processors.get() - 1).max(1))
 }
 
-fn start_purge<D>(disk: D, service: &Service) -> io::Result<Option<Purge>>
+fn start_purge<D>(disk: D, service: &Service) -> io::Result<Option<Periodic>>
 where
     D: Disk + Send + 'static,
 {
@@ -449,7 +450,7 @@ where
     let retain = storage.purge_keep_snapshots as usize;
     storage
         .purge_interval
-        .map(|interval| Purge::start(disk, service.settings.dirs(), retain, interval))
+        .map(|interval| purge::start(disk, service.settings.dirs(), retain, interval))
         .transpose()
 }
 

@@ -45,7 +45,7 @@ mod transfer;
 mod votes;
 mod work;
 
-pub use campaign::{run_drawn, run_planned, run_seed, simulate};
+pub use campaign::{run_drawn, run_planned, run_seed, simulate, simulator};
 pub use change::Members;
 pub use disk::Durable;
 pub use explore::{Bounds, Explored, explore};

@@ -5,7 +5,7 @@ use crate::{
     Options, SimulationKind, commits, members_damaged, members_over, options, recipes, simulate,
 };
 use broadcast::EngineKind;
-use protocol_sim::engines::{self, PaxosSubject, RaftSubject, TotemSubject, ZabSubject};
+use protocol_sim::engines;
 use protocol_sim::{agents, gossip, synod};
 use sim_kit::{Counts, Report, Run};
 
@@ -46,13 +46,7 @@ impl Simulator {
                 servers(user, &|seed| recipes(seed, engine, self.recipe.as_deref()))
             }
             SimulationKind::Engines => {
-                let simulate = match engine {
-                    EngineKind::Zab => engines::simulate::<ZabSubject>,
-                    EngineKind::Raft => engines::simulate::<RaftSubject>,
-                    EngineKind::Paxos => engines::simulate::<PaxosSubject>,
-                    EngineKind::Totem => engines::simulate::<TotemSubject>,
-                };
-                user.with(&simulate, &|_, failed| format!("{failed} failed"))
+                user.with(&engines::simulator(engine), &|_, failed| format!("{failed} failed"))
             }
             SimulationKind::Commit => user
                 .with(&|run| self.protocol.simulate(run), &|_, failed| format!("{failed} failed")),

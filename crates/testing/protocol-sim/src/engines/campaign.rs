@@ -4,7 +4,9 @@ use crate::engines::events::World;
 use crate::engines::options::{IDENTITY_FAULTS, Options, draw_groups, draw_setup, draw_spares};
 use crate::engines::report::Report;
 use crate::engines::subject::{Changes, Setup, Subject};
+use crate::engines::{PaxosSubject, RaftSubject, TotemSubject, ZabSubject};
 use base::Rng;
+use broadcast::EngineKind;
 use sim_kit::{Fault, Run};
 use std::time::Duration;
 
@@ -19,6 +21,19 @@ pub fn run_seed<S: Subject>(seed: u64) -> Report {
 pub fn simulate<S: Subject>(run: Run) -> Report {
     let (subject, options, rng) = draw(run.seed, S::draw);
     World::new(subject, options, rng, run).run()
+}
+
+/// [`simulate`] for a built-in engine. Because this function is not generic, the simulators are
+/// compiled in this crate, and its tests and other crates reuse them.
+#[must_use]
+#[inline(never)]
+pub fn simulator(engine: EngineKind) -> fn(Run) -> Report {
+    match engine {
+        EngineKind::Zab => simulate::<ZabSubject>,
+        EngineKind::Raft => simulate::<RaftSubject>,
+        EngineKind::Paxos => simulate::<PaxosSubject>,
+        EngineKind::Totem => simulate::<TotemSubject>,
+    }
 }
 
 /// Runs a seed, but builds the subject with `make` instead of [`Subject::draw`].
