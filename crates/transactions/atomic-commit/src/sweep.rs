@@ -12,7 +12,6 @@
 
 use crate::contract::Outcome;
 use crate::manager::Branch;
-use sorted::SortedSet;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A transaction id: the process that began the transaction, and its number in that process.
@@ -67,7 +66,7 @@ pub enum Step<D> {
 pub fn plan<D: Ord + Clone>(
     view: &View<D>,
     listed: &Listed<D>,
-    mine: &SortedSet<u64>,
+    mine: &BTreeSet<u64>,
     is_under_way: impl Fn(Id) -> bool,
 ) -> Vec<Step<D>> {
     // Another live process finishes its own transactions.

@@ -281,7 +281,6 @@ mod managers {
 mod sweeps {
     use crate::Outcome;
     use crate::sweep::{Id, Listed, Record, Step, View, plan};
-    use sorted::SortedSet;
     use std::collections::{BTreeMap, BTreeSet};
 
     const ME: u64 = 8;
@@ -309,7 +308,7 @@ mod sweeps {
         if has_shop {
             listed.insert("shop", BTreeSet::new());
         }
-        plan(&view, &listed, &SortedSet::from([ME]), |id| id == first_of(ME))
+        plan(&view, &listed, &BTreeSet::from([ME]), |id| id == first_of(ME))
     }
 
     #[test]

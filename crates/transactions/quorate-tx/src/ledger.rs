@@ -93,7 +93,7 @@ impl Ledger {
     }
 
     /// The epochs that this process has had in a domain.
-    pub(crate) fn mine(&self, domain: Domain) -> SortedSet<u64> {
+    pub(crate) fn mine(&self, domain: Domain) -> BTreeSet<u64> {
         let mine = self.mine.lock().unwrap_or_else(PoisonError::into_inner);
         mine.iter().filter(|(other, _)| *other == domain).map(|(_, epoch)| *epoch).collect()
     }

@@ -11,6 +11,7 @@ use sim_kit::Violation;
 use sim_kit::hash::{hash_bytes, mix};
 use sim_kit::{Queue, Trace};
 use sorted::{SortedMap, SortedSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The state of one run.
@@ -36,7 +37,7 @@ struct Process {
     /// The number of restarts. Events for an earlier incarnation are dropped.
     life: u32,
     epoch: u64,
-    mine: SortedSet<u64>,
+    mine: BTreeSet<u64>,
     number: u64,
     running: SortedMap<Id, Running>,
     /// The process is paused until this time.

@@ -4,7 +4,7 @@ use atomic_commit::Outcome;
 use atomic_commit::manager::{Branch, Fact};
 use atomic_commit::sweep::{Id, Record, View};
 use sim_kit::Violation;
-use sorted::{SortedMap, SortedSet};
+use sorted::SortedMap;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The index of a database.
@@ -88,7 +88,7 @@ impl Database {
     }
 
     /// Drops the connections of a process, which aborts its unprepared branches.
-    pub(crate) fn lose(&mut self, epochs: &SortedSet<u64>) {
+    pub(crate) fn lose(&mut self, epochs: &BTreeSet<u64>) {
         let lost = self.branches.iter();
         let lost = lost.filter(|((id, _), work)| epochs.contains(&id.epoch) && !work.is_prepared);
         let lost: Vec<(Id, Branch)> = lost.map(|(key, _)| *key).collect();
