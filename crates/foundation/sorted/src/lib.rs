@@ -11,7 +11,7 @@
 //! - Iteration is in the order of the keys, so simulations are reproducible.
 //! - A lookup takes logarithmic time. An insertion or a removal also moves part of one chunk and,
 //!   when chunks split or merge, part of the list of chunks. That list grows with the collection,
-//!   so use a `BTreeMap` for more than a few million entries.
+//!   so use a `BTreeMap` where there can be many millions of entries, such as one for every znode.
 //! - Comparison, hashing, formatting and serialization give the same results as for `BTreeMap` and
 //!   `BTreeSet`.
 

@@ -8,8 +8,8 @@ use crate::backup::snapshot::{State, TREE};
 use anyhow::Result;
 use base::Zxid;
 use quorate_client::{Acl, Stat};
-use sorted::{SortedMap, SortedSet};
 use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
 use tree::TreeBuilder;
 use wire::{NodeRecord, OPEN_ACL_ID, StatPersisted};
 
@@ -19,7 +19,7 @@ use wire::{NodeRecord, OPEN_ACL_ID, StatPersisted};
 /// If a node has no parent.
 pub(crate) fn build(nodes: &Nodes, is_exact: bool) -> Result<(State, usize)> {
     let mut builder = TreeBuilder::new(TREE);
-    let mut lists: SortedMap<&[Acl], i64> = SortedMap::new();
+    let mut lists: BTreeMap<&[Acl], i64> = BTreeMap::new();
     for node in nodes.values().filter(|node| node.acl != Acl::open()) {
         let next = lists.len() as i64 + 1;
         lists.entry(&node.acl).or_insert(next);
@@ -55,8 +55,8 @@ pub(crate) fn build(nodes: &Nodes, is_exact: bool) -> Result<(State, usize)> {
 
 /// All paths, parents first, including the system nodes that every tree has and the ancestors of
 /// each node.
-fn paths(nodes: &Nodes) -> SortedSet<&str> {
-    let mut paths: SortedSet<&str> = nodes.keys().map(String::as_str).collect();
+fn paths(nodes: &Nodes) -> BTreeSet<&str> {
+    let mut paths: BTreeSet<&str> = nodes.keys().map(String::as_str).collect();
     paths.extend(["/", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"]);
     // The subtree was read completely, so only its root can lack ancestors.
     let top = nodes.keys().find(|path| *path != "/").map(String::as_str).unwrap_or_default();

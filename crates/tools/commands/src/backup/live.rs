@@ -14,8 +14,7 @@ use anyhow::{Result, bail};
 use quorate_client::{
     Acl, Bytes, Call, Client, Error, EventKind, ReadOp, ReadResult, Stat, Watch, if_there,
 };
-use sorted::{SortedMap, SortedSet};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::task::{Context, Poll, Waker};
 
 /// How many nodes are requested at a time.
@@ -34,7 +33,7 @@ pub(crate) struct Node {
 }
 
 /// Nodes by path. Each node sorts after its parent.
-pub(crate) type Nodes = SortedMap<String, Node>;
+pub(crate) type Nodes = BTreeMap<String, Node>;
 
 /// Reads the subtree at `top` and its ancestors. Also returns whether the result is consistent at
 /// one point in time.
@@ -98,7 +97,7 @@ async fn catch_up(
     watch: &mut Watch,
     nodes: &mut Nodes,
 ) -> Result<bool> {
-    let mut changed = SortedSet::new();
+    let mut changed = BTreeSet::new();
     for _ in 0..ROUNDS_MAX {
         // Before it replies to the `sync` request, the server sends the watch events for all
         // transactions that it has applied.
@@ -145,7 +144,7 @@ async fn catch_up(
 /// The changes that a watch has reported.
 enum WatchedChanges {
     /// These nodes have changed. The set includes parents whose stat has changed.
-    Changed(SortedSet<String>),
+    Changed(BTreeSet<String>),
     /// Some events were missed.
     Missed,
     /// The watch has ended.
@@ -154,7 +153,7 @@ enum WatchedChanges {
 
 /// Drains the events received so far.
 fn drain_events(watch: &mut Watch, top: &str) -> WatchedChanges {
-    let (mut changed, mut is_whole) = (SortedSet::new(), true);
+    let (mut changed, mut is_whole) = (BTreeSet::new(), true);
     let mut context = Context::from_waker(Waker::noop());
     while let Poll::Ready(event) = watch.poll_next(&mut context) {
         let Some(event) = event else { return WatchedChanges::Over };

@@ -10,7 +10,7 @@ use crate::backup::snapshot::{State, TREE};
 use crate::backup::subtree::is_below;
 use anyhow::{Result, bail, ensure};
 use quorate_client::{Acl, Bytes};
-use sorted::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use tree::reconcile::{Fate, Present, Removals, Step, Wanted, difference};
 use wire::{OwnerKind, parent_and_name, validate_path};
@@ -86,7 +86,7 @@ impl Plan {
         ensure!(state.tree.find(&way.from).is_some(), "{}: no such node in the backup", way.from);
         let mut plan =
             Plan { steps: missing.iter().map(|path| empty(path)).collect(), ..Plan::default() };
-        let (mut wanted, mut lists, mut outcome) = (SortedSet::new(), Vec::new(), Ok(()));
+        let (mut wanted, mut lists, mut outcome) = (BTreeSet::new(), Vec::new(), Ok(()));
         let (tree, mut walk) = (&state.tree, state.tree.begin_walk());
         while tree.walk_next(&mut walk, usize::MAX, &mut |record| {
             let path = if record.path.is_empty() { "/" } else { &*record.path };
@@ -143,7 +143,7 @@ fn counters_behind(
     state: &State,
     way: &PathMapping,
     present: &Nodes,
-    wanted: &SortedSet<String>,
+    wanted: &BTreeSet<String>,
 ) -> Vec<Counter> {
     let behind = |path: &String| {
         let (number, (parent, _)) = (sequence_number(path)?, parent_and_name(path)?);
@@ -155,7 +155,7 @@ fn counters_behind(
         // of a name that a client chose.
         (from..to).contains(&number).then(|| (parent.to_owned(), (from, to)))
     };
-    let parents: SortedMap<String, (i32, i32)> = wanted.iter().filter_map(behind).collect();
+    let parents: BTreeMap<String, (i32, i32)> = wanted.iter().filter_map(behind).collect();
     parents.into_iter().map(|(parent, (from, to))| Counter { parent, from, to }).collect()
 }
 
@@ -179,7 +179,7 @@ fn seen(node: &Node) -> Present<'_> {
 /// Finds the nodes under `to` that must be deleted. Returns how many ephemeral nodes are kept.
 fn deletions_of(
     present: &Nodes,
-    wanted: &SortedSet<String>,
+    wanted: &BTreeSet<String>,
     to: &str,
     steps: &mut Vec<Step>,
 ) -> usize {

@@ -5,7 +5,7 @@
 
 use crate::backup::snapshot::{State, TREE};
 use anyhow::{Result, ensure};
-use sorted::SortedSet;
+use std::collections::BTreeSet;
 use tree::{Partial, Tree, TreeBuilder};
 use wire::{OwnerKind, validate_path};
 
@@ -29,7 +29,7 @@ pub(crate) fn select(state: &State, top: &str) -> Result<State> {
     for (id, list) in &walk.acls {
         builder.acl(*id, list.to_vec());
     }
-    let (mut owners, mut outcome) = (SortedSet::new(), Ok(()));
+    let (mut owners, mut outcome) = (BTreeSet::new(), Ok(()));
     while tree.walk_next(&mut walk, usize::MAX, &mut |node| {
         if is_wanted(&node.path) && outcome.is_ok() {
             if let OwnerKind::Ephemeral(session) = TREE.owners.kind(node.stat.ephemeral_owner) {
@@ -54,7 +54,7 @@ pub(crate) fn partial(chroot: &str, top: &str) -> Option<Partial> {
 
 fn sessions_of<'a>(
     tree: &'a Tree,
-    owners: &'a SortedSet<base::SessionId>,
+    owners: &'a BTreeSet<base::SessionId>,
 ) -> impl Iterator<Item = (base::SessionId, i32)> + 'a {
     tree.sessions().filter(|(session, _)| owners.contains(session))
 }

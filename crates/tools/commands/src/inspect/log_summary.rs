@@ -4,7 +4,7 @@
 use crate::inspect::{Verdict, log, txn_text};
 use anyhow::Result;
 use base::{WallTime, Zxid};
-use sorted::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::path::Path;
 use wire::{Txn, TxnRecord};
@@ -16,12 +16,12 @@ struct Sums {
     bytes: u64,
     /// The first and the last record, with zxid and time in ms.
     ends: Option<[(Zxid, i64); 2]>,
-    sessions: SortedSet<i64>,
+    sessions: BTreeSet<i64>,
     /// The transactions by type. A multi is counted itself, and each of its operations is also
     /// counted.
-    types: SortedMap<&'static str, Sum>,
+    types: BTreeMap<&'static str, Sum>,
     /// For each path, the changes to that node and its descendants. The root's path is "/".
-    paths: SortedMap<String, Sum>,
+    paths: BTreeMap<String, Sum>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
