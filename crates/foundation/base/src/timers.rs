@@ -18,7 +18,11 @@ impl<Name> Default for Timers<Name> {
 impl<Name: Ord + Copy> Timers<Name> {
     /// Sets the timer `name` to expire at `at`, replacing any previous expiry time.
     pub fn set(&mut self, name: Name, at: Time) {
-        self.due.insert(name, at);
+        // Most calls postpone a timer, and a lookup is cheaper than an insertion.
+        match self.due.get_mut(&name) {
+            Some(due) => *due = at,
+            None => _ = self.due.insert(name, at),
+        }
     }
 
     /// Cancels the timer `name`.

@@ -4,7 +4,7 @@ use crate::iter::Flat;
 use std::{mem, slice, vec};
 
 /// The maximum length of a chunk. Tests use short chunks, so that they often split and merge.
-pub(crate) const CHUNK_MAX: usize = if cfg!(test) { 8 } else { 128 };
+pub(crate) const CHUNK_MAX: usize = if cfg!(test) { 16 } else { 128 };
 
 /// The place of an element, or the end of a chunk.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]

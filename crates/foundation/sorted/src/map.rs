@@ -1,6 +1,6 @@
 //! The map.
 
-use crate::chunks::{Chunks, Position};
+use crate::chunks::{CHUNK_MAX, Chunks, Position};
 use crate::entry::{Entry, OccupiedEntry, VacantEntry};
 use crate::iter::{IntoIter, IntoKeys, IntoValues, Iter, IterMut, Keys, Values, ValuesMut};
 use std::borrow::Borrow;
@@ -8,6 +8,13 @@ use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
 use std::ops::{Bound, Index, RangeBounds};
 use std::{fmt, mem};
+
+/// Lookups scan a map of up to this length, which is faster than a binary search. Most maps on the
+/// request path have an entry for each member of an ensemble. Only the scan is inlined.
+const SCAN_MAX: usize = 8;
+
+// Such a map has only one chunk.
+const _: () = assert!(SCAN_MAX <= CHUNK_MAX / 2);
 
 /// A map that is sorted by key.
 #[derive(Clone)]
@@ -199,19 +206,30 @@ impl<K: Ord, V> SortedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        self.search(key).is_ok()
+        self.get(key).is_some()
     }
 
     /// The value of a key.
+    #[inline]
     pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
     {
-        let Ok(at) = self.search(key) else { return None };
-        Some(&self.0.get(at).1)
+        if self.0.len > SCAN_MAX {
+            return Some(self.get_key_value(key)?.1);
+        }
+        let mut rest = self.0.list.first()?.as_slice();
+        while let [(other, value), after @ ..] = rest {
+            if other.borrow() == key {
+                return Some(value);
+            }
+            rest = after;
+        }
+        None
     }
 
     /// The stored key and its value.
+    #[inline(never)]
     pub fn get_key_value<Q: Ord + ?Sized>(&self, key: &Q) -> Option<(&K, &V)>
     where
         K: Borrow<Q>,
@@ -222,7 +240,26 @@ impl<K: Ord, V> SortedMap<K, V> {
     }
 
     /// The mutable value of a key.
+    #[inline]
     pub fn get_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
+    where
+        K: Borrow<Q>,
+    {
+        if self.0.len > SCAN_MAX {
+            return self.search_mut(key);
+        }
+        let mut rest = self.0.list.first_mut()?.as_mut_slice();
+        while let [(other, value), after @ ..] = rest {
+            if (*other).borrow() == key {
+                return Some(value);
+            }
+            rest = after;
+        }
+        None
+    }
+
+    #[inline(never)]
+    fn search_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
     where
         K: Borrow<Q>,
     {

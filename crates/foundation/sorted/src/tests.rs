@@ -141,6 +141,9 @@ proptest! {
             let before = (ours.clone(), theirs.clone());
             apply(&mut ours, &mut theirs, operation);
             check(&ours, &theirs);
+            for key in before.1.keys().chain(theirs.keys()) {
+                assert_eq!(ours.get(key), theirs.get(key));
+            }
             assert_eq!(ours.cmp(&before.0), theirs.cmp(&before.1));
             assert_eq!(ours == before.0, theirs == before.1);
         }

@@ -10,7 +10,7 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 const IDLE: Duration = Duration::from_millis(400);
 
@@ -95,13 +95,27 @@ fn requests_are_answered_until_the_stop() {
 
 #[test]
 fn idle_connections_are_evicted_for_new_clients() {
+    let web = Web::start().unwrap();
+    // No connection times out, so only an eviction makes room.
+    let patient = Port { idle_max: Duration::from_hours(1), ..port(0, 3) };
+    let address = web.open(patient, routes()).unwrap();
+    let _silent: Vec<TcpStream> = (0..20).map(|_| TcpStream::connect(address).unwrap()).collect();
+    // The port refuses clients until a connection has been idle for long enough.
+    let deadline = Instant::now() + Duration::from_mins(1);
+    while !ask(address, GET).starts_with("HTTP/1.1 200") {
+        assert!(Instant::now() < deadline, "no connection was evicted");
+        thread::sleep(Duration::from_millis(20));
+    }
+}
+
+#[test]
+fn silent_connections_are_closed() {
     let (_web, address) = started(3);
     let silent: Vec<TcpStream> = (0..20).map(|_| TcpStream::connect(address).unwrap()).collect();
-    // This port has so few slots that new connections briefly fill it. Wait until they are old
-    // enough to be evicted.
-    thread::sleep(IDLE * 2 / 3);
-    assert!(ask(address, GET).starts_with("HTTP/1.1 200"));
-    silent.into_iter().for_each(|socket| assert_eq!(rest(socket), ""));
+    for mut socket in silent {
+        socket.set_read_timeout(Some(Duration::from_mins(1))).unwrap();
+        assert_eq!(socket.read(&mut [0]).unwrap(), 0);
+    }
 }
 
 #[test]
