@@ -300,12 +300,8 @@ impl Replica {
 
     #[inline]
     fn perform_ring_outputs(&mut self, now: Time, out: &mut Vec<Output>) {
-        loop {
+        while !self.told.is_empty() {
             let mut told = std::mem::take(&mut self.told);
-            if told.is_empty() {
-                self.told = told;
-                break;
-            }
             for output in told.drain(..) {
                 self.perform(now, output, out);
             }
