@@ -1,7 +1,7 @@
 //! A service instance that a program offers, and its registration request.
 
 use serde::Serialize;
-use sorted::SortedMap;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// An instance of a service that a program offers.
@@ -18,7 +18,7 @@ pub struct Offer {
     address: String,
     port: u16,
     tags: Vec<String>,
-    meta: SortedMap<String, String>,
+    meta: BTreeMap<String, String>,
     weight: u16,
     pub(super) ttl: Duration,
 }
@@ -33,7 +33,7 @@ impl Offer {
             address: String::new(),
             port,
             tags: Vec::new(),
-            meta: SortedMap::new(),
+            meta: BTreeMap::new(),
             weight: 1,
             ttl: TTL,
         }
@@ -126,7 +126,7 @@ struct Registration<'a> {
     address: &'a str,
     port: u16,
     tags: &'a [String],
-    meta: &'a SortedMap<String, String>,
+    meta: &'a BTreeMap<String, String>,
     weights: Weights,
     check: Check,
 }
