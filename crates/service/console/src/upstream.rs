@@ -2,14 +2,14 @@
 
 use crate::api::access::FailureKind;
 use crate::failure::Result;
+use base::Boxed;
 use serde::de::DeserializeOwned;
 use std::io;
-use std::pin::Pin;
 use std::time::Duration;
 use web::http::{Request, header};
 
 /// A request in flight. It yields the HTTP status and the body.
-pub type Exchange<'a> = Pin<Box<dyn Future<Output = io::Result<(u16, Vec<u8>)>> + Send + 'a>>;
+pub type Exchange<'a> = Boxed<'a, io::Result<(u16, Vec<u8>)>>;
 
 /// An HTTP API: a remote one, or that of the agent which serves the console.
 pub trait Upstream: Send + Sync {

@@ -14,11 +14,11 @@
 
 use super::{Fact, LockAttempt, Loss, News, Recipe, Step};
 use crate::{Error, Op, Reply, Request, WatcherId};
+use base::Boxed;
 use sorted::SortedMap;
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::ops::Range;
-use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
@@ -26,7 +26,7 @@ use std::task::{Context, Poll, Waker};
 pub(super) struct Flow {
     link: Link,
     /// The function. Its result is the final update to the caller.
-    body: Pin<Box<dyn Future<Output = News> + Send>>,
+    body: Boxed<'static, News>,
 }
 
 /// The handle through which a flow's async function uses the session.

@@ -2,8 +2,8 @@
 
 use crate::recipe::guard::{self, Guard};
 use crate::{Error, Lock, OpResult, Transaction};
+use base::Boxed;
 use std::future::poll_fn;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
@@ -137,7 +137,7 @@ impl Guards {
 
     /// Waits until another client may hold any of the locks, and returns the reason.
     pub async fn lost(&self) -> Error {
-        let mut losses: Vec<Pin<Box<dyn Future<Output = Error> + Send + '_>>> = Vec::new();
+        let mut losses: Vec<Boxed<'_, Error>> = Vec::new();
         for guard in &self.guards {
             losses.push(Box::pin(guard.lost()));
         }

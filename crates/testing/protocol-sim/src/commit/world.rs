@@ -347,7 +347,11 @@ impl World {
         let now = event.target().map_or(self.now, |id| self.local(id));
         match event {
             Event::Command(command) => drop(self.apply(command)),
-            Event::Resumes(id) => self.paused.retain(|it, until| *it != id || *until > self.now),
+            Event::Resumes(id) => {
+                if self.paused.get(&id).is_some_and(|until| *until <= self.now) {
+                    self.paused.remove(&id);
+                }
+            }
             Event::Arrives { from, to, message } if self.reaches(from, to) => {
                 self.trace_line(|| {
                     format!("{} -> {}: {}", name(from), name(to), describe_message(message))

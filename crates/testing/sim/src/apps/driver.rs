@@ -189,7 +189,9 @@ impl World {
         };
         let over: Vec<RecipeId> =
             running.iter().copied().filter(|id| !recipes.is_running(*id)).collect();
-        running.retain(|id| !over.contains(id));
+        for id in &over {
+            running.remove(id);
+        }
         for id in over {
             self.call_program(app, |program, cx| program.over(app, id, cx))?;
         }
