@@ -243,6 +243,10 @@ impl Manager {
     /// Advances to the next phase, once no order is in flight and no branch has failed.
     fn advance(&mut self, now: Time, out: &mut Vec<Order>) {
         match self.phase {
+            // The host may report the responses of the branches before it reports the timer.
+            Phase::Asking | Phase::Voting | Phase::Clearing(_) if now >= self.until => {
+                self.abort(now, Why::Late, out);
+            }
             Phase::Asking => {
                 self.vote(out);
                 if self.is_quiet() {

@@ -233,6 +233,28 @@ mod managers {
     }
 
     #[test]
+    fn a_response_after_the_deadline_aborts_before_the_timer_fires() {
+        let mut asking = Manager::new(LATER);
+        asking.add();
+        give(&mut asking, Fact::Commit);
+        let (clearing, _) = asked(&[true, false]);
+        let (mut voting, _) = asked(&[true, true]);
+        give(&mut voting, Fact::Prepared(0));
+        for (mut manager, response, open) in [
+            (asking, Fact::Wrote(0, true), 0..1),
+            (clearing, Fact::Finished(1), 0..1),
+            (voting, Fact::Prepared(1), 0..2),
+        ] {
+            let mut orders = Vec::new();
+            manager.handle(LATER, response, &mut orders);
+            let rollbacks = open.clone().map(|branch| Order::Finish(branch, Outcome::Abort));
+            assert_eq!(orders, Vec::from_iter(rollbacks));
+            let rest = open.flat_map(|branch| give(&mut manager, Fact::Finished(branch)));
+            assert_eq!(Vec::from_iter(rest), [Order::Answer(Answer::Aborted(Why::Late))]);
+        }
+    }
+
+    #[test]
     fn deadline_after_the_vote_aborts_only_without_a_record() {
         let (mut manager, _) = asked(&[true, true]);
         give(&mut manager, Fact::Prepared(0));

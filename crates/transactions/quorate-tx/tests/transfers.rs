@@ -22,7 +22,8 @@ async fn transfer_is_atomic() {
     late.on(&house.bank).await.unwrap().execute("DELETE FROM accounts", &[]).await.unwrap();
     late.on(&house.shop).await.unwrap().query_drop("DELETE FROM accounts").await.unwrap();
     tokio::time::sleep(std::time::Duration::from_millis(320)).await;
-    assert!(matches!(late.commit().await, Err(Error::Aborted(_))));
+    let result = late.commit().await;
+    assert!(matches!(result, Err(Error::Aborted(_))), "{result:?}");
     assert_eq!(house.balances(1), (90, 110));
     assert_eq!(house.prepared(), 0);
 
