@@ -5,10 +5,12 @@ A script in a subdirectory must first add interop/support to `sys.path`.
 
 import contextlib
 import dataclasses
+import itertools
 import pathlib
 import socket
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Callable, Iterator, Mapping
 
@@ -16,6 +18,8 @@ from collections.abc import Callable, Iterator, Mapping
 START_MAX = 60.0
 # Seconds from SIGTERM to SIGKILL.
 END_MAX = 10.0
+# These ports are above Linux's ephemeral range, so the system never assigns them to another socket.
+PORT_BLOCKS = range(61_000, 65_500, 30)
 
 
 @dataclasses.dataclass
@@ -40,14 +44,34 @@ class Tally:
         return f"{self.passed} passed, {self.failed} failed"
 
 
+def _reserved_ports() -> Iterator[int]:
+    """Reserves blocks of ports by listening on their first port, as crates/testing/test-env/src/ports.rs does."""
+    held = []
+    with contextlib.ExitStack() as reservations:
+        for first in PORT_BLOCKS:
+            try:
+                reservations.enter_context(socket.create_server(("127.0.0.1", first)))
+            except OSError:
+                continue
+            held.append(range(first + 1, first + PORT_BLOCKS.step))
+            yield from held[-1]
+        yield from itertools.cycle(itertools.chain(*held))
+    raise RuntimeError("no block of ports is free")
+
+
+def _has_listener(port: int) -> bool:
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+_PORTS = itertools.filterfalse(_has_listener, _reserved_ports())
+_PORTS_LOCK = threading.Lock()
+
+
 def free_ports(count: int) -> list[int]:
-    """Loopback ports that were free a moment ago."""
-    with contextlib.ExitStack() as stack:
-        # Keep all sockets open together, so that no port is returned twice.
-        sockets = [stack.enter_context(socket.socket()) for _ in range(count)]
-        for one in sockets:
-            one.bind(("127.0.0.1", 0))
-        return [int(one.getsockname()[1]) for one in sockets]
+    """Ports, for TCP or UDP, that have no listener and that no other test is given."""
+    with _PORTS_LOCK:
+        return list(itertools.islice(_PORTS, count))
 
 
 @contextlib.contextmanager

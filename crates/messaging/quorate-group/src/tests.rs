@@ -5,8 +5,9 @@ use crate::{
     SendError, Status,
 };
 use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, UdpSocket};
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::process::{Child, Command, Stdio};
+use std::sync::Mutex;
 use std::thread;
 use std::time::{Duration, Instant};
 use test_env::free_port;
@@ -14,13 +15,15 @@ use test_env::free_port;
 /// A test fails if it has to wait this long.
 const PATIENCE: Duration = Duration::from_secs(20);
 
+/// A new child process holds copies of all our sockets until its `exec`. So no test may start one
+/// while another test closes a port and binds it again.
+static SPAWN_OR_REBIND: Mutex<()> = Mutex::new(());
+
 type Members = BTreeMap<NodeId, SocketAddr>;
 
 /// A member list with addresses that are currently unused.
 fn members(count: u64) -> Members {
-    let any = (Ipv4Addr::LOCALHOST, 0);
-    let sockets: Vec<UdpSocket> = (0..count).map(|_| UdpSocket::bind(any).unwrap()).collect();
-    (1..).map(NodeId).zip(sockets.iter().map(|socket| socket.local_addr().unwrap())).collect()
+    (1..=count).map(|id| (NodeId(id), (Ipv4Addr::LOCALHOST, free_port()).into())).collect()
 }
 
 /// An application in a group, and the events it has received so far.
@@ -169,6 +172,7 @@ fn a_killed_member_is_missed_at_once_and_comes_back() {
     if let Ok(addresses) = std::env::var("QUORATE_GROUP_MEMBERS") {
         return echo(&addresses);
     }
+    let _exclusive = SPAWN_OR_REBIND.lock();
     let members = members(3);
     let addresses: Vec<String> = members.values().map(SocketAddr::to_string).collect();
     let start = || -> Child {
@@ -263,6 +267,7 @@ fn async_api_needs_no_particular_runtime() {
 
 #[test]
 fn status_is_served_in_the_data_directory() {
+    let _exclusive = SPAWN_OR_REBIND.lock();
     let (members, folder) = (members(2), tempfile::tempdir().unwrap());
     let path = folder.path().join("one");
     let with_folder = || Options { folder: Some(path.clone()), ..options(&members, 1) };

@@ -62,7 +62,7 @@ async fn a_program_discovers_registered_instances() {
 
 #[tokio::test]
 async fn discovery_survives_an_agent_outage_and_a_restart_without_state() {
-    let (agent, address) = start("127.0.0.1:0", Vec::new()).await;
+    let (agent, address) = start(&format!("127.0.0.1:{}", test_env::free_port()), Vec::new()).await;
     let folder = tempfile::tempdir().expect("there is room");
     let registry = Registry::new([&address]).expect("an address");
     let registry = registry.saved_in(folder.path()).expect("there is room");

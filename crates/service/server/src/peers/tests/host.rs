@@ -10,7 +10,6 @@ use node::Input;
 use std::collections::VecDeque;
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::runtime::Runtime;
@@ -177,13 +176,9 @@ fn addresses(texts: &[&str]) -> Addresses {
     texts.iter().map(|text| (*text).to_owned()).collect()
 }
 
-/// A loopback address that no other test uses, with a port that was free.
+/// A loopback address that no other test uses.
 pub(super) fn free_address() -> String {
-    static GIVEN: AtomicU8 = AtomicU8::new(1);
-    let [.., high, low] = std::process::id().to_be_bytes();
-    let address = Ipv4Addr::new(127, high, low, GIVEN.fetch_add(1, Ordering::Relaxed));
-    let listener = TcpListener::bind((address, 0)).unwrap();
-    listener.local_addr().unwrap().to_string()
+    format!("127.0.0.1:{}", test_env::free_port())
 }
 
 /// Two hosts with one link between them: the dialling host, then the listening host.

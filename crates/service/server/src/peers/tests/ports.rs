@@ -5,8 +5,9 @@ use crate::listener::bind_to;
 use broadcast::{Channel, LinkId};
 use node::Input;
 use std::io::{ErrorKind, Read};
-use std::net::{Ipv6Addr, SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::Duration;
+use test_env::free_port;
 
 const LINK: LinkId = LinkId(1);
 
@@ -131,7 +132,7 @@ fn listening_on_an_unresolvable_name_fails() {
 #[test]
 fn all_addresses_of_a_name_are_listened_to() {
     let mut host = Host::start();
-    let port = free_address().rsplit_once(':').unwrap().1.to_owned();
+    let port = free_port();
     host.listen(&[&format!("localhost:{port}")]);
     wait_for(&format!("127.0.0.1:{port}"));
     let accepted = host.up();
@@ -142,8 +143,7 @@ fn all_addresses_of_a_name_are_listened_to() {
 #[ignore = "needs IPv6 on loopback"]
 fn an_ipv6_address_is_listened_to() {
     let mut host = Host::start();
-    let address = TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap();
-    let address = address.to_string();
+    let address = format!("[::1]:{}", free_port());
     host.listen(&[&address]);
     wait_for(&address);
     let accepted = host.up();
