@@ -230,7 +230,7 @@ impl Log {
         journal: &mut Persisted,
         out: &mut Vec<Output>,
     ) -> Lsn {
-        debug_assert!(run.first <= self.last() + 1, "the log has no gap");
+        base::test_assert!(run.first <= self.last() + 1, "the log has no gap");
         let index = self.records.add(run.last());
         let (period, at) = (run.ballot.round, run.last_at());
         let (kind, body) = (SlotKind::Control, run.bytes.clone());

@@ -202,7 +202,7 @@ impl Circle {
             sent += packet.frame.len() as u64;
             packets.push(packet.frame.clone());
             let is_new = self.store.insert(packet);
-            debug_assert!(is_new, "only the holder of the token gives numbers");
+            base::test_assert!(is_new, "only the holder of the token gives numbers");
         }
         self.ask(now, token);
         token.aru.pass(me, self.store.aru(), token.seq);

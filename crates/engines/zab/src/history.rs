@@ -106,14 +106,14 @@ impl History {
         }
         let mut end = self.before;
         for (at, item) in recent {
-            debug_assert!(follows(end, at), "{at} comes after {end}");
+            base::test_assert!(follows(end, at), "{at} comes after {end}");
             end = at;
             self.delivered_bytes += item.len();
             self.entries.push_back(Entry { at, item, lsn: Lsn::ZERO, context: None });
         }
         self.delivered = self.entries.len();
         self.trim();
-        debug_assert!(self.is_whole(), "the entries end where the history does");
+        base::test_assert!(self.is_whole(), "the entries end where the history does");
     }
 
     /// The end of the history.
@@ -155,7 +155,7 @@ impl History {
         out: &mut Vec<Output>,
     ) {
         assert!(at > self.last, "{at} comes after {}", self.last);
-        debug_assert!(follows(self.last, at), "{at} comes after {}", self.last);
+        base::test_assert!(follows(self.last, at), "{at} comes after {}", self.last);
         let lsn = self.persist(Record::Entry { at, item: item.clone() }, out);
         if self.unsynced.is_empty() {
             self.synced = self.last;
@@ -211,7 +211,7 @@ impl History {
         }
         self.committed = self.committed.max(upto);
         self.trim();
-        debug_assert!(self.is_whole(), "the entries end where the history does");
+        base::test_assert!(self.is_whole(), "the entries end where the history does");
     }
 
     /// Begins a new epoch as its leader. The whole history must be committed by then.
@@ -248,7 +248,7 @@ impl History {
         self.last = to;
         self.before = self.before.min(to);
         self.committed = self.committed.min(to);
-        debug_assert!(self.is_whole(), "the entries end where the history does");
+        base::test_assert!(self.is_whole(), "the entries end where the history does");
         reaches_decided
     }
 

@@ -7,6 +7,7 @@
 //! - It never reads a clock or a source of entropy. The driver passes both in as values, so the
 //!   same seed reproduces the same run.
 
+mod assertion;
 mod boxed;
 mod host;
 mod ids;
@@ -15,6 +16,7 @@ mod rng;
 mod time;
 mod timers;
 
+pub use assertion::TEST_ASSERTIONS;
 pub use boxed::{Boxed, boxed};
 pub use host::resolvable_host;
 pub use ids::{ConnectionId, Lsn, NodeId, SessionId, Zxid};

@@ -59,7 +59,10 @@ impl HoldBack {
 
     /// Handles the start of a new ring, whose sequence numbers start over.
     pub(crate) fn regular(&mut self, ring: RingId, event: Event, events: &mut Vec<Event>) {
-        debug_assert!(self.waiting.is_empty(), "ring {ring} begins before the last one has ended");
+        base::test_assert!(
+            self.waiting.is_empty(),
+            "ring {ring} begins before the last one has ended"
+        );
         events.push(event);
         (self.safe, self.is_broken) = (0, false);
     }

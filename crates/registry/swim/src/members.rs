@@ -211,7 +211,7 @@ impl Members {
 
 /// The part of the ring that contains an ID.
 pub(crate) fn part_of(id: Id, parts: usize) -> usize {
-    debug_assert!(parts.is_power_of_two());
+    base::test_assert!(parts.is_power_of_two());
     ((u128::from(id.0) * parts as u128) >> 64) as usize
 }
 

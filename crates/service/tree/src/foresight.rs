@@ -95,7 +95,7 @@ impl Tree {
     fn by_hint(&self, path: &str, foreseen: Option<Foreseen>) -> Option<u32> {
         let hint = foreseen.and_then(|foreseen| foreseen.hint);
         let hint = hint.filter(|hint| hint.removals == self.removals)?;
-        debug_assert_eq!(self.nodes.find(path), Some(hint.node.0), "{path} has moved");
+        base::test_assert!(self.nodes.find(path) == Some(hint.node.0), "{path} has moved");
         Some(hint.node.0)
     }
 

@@ -407,7 +407,10 @@ impl Tree {
             && self.nodes.family(node).is_none()
         {
             let stat = || self.nodes.stat(node);
-            debug_assert_eq!(digest, digest_of(path, data, &stat()), "{path} was foreseen wrongly");
+            base::test_assert!(
+                digest == digest_of(path, data, &stat()),
+                "{path} was foreseen wrongly"
+            );
             return self.digests.set(node, digest);
         }
         let digest = match self.nodes.family_mut(node) {
@@ -431,7 +434,7 @@ impl Tree {
         };
         let digest = match foreseen {
             Some(Foreseen { digest, .. }) => {
-                debug_assert_eq!(digest, compute(self), "{path} was foreseen wrongly");
+                base::test_assert!(digest == compute(self), "{path} was foreseen wrongly");
                 digest
             }
             None => compute(self),

@@ -57,6 +57,9 @@ fn source(path: &Path, text: &str) -> Vec<String> {
         complaints.extend(words::in_source(text));
     }
     for (at, line) in text.lines().enumerate() {
+        if line.trim_start().starts_with("debug_assert") {
+            complaints.push(format!("line {}: tests skip this; use base::test_assert!", at + 1));
+        }
         for word in BANNED {
             if line.contains(word) && !path.ends_with("tidy.rs") {
                 complaints.push(format!("line {}: \"{word}\"", at + 1));
@@ -110,6 +113,7 @@ mod tests {
         let check = |path: &str, text: &str| source(Path::new(path), text).len();
         assert_eq!(check("a.rs", "//! Fine.\nfn f() {}\n"), 0);
         assert_eq!(check("a.rs", "fn f() {}\n"), 1);
+        assert_eq!(check("a.rs", "//! Fine.\n    debug_assert!(a);\n"), 1);
         assert_eq!(check("util.rs", "//! Fine.\n"), 1);
         assert_eq!(check("a.rs", "//! Fine.\n// TODO: later\n"), 1);
         assert_eq!(check("a.rs", &format!("//! Long.\n{}", "\n".repeat(600))), 1);

@@ -338,7 +338,7 @@ impl Learning {
         while let Some((at, item)) = self.queue.pop() {
             core.append(at, item, None, out);
         }
-        debug_assert!(!observes || core.history.undecided().next().is_none());
+        base::test_assert!(!observes || core.history.undecided().next().is_none());
         if !is_observer(core) {
             let master = ObserverMaster::begin(core, (epoch, self.link), self.heard, out);
             self.observers = master.map(Box::new);

@@ -54,7 +54,7 @@ impl Queue {
 
     /// Removes the oldest proposal. No committed proposals may be left.
     pub(super) fn pop(&mut self) -> Option<(Zxid, Item)> {
-        debug_assert!(self.decided == 0, "decided ones come first");
+        base::test_assert!(self.decided == 0, "decided ones come first");
         self.items.pop_front()
     }
 }
