@@ -1,5 +1,5 @@
 //! [`SortedMap`] and [`SortedSet`]: replacements for `BTreeMap` and `BTreeSet` that compile to much
-//! less code.
+//! less code. [`StableSort`] does the same for sorting.
 //!
 //! The compiler generates a collection's code again for each type of key and value, and Quorate has
 //! hundreds of those. These collections keep their entries in sorted vectors of limited length,
@@ -21,10 +21,12 @@ mod entry;
 pub mod iter;
 mod map;
 mod set;
+mod sort;
 
 pub use entry::{Entry, OccupiedEntry, VacantEntry};
 pub use map::SortedMap;
 pub use set::SortedSet;
+pub use sort::StableSort;
 
 #[cfg(test)]
 mod tests;

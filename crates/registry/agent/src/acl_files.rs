@@ -15,7 +15,7 @@
 
 use consul::acl::{ANONYMOUS, Access, Acl, Policy};
 use consul_config::{Config, DefaultPolicy, Format, Node, Value, parse_document};
-use sorted::SortedMap;
+use sorted::{SortedMap, StableSort};
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
@@ -78,7 +78,7 @@ fn paths(named: &[PathBuf]) -> Result<Vec<PathBuf>, String> {
         let entries = std::fs::read_dir(path).map_err(failed)?.map(|entry| Ok(entry?.path()));
         let mut found = entries.collect::<std::io::Result<Vec<PathBuf>>>().map_err(failed)?;
         found.retain(|path| Format::of_path(path).is_some() && !path.is_dir());
-        found.sort();
+        found.stable_sort();
         paths.append(&mut found);
     }
     Ok(paths)

@@ -5,6 +5,7 @@
 
 use crate::document::{DOCUMENT_SIZE_MAX_BYTES, Format, Node, parse_document};
 use crate::message::{Message, Origin, Report};
+use sorted::StableSort;
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -62,7 +63,7 @@ fn try_list(
     }
     let paths = fs::read_dir(path).and_then(|all| all.map(|entry| Ok(entry?.path())).collect());
     let mut paths: Vec<PathBuf> = paths.map_err(|error| unreadable(path, &error))?;
-    paths.sort();
+    paths.stable_sort();
     let mut files = Vec::new();
     for path in paths {
         // Consul takes the format from a link's target; the link's own name is accepted too.

@@ -11,7 +11,7 @@ use crate::network::Host;
 use crate::rules;
 use crate::slot::Draft;
 use crate::sources::Loaded;
-use sorted::SortedSet;
+use sorted::{SortedSet, StableSort};
 
 /// One occurrence of a key.
 pub(crate) struct Entry<'a> {
@@ -121,9 +121,9 @@ pub(crate) fn merge(
         report.errors.truncate(ERRORS_MAX);
         return Err(Error { messages: report.errors });
     }
-    report
-        .warnings
-        .sort_by(|a, b| (&a.origin.file, a.origin.line).cmp(&(&b.origin.file, b.origin.line)));
+    report.warnings.stable_sort_by(|a, b| {
+        (&a.origin.file, a.origin.line).cmp(&(&b.origin.file, b.origin.line))
+    });
     Ok(Loaded { config: draft.config, warnings: report.warnings })
 }
 

@@ -10,7 +10,7 @@
 //! that an instance has failed.
 
 use crate::message::{Delta, Have, Item, Rumour, Statement};
-use sorted::SortedMap;
+use sorted::{SortedMap, StableSort};
 use std::sync::Arc;
 
 /// A key or a value, as encoded by its owner. Clones share the bytes.
@@ -163,7 +163,7 @@ impl Owner {
             .filter(|(_, record)| since < record.version)
             .map(|(key, record)| item(key, record))
             .collect();
-        items.sort_unstable_by_key(|item| item.version);
+        items.stable_sort_by_key(|item| item.version);
         let mut upto = self.version;
         let fits = items.iter().position(|item| {
             let size = item.size();

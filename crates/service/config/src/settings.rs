@@ -8,7 +8,7 @@
 //! Errors are collected. An invalid value is replaced by the default, so that one mistake does not
 //! cause further errors.
 
-use sorted::{SortedMap, SortedSet};
+use sorted::{SortedMap, SortedSet, StableSort};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -338,7 +338,7 @@ impl Settings {
             Some((flag, value))
         };
         let mut properties: Vec<_> = self.map.iter().filter_map(property).collect();
-        properties.sort();
+        properties.stable_sort();
         properties
     }
 
@@ -357,7 +357,7 @@ impl Settings {
         let is_of_membership = |setting: &&Setting| is_of_membership(setting.key);
         let lines = self.map.values().filter(is_of_membership);
         let mut lines: Vec<Entry> = lines.map(|setting| setting.entry.clone()).collect();
-        lines.sort_by_key(|line| line.at.line);
+        lines.stable_sort_by_key(|line| line.at.line);
         lines
     }
 

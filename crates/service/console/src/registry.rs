@@ -16,7 +16,7 @@ use crate::lock;
 use crate::upstream::Caller;
 use serde_json::Value;
 use shapes::{checks, is_maintenance, list, text, worst};
-use sorted::SortedMap;
+use sorted::{SortedMap, StableSort};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 use web::encoded;
@@ -91,7 +91,7 @@ pub(crate) async fn hosts(user: &User<'_>, at: AtAgent) -> Result<Hosts> {
         summarize(node, checks, &states, &own_agents)
     };
     let mut hosts: Vec<Host> = list(&nodes).map(host).collect();
-    hosts.sort_by(|a, b| a.name.cmp(&b.name));
+    hosts.stable_sort_by(|a, b| a.name.cmp(&b.name));
     let own = own_agents.into_iter().find(|(_, index)| *index == at.agent);
     Ok(Hosts { own: own.map(|(name, _)| name).unwrap_or_default(), hosts })
 }

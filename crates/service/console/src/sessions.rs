@@ -16,7 +16,7 @@ use crate::failure::{Result, at, invalid};
 use crate::servers::Answer;
 use four_letter_words::{SessionWatch, Word};
 use quorate_client::Error;
-use sorted::SortedSet;
+use sorted::{SortedSet, StableSort};
 
 pub(crate) async fn list(user: &User<'_>, Filter { text, offset }: Filter) -> Result<Sessions> {
     let (census, text) = (Cache::get(user).await?, text.trim().to_lowercase());
@@ -26,7 +26,7 @@ pub(crate) async fn list(user: &User<'_>, Filter { text, offset }: Filter) -> Re
             .any(|field| field.is_some_and(|field| field.contains(&text)))
     };
     let mut all: Vec<&Session> = census.sessions.values().filter(matches).collect();
-    all.sort_by_key(|session| std::cmp::Reverse(session.ephemerals));
+    all.stable_sort_by_key(|session| std::cmp::Reverse(session.ephemerals));
     let sessions = all.iter().skip(offset).take(ROWS).map(|it| (*it).clone()).collect();
     Ok(Sessions { sessions, total: all.len(), hints: census.hints.clone() })
 }

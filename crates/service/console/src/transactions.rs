@@ -9,7 +9,7 @@ use crate::failure::{Result, invalid};
 use crate::registry::shapes::{list, number, text};
 use crate::upstream::Caller;
 use serde_json::{Value, json};
-use sorted::SortedMap;
+use sorted::{SortedMap, StableSort};
 use web::encoded;
 
 fn server<'a>(user: &'a User<'_>) -> Result<Caller<'a>> {
@@ -87,7 +87,7 @@ fn group(doubts: &Value) -> InDoubt {
     }
     let mut transactions: Vec<Transaction> = all.into_values().collect();
     let age = |it: &Transaction| it.age_seconds.unwrap_or(f64::MAX);
-    transactions.sort_by(|a, b| age(b).total_cmp(&age(a)));
+    transactions.stable_sort_by(|a, b| age(b).total_cmp(&age(a)));
     InDoubt { transactions, problems }
 }
 

@@ -12,6 +12,7 @@ use crate::threads;
 use config::{Listen, Speaks};
 use rustix::io::Errno;
 use socket2::{Domain, Protocol, SockRef, Socket, TcpKeepalive, Type};
+use sorted::StableSort;
 use std::io;
 use std::net::{self, IpAddr, Ipv4Addr, Ipv6Addr, Shutdown, SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
@@ -83,7 +84,7 @@ pub(crate) fn bind(listen: &Listen) -> io::Result<net::TcpListener> {
 /// reached and bound over IPv4. The system resolver blocks the thread.
 pub(crate) fn look_up(host: impl ToSocketAddrs) -> io::Result<Vec<SocketAddr>> {
     let mut found: Vec<SocketAddr> = host.to_socket_addrs()?.collect();
-    found.sort_by_key(SocketAddr::is_ipv6);
+    found.stable_sort_by_key(SocketAddr::is_ipv6);
     found.dedup();
     Ok(found)
 }

@@ -10,7 +10,7 @@
 #[cfg(test)]
 mod tests;
 
-use sorted::SortedMap;
+use sorted::{SortedMap, StableSort};
 use std::collections::VecDeque;
 
 /// The value of the register before the first write.
@@ -69,7 +69,7 @@ pub fn violation(model: Consistency, calls: &[RegisterCall]) -> Option<Vec<usize
         | Consistency::MonotonicReads
         | Consistency::MonotonicWrites => history.stale_read(model),
     }?;
-    proof.sort_unstable();
+    proof.stable_sort();
     proof.dedup();
     Some(proof)
 }

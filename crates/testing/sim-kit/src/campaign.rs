@@ -1,5 +1,6 @@
 //! Runs many seeds on several threads, and collects the reports of those that fail.
 
+use sorted::StableSort;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
@@ -83,7 +84,7 @@ impl Campaign {
             work();
         });
         let (sum, mut failed, _) = found.into_inner().unwrap_or_else(PoisonError::into_inner);
-        failed.sort_unstable_by_key(SeedReport::seed);
+        failed.stable_sort_by_key(SeedReport::seed);
         (sum, failed)
     }
 }

@@ -2,6 +2,7 @@
 
 use checker::{Acl, Body, Op, Part, Reconfiguration, Stat, WatchLists};
 use jute::{Decode, Error, Reader, Writer, put_buffer, put_int, put_long, put_string};
+use sorted::StableSort;
 use wire::{MULTI_END, MultiHeader, OpCode, RequestHeader};
 
 /// The opcode of the operation.
@@ -214,7 +215,7 @@ fn string(r: &mut Reader<'_>) -> Result<String, Error> {
 fn names(r: &mut Reader<'_>) -> Result<Vec<String>, Error> {
     let count = r.int()?;
     let mut names = (0..count).map(|_| string(r)).collect::<Result<Vec<_>, _>>()?;
-    names.sort();
+    names.stable_sort();
     Ok(names)
 }
 

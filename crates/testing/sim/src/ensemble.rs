@@ -14,6 +14,7 @@ use sim_kit::Fault;
 use sim_kit::chance::log_uniform;
 use sim_kit::net::{DatagramFaults, Net, NetConfig};
 use sim_kit::strikes::{self, Strike};
+use sorted::StableSort;
 use std::time::Duration;
 use wire::quorum::Membership;
 use zab::Limits;
@@ -175,7 +176,7 @@ impl Ensemble {
         let unit = self.limits.sync_time().as_nanos() as u64;
         let duration = duration.as_nanos() as u64;
         self.strikes.extend(strikes::draw(rng, &crate::faults::DISKS, unit, duration));
-        self.strikes.sort_by_key(|strike| strike.at);
+        self.strikes.stable_sort_by_key(|strike| strike.at);
     }
 
     /// Adds the faults of [`crate::faults::OPERATIONS`]. They are long-lasting, so they are drawn
@@ -184,7 +185,7 @@ impl Ensemble {
         let unit = self.limits.sync_time().as_nanos() as u64 * 3;
         let (rng, duration) = (&mut rng.clone().fork(), duration.as_nanos() as u64);
         self.strikes.extend(strikes::draw(rng, &crate::faults::OPERATIONS, unit, duration));
-        self.strikes.sort_by_key(|strike| strike.at);
+        self.strikes.stable_sort_by_key(|strike| strike.at);
     }
 
     /// For some ensembles without `reconfigEnabled`, plans membership changes that the operator
@@ -201,7 +202,7 @@ impl Ensemble {
             let at = Time(rng.below(duration.as_nanos() as u64));
             self.strikes.push(Strike { at, fault: Fault::EditMembers, seed: rng.next_u64() });
         }
-        self.strikes.sort_by_key(|strike| strike.at);
+        self.strikes.stable_sort_by_key(|strike| strike.at);
         self.core_only = false; // new members become voters only when all of them are running
     }
 

@@ -2,6 +2,7 @@
 
 use protocol_sim::engines::{PaxosSubject, RaftSubject, Subject, ZabSubject, outage};
 use sim_kit::damage::Damage;
+use sorted::StableSort;
 use std::time::Duration;
 
 /// Prints a table of write downtime for each kind of partition and each engine: the median and the
@@ -17,7 +18,7 @@ pub(crate) fn print() {
 
 fn of<S: Subject>(damage: Damage) -> String {
     let mut runs: Vec<Duration> = (0..RUNS).map(|seed| outage::<S>(seed, damage)).collect();
-    runs.sort();
+    runs.stable_sort();
     let (median, worst) = (Damage::show(runs[runs.len() / 2]), Damage::show(runs[runs.len() - 1]));
     if median == worst { median } else { format!("{median}, worst {worst}") }
 }

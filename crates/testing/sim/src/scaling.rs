@@ -9,6 +9,7 @@ use crate::events::{Event, World};
 use checker::Configuration;
 use protocol_sim::engines::{Setup, membership};
 use sim_kit::Simulation;
+use sorted::StableSort;
 use std::time::Duration;
 
 /// The membership in the members' configuration files.
@@ -50,7 +51,7 @@ impl World {
         for _ in 0..self.rng.between(most.min(1) as u64, most.min(from.len()) as u64) {
             to.push(from.remove(self.rng.below(from.len() as u64) as usize));
         }
-        setup.voters.sort_unstable();
+        setup.voters.stable_sort();
         self.show(|| format!("the files list the voters {:?}", setup.voters));
         let parse = |setup: &Setup| Configuration::parse(&membership(setup).to_string());
         edits.extend([&before, &setup].into_iter().filter_map(parse));

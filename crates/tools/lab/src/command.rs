@@ -1,6 +1,7 @@
 //! Parses the commands of scripts and lessons, such as `pause 2 500`.
 
 use crate::recording::{Argument, Control};
+use sorted::StableSort;
 use std::time::Duration;
 
 /// A command whose arguments have the right number and form. Its members may not exist.
@@ -62,7 +63,7 @@ impl Instruction {
                 Argument::Servers => {
                     let group = word.split(',').map(|word| find(word, Argument::Server));
                     let mut group = group.collect::<Result<Vec<_>, _>>()?;
-                    group.sort_unstable();
+                    group.stable_sort();
                     group.dedup();
                     order.groups.push(group);
                 }

@@ -4,6 +4,7 @@ use crate::recorder::Recorder;
 use crate::recording::{Evidence, Outcome, Verdict};
 use checker::consistency::{Consistency, RegisterCall, violation};
 use sim_kit::Violation;
+use sorted::StableSort;
 
 /// An invariant that a simulator checks after every step.
 #[derive(Clone, Copy, Debug)]
@@ -77,7 +78,7 @@ const MODELS: [(Consistency, &str, &str, &str); 6] = [
 pub(crate) fn of_history(recorder: &Recorder) -> Vec<Verdict> {
     let operations = &recorder.recording.operations;
     let mut times: Vec<u64> = operations.iter().filter_map(|it| it.returned).collect();
-    times.sort_unstable();
+    times.stable_sort();
     let verdict = |(model, name, about, meaning): (Consistency, _, _, &str)| {
         let proof = |at: u64| {
             let (indexes, calls) = calls(recorder, at);
@@ -123,6 +124,6 @@ fn calls(recorder: &Recorder, at: u64) -> (Vec<usize>, Vec<RegisterCall>) {
         ))
     };
     let mut calls: Vec<_> = recorder.accesses.iter().filter_map(call).collect();
-    calls.sort_unstable_by_key(|(index, _)| *index);
+    calls.stable_sort_by_key(|(index, _)| *index);
     calls.into_iter().unzip()
 }

@@ -8,7 +8,7 @@ use crate::seat::Seat;
 use atomic_commit::Outcome;
 use atomic_commit::sweep::Id;
 use quorate_client::{Client, Error as Refusal, Transaction, if_there};
-use sorted::SortedMap;
+use sorted::{SortedMap, StableSort};
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -199,7 +199,7 @@ async fn expire_ended(client: &Client, path: &str, now: u64) -> Result<u64, Refu
 async fn numbers(client: &Client, path: &str) -> Result<Vec<u64>, Refusal> {
     let names = client.children(path).await?;
     let mut numbers: Vec<u64> = names.iter().filter_map(|name| name.parse().ok()).collect();
-    numbers.sort_unstable();
+    numbers.stable_sort();
     Ok(numbers)
 }
 

@@ -27,7 +27,7 @@ use super::{Fact, News, Recipe, Step};
 use crate::{Error, Event, EventKind, Reply, Request, WatcherId};
 use bytes::Bytes;
 use questions::{CacheRead, CacheReads, What};
-use sorted::SortedMap;
+use sorted::{SortedMap, StableSort};
 use std::sync::Arc;
 use wire::{AddWatchMode, ErrorCode, Stat};
 
@@ -464,7 +464,7 @@ impl Cache {
         for (path, state) in gone.into_iter().rev() {
             put(&mut self.nodes, path, state, changes);
         }
-        there.sort_by_key(|(path, state)| {
+        there.stable_sort_by_key(|(path, state)| {
             let stat = state.as_ref().map(|node| node.stat).unwrap_or_default();
             let old = self.nodes.get(path);
             let is_new = old.is_none_or(|old| old.stat.czxid != stat.czxid);

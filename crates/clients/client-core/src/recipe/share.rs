@@ -8,6 +8,7 @@
 //! Source: Thaler, Ravishankar, "A name-based mapping scheme for rendezvous", 1996.
 //! Deviation: the number of tasks per member is bounded.
 
+use sorted::StableSort;
 use std::collections::BTreeMap;
 
 /// Returns the tasks assigned to each member. The result does not depend on the order of the input
@@ -21,7 +22,7 @@ pub fn share<'a>(members: &[&'a str], tasks: &[&'a str]) -> BTreeMap<&'a str, Ve
         return shares;
     }
     let mut tasks = tasks.to_vec();
-    tasks.sort_unstable();
+    tasks.stable_sort();
     tasks.dedup();
     let room = tasks.len().div_ceil(shares.len());
     for task in tasks {

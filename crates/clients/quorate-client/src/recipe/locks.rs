@@ -3,6 +3,7 @@
 use crate::recipe::guard::{self, Guard};
 use crate::{Error, Lock, OpResult, Transaction};
 use base::Boxed;
+use sorted::StableSort;
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
@@ -51,7 +52,7 @@ impl Locks {
     /// deadlock, or if they belong to different sessions.
     pub fn new(locks: impl IntoIterator<Item = Lock>) -> Result<Locks, Error> {
         let mut sorted: Vec<(usize, Lock)> = locks.into_iter().enumerate().collect();
-        sorted.sort_by(|(_, one), (_, other)| one.path().cmp(other.path()));
+        sorted.stable_sort_by(|(_, one), (_, other)| one.path().cmp(other.path()));
         let Some((_, first)) = sorted.first() else {
             return Err(Error::InvalidArgument("no locks were given"));
         };
@@ -116,7 +117,7 @@ impl Locks {
     fn in_callers_order(&self, taken: Guards) -> Guards {
         let positions = self.sorted.iter().map(|(position, _)| *position);
         let mut guards: Vec<_> = positions.zip(taken.guards).collect();
-        guards.sort_by_key(|(position, _)| *position);
+        guards.stable_sort_by_key(|(position, _)| *position);
         Guards { guards: guards.into_iter().map(|(_, guard)| guard).collect() }
     }
 }

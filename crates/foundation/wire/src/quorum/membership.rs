@@ -11,7 +11,7 @@
 
 use super::problem::{MembershipError, Problem, Rules};
 use super::server::{PeerType, Server};
-use sorted::{SortedMap, SortedSet};
+use sorted::{SortedMap, SortedSet, StableSort};
 use std::fmt;
 
 /// The configuration of an ensemble.
@@ -180,7 +180,7 @@ impl Membership {
     pub fn next_file_text(&self) -> String {
         let text = self.to_string();
         let mut lines: Vec<&str> = text.lines().collect();
-        lines.sort_unstable();
+        lines.stable_sort();
         lines.join("\n")
     }
 
@@ -301,7 +301,7 @@ fn table_order(ids: impl Iterator<Item = i64>) -> Vec<i64> {
         let hash = (id ^ (id >> 32)) as u32;
         (hash ^ (hash >> 16)) as usize & (places - 1)
     };
-    ids.sort_by_key(|id| place(*id));
+    ids.stable_sort_by_key(|id| place(*id));
     ids
 }
 

@@ -8,6 +8,7 @@ use base::boxed;
 use consul::kv::{Layout, Operation, Session};
 use consul::{Stored, Wait, Which};
 use quorate_client::{Bytes, Client, Error, Mode, Stat, Transaction, if_there};
+use sorted::StableSort;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -179,7 +180,7 @@ impl Ensemble {
         if let Which::Id(wanted) = which {
             ids.retain(|id| id == wanted);
         }
-        ids.sort_unstable();
+        ids.stable_sort();
         let mut listed = Vec::new();
         for ids in ids.chunks(PIPELINE_MAX) {
             let calls: Vec<_> =

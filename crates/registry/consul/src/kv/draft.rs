@@ -7,7 +7,7 @@ use crate::kv::plan::{NOW, Write};
 use crate::kv::record::Record;
 use crate::kv::view::{Node, Read, View};
 use bytes::Bytes;
-use sorted::{SortedMap, SortedSet};
+use sorted::{SortedMap, SortedSet, StableSort};
 use std::ops::Bound;
 
 /// A plan under construction.
@@ -124,7 +124,7 @@ impl<'a> Draft<'a> {
                 }
             }
         }
-        keys.sort_unstable();
+        keys.stable_sort();
         if is_known { Ok(keys) } else { Err(Stop::Unknown) }
     }
 

@@ -7,7 +7,7 @@ use crate::model::{Check, Node, Status, Value, is_maintenance};
 use crate::notes::Mark;
 use crate::view::{CheckView, MEMBER_CHECK, NodeView};
 use base::Time;
-use sorted::SortedMap;
+use sorted::{SortedMap, StableSort};
 use std::sync::Arc;
 
 /// A host with its instances and checks.
@@ -165,7 +165,7 @@ impl Host {
     pub(super) fn check_views(&self, of: &str) -> Vec<CheckView> {
         let views = self.checks_of(of).filter_map(|(id, entry)| entry.view(id));
         let mut views: Vec<CheckView> = views.collect();
-        views.sort_by(|a, b| a.id.cmp(&b.id));
+        views.stable_sort_by(|a, b| a.id.cmp(&b.id));
         views
     }
 

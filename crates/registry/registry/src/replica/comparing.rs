@@ -11,7 +11,7 @@ use crate::contract::Output;
 use crate::message::{self, Answer, Buried, Delta, Have, Question};
 use base::{Rng, Time};
 use bytes::Bytes;
-use sorted::SortedMap;
+use sorted::{SortedMap, StableSort};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -277,7 +277,7 @@ impl Replica {
             let ours = self.catalogue.get(name).map(|o| (o.generation(), o.version()));
             ours.is_none_or(|ours| ours < *state)
         });
-        still.sort_by_key(|(name, _)| deltas.iter().any(|delta| delta.owner == &**name));
+        still.stable_sort_by_key(|(name, _)| deltas.iter().any(|delta| delta.owner == &**name));
         comparison.wants.extend(still);
     }
 

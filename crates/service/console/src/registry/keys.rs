@@ -10,6 +10,7 @@ use crate::failure::{Result, invalid};
 use crate::value::from_base64;
 use base64::Engine;
 use serde_json::{Value as Json, json};
+use sorted::StableSort;
 use web::encoded;
 
 pub(crate) async fn keys(user: &User<'_>, wanted: Named) -> Result<Keys> {
@@ -59,7 +60,7 @@ pub(crate) async fn sessions(user: &User<'_>, at: AtAgent) -> Result<AgentSessio
             .chain(of_services)
             .map(text)
             .collect();
-        checks.sort();
+        checks.stable_sort();
         checks.dedup();
         AgentSession {
             id: text(&it["ID"]),

@@ -9,7 +9,7 @@ use crate::failure::{Result, at};
 use crate::tree::{Listing, hex, join};
 use client_core::Line;
 use quorate_client::{Client, Error};
-use sorted::SortedMap;
+use sorted::{SortedMap, StableSort};
 use wire::split_sequential;
 
 pub(crate) async fn locks(user: &User<'_>, Filter { text, offset }: Filter) -> Result<Locks> {
@@ -22,7 +22,7 @@ pub(crate) async fn locks(user: &User<'_>, Filter { text, offset }: Filter) -> R
     let queues = queues.into_iter().filter_map(|(path, names)| Some((inside(user, path)?, names)));
     let mut queues: Vec<_> =
         queues.filter(|(path, _)| path.to_lowercase().contains(&text)).collect();
-    queues.sort_by_key(|(_, names)| std::cmp::Reverse(names.len()));
+    queues.stable_sort_by_key(|(_, names)| std::cmp::Reverse(names.len()));
     let (client, mut total, mut locks) = (user.client().await?, queues.len(), Vec::new());
     let shown = queues.into_iter().skip(offset).take(ROWS);
     let mut listings = Vec::new();

@@ -6,7 +6,7 @@ use super::source::{End, Source};
 use crate::{SnapshotOptions, SnapshotTask, StoppedLog};
 use base::Lsn;
 use broadcast::Base;
-use sorted::SortedSet;
+use sorted::{SortedSet, StableSort};
 use std::io;
 use std::path::{Path, PathBuf};
 use storage::journal::{Identity, Journal, Options, Record};
@@ -145,7 +145,7 @@ fn move_files<D: Disk>(
     (mut place, inside): (PathBuf, PathBuf),
 ) -> Result<PathBuf, Error> {
     // Snapshots are moved first, because no server builds a state from logs alone.
-    names.sort_by_key(|name| (!name.starts_with("snapshot."), name.clone()));
+    names.stable_sort_by_key(|name| (!name.starts_with("snapshot."), name.clone()));
     make_place(disk, &place)?;
     for name in names {
         let path = dir.join(&name);

@@ -7,6 +7,7 @@ use four_letter_words::{Buckets, MemberConf, Mode, Sessions};
 use keeper::{Expiry, Keeper};
 use metrics::{LeaderGauges, Sizes};
 use node::Status;
+use sorted::StableSort;
 use wire::quorum::{PeerAddress, PeerType};
 
 impl Facts {
@@ -84,7 +85,7 @@ impl Facts {
         if matches!(self.mode, Some(Mode::Follower | Mode::Observer | Mode::ReadOnly)) {
             let tree = self.service.hub.tree();
             let mut sessions: Vec<(SessionId, i32)> = tree.sessions().collect();
-            sessions.sort_unstable();
+            sessions.stable_sort();
             return Sessions::Known(sessions);
         }
         Sessions::Tracked(self.buckets(Keeper::expiry))

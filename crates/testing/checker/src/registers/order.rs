@@ -2,7 +2,7 @@
 
 use super::{Answer, Asked, Operation, Registers, Shown};
 use crate::record::Violation;
-use sorted::SortedMap;
+use sorted::{SortedMap, StableSort};
 
 /// A register, identified by the index of its group and its index in that group.
 pub(super) type Register = (usize, usize);
@@ -107,9 +107,9 @@ impl Writes {
     /// zxid. Also checks that no two writes have the same zxid.
     pub(super) fn check_clock(&self) -> Result<(), Violation> {
         let mut by_start = self.answered.clone();
-        by_start.sort_unstable();
+        by_start.stable_sort();
         let mut by_end = self.answered.clone();
-        by_end.sort_unstable_by_key(|(_, returned, _)| *returned);
+        by_end.stable_sort_by_key(|(_, returned, _)| *returned);
         let mut ended = by_end.into_iter().peekable();
         let mut highest = i64::MIN;
         for (invoked, _, zxid) in by_start {
@@ -122,7 +122,7 @@ impl Writes {
             }
         }
         let mut zxids: Vec<i64> = self.answered.iter().map(|(_, _, zxid)| *zxid).collect();
-        zxids.sort_unstable();
+        zxids.stable_sort();
         match zxids.windows(2).find(|pair| pair[0] == pair[1]) {
             Some(pair) => {
                 let what = format!("{:#x} was given to two writes", pair[0]);

@@ -10,7 +10,7 @@ use consul::{Answer, Reply, Request};
 use health::{Finding, RunId};
 use registry::model::Status;
 use registry::{Note, Notes, Registry, State, Subject};
-use sorted::SortedMap;
+use sorted::{SortedMap, StableSort};
 use swim::{Input, Swim};
 use trace::view::{Fields, list};
 
@@ -89,7 +89,7 @@ impl Gossiper for AgentProcess {
         let mut fields = vec![("registry hash", format!("{:04x}", registry.hash() as u16))];
         if !notes.is_empty() {
             let mut texts: Vec<_> = notes.into_iter().map(|note| note.text).collect();
-            texts.sort_unstable();
+            texts.stable_sort();
             let vector =
                 context.iter().map(|(actor, count)| format!("{:03x}:{count}", actor.0 & 0xfff));
             fields.splice(..0, [("overrides", list(texts)), ("version vector", list(vector))]);

@@ -9,6 +9,7 @@ use base::{Rng, Time};
 use registry::model::Status;
 use sim_kit::packets::PacketNet;
 use sim_kit::{Command, Fault, Simulation, Violation, strikes};
+use sorted::StableSort;
 use std::fmt;
 use std::time::Duration;
 use swim::{Config, Event, Input};
@@ -214,7 +215,7 @@ impl Run {
     /// Starts whichever of the two hosts with the same name is down.
     fn duplicate(&mut self) -> Checked {
         let mut pair = [ORIGINAL, self.swarm.hosts.len() - 1];
-        pair.sort_by_key(|host| self.swarm.hosts[*host].swim.is_none());
+        pair.stable_sort_by_key(|host| self.swarm.hosts[*host].swim.is_none());
         let ([first, second], name) = (pair, self.swarm.hosts[ORIGINAL].name.clone());
         self.start(first)?;
         self.within("convergence", 30, |run| run.clients.difference(&mut run.swarm))?;

@@ -4,7 +4,7 @@
 use crate::gossip::swarm::{Notification, NotificationKind, Swarm};
 use base::Time;
 use sim_kit::Violation;
-use sorted::SortedMap;
+use sorted::{SortedMap, StableSort};
 use std::time::Duration;
 use swim::{DATAGRAM_MAX, Event, Name, SEAL_MAX, State};
 
@@ -56,7 +56,7 @@ impl Checker {
     /// Checks all members that have had an input.
     pub(crate) fn look(&mut self, swarm: &mut Swarm) {
         let mut touched = swarm.touched.as_mut().map(std::mem::take).unwrap_or_default();
-        touched.sort_unstable();
+        touched.stable_sort();
         touched.dedup();
         for host in touched {
             self.look_at(swarm, host);

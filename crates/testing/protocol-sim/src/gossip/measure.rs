@@ -4,7 +4,7 @@
 use crate::gossip::host::{Host, Power};
 use crate::gossip::swarm::{Notification, NotificationKind, Swarm};
 use base::Time;
-use sorted::SortedSet;
+use sorted::{SortedSet, StableSort};
 use std::fmt::Write;
 use std::time::Duration;
 use swim::{Config, Event, Input};
@@ -84,7 +84,7 @@ impl Measure {
             let _ = write!(text, "{name:40}");
             for part in 0..3 {
                 let mut column: Vec<_> = times.iter().map(|times| times[part]).collect();
-                column.sort_by_key(|time| time.unwrap_or(Duration::MAX));
+                column.stable_sort_by_key(|time| time.unwrap_or(Duration::MAX));
                 let show = |time: Option<Duration>| {
                     time.map_or("never".to_owned(), |time| time.as_millis().to_string())
                 };

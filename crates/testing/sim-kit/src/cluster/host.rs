@@ -6,6 +6,7 @@ use base::{Lsn, Zxid};
 use broadcast::{Context, Input, Item, LinkId, Output, View};
 use bytes::Bytes;
 use replication::Message as _;
+use sorted::StableSort;
 
 /// The state that [`Cluster`] keeps for each running member.
 #[derive(Default)]
@@ -153,7 +154,9 @@ impl<P: Protocol> Cluster<P> {
         let Some(member) = self.members.get_mut(&id) else { return };
         let mut open = member.release();
         // Deliveries go first, because an outgoing snapshot must contain them.
-        open.sort_by_key(|output| !matches!(output, Output::Deliver { .. } | Output::View(_)));
+        open.stable_sort_by_key(|output| {
+            !matches!(output, Output::Deliver { .. } | Output::View(_))
+        });
         for output in open {
             self.open(id, output);
         }

@@ -5,6 +5,7 @@ use crate::{Event, InFlight, Trace};
 use base::Time;
 use broadcast::Channel;
 use bytes::Bytes;
+use sorted::StableSort;
 use trace::view::{MessageView, line};
 
 /// Decodes the messages that a member has sent on a connection in one write.
@@ -26,7 +27,7 @@ impl Net {
                 }
             }
         }
-        all.sort_by_key(|message| message.id);
+        all.stable_sort_by_key(|message| message.id);
         all
     }
 

@@ -19,6 +19,7 @@ use keeper::LocalSessions;
 use sim_kit::Fault;
 use sim_kit::clock::UNIT;
 use sim_kit::strikes;
+use sorted::StableSort;
 use std::time::Duration;
 
 /// The parameters of the clients that run a program.
@@ -60,7 +61,7 @@ impl Options {
             ));
             let is_even = |fault| !matches!(fault, Fault::ClockRate | Fault::ClockJump);
             ensemble.strikes.retain(|strike| !even_clocks || is_even(strike.fault));
-            ensemble.strikes.sort_by_key(|strike| strike.at);
+            ensemble.strikes.stable_sort_by_key(|strike| strike.at);
             if ensemble.local_sessions == LocalSessions::Fixed {
                 ensemble.local_sessions = LocalSessions::Upgradable;
             }

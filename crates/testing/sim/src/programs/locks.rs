@@ -21,7 +21,7 @@ use client_core::{
     ANY_VERSION, Error, Layout, Line, LockAttempt, Loss, Mode, News, Op, RecipeId, Reply, Request,
     Role,
 };
-use sorted::{SortedMap, SortedSet};
+use sorted::{SortedMap, SortedSet, StableSort};
 use wire::Acl;
 
 /// Creates the program for this number of clients.
@@ -182,7 +182,7 @@ impl Program for Locks {
         match (self.looks.remove(&ask), outcome) {
             (Some(parent_path), Ok(Reply::Children(names))) if !cx.is_calm() => {
                 let mut names: Vec<String> = names.iter().map(|name| name.to_string()).collect();
-                names.sort_unstable();
+                names.stable_sort();
                 let one = (!names.is_empty()).then(|| cx.rng.pick(&names));
                 let path = one.map_or(parent_path.clone(), |name| format!("{parent_path}/{name}"));
                 self.deleted.insert(path.clone());

@@ -2,7 +2,7 @@
 
 use crate::inspect::snapshot::open;
 use anyhow::Result;
-use sorted::SortedMap;
+use sorted::{SortedMap, StableSort};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::Path;
 use storage::SnapshotItem;
@@ -60,7 +60,7 @@ impl Contents {
                 SnapshotItem::Session(..) | SnapshotItem::End(_) => {}
             }
         }
-        nodes.sort_by(|a, b| a.path.split('/').cmp(b.path.split('/')));
+        nodes.stable_sort_by(|a, b| a.path.split('/').cmp(b.path.split('/')));
         add_up(&mut nodes);
         Ok(Contents { nodes })
     }

@@ -4,6 +4,7 @@
 use crate::inspect::{Verdict, log, txn_text};
 use anyhow::Result;
 use base::{WallTime, Zxid};
+use sorted::StableSort;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::path::Path;
@@ -127,7 +128,7 @@ impl Sums {
         };
         let mut nodes: Vec<(&String, &Sum)> =
             self.paths.iter().filter(|(path, _)| is_below(path)).collect();
-        nodes.sort_by(|(a, _), (b, _)| a.split('/').cmp(b.split('/')));
+        nodes.stable_sort_by(|(a, _), (b, _)| a.split('/').cmp(b.split('/')));
         for (path, Sum { count, bytes }) in nodes {
             let level = depth_of(path) - base;
             if depth > 0 && level > depth {

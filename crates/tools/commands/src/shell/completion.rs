@@ -9,6 +9,7 @@ use rustyline::highlight::Highlighter;
 use rustyline::hint::Hinter;
 use rustyline::validate::Validator;
 use rustyline::{Context, Helper};
+use sorted::StableSort;
 use std::borrow::Cow;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -96,7 +97,7 @@ impl Completer for Completion {
             }
             Wanted::Nothing => Vec::new(),
         };
-        found.sort();
+        found.stable_sort();
         Ok((start, found))
     }
 }

@@ -2,6 +2,7 @@
 
 use base::WallTime;
 use quorate_client::{Acl, Stat, perms};
+use sorted::StableSort;
 use std::fmt::Write as _;
 use std::io::Write as _;
 
@@ -48,7 +49,7 @@ pub(crate) fn acl(list: &[Acl]) -> String {
 
 /// Formats names as a sorted list in brackets.
 pub(crate) fn list(mut names: Vec<String>) -> String {
-    names.sort();
+    names.stable_sort();
     format!("[{}]", names.join(", "))
 }
 

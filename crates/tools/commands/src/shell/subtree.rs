@@ -2,7 +2,7 @@
 
 use crate::shell::failure::{About, Failure};
 use quorate_client::{Bytes, Client, Error, ReadOp, ReadResult, Stat};
-use sorted::SortedMap;
+use sorted::{SortedMap, StableSort};
 
 /// The maximum number of requests in flight.
 pub(crate) const BATCH: usize = 500;
@@ -45,7 +45,7 @@ pub(crate) async fn paths_to_depth(
         all.extend_from_slice(&next);
         level = next;
     }
-    all.sort_by(|a, b| a.split('/').cmp(b.split('/')));
+    all.stable_sort_by(|a, b| a.split('/').cmp(b.split('/')));
     Ok(all)
 }
 

@@ -17,7 +17,7 @@ use registry::model::Weights;
 use serde_json::{Value, json};
 use sim_kit::Simulation;
 use sim_kit::view::MemberView;
-use sorted::SortedMap;
+use sorted::{SortedMap, StableSort};
 use trace::view::{RoleClass, RoleView, list};
 
 pub(super) const REGISTRY: Definition = Definition {
@@ -121,7 +121,7 @@ impl Agents {
         let found = self.call(agent, "GET", &format!("/v1/health/service/{NOTED}?passing"), "")?;
         let mut ids: Vec<_> =
             found.as_array()?.iter().filter_map(|it| it["Service"]["ID"].as_str()).collect();
-        ids.sort_unstable();
+        ids.stable_sort();
         Some(list(ids))
     }
 

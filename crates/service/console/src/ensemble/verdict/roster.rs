@@ -2,7 +2,7 @@
 
 use crate::api::ensemble::Role;
 use crate::ensemble::{Polled, State};
-use sorted::SortedSet;
+use sorted::{SortedSet, StableSort};
 use wire::quorum::{Membership, Rules};
 
 /// Who votes, and who is in sync.
@@ -34,7 +34,7 @@ impl Roster {
         unlisted.retain(|id| !ids.contains(&Some(*id)));
         let is_voter = |id: &i64| membership.as_ref().is_some_and(|it| it.is_voter(*id));
         let mut anonymous: Vec<usize> = (0..ids.len()).filter(|at| ids[*at].is_none()).collect();
-        anonymous.sort_by_key(|at| members[*at].fresh().is_none());
+        anonymous.stable_sort_by_key(|at| members[*at].fresh().is_none());
         let is_certain = anonymous.len() == 1 && unlisted.len() == 1;
         let is_guessed = !anonymous.is_empty() && !is_certain;
         for at in anonymous {

@@ -10,7 +10,7 @@ use client_core::{
 };
 use sim::sandbox::{Learned, REGISTER};
 use sim_kit::Violation;
-use sorted::SortedMap;
+use sorted::{SortedMap, StableSort};
 use trace::view::list;
 use wire::{Acl, ErrorCode};
 
@@ -255,7 +255,7 @@ impl Ensemble {
             }
             Ok(Reply::Children(names)) => {
                 let mut names: Vec<_> = names.iter().map(|name| name.to_string()).collect();
-                names.sort_unstable();
+                names.stable_sort();
                 (Outcome::Succeeded, list(names))
             }
             Ok(Reply::Stat(stat)) => (Outcome::Succeeded, format!("version {}", stat.version)),
