@@ -102,7 +102,7 @@ impl node::Shared for SharedHub {
         let SharedHub { hub, published } = self;
         let mut touched = std::mem::take(&mut *lock(&hub.touched));
         let result = {
-            let _stop = StopOnPanic("a change could not be applied");
+            let _stop = StopOnPanic::new("a change could not be applied");
             let mut tree = must(hub.tree.write());
             let entries = hub.table.entries();
             let mut watches = lock(&hub.watches);

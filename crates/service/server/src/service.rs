@@ -218,7 +218,7 @@ impl Service {
     }
 
     fn round(self: &Arc<Self>, driver: &mut Driver, pace: Pace) {
-        let _stop = StopOnPanic("the member panicked");
+        let _stop = StopOnPanic::new("the member panicked");
         let timer = driver.round(&self.inbox, pace);
         if driver.take_snapshot_due() {
             self.snapshots.start(self);

@@ -34,13 +34,23 @@ pub(crate) fn stop(reason: &str) -> ! {
     std::process::abort()
 }
 
-/// A guard that aborts the process with this reason if it is dropped during a panic.
-pub(crate) struct StopOnPanic(pub(crate) &'static str);
+/// A guard that aborts the process if its thread starts to panic while the guard exists.
+pub(crate) struct StopOnPanic {
+    reason: &'static str,
+    /// A program may stop its server while it unwinds from an unrelated panic.
+    was_panicking: bool,
+}
+
+impl StopOnPanic {
+    pub(crate) fn new(reason: &'static str) -> StopOnPanic {
+        StopOnPanic { reason, was_panicking: std::thread::panicking() }
+    }
+}
 
 impl Drop for StopOnPanic {
     fn drop(&mut self) {
-        if std::thread::panicking() {
-            stop(self.0);
+        if std::thread::panicking() && !self.was_panicking {
+            stop(self.reason);
         }
     }
 }

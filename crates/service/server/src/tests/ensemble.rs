@@ -228,6 +228,9 @@ fn measures_its_learners(keys: &'static [(&'static str, &'static str)]) {
     let ensemble = Ensemble::start(keys);
     let (leader, others) = ensemble.await_all();
     ensemble.await_answer(leader, b"mntr", "zk_synced_followers\t2\n");
+    // Paxos members that start together may each lead briefly, and keep those measurements.
+    let earlier = ensemble.ask(others[1], b"mntr");
+    let earlier = if keys.contains(&PAXOS[0]) { queue_metrics(&earlier) } else { Vec::new() };
     let mut client = Client::dial(ensemble.members[others[0]].address);
     let session = client.handshake(0, &[0; 16]).unwrap();
     for path in ["/a", "/b", "/c"] {
@@ -251,7 +254,23 @@ fn measures_its_learners(keys: &'static [(&'static str, &'static str)]) {
     }
     let told = ensemble.ask(others[1], b"mntr");
     assert_eq!(metric(&told, "zk_connection_revalidate_count"), 1);
-    assert!(!told.contains(&acks(leader)) && !told.contains("learner_handler"), "{told}");
+    assert!(!told.contains(&acks(leader)), "{told}");
+    assert_eq!(queue_metrics(&told), earlier);
+}
+
+/// The lines of `mntr` about the learners' send queues.
+fn queue_metrics(mntr: &str) -> Vec<&str> {
+    mntr.lines().filter(|line| line.contains("learner_handler")).collect()
+}
+
+#[test]
+fn stopping_servers_during_an_unrelated_panic_does_not_abort() {
+    let result = std::panic::catch_unwind(|| {
+        let ensemble = Ensemble::start(PAXOS);
+        ensemble.await_all();
+        panic!("unrelated");
+    });
+    assert_eq!(result.unwrap_err().downcast_ref(), Some(&"unrelated"));
 }
 
 #[test]
