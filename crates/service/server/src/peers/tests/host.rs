@@ -176,9 +176,9 @@ fn addresses(texts: &[&str]) -> Addresses {
     texts.iter().map(|text| (*text).to_owned()).collect()
 }
 
-/// A loopback address that no other test uses.
+/// A loopback address other than that of `localhost`, with a port that no other test uses.
 pub(super) fn free_address() -> String {
-    format!("127.0.0.1:{}", test_env::free_port())
+    format!("127.0.0.2:{}", test_env::free_port())
 }
 
 /// Two hosts with one link between them: the dialling host, then the listening host.
