@@ -240,7 +240,7 @@ impl Raft {
         }
     }
 
-    /// Handles one message. An error closes its connection.
+    /// Handles one message. If this returns an error, the caller closes the connection.
     fn message(
         &mut self,
         from: NodeId,

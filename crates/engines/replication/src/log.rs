@@ -88,7 +88,8 @@ struct Parts {
 
 /// A member's log as stored on disk.
 pub struct Stored {
-    /// The candidates for the log's base.
+    /// The positions at which the log may start. [`Log::open`] uses the latest one that `applied`
+    /// has reached.
     pub bases: Vec<Base>,
     /// The slots by index, without a gap.
     pub slots: Vec<Slot>,

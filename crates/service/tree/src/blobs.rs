@@ -133,7 +133,7 @@ impl Blobs {
         (self.move_to_fit(place, head, size, data), old)
     }
 
-    /// Moves a blob to storage for `size` bytes, keeping its first `head` bytes.
+    /// Reallocates a blob to hold `size` bytes, keeping its first `head` bytes.
     fn move_to_fit(&mut self, place: u32, head: usize, size: usize, data: Option<&[u8]>) -> u32 {
         let mut head_bytes = Vec::with_capacity(head);
         head_bytes.extend_from_slice(&self.slot(place)[..head]);

@@ -30,8 +30,9 @@ pub(crate) struct Arguments {
 }
 
 const AFTER_HELP: &str = "\
-Agents in a datacenter discover each other once each knows some others: `--join HOST`. They gossip
-on port 8301, over UDP and TCP. Datacenters connect with `--wan-join HOST`, on port 8302.
+Use `--join HOST` to point each agent at some other agents in its datacenter; it then discovers the
+rest. Agents gossip on port 8301, over UDP and TCP. Datacenters connect with `--wan-join HOST`, on
+port 8302.
 
 The agent also takes the flags, environment and files of `consul agent`, such as `-config-dir DIR`
 and `-config-file FILE`. The flags above override them. SIGHUP reloads the files.

@@ -17,8 +17,8 @@ pub struct Roster<'a> {
 }
 
 impl Links {
-    /// Whether the connections already match the configuration `version`: its log index, and
-    /// whether it is final.
+    /// Whether the connections already match a configuration. `version` holds that configuration's
+    /// log index, and a flag that is true if the configuration is final.
     #[must_use]
     #[inline]
     pub fn is_following(&self, version: (u64, bool)) -> bool {

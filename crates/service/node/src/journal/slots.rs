@@ -1,5 +1,5 @@
-//! Writes the records of a member whose engine keeps its own log, as Raft does, to a journal of
-//! slots.
+//! Writes a member's records to a journal of slots. Used for engines that keep their own log, such
+//! as Raft.
 //!
 //! A slot is an entry in the `storage` journal, keyed by its index. The start of the log, its base,
 //! is a checkpoint in that journal. When a tree arrives from another member, the new base is first

@@ -152,8 +152,8 @@ impl<D: Disk> Recovery<D> {
         self.load_newest(&self.candidates, None, target, skipped)
     }
 
-    /// Feeds the first valid snapshot in `candidates` (newest first), skipping any that may include
-    /// transactions after `end`.
+    /// Loads the first valid snapshot in `candidates` (sorted newest first) into `target`. Skips
+    /// snapshots that may include transactions after `end`.
     fn load_newest<R: Restore>(
         &self,
         candidates: &[SnapshotFile],

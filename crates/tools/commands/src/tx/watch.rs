@@ -46,7 +46,7 @@ mod tests {
     use std::time::Duration;
     use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-    /// Forwards each list once it is complete.
+    /// A fake terminal that buffers output, and sends it to the test on `flush`.
     struct Screen(Vec<u8>, UnboundedSender<String>);
 
     impl Write for Screen {
