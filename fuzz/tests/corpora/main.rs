@@ -23,7 +23,7 @@ macro_rules! corpora {
         $(
             #[test]
             fn $name() {
-                run_corpus(stringify!($name));
+                run_corpus(stringify!($name), SAMPLE_PERCENT);
             }
         )*
     };
@@ -39,6 +39,17 @@ corpora! {
     ring_replica member_introduction
     bridged_node consul_filter consul_request dns_query gossip_member registry_agent registry_state
     consul_config sealed_datagrams lab_link console_input
+}
+
+/// The share of its mutations that the test of each target runs.
+const SAMPLE_PERCENT: u32 = 10;
+
+#[test]
+#[ignore = "long"]
+fn every_target_survives_all_its_mutations() {
+    for name in TESTED {
+        run_corpus(name, 100);
+    }
 }
 
 #[test]
@@ -65,7 +76,7 @@ fn the_meter_sees_what_is_allocated() {
     assert!(meter::peak_of(|| {}) < 1 << 10);
 }
 
-fn run_corpus(name: &str) {
+fn run_corpus(name: &str, percent: u32) {
     let target = TARGETS.iter().find(|target| target.name == name).unwrap();
     let read = |path: PathBuf| (fs::read(&path).unwrap(), path);
     let seeds: Vec<(Vec<u8>, PathBuf)> =
@@ -75,7 +86,7 @@ fn run_corpus(name: &str) {
     }
     let mut rng =
         Rng::new(name.bytes().fold(1_u64, |seed, byte| seed.rotate_left(8) ^ u64::from(byte)));
-    for number in 0..target.mutations {
+    for number in 0..target.mutations * percent / 100 {
         let (seed, path) = rng.pick(&seeds).clone();
         let other = &rng.pick(&seeds).0;
         let input = mutate::mutate(&mut rng, &seed, other);

@@ -2,7 +2,7 @@
 //!
 //! `debug_assert!` would not run in tests: the test profile disables debug assertions in the other
 //! crates of the workspace, because they also enable the standard library's checks of its own
-//! unsafe code. Those checks slow down both the build and the simulators.
+//! unsafe code. Those checks slow down the simulators.
 
 /// Whether [`test_assert!`](crate::test_assert) checks its condition.
 #[doc(hidden)]

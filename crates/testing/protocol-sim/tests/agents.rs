@@ -3,15 +3,26 @@
 use protocol_sim::agents::{Reached, simulate};
 use sim_kit::{Counts, Run, Trace, explain, seeds};
 
-/// More seeds: `quorate sim agents`.
-#[test]
-fn agents_survive_faults() {
+fn run(range: std::ops::Range<u64>) -> Reached {
     let mut all = Reached::default();
-    seeds::for_each(0..24, |seed| {
+    seeds::for_each(range, |seed| {
         let report = simulate(Run::new(seed));
         assert!(report.violation.is_none(), "{}", explain(&report, &simulate));
         all.add(&report.counts);
     });
+    all
+}
+
+#[test]
+fn some_seeds_pass() {
+    run(0..4);
+}
+
+/// More seeds: `quorate sim agents`.
+#[test]
+#[ignore = "long"]
+fn agents_survive_faults() {
+    let all = run(0..24);
     let Reached { restarts, guarded, external, ended, .. } = all;
     assert!(restarts > 50 && guarded > 50 && external > 300 && ended > 100, "{all}");
 }

@@ -16,6 +16,7 @@ fn seeds(from: u64, seeds: u64) -> Reached {
 }
 
 #[test]
+#[ignore = "long"]
 fn raft_ensembles_converge_and_cover_rare_cases() {
     let campaign = Campaign { from: 0, seeds: 60, threads: 2, twice: 20, failures_max: 1 };
     let (reached, failed) = campaign.run(|seed| run(seed, members_over(EngineKind::Raft, seed)));
@@ -38,6 +39,7 @@ fn raft_ensembles_converge_and_cover_rare_cases() {
 
 /// Members serve clients on an engine that is unknown to the product.
 #[test]
+#[ignore = "long"]
 fn service_runs_on_a_custom_engine() {
     let campaign = Campaign { from: 0, seeds: 60, threads: 2, twice: 10, failures_max: 1 };
     let (reached, failed) = campaign.run(|seed| {
@@ -77,6 +79,7 @@ fn without_a_primary(seed: u64) -> Options {
 /// Every member proposes the requests of its own clients, and all must compute the same
 /// transactions.
 #[test]
+#[ignore = "long"]
 fn members_without_a_primary_compute_the_same_transactions() {
     let campaign = Campaign { from: 0, seeds: 60, threads: 2, twice: 10, failures_max: 1 };
     let (reached, failed) = campaign.run(|seed| run(seed, without_a_primary(seed)));
@@ -99,6 +102,16 @@ fn some_ensembles_converge() {
 }
 
 #[test]
+fn some_ensembles_of_the_other_engines_converge() {
+    let campaign = Campaign { from: 0, seeds: 6, threads: 2, twice: 20, failures_max: 1 };
+    for engine in [EngineKind::Raft, EngineKind::Paxos, EngineKind::Totem] {
+        let (_, failed) = campaign.run(|seed| run(seed, members_over(engine, seed)));
+        assert!(failed.is_empty(), "{}", failed[0]);
+    }
+}
+
+#[test]
+#[ignore = "long"]
 fn more_ensembles_converge_and_cover_rare_cases() {
     let reached = seeds(0, 130);
     for fault in sim::faults::ENSEMBLE {
@@ -198,6 +211,7 @@ fn a_caller_can_kill_the_leader_and_start_it_again() -> Result<(), Violation> {
 }
 
 #[test]
+#[ignore = "long"]
 fn paxos_ensembles_converge_and_cover_rare_cases() {
     let campaign = Campaign { from: 0, seeds: 60, threads: 2, twice: 20, failures_max: 1 };
     let (reached, failed) = campaign.run(|seed| run(seed, members_over(EngineKind::Paxos, seed)));
@@ -217,6 +231,7 @@ fn paxos_ensembles_converge_and_cover_rare_cases() {
 }
 
 #[test]
+#[ignore = "long"]
 fn totem_ensembles_converge_and_cover_rare_cases() {
     let campaign = Campaign { from: 0, seeds: 60, threads: 2, twice: 20, failures_max: 1 };
     let (reached, failed) = campaign.run(|seed| run(seed, members_over(EngineKind::Totem, seed)));

@@ -42,12 +42,14 @@ fn with_only(
 }
 
 #[test]
+#[ignore = "long"]
 fn changed_settings_do_not_alter_replayed_transactions() {
     let reached = with_only((EngineKind::Totem, 24), Fault::ChangeSetting, 3, |_| {});
     assert!(reached.settings_changed >= 50, "{reached}");
 }
 
 #[test]
+#[ignore = "long"]
 fn every_engine_follows_edited_server_lines() {
     for engine in [EngineKind::Zab, EngineKind::Raft, EngineKind::Paxos, EngineKind::Totem] {
         let reached = with_only((engine, 12), Fault::EditMembers, 4, |options| {
@@ -64,6 +66,7 @@ fn every_engine_follows_edited_server_lines() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_follower_whose_tree_differs_stops_serving_and_resynchronizes() {
     let reached = with_only((EngineKind::Zab, 12), Fault::Diverge, 2, |_| {});
     assert!(reached.replaced_disks >= 8, "{reached}");
@@ -71,6 +74,7 @@ fn a_follower_whose_tree_differs_stops_serving_and_resynchronizes() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_preferred_voter_that_cannot_dial_causes_no_elections() {
     let plan = |seed| (seed, with_strikes(EngineKind::Paxos, seed, (Fault::OneWayDial, 1), |_| {}));
     // With three voters, the preferred voter and the leader would be a quorum.
@@ -93,6 +97,7 @@ fn a_preferred_voter_that_cannot_dial_causes_no_elections() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_member_that_is_cut_off_is_not_synced() {
     for engine in [EngineKind::Zab, EngineKind::Raft, EngineKind::Paxos, EngineKind::Totem] {
         for seed in 0..8 {
@@ -108,6 +113,7 @@ fn a_member_that_is_cut_off_is_not_synced() {
 }
 
 #[test]
+#[ignore = "long"]
 fn sessions_live_while_the_ring_works_and_one_link_is_blocked() {
     let campaign = Campaign { from: 0, seeds: 40, threads: 2, twice: 0, failures_max: 1 };
     let (_, failed) = campaign.run(|seed| {
@@ -125,6 +131,7 @@ fn sessions_live_while_the_ring_works_and_one_link_is_blocked() {
 }
 
 #[test]
+#[ignore = "long"]
 fn skewed_clocks_expire_no_node_early() {
     let reached =
         with_only((EngineKind::Totem, 24), Fault::ClockSkew, 4, |options| options.ttl_nodes = true);
@@ -132,6 +139,7 @@ fn skewed_clocks_expire_no_node_early() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_member_that_cannot_dial_keeps_its_sessions_and_catches_up() {
     let reached = with_only((EngineKind::Totem, 24), Fault::OneWayDial, 1, |_| {});
     assert!(reached.faults[&Fault::OneWayDial] >= 12, "{reached}");

@@ -1,7 +1,7 @@
 //! Tests of clients that run recipes.
 
 use broadcast::EngineKind;
-use sim::{Reached, recipes, run};
+use sim::{Reached, recipe_names, recipes, run};
 use sim_kit::Campaign;
 
 fn seeds(from: u64, seeds: u64, engine: EngineKind, recipe: &str) -> Reached {
@@ -21,6 +21,14 @@ fn assert_marks(reached: &Reached, marks: &[(&str, u64)]) {
 }
 
 #[test]
+fn every_recipe_survives_some_seeds() {
+    for recipe in recipe_names() {
+        seeds(0, 4, EngineKind::Zab, recipe);
+    }
+}
+
+#[test]
+#[ignore = "long"]
 fn locks_are_exclusive_and_no_client_starves() {
     let reached = seeds(0, 80, EngineKind::Zab, "locks");
     for fault in sim::faults::RECIPES {
@@ -41,28 +49,33 @@ fn locks_are_exclusive_and_no_client_starves() {
 }
 
 #[test]
+#[ignore = "long"]
 fn locks_hold_over_raft() {
     seeds(0, 30, EngineKind::Raft, "locks");
 }
 
 #[test]
+#[ignore = "long"]
 fn locks_hold_over_paxos() {
     seeds(0, 15, EngineKind::Paxos, "locks");
 }
 
 #[test]
+#[ignore = "long"]
 fn there_are_never_too_many_leases() {
     let reached = seeds(0, 30, EngineKind::Zab, "semaphores");
     assert_marks(&reached, &[("held", 200), ("lost", 10), ("waiting", 200)]);
 }
 
 #[test]
+#[ignore = "long"]
 fn caches_never_regress_and_converge_to_the_tree() {
     let reached = seeds(0, 30, EngineKind::Zab, "caches");
     assert_marks(&reached, &[("copied", 200), ("followed", 5000), ("caught up", 50)]);
 }
 
 #[test]
+#[ignore = "long"]
 fn tasks_have_one_owner_and_members_find_each_other() {
     let reached = seeds(0, 100, EngineKind::Zab, "tasks");
     let marks = [("task begun", 1000), ("waiting", 100), ("lost", 200), ("seen by all", 200)];

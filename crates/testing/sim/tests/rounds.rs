@@ -14,21 +14,25 @@ fn mark(recipe: &str, seeds: u64, mark: &str) -> u64 {
 }
 
 #[test]
+#[ignore = "long"]
 fn members_pass_a_barrier_together() {
     assert!(mark("barriers", 60, "held") > 1000);
 }
 
 #[test]
+#[ignore = "long"]
 fn items_are_confirmed_once_and_none_is_lost() {
     assert!(mark("queues", 60, "confirmed") > 1000);
 }
 
 #[test]
+#[ignore = "long"]
 fn increments_count_once() {
     assert!(mark("counters", 40, "done") > 4000);
 }
 
 #[test]
+#[ignore = "long"]
 fn a_value_is_decided_once() {
     assert!(mark("decisions", 40, "second") > 2000);
 }

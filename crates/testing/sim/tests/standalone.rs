@@ -15,6 +15,12 @@ fn seeds(range: std::ops::Range<u64>) -> Reached {
 }
 
 #[test]
+fn some_seeds_converge() {
+    seeds(0..20);
+}
+
+#[test]
+#[ignore = "long"]
 fn fixed_seeds_converge_and_cover_rare_cases() {
     let reached = seeds(0..150);
     for fault in sim::faults::STANDALONE {
@@ -46,6 +52,7 @@ fn fixed_seeds_converge_and_cover_rare_cases() {
 }
 
 #[test]
+#[ignore = "long"]
 fn more_fixed_seeds_converge() {
     seeds(150..300);
 }

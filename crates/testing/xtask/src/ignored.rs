@@ -1,24 +1,30 @@
 //! `cargo xtask ignored GROUP`: runs the tests that `cargo test` skips.
 //!
 //! A test that needs more than Rust has an attribute such as `#[ignore = "needs ZooKeeper, root"]`,
-//! and fails if it is run without these prerequisites. A test that takes too long for the gate has
-//! the reason `slow`, or `needs ZooKeeper; slow`. The reason alone determines the groups in which a
-//! test runs, and every ignored test is in at least one group.
+//! and fails if it is run without these prerequisites. A test that takes too long for `cargo test`
+//! has the reason `long`; it may only compute, because the gate runs it at the lowest priority. A
+//! test that takes too long even for the gate has the reason `slow`, or `needs ZooKeeper; slow`.
+//! The reason alone determines the groups in which a test runs, and every ignored test is in at
+//! least one group.
 
 use crate::tree;
 use anyhow::{Context, Result, bail, ensure};
 use std::path::Path;
 
-pub(crate) const USAGE: &str = "ignored gate|slow|upgrade|zookeeper-3.9 [NEXTEST ARGUMENT ...]";
+pub(crate) const USAGE: &str =
+    "ignored gate|long|slow|upgrade|zookeeper-3.9 [NEXTEST ARGUMENT ...]";
 
 pub(crate) fn run(args: &[&str]) -> Result<()> {
     let mut command = tree::command("cargo");
     let is_member: fn(&Ignored) -> bool = match args.first() {
-        Some(&"gate") => {
-            |test| !test.is_slow && !test.needs(NEWEST_ZOOKEEPER) && !test.needs(PREVIOUS_RELEASE)
-        }
+        Some(&"gate") => |test| {
+            test.cost == Cost::Usual
+                && !test.needs(NEWEST_ZOOKEEPER)
+                && !test.needs(PREVIOUS_RELEASE)
+        },
+        Some(&"long") => |test| test.cost == Cost::Long,
         Some(&"upgrade") => |test| test.needs(PREVIOUS_RELEASE),
-        Some(&"slow") => |test| test.is_slow && !test.needs(NEWEST_ZOOKEEPER),
+        Some(&"slow") => |test| test.cost == Cost::Slow && !test.needs(NEWEST_ZOOKEEPER),
         Some(&"zookeeper-3.9") => {
             command.env("E2E_REFERENCE", "3.9");
             |test| test.needs("ZooKeeper") || test.needs(NEWEST_ZOOKEEPER)
@@ -28,7 +34,7 @@ pub(crate) fn run(args: &[&str]) -> Result<()> {
     let tests = all()?;
     let names: Vec<&str> = tests.iter().filter(|test| is_member(test)).map(|t| &*t.name).collect();
     command.args(["nextest", "run", "--workspace", "--run-ignored", "only", "--no-fail-fast"]);
-    // These tests mostly wait for other processes.
+    // Except for the long ones, these tests mostly wait for other processes.
     command.args(["--test-threads", "3"]);
     command.args(["-E", &format!("test(/(^|::)({})$/)", names.join("|"))]).args(&args[1..]);
     ensure!(
@@ -47,7 +53,14 @@ pub(crate) fn check(complaints: &mut Vec<String>) {
 struct Ignored {
     name: String,
     needs: Vec<String>,
-    is_slow: bool,
+    cost: Cost,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Cost {
+    Usual,
+    Long,
+    Slow,
 }
 
 impl Ignored {
@@ -74,12 +87,15 @@ fn parse(source: &str) -> Result<Vec<Ignored>> {
         let reason = rest.split('"').nth(1).with_context(|| format!("{line} has no reason"))?;
         let name = lines.find_map(|line| line.split_once("fn ")?.1.split('(').next());
         let name = name.with_context(|| format!("no test follows {line}"))?.to_owned();
-        let mut test = Ignored { name, needs: Vec::new(), is_slow: false };
+        let mut test = Ignored { name, needs: Vec::new(), cost: Cost::Usual };
         for part in reason.split("; ") {
             match part.strip_prefix("needs ") {
                 Some(needs) => test.needs.extend(needs.split(", ").map(str::to_owned)),
-                None if part == "slow" => test.is_slow = true,
-                None => bail!("{line}: a reason is `needs A, B`, `slow` or `needs A; slow`"),
+                None if part == "slow" => test.cost = Cost::Slow,
+                None if reason == "long" => test.cost = Cost::Long,
+                None => {
+                    bail!("{line}: a reason is `needs A, B`, `long`, `slow` or `needs A; slow`")
+                }
             }
         }
         if let Some(unknown) = test.needs.iter().find(|need| !NEEDS.contains(&need.as_str())) {
@@ -114,14 +130,20 @@ const NEEDS: [&str; 12] = [
 
 #[cfg(test)]
 mod tests {
-    use super::{Ignored, parse};
+    use super::{Cost, Ignored, parse};
 
     #[test]
     fn the_reason_says_what_a_test_needs() {
         let source =
             "#[test]\nfn a() {}\n  #[ignore = \"needs root, kazoo; slow\"]\nasync fn b() {}";
         let needs = vec!["root".to_owned(), "kazoo".to_owned()];
-        assert_eq!(parse(source).unwrap(), [Ignored { name: "b".into(), needs, is_slow: true }]);
+        assert_eq!(parse(source).unwrap(), [Ignored { name: "b".into(), needs, cost: Cost::Slow }]);
+    }
+
+    #[test]
+    fn a_long_test_has_no_prerequisites() {
+        assert_eq!(parse("#[ignore = \"long\"]\nfn a() {}").unwrap()[0].cost, Cost::Long);
+        assert!(parse("#[ignore = \"needs root; long\"]\nfn a() {}").is_err());
     }
 
     #[test]

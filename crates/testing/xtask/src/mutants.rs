@@ -112,7 +112,7 @@ fn is_caught(copy: &Path, mutant: &Mutant) -> Result<bool> {
 
 /// Whether the tests pass. It is an error if the mutant does not build, or if no test runs.
 fn survives(copy: &Path, tests: &str) -> Result<bool> {
-    let nextest = format!("cargo nextest run --cargo-profile {} {tests}", profile(tests));
+    let nextest = format!("cargo nextest run {} {tests}", flags(tests));
     // The timeout excludes the build, or a slow build would look like a mutant that loops.
     let run = format!("timeout {SECONDS_MAX} {nextest} --max-fail 1:immediate");
     let output = tree::command("sh")
@@ -129,10 +129,15 @@ fn survives(copy: &Path, tests: &str) -> Result<bool> {
     }
 }
 
-/// Only the simulators run long enough to be worth optimizing.
-fn profile(tests: &str) -> &'static str {
+/// Only the simulators run long enough to be worth optimizing. `cargo test` ignores their longer
+/// tests.
+fn flags(tests: &str) -> &'static str {
     let package = tests.strip_prefix("-p ").and_then(|words| words.split(' ').next());
-    if package.is_some_and(|name| SIMULATORS.contains(&name)) { "incremental" } else { "dev" }
+    if package.is_some_and(|name| SIMULATORS.contains(&name)) {
+        "--cargo-profile incremental --run-ignored all"
+    } else {
+        "--cargo-profile dev"
+    }
 }
 
 /// The packages whose tests run many seeds.

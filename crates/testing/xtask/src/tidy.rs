@@ -57,7 +57,7 @@ fn source(path: &Path, text: &str) -> Vec<String> {
         complaints.extend(words::in_source(text));
     }
     for (at, line) in text.lines().enumerate() {
-        if line.trim_start().starts_with("debug_assert") {
+        if uses_debug_assert(line) && !path.ends_with("tidy.rs") {
             complaints.push(format!("line {}: tests skip this; use base::test_assert!", at + 1));
         }
         for word in BANNED {
@@ -67,6 +67,11 @@ fn source(path: &Path, text: &str) -> Vec<String> {
         }
     }
     complaints
+}
+
+fn uses_debug_assert(line: &str) -> bool {
+    let code = line.split("//").next().unwrap_or_default();
+    ["debug_assert!", "debug_assert_eq!", "debug_assert_ne!"].iter().any(|name| code.contains(name))
 }
 
 fn check_crate_directory(dir: &Path, complaints: &mut Vec<String>) -> Result<()> {

@@ -108,6 +108,7 @@ fn gate(commit: u64) -> Vec<Step> {
         step("clippy", clippy).in_background(),
         step("tests", TESTS).on(Binary::Test),
         step("peers", "cargo xtask ignored gate").on(Binary::Test),
+        step("long", "cargo xtask ignored long").on(Binary::Test).in_background(),
     ];
     let samples = SIMULATIONS.iter().map(|it| it.step("", it.sample(commit)));
     let explore = [

@@ -74,6 +74,7 @@ fn history_of_the_later_epoch_wins_over_a_longer_one() {
 /// Members 1 and 2 are a quorum of the three-voter configuration, and the other members are a
 /// quorum of the five-voter configuration.
 #[test]
+#[ignore = "long"]
 fn partition_during_reconfiguration_lets_at_most_one_side_commit() {
     let (three, five): ((&[u64], &[u64]), _) =
         ((&[1, 2, 3], &[4, 5]), (&[1, 2, 3, 4, 5][..], &[][..]));
@@ -123,6 +124,7 @@ fn member_unaware_of_its_exclusion_serves_no_read() {
 /// A member that has caught up starts a new epoch without a new ring, and the ring keeps confirming
 /// reads in the meantime.
 #[test]
+#[ignore = "long"]
 fn a_read_between_two_epochs_of_one_ring_sees_all_that_is_decided() {
     for (writer, reader) in [(1, 2), (1, 3), (2, 1), (2, 3), (3, 1), (3, 2)] {
         for (before, after) in (0..16).flat_map(|before| (0..16).map(move |after| (before, after)))
