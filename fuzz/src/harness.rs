@@ -310,7 +310,7 @@ impl Harness {
         let mut restored = snapshot.finish(&self.tree);
         for Proposal { item, .. } in &log {
             let record = TxnRecord::decode(item).expect("the order holds transactions only");
-            restored.apply(&record, &mut |_| {});
+            restored.replay(&record);
         }
         trees::same(&self.tree, &restored);
     }

@@ -60,7 +60,7 @@ fn apply(tree: &mut Tree, txn: Txn<'_>) {
     let zxid = tree.last_zxid().next().0;
     let op = txn.op().number();
     let header = TxnHeader { client_id: 0, cxid: 0, zxid, time: 1_000, op };
-    tree.apply(&TxnRecord { header, txn, digest: None }, &mut |_| {});
+    tree.replay(&TxnRecord { header, txn, digest: None });
 }
 
 /// A snapshot that is taken while the tree changes.

@@ -61,7 +61,9 @@ impl Paxos {
         let followers = match &self.role {
             Activity::Leading(leader) => {
                 let peers = leader.peers.iter();
-                peers.map(|(node, progress)| (*node, (progress.matched, progress.state))).collect()
+                sorted::insert_all(
+                    peers.map(|(node, progress)| (*node, (progress.matched, progress.state))),
+                )
             }
             Activity::Following | Activity::Preparing(_) | Activity::Silent => BTreeMap::new(),
         };

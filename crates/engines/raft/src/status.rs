@@ -67,7 +67,9 @@ impl Raft {
         let followers = match &self.role {
             Activity::Leader(leader) => {
                 let peers = leader.peers.iter();
-                peers.map(|(node, progress)| (*node, (progress.matched, progress.state))).collect()
+                sorted::insert_all(
+                    peers.map(|(node, progress)| (*node, (progress.matched, progress.state))),
+                )
             }
             Activity::Follower(_) | Activity::Candidate(_) | Activity::Silent => BTreeMap::new(),
         };

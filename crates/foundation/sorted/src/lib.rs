@@ -28,5 +28,13 @@ pub use map::SortedMap;
 pub use set::SortedSet;
 pub use sort::StableSort;
 
+/// Like `collect`, for a `BTreeMap` or `BTreeSet` that a public API requires. Their `collect`
+/// sorts the items first, and the compiler generates that sort again for each call.
+pub fn insert_all<C: Default + Extend<T>, T>(items: impl IntoIterator<Item = T>) -> C {
+    let mut collection = C::default();
+    collection.extend(items);
+    collection
+}
+
 #[cfg(test)]
 mod tests;

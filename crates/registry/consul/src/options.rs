@@ -5,7 +5,7 @@ use crate::refusal::Refusal;
 use crate::site::Site;
 use crate::span;
 use registry::view::NodeView;
-use sorted::{SortedMap, StableSort};
+use sorted::SortedMap;
 use std::time::Duration;
 
 /// The parameters of a read request.
@@ -107,9 +107,7 @@ impl<'r> Options<'r> {
                 distances.get(node).copied().unwrap_or(Duration::MAX)
             })
         };
-        items.stable_sort_by_key(|item| {
-            (!node(item).eq_ignore_ascii_case(near), distance(node(item)))
-        });
+        items.sort_by_key(|item| (!node(item).eq_ignore_ascii_case(near), distance(node(item))));
     }
 }
 

@@ -19,11 +19,11 @@ pub(crate) fn read(
 ) -> Result<Option<Arc<CertifiedKey>>, Error> {
     let Some(store) = &options.key_store else { return Ok(None) };
     let keys = store::read(store)?.keys;
-    let mut pairs: Vec<(&KeyEntry, &CertificateDer<'static>)> =
-        keys.iter().flat_map(|entry| entry.chain.iter().map(move |own| (entry, own))).collect();
-    pairs.sort_by_cached_key(|(_, own)| !parse(own).is_some_and(|it| it.validity().is_valid()));
+    let pairs = keys.iter().flat_map(|entry| entry.chain.iter().map(move |own| (entry, own)));
+    let (valid, others): (Vec<(&KeyEntry, &CertificateDer<'static>)>, Vec<_>) =
+        pairs.partition(|(_, own)| parse(own).is_some_and(|it| it.validity().is_valid()));
     let mut causes = Vec::new();
-    for (entry, own) in pairs {
+    for (entry, own) in valid.into_iter().chain(others) {
         match signer::load(&entry.key, own, provider) {
             Ok(key) => return Ok(Some(Arc::new(CertifiedKey::new(chain(own, &entry.chain), key)))),
             Err(cause) => causes.push((parse(own).is_some_and(|it| it.is_ca()), cause)),

@@ -203,7 +203,7 @@ impl Watches {
     #[must_use]
     pub fn data_by_connection(&self) -> BTreeMap<ConnectionId, Vec<Arc<str>>> {
         let paths = |set: &SortedSet<Arc<str>>| set.iter().map(Arc::clone).collect();
-        self.data.connections.iter().map(|(c, set)| (*c, paths(set))).collect()
+        sorted::insert_all(self.data.connections.iter().map(|(c, set)| (*c, paths(set))))
     }
 }
 

@@ -442,7 +442,7 @@ impl Restore for Target<'_> {
         // records can safely be reapplied.
         let at = Zxid(txn.header.zxid);
         if at > tree.last_zxid() {
-            tree.apply(txn, &mut |_| {});
+            tree.replay(txn);
             self.recent.push(at, payload);
         }
         Ok(())

@@ -21,7 +21,7 @@ pub(crate) fn dirs() -> Dirs {
 }
 
 pub(crate) fn apply(tree: &mut Tree, payload: &[u8]) {
-    tree.apply(&TxnRecord::decode(payload).unwrap(), &mut |_| {});
+    tree.replay(&TxnRecord::decode(payload).unwrap());
 }
 
 pub(crate) fn record(zxid: i64, session: i64, txn: Txn<'_>) -> Bytes {

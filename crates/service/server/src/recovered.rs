@@ -114,7 +114,8 @@ pub(crate) fn recover<D: Disk>(disk: &D, settings: &Settings) -> Result<Found<D>
 /// The disk state that ZAB's safeguards need, read before recovery changes it.
 fn zab_registers<D: Disk>(disk: &D, dirs: &Dirs) -> Result<BTreeMap<String, i64>, storage::Error> {
     let identity = storage::read_number(disk, &dirs.snapshots().join(zab::ENSEMBLE_ID))?;
-    let mut registers = BTreeMap::from([(zab::ENSEMBLE_ID.to_owned(), identity.unwrap_or(0))]);
+    let mut registers = BTreeMap::new();
+    registers.insert(zab::ENSEMBLE_ID.to_owned(), identity.unwrap_or(0));
     // Recovery checks the same file, and reports any error.
     if disk.exists(&dirs.log.join(storage::INITIALIZE)).unwrap_or(false) {
         registers.insert(storage::INITIALIZE.to_owned(), 1);

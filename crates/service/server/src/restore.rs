@@ -126,7 +126,7 @@ pub(crate) fn advance_zxid_past(tree: &mut Tree, last: Zxid, now: WallTime) {
     let header = TxnHeader { client_id: 0, cxid: 0, zxid: last.0 + 1, time: now.0, op };
     // A no-op transaction, which can occur in any server's log.
     let record = TxnRecord { header, txn: Txn::Error(0), digest: None };
-    tree.apply(&record, &mut |_| {});
+    tree.replay(&record);
 }
 
 /// Removes the temporary directories of a restore or an export that a crash left behind.

@@ -7,7 +7,6 @@
 //! Source: ZooKeeper's `DataTree.processTxn`.
 
 use crate::change::{Applied, Change, DigestMismatch, OpResult, Results};
-use crate::digest::Expected;
 use crate::foresight::Foreseen;
 use crate::nodes::ROOT;
 use crate::quota;
@@ -35,6 +34,11 @@ impl Tree {
         on_change: &mut impl FnMut(Change<'_>),
     ) -> Applied {
         self.apply_foreseen(record, std::iter::empty(), on_change)
+    }
+
+    /// Like [`Tree::apply`], for a caller that has no watchers to notify.
+    pub fn replay(&mut self, record: &TxnRecord<'_>) -> Applied {
+        self.apply(record, &mut |_| {})
     }
 
     /// Like [`Tree::apply`], for a caller that has prepared the transaction against this tree.
@@ -75,57 +79,6 @@ impl Tree {
     /// from now on.
     pub fn begin_epoch(&mut self, at: Zxid) {
         self.last_zxid = self.last_zxid.max(at);
-    }
-
-    /// Sets the digest recorded in a snapshot: the tree is fuzzy until `zxid` is applied, and must
-    /// then have this digest. Transaction digests are not compared before that. If the tree is
-    /// already at `zxid`, the digest is compared immediately; if the tree is past it, the digest is
-    /// ignored.
-    pub fn expect_digest(&mut self, zxid: Zxid, digest: u64) -> Option<DigestMismatch> {
-        if zxid <= Zxid::ZERO || zxid < self.last_zxid {
-            return None;
-        }
-        self.digests.expected = Some(Expected::At(zxid, digest));
-        if zxid > self.last_zxid {
-            return None;
-        }
-        let expected = self.digests.applied(zxid, None)?;
-        Some(DigestMismatch { expected, actual: self.digests.total() })
-    }
-
-    /// Marks the tree as fuzzy: it may contain changes from an unknown number of transactions after
-    /// its last one. Digest mismatches are ignored until a transaction's digest matches for the
-    /// first time.
-    pub fn expect_fuzzy(&mut self) {
-        self.digests.expected = Some(Expected::RECEIVED);
-    }
-
-    /// Declares that the tree has caught up with everything its snapshot may have contained, so the
-    /// next digest must match. Without this call, a tree that has really diverged would still be
-    /// treated as fuzzy.
-    pub fn expect_exact(&mut self) {
-        self.digests.expected.take_if(|expected| matches!(expected, Expected::Within(_)));
-    }
-
-    /// True if the tree is not fuzzy and its digest differs from the one that its last transaction
-    /// carried. A wrong digest in a snapshot does not count, because ZooKeeper records a wrong
-    /// digest if it takes the snapshot during a multi.
-    #[must_use]
-    #[inline]
-    pub fn is_disputed(&self) -> bool {
-        self.digests.is_disputed && self.digests.expected.is_none()
-    }
-
-    /// The digest after this transaction, if it is in [`Tree::digest_log`].
-    #[must_use]
-    pub fn digest_after(&self, zxid: Zxid) -> Option<u64> {
-        self.digests.logged(zxid)
-    }
-
-    /// Makes [`Tree::digest_mismatches`] show a mismatch that was detected outside of
-    /// [`Tree::apply`].
-    pub fn count_divergence(&mut self) {
-        self.digests.mismatches = self.digests.mismatches.max(1);
     }
 
     /// Removes a session and deletes its ephemeral nodes, such as those that a replay left without

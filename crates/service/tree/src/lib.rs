@@ -20,6 +20,7 @@ mod apply;
 mod blobs;
 mod change;
 mod digest;
+mod divergence;
 mod foresight;
 mod index;
 mod insert;

@@ -21,7 +21,7 @@ fn apply(tree: &mut Tree, zxid: i64, op: &Op) -> Applied {
 
 fn apply_by(tree: &mut Tree, session: i64, zxid: i64, op: &Op) -> Applied {
     let bytes = record(session, zxid, op);
-    tree.apply(&TxnRecord::decode(&bytes).unwrap(), &mut |_| {})
+    tree.replay(&TxnRecord::decode(&bytes).unwrap())
 }
 
 fn err(tree: &mut Tree, zxid: i64, op: &Op) -> i32 {
@@ -380,7 +380,7 @@ fn wrong_digest_is_counted_and_reported() {
     let bytes = record(1, 1, &create("/a"));
     let mut record = TxnRecord::decode(&bytes).unwrap();
     record.digest = Some(wire::TxnDigest { version: 2, tree: 1 });
-    let applied = tree.apply(&record, &mut |_| {});
+    let applied = tree.replay(&record);
     let mismatch = applied.digest_mismatch.unwrap();
     assert_eq!((mismatch.expected, mismatch.actual), (1, tree.digest()));
     assert_eq!(tree.digest_mismatches(), 1);

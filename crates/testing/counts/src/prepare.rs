@@ -101,7 +101,7 @@ fn open_session(tree: &mut Tree) {
     let zxid = tree.last_zxid().next().0;
     let header = TxnHeader { client_id: SESSION.0, cxid: 0, zxid, time: WALL.0, op: -10 };
     let txn = Txn::CreateSession { timeout_ms: 30_000 };
-    tree.apply(&TxnRecord { header, txn, digest: None }, &mut |_| {});
+    tree.replay(&TxnRecord { header, txn, digest: None });
 }
 
 /// The number of nodes in the tree.

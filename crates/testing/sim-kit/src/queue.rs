@@ -2,18 +2,23 @@
 
 use base::Time;
 use std::collections::BTreeMap;
+use std::ops::Bound;
 
 /// Future events, ordered by time. Events with the same time keep the order in which they were
 /// added.
 #[derive(Clone, Debug)]
 pub struct Queue<E> {
-    events: BTreeMap<(Time, u64), E>,
+    /// The index in `slots` of each event, by time and number. The type of the map does not depend
+    /// on `E`, so all simulators share its code.
+    order: BTreeMap<(Time, u64), usize>,
+    slots: Vec<Option<E>>,
+    free: Vec<usize>,
     added: u64,
 }
 
 impl<E> Default for Queue<E> {
     fn default() -> Queue<E> {
-        Queue { events: BTreeMap::new(), added: 0 }
+        Queue { order: BTreeMap::new(), slots: Vec::new(), free: Vec::new(), added: 0 }
     }
 }
 
@@ -21,53 +26,112 @@ impl<E> Queue<E> {
     /// Adds an event. Returns its number, which is unique in this queue.
     pub fn push(&mut self, at: Time, event: E) -> u64 {
         self.added += 1;
-        self.events.insert((at, self.added), event);
+        let slot = self.free.pop().unwrap_or_else(|| {
+            self.slots.push(None);
+            self.slots.len() - 1
+        });
+        self.slots[slot] = Some(event);
+        self.order.insert((at, self.added), slot);
         self.added
     }
 
     /// The time of the next event.
     #[must_use]
     pub fn next_at(&self) -> Option<Time> {
-        self.events.first_key_value().map(|((at, _), _)| *at)
+        self.order.first_key_value().map(|((at, _), _)| *at)
     }
 
     /// Removes the next event, unless it is later than `until`.
     pub fn pop(&mut self, until: Time) -> Option<(Time, E)> {
-        let first = self.events.first_entry().filter(|first| first.key().0 <= until)?;
-        Some((first.key().0, first.remove()))
+        let first = self.order.first_entry().filter(|first| first.key().0 <= until)?;
+        let ((at, _), slot) = first.remove_entry();
+        Some((at, self.take(slot)))
     }
 
     /// All events with their times and numbers, earliest first.
     pub fn iter(&self) -> impl Iterator<Item = (Time, u64, &E)> {
-        self.events.iter().map(|((at, number), event)| (*at, *number, event))
+        let event = |slot: usize| self.slots[slot].as_ref().expect(OCCUPIED);
+        self.order.iter().map(move |((at, number), slot)| (*at, *number, event(*slot)))
     }
 
     /// The number of the next event; 0 if there is none.
     #[must_use]
     pub fn next_number(&self) -> u64 {
-        self.events.first_key_value().map_or(0, |((_, number), _)| *number)
+        self.order.first_key_value().map_or(0, |((_, number), _)| *number)
     }
 
     /// Moves the matching events that are due before `until` to that time. They keep their numbers.
     pub fn postpone(&mut self, until: Time, matches: impl Fn(&E) -> bool) {
-        let early = self.events.extract_if(..(until, 0), |_, event| matches(event));
-        let moved: Vec<_> = early.map(|((_, number), event)| ((until, number), event)).collect();
-        self.events.extend(moved);
+        for (number, slot) in self.unlist(Bound::Excluded((until, 0)), &matches) {
+            self.order.insert((until, number), slot);
+        }
     }
 
     /// Removes the matching events, and returns their numbers.
     pub fn remove(&mut self, matches: impl Fn(&E) -> bool) -> Vec<u64> {
-        self.events.extract_if(.., |_, event| matches(event)).map(|((_, it), _)| it).collect()
+        let mut numbers = Vec::new();
+        for (number, slot) in self.unlist(Bound::Unbounded, &matches) {
+            self.take(slot);
+            numbers.push(number);
+        }
+        numbers
     }
 
     /// Removes the events for which `keep` returns `false`.
     pub fn retain(&mut self, keep: impl Fn(&E) -> bool) {
-        self.events.retain(|_, event| keep(event));
+        self.remove(|event| !keep(event));
     }
 
     /// How many events were added so far.
     #[must_use]
     pub fn added(&self) -> u64 {
         self.added
+    }
+
+    /// Removes the matching events before `end` from `order`. Returns their numbers and slots.
+    fn unlist(
+        &mut self,
+        end: Bound<(Time, u64)>,
+        matches: &dyn Fn(&E) -> bool,
+    ) -> Vec<(u64, usize)> {
+        let slots = &self.slots;
+        extract(&mut self.order, end, &|slot| matches(slots[slot].as_ref().expect(OCCUPIED)))
+    }
+
+    fn take(&mut self, slot: usize) -> E {
+        self.free.push(slot);
+        self.slots[slot].take().expect(OCCUPIED)
+    }
+}
+
+fn extract(
+    order: &mut BTreeMap<(Time, u64), usize>,
+    end: Bound<(Time, u64)>,
+    matches: &dyn Fn(usize) -> bool,
+) -> Vec<(u64, usize)> {
+    let found = order.extract_if((Bound::Unbounded, end), |_, slot| matches(*slot));
+    found.map(|((_, number), slot)| (number, slot)).collect()
+}
+
+const OCCUPIED: &str = "a listed slot holds an event";
+
+#[cfg(test)]
+mod tests {
+    use super::Queue;
+    use base::Time;
+
+    #[test]
+    fn events_keep_their_order_and_numbers_when_slots_are_reused() {
+        let mut queue = Queue::default();
+        for (at, event) in [(3, 'a'), (1, 'b'), (3, 'c'), (2, 'd')] {
+            queue.push(Time(at), event);
+        }
+        assert_eq!((queue.pop(Time(0)), queue.pop(Time(1))), (None, Some((Time(1), 'b'))));
+        assert_eq!(queue.remove(|event| *event == 'c'), [3]);
+        queue.push(Time(1), 'e');
+        queue.push(Time(4), 'f');
+        queue.postpone(Time(3), |event| *event != 'd');
+        let all: Vec<_> = queue.iter().map(|(at, number, event)| (at.0, number, *event)).collect();
+        assert_eq!(all, [(2, 4, 'd'), (3, 1, 'a'), (3, 5, 'e'), (4, 6, 'f')]);
     }
 }

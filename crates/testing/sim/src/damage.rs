@@ -105,7 +105,7 @@ impl World {
         let tree = &mut shared.0.borrow_mut().tree;
         let (zxid, op) = (tree.last_txn().0, txn.op().number());
         let header = TxnHeader { client_id: 0, cxid: 0, zxid, time: 0, op };
-        tree.apply(&TxnRecord { header, txn, digest: None }, &mut |_| {});
+        tree.replay(&TxnRecord { header, txn, digest: None });
         true
     }
 

@@ -9,7 +9,7 @@ use crate::writer::Entry;
 use crate::{Domain, Error, Resource, Transaction, parse_id};
 use atomic_commit::Outcome;
 use atomic_commit::sweep::Id;
-use base::boxed;
+use base::{Boxed, boxed};
 use quorate_client::{Builder, Client};
 use sorted::SortedMap;
 use std::fmt;
@@ -254,20 +254,26 @@ impl Setup {
     /// # Errors
     /// If the ensemble cannot be used, or does not respond in time.
     pub async fn start(self) -> Result<Coordinator, Error> {
-        let ledger = Ledger::open(self.builder, &self.root, &self.label, self.retention);
-        ledger.seat_within(START_MAX).await?;
-        let databases = self.databases.into_iter().map(|one| (one.name().to_owned(), one));
-        let shared = Arc::new(Shared {
-            ledger,
-            databases: Mutex::new(databases.collect()),
-            under_way: Mutex::default(),
-            sweep: tokio::sync::Mutex::default(),
-            figures: Figures::default(),
-        });
-        if let Some(every) = self.sweep_every {
-            tokio::spawn(boxed(recover::keep_sweeping(Arc::downgrade(&shared), every)));
-        }
-        Ok(Coordinator { shared })
+        self.open().await
+    }
+
+    fn open(self) -> Boxed<'static, Result<Coordinator, Error>> {
+        boxed(async move {
+            let ledger = Ledger::open(self.builder, &self.root, &self.label, self.retention);
+            ledger.seat_within(START_MAX).await?;
+            let databases = self.databases.into_iter().map(|one| (one.name().to_owned(), one));
+            let shared = Arc::new(Shared {
+                ledger,
+                databases: Mutex::new(databases.collect()),
+                under_way: Mutex::default(),
+                sweep: tokio::sync::Mutex::default(),
+                figures: Figures::default(),
+            });
+            if let Some(every) = self.sweep_every {
+                tokio::spawn(boxed(recover::keep_sweeping(Arc::downgrade(&shared), every)));
+            }
+            Ok(Coordinator { shared })
+        })
     }
 }
 

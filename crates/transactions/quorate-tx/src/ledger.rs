@@ -95,7 +95,9 @@ impl Ledger {
     /// The epochs that this process has had in a domain.
     pub(crate) fn mine(&self, domain: Domain) -> BTreeSet<u64> {
         let mine = self.mine.lock().unwrap_or_else(PoisonError::into_inner);
-        mine.iter().filter(|(other, _)| *other == domain).map(|(_, epoch)| *epoch).collect()
+        sorted::insert_all(
+            mine.iter().filter(|(other, _)| *other == domain).map(|(_, epoch)| *epoch),
+        )
     }
 
     pub(crate) fn note_seat(&self, domain: Domain, epoch: u64) {

@@ -17,8 +17,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio_postgres::config::{SslMode, TargetSessionAttrs};
 use tokio_postgres::error::SqlState;
-use tokio_postgres::tls::MakeTlsConnect;
-use tokio_postgres::{Client, Config, NoTls, SimpleQueryMessage, Socket};
+use tokio_postgres::{Client, Config, SimpleQueryMessage};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 /// A PostgreSQL database, of version 10 or later, with `max_prepared_transactions` above 0.
@@ -33,8 +32,8 @@ pub struct Postgres {
 struct Server {
     name: String,
     config: Config,
-    /// The TLS settings, if connections must be encrypted.
-    tls: Option<MakeRustlsConnect>,
+    /// The TLS settings. They are used only if `config` requires encryption.
+    tls: MakeRustlsConnect,
     /// Statements to run on each new connection.
     setup: String,
     identity: LastSeen,
@@ -92,8 +91,8 @@ impl Postgres {
         }
         let is_secure = config.get_ssl_mode() == SslMode::Require || root.is_some();
         config.ssl_mode(if is_secure { SslMode::Require } else { SslMode::Disable });
-        let tls = is_secure.then(|| trust::config(root.as_deref()).map(MakeRustlsConnect::new));
-        let tls = tls.transpose().map_err(fail)?;
+        let tls = if is_secure { trust::config(root.as_deref()) } else { trust::nobody() };
+        let tls = MakeRustlsConnect::new(tls.map_err(fail)?);
         let (identity, writes) = (LastSeen::default(), AtomicBool::new(true));
         let server = Server { name, config, tls, setup: setup.to_owned(), identity, writes };
         Ok(Postgres { pool: Pool::new(server, connections_max) })
@@ -147,10 +146,7 @@ impl Driver for Server {
 
     fn connect(&self) -> Boxed<'_, Result<Client, Fault>> {
         Box::pin(async {
-            let client = match &self.tls {
-                Some(tls) => open(&self.config, tls.clone()).await,
-                None => open(&self.config, NoTls).await,
-            };
+            let client = open(&self.config, self.tls.clone()).await;
             let mut client = client.map_err(|error| fault(&error))?;
             if !self.setup.is_empty() {
                 Server::run(&mut client, &self.setup).await?;
@@ -326,11 +322,7 @@ impl fmt::Debug for Postgres {
     }
 }
 
-async fn open<T>(config: &Config, tls: T) -> Result<Client, tokio_postgres::Error>
-where
-    T: MakeTlsConnect<Socket>,
-    T::Stream: Send + 'static,
-{
+async fn open(config: &Config, tls: MakeRustlsConnect) -> Result<Client, tokio_postgres::Error> {
     let (client, connection) = config.connect(tls).await?;
     tokio::spawn(boxed(async move {
         // The client gets the error, too.

@@ -11,6 +11,7 @@ use crate::{BranchName, Domain, Error, Failure, Found, Listing, Prepared, show_i
 use atomic_commit::Outcome;
 use atomic_commit::manager::Branch;
 use atomic_commit::sweep::{Id, Listed, Step, plan};
+use base::{Boxed, boxed};
 use quorate_client::{Client, Watch};
 use sorted::{SortedMap, SortedSet};
 use std::sync::atomic::Ordering;
@@ -68,7 +69,11 @@ impl Coordinator {
     /// # Errors
     /// If the ensemble cannot be used. Database failures are reported in the result.
     pub async fn sweep(&self) -> Result<Swept, Error> {
-        self.shared.sweep(true).await.map(|(swept, _)| swept)
+        self.sweep_thoroughly().await
+    }
+
+    fn sweep_thoroughly(&self) -> Boxed<'_, Result<Swept, Error>> {
+        boxed(async { self.shared.sweep(true).await.map(|(swept, _)| swept) })
     }
 }
 

@@ -52,6 +52,15 @@ pub(crate) fn config(root: Option<&Path>) -> Result<ClientConfig, String> {
     }
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+    trusting(roots)
+}
+
+/// A TLS configuration that trusts no server.
+pub(crate) fn nobody() -> Result<ClientConfig, String> {
+    trusting(RootCertStore::empty())
+}
+
+fn trusting(roots: RootCertStore) -> Result<ClientConfig, String> {
     let builder = ClientConfig::builder_with_provider(Arc::new(tls::cryptography()));
     let builder =
         builder.with_safe_default_protocol_versions().map_err(|error| error.to_string())?;

@@ -1,6 +1,7 @@
 //! In-doubt transactions and stuck steps, for `quorate tx list` and the API.
 
 use crate::{Calls, StuckStep};
+use base::{Boxed, boxed};
 use quorate_tx::{Coordinator, Error, Outcome, Owner, Survey, Waiting};
 use serde_json::{Value, json};
 
@@ -19,13 +20,18 @@ impl Doubts {
     ///
     /// # Errors
     /// If the ensemble cannot be queried.
-    pub async fn gather(coordinator: &Coordinator, calls: &Calls) -> Result<Doubts, Error> {
-        let mut survey = coordinator.survey().await?;
-        let steps = calls.stuck().await.unwrap_or_else(|error| {
-            survey.failures.push(format!("{}: {error}", Calls::NAME));
-            Vec::new()
-        });
-        Ok(Doubts { survey, steps })
+    pub fn gather<'a>(
+        coordinator: &'a Coordinator,
+        calls: &'a Calls,
+    ) -> Boxed<'a, Result<Doubts, Error>> {
+        boxed(async {
+            let mut survey = coordinator.survey().await?;
+            let steps = calls.stuck().await.unwrap_or_else(|error| {
+                survey.failures.push(format!("{}: {error}", Calls::NAME));
+                Vec::new()
+            });
+            Ok(Doubts { survey, steps })
+        })
     }
 
     /// Whether everything was checked, and nothing was found.

@@ -2,6 +2,7 @@
 //! and the API.
 
 use crate::outcome_name;
+use base::{Boxed, boxed};
 use quorate_tx::{Coordinator, Domain, Error, Id, Outcome, Status, parse_id, show_id};
 use serde::Deserialize;
 
@@ -42,7 +43,15 @@ pub enum Unresolved {
 ///
 /// # Errors
 /// See [`Unresolved`].
-pub async fn resolve(
+pub fn resolve<'a>(
+    coordinator: &'a Coordinator,
+    name: &'a str,
+    how: Resolution,
+) -> Boxed<'a, Result<Option<String>, Unresolved>> {
+    boxed(perform(coordinator, name, how))
+}
+
+async fn perform(
     coordinator: &Coordinator,
     name: &str,
     how: Resolution,

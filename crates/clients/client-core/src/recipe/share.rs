@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 #[must_use]
 pub fn share<'a>(members: &[&'a str], tasks: &[&'a str]) -> BTreeMap<&'a str, Vec<&'a str>> {
     let mut shares: BTreeMap<&str, Vec<&str>> =
-        members.iter().map(|member| (*member, Vec::new())).collect();
+        sorted::insert_all(members.iter().map(|member| (*member, Vec::new())));
     if shares.is_empty() {
         return shares;
     }

@@ -128,7 +128,9 @@ impl Replica {
             Some(Announcement::Current(settings, _)) => Some(&settings.file[..]),
             Some(Announcement::Legacy(_)) | None => None,
         };
-        Some(self.serving_epoch()?.members.iter().map(|node| (*node, file(*node))).collect())
+        Some(sorted::insert_all(
+            self.serving_epoch()?.members.iter().map(|node| (*node, file(*node))),
+        ))
     }
 
     /// Whether [`Replica::file_settings`] may have changed since the last call. That can happen

@@ -7,7 +7,7 @@ use crate::kv::plan::{NOW, Write};
 use crate::kv::record::Record;
 use crate::kv::view::{Node, Read, View};
 use bytes::Bytes;
-use sorted::{SortedMap, SortedSet, StableSort};
+use sorted::{SortedMap, SortedSet};
 use std::ops::Bound;
 
 /// A plan under construction.
@@ -124,7 +124,7 @@ impl<'a> Draft<'a> {
                 }
             }
         }
-        keys.stable_sort();
+        keys.sort_unstable();
         if is_known { Ok(keys) } else { Err(Stop::Unknown) }
     }
 

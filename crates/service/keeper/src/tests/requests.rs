@@ -568,7 +568,7 @@ fn only_member_1_stops(writer: usize) {
         parent_cversion: 0,
     };
     let record = TxnRecord { header, txn: Txn::Create(data), digest: None };
-    ring.houses[1].tree.apply(&record, &mut |_| {});
+    ring.houses[1].tree.replay(&record);
     for xid in 1..150 {
         if ring.houses[writer].keeper.is_serving() {
             ring.send(client, request(xid, OpCode::Create, create("/x", b"", 0)));

@@ -20,7 +20,7 @@ fn fixture_at(number: i32) -> Fixture {
             ephemeral: false,
             parent_cversion,
         });
-        fixture.tree.apply(&TxnRecord { header, txn, digest: None }, &mut |_| {});
+        fixture.tree.replay(&TxnRecord { header, txn, digest: None });
     }
     fixture.keeper.become_primary(&fixture.tree, fixture.tree.last_zxid(), fixture.now);
     fixture

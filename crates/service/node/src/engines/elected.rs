@@ -125,7 +125,6 @@ pub(super) enum Activity {
 }
 
 /// A running engine, with the membership that it has delivered.
-#[derive(Debug)]
 pub(super) struct Elected<E> {
     engine: E,
     me: NodeId,
@@ -140,6 +139,13 @@ pub(super) struct Elected<E> {
     /// Whether the engine has changed its membership to match the files since the last
     /// [`MemberEngine::take_followed`].
     has_followed: bool,
+}
+
+/// Omits the engine's state, whose formatting code would add to the build time and the binary.
+impl<E> fmt::Debug for Elected<E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Elected").field("me", &self.me).finish_non_exhaustive()
+    }
 }
 
 impl<E: JournalEngine> Elected<E> {
@@ -308,7 +314,7 @@ impl<E: JournalEngine> MemberEngine for Elected<E> {
         };
         let synced = standing.followers.iter().filter(|(_, (_, keeps_up))| *keeps_up);
         let synced = synced.map(|(node, _)| node.0.cast_signed());
-        let synced = synced.chain([self.me.0.cast_signed()]).collect();
+        let synced = sorted::insert_all(synced.chain([self.me.0.cast_signed()]));
         Some(Members { committed, last_seen, synced, knows_groups: false })
     }
 
@@ -402,7 +408,7 @@ impl<E: JournalEngine> Machine for Elected<E> {
 
 fn addresses_of(configuration: &Configuration) -> BTreeMap<NodeId, Addresses> {
     let of = |node: NodeId| Some((node, configuration.addresses(node)?.clone()));
-    configuration.members().filter_map(of).collect()
+    sorted::insert_all(configuration.members().filter_map(of))
 }
 
 /// Reports a member whose address in the file differs from its address in the journal. The address

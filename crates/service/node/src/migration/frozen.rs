@@ -6,40 +6,68 @@
 use base::Zxid;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use storage::{Dirs, Disk, DiskFile, Entry, Error, list_snapshots};
 
-/// A read-only view of a disk, and the files that it hides from listings.
-#[derive(Clone, Debug)]
-pub(super) struct Frozen<D>(D, Vec<PathBuf>);
+/// A read-only view of a disk, and the files that it hides from listings. It hides the type of the
+/// disk, so that recovery is compiled only once for all views.
+#[derive(Clone)]
+pub(super) struct Frozen<'a>(&'a dyn Readable, Vec<PathBuf>);
 
-impl<D: Disk> Frozen<D> {
-    pub(super) fn new(disk: &D) -> Frozen<D> {
-        Frozen(disk.clone(), Vec::new())
+impl<'a> Frozen<'a> {
+    pub(super) fn new(disk: &'a impl Disk) -> Frozen<'a> {
+        Frozen(disk, Vec::new())
     }
 
-    /// A view without the snapshots after `zxid`.
-    pub(super) fn until(disk: &D, dirs: &Dirs, zxid: Zxid) -> Result<Frozen<D>, Error> {
+    /// The view without the snapshots after `zxid`.
+    pub(super) fn until(self, dirs: &Dirs, zxid: Zxid) -> Result<Frozen<'a>, Error> {
         let later =
-            list_snapshots(disk, &dirs.snapshots())?.into_iter().filter(|it| it.zxid > zxid);
-        Ok(Frozen(disk.clone(), later.map(|snapshot| snapshot.path).collect()))
+            list_snapshots(&self, &dirs.snapshots())?.into_iter().filter(|it| it.zxid > zxid);
+        Ok(Frozen(self.0, later.map(|snapshot| snapshot.path).collect()))
+    }
+}
+
+/// The methods of [`Disk`] that only read.
+trait Readable {
+    fn entries(&self, dir: &Path) -> io::Result<Vec<Entry>>;
+    fn has(&self, path: &Path) -> io::Result<bool>;
+    fn file(&self, path: &Path) -> io::Result<Box<dyn DiskFile + '_>>;
+}
+
+impl<D: Disk> Readable for D {
+    fn entries(&self, dir: &Path) -> io::Result<Vec<Entry>> {
+        self.list(dir)
+    }
+
+    fn has(&self, path: &Path) -> io::Result<bool> {
+        self.exists(path)
+    }
+
+    fn file(&self, path: &Path) -> io::Result<Box<dyn DiskFile + '_>> {
+        Ok(Box::new(self.open(path)?))
     }
 }
 
 /// A file on the disk, or `None` for a file whose creation was ignored.
-#[derive(Debug)]
-pub(super) struct FrozenFile<F>(Option<F>);
+pub(super) struct FrozenFile<'a>(Option<Arc<Mutex<Box<dyn DiskFile + 'a>>>>);
 
-impl<D: Disk> Disk for Frozen<D> {
-    type File = FrozenFile<D::File>;
+impl<'a> FrozenFile<'a> {
+    fn lock(&self) -> Option<MutexGuard<'_, Box<dyn DiskFile + 'a>>> {
+        self.0.as_ref().map(|file| file.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+impl<'a> Disk for Frozen<'a> {
+    type File = FrozenFile<'a>;
 
     fn list(&self, dir: &Path) -> io::Result<Vec<Entry>> {
-        let mut entries = self.0.list(dir)?;
+        let mut entries = self.0.entries(dir)?;
         entries.retain(|entry| !self.1.contains(&dir.join(&entry.name)));
         Ok(entries)
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {
-        self.0.exists(path)
+        self.0.has(path)
     }
 
     fn create_dir_all(&self, _: &Path) -> io::Result<()> {
@@ -51,7 +79,7 @@ impl<D: Disk> Disk for Frozen<D> {
     }
 
     fn open(&self, path: &Path) -> io::Result<Self::File> {
-        Ok(FrozenFile(Some(self.0.open(path)?)))
+        Ok(FrozenFile(Some(Arc::new(Mutex::new(self.0.file(path)?)))))
     }
 
     fn open_rw(&self, path: &Path) -> io::Result<Self::File> {
@@ -71,9 +99,9 @@ impl<D: Disk> Disk for Frozen<D> {
     }
 }
 
-impl<F: DiskFile> DiskFile for FrozenFile<F> {
+impl DiskFile for FrozenFile<'_> {
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
-        self.0.as_ref().map_or(Ok(0), |file| file.read_at(offset, buffer))
+        self.lock().map_or(Ok(0), |file| file.read_at(offset, buffer))
     }
 
     fn write_at(&mut self, _: u64, _: &[u8]) -> io::Result<()> {
@@ -89,7 +117,7 @@ impl<F: DiskFile> DiskFile for FrozenFile<F> {
     }
 
     fn another(&self) -> io::Result<Self> {
-        self.0.as_ref().map(DiskFile::another).transpose().map(FrozenFile)
+        Ok(FrozenFile(self.0.clone()))
     }
 
     fn set_len(&mut self, _: u64) -> io::Result<()> {
@@ -97,6 +125,6 @@ impl<F: DiskFile> DiskFile for FrozenFile<F> {
     }
 
     fn len(&self) -> io::Result<u64> {
-        self.0.as_ref().map_or(Ok(0), DiskFile::len)
+        self.lock().map_or(Ok(0), |file| file.len())
     }
 }

@@ -79,31 +79,8 @@ impl<D: Disk> History<'_, D> {
 
     /// The newest snapshot that is not after `zxid`, and the entries that follow it.
     fn after_snapshot(&self, zxid: Zxid) -> Result<(Tree, Vec<(Zxid, Item)>), MigrateError> {
-        let rules = stopped_log(self.engine).expect("callers name an engine with a journal");
-        let incomplete = || MigrateError::Incomplete(self.dirs.logs());
-        let identity = read_journal(self.disk, &self.dirs.logs(), None, |_| {})?.identity;
-        let identity @ Identity { member, .. } = identity.ok_or_else(incomplete)?;
-        let disk = Frozen::until(self.disk, &self.dirs, zxid)?;
-        let unused =
-            SnapshotOptions { compression: Compression::None, digest: true, last_zxid: true };
-        let journal = (identity, Options::default());
-        let RecoveredSlots { tree, log, .. } = recover_slots(
-            &disk,
-            &self.dirs,
-            self.recovery,
-            self.tree,
-            unused,
-            journal,
-            &mut || {},
-        )?;
-        if log.is_lost {
-            return Err(incomplete());
-        }
-        // Any membership will do here, because it matters only for elections.
-        let alone = format!("server.{}=localhost:1:2", member.0);
-        let members = shown(&tree).or_else(|| Membership::of_text(alone.as_bytes(), true));
-        let items = rules.items(member, &members.ok_or_else(incomplete)?, &log)?;
-        Ok((tree, items))
+        let disk = Frozen::new(self.disk).until(&self.dirs, zxid)?;
+        read(&disk, &self.dirs, self.engine, self.tree, self.recovery)
     }
 
     fn time_of(&self, item: &Item) -> Option<i64> {
@@ -126,4 +103,30 @@ impl<D: Disk> History<'_, D> {
             .map_err(|at| MigrateError::Slot { dir: self.dirs.logs(), at })?;
         Ok(tree)
     }
+}
+
+/// The newest snapshot on the disk, and the entries that follow it.
+fn read(
+    disk: &Frozen<'_>,
+    dirs: &Dirs,
+    engine: EngineKind,
+    tree: tree::Config,
+    recovery: RecoveryOptions,
+) -> Result<(Tree, Vec<(Zxid, Item)>), MigrateError> {
+    let rules = stopped_log(engine).expect("callers name an engine with a journal");
+    let incomplete = || MigrateError::Incomplete(dirs.logs());
+    let identity = read_journal(disk, &dirs.logs(), None, |_| {})?.identity;
+    let identity @ Identity { member, .. } = identity.ok_or_else(incomplete)?;
+    let unused = SnapshotOptions { compression: Compression::None, digest: true, last_zxid: true };
+    let journal = (identity, Options::default());
+    let RecoveredSlots { tree, log, .. } =
+        recover_slots(disk, dirs, recovery, tree, unused, journal, &mut || {})?;
+    if log.is_lost {
+        return Err(incomplete());
+    }
+    // Any membership will do here, because it matters only for elections.
+    let alone = format!("server.{}=localhost:1:2", member.0);
+    let members = shown(&tree).or_else(|| Membership::of_text(alone.as_bytes(), true));
+    let items = rules.items(member, &members.ok_or_else(incomplete)?, &log)?;
+    Ok((tree, items))
 }

@@ -146,7 +146,7 @@ fn advance(source: &mut Source, is_dynamic: bool, wall: WallTime) -> Result<(), 
     let txn = Txn::Error(ErrorCode::SystemError.number());
     let header =
         TxnHeader { client_id: 0, cxid: 0, zxid: at.0, time: wall.0, op: txn.op().number() };
-    source.tree.apply(&TxnRecord { header, txn, digest: None }, &mut |_| {});
+    source.tree.replay(&TxnRecord { header, txn, digest: None });
     source.tree.init_config(text.as_bytes(), Zxid(version), wall);
     (source.standing.zxid, source.standing.end) = (at, End::Epoch(number.into()));
     Ok(())

@@ -101,10 +101,10 @@ impl Migration {
             return Err(no_data(dirs, engine));
         }
         let (tree, end, is_lost) = match stopped_log(engine) {
-            None => self.of_txn_log(disk, dirs, engine)?,
+            None => self.of_txn_log(&Frozen::new(disk), dirs, engine)?,
             Some(rules) => {
                 let order = engine.capabilities().order;
-                self.of_journal(disk, dirs, (rules, order), from.is_none())?
+                self.of_journal(&Frozen::new(disk), dirs, (rules, order), from.is_none())?
             }
         };
         if is_lost && reading == Reading::Whole {
@@ -135,19 +135,19 @@ impl Migration {
         Ok(Source { tree, membership, standing, is_lost })
     }
 
-    fn of_txn_log<D: Disk>(
+    fn of_txn_log(
         &self,
-        disk: &D,
+        disk: &Frozen<'_>,
         dirs: &Dirs,
         engine: EngineKind,
     ) -> Result<(Tree, End, bool), MigrateError> {
         if has_unfinished_install(disk, dirs)? {
             return Err(MigrateError::HalfInstalled(dirs.snapshots()));
         }
-        let (disk, none) = (Frozen::new(disk), RecentLimits::NONE);
+        let none = RecentLimits::NONE;
         let (options, snapshot) = (self.recovery, self.snapshot);
         let found =
-            recover_member(&disk, dirs, options, self.with_digest(), snapshot, none, &mut || {})?;
+            recover_member(disk, dirs, options, self.with_digest(), snapshot, none, &mut || {})?;
         let RecoveredMember { tree, restored, durable } = found;
         if restored.outcome != Outcome::Restored {
             return Err(no_data(dirs, engine));
@@ -155,9 +155,9 @@ impl Migration {
         Ok((tree, End::Epoch(durable.current), durable.is_lost))
     }
 
-    fn of_journal<D: Disk>(
+    fn of_journal(
         &self,
-        disk: &D,
+        disk: &Frozen<'_>,
         dirs: &Dirs,
         (rules, order): (&dyn StoppedLog, Order),
         is_own: bool,
@@ -174,9 +174,8 @@ impl Migration {
         }
         let journal = (identity, self.journal);
         let (options, snapshot) = (self.recovery, self.snapshot);
-        let disk = Frozen::new(disk);
         let found =
-            recover_slots(&disk, dirs, options, self.with_digest(), snapshot, journal, &mut || {})?;
+            recover_slots(disk, dirs, options, self.with_digest(), snapshot, journal, &mut || {})?;
         let RecoveredSlots { mut tree, log, .. } = found;
         let (term, index) = rules.end(identity.member, &self.initial, &log)?;
         let items = rules.items(identity.member, &self.initial, &log)?;
@@ -208,7 +207,7 @@ pub(super) fn apply_items(
     }
     for (at, item) in items {
         let txn = TxnRecord::decode(&item).ok().filter(|txn| Zxid(txn.header.zxid) == at);
-        tree.apply(&txn.ok_or(at)?, &mut |_| {});
+        tree.replay(&txn.ok_or(at)?);
     }
     Ok(())
 }

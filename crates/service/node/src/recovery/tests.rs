@@ -82,7 +82,7 @@ fn a_fuzzy_state_at_zxid_zero_is_still_fuzzy_after_a_restart() {
     let (next, digest) = (entry(1, "a"), Some(TxnDigest { version: TxnDigest::VERSION, tree: 1 }));
     let next = TxnRecord { digest, ..TxnRecord::decode(&next).unwrap() };
     assert!(tree.find("/n0").is_some() && tree.last_zxid() == Zxid::ZERO);
-    assert!(tree.apply(&next, &mut |_| {}).digest_mismatch.is_none());
+    assert!(tree.replay(&next).digest_mismatch.is_none());
 }
 
 #[test]

@@ -7,7 +7,6 @@ use four_letter_words::{Buckets, MemberConf, Mode, Sessions};
 use keeper::{Expiry, Keeper};
 use metrics::{LeaderGauges, Sizes};
 use node::Status;
-use sorted::StableSort;
 use wire::quorum::{PeerAddress, PeerType};
 
 impl Facts {
@@ -83,10 +82,7 @@ impl Facts {
     /// times.
     pub(super) fn sessions(&self) -> Sessions {
         if matches!(self.mode, Some(Mode::Follower | Mode::Observer | Mode::ReadOnly)) {
-            let tree = self.service.hub.tree();
-            let mut sessions: Vec<(SessionId, i32)> = tree.sessions().collect();
-            sessions.stable_sort();
-            return Sessions::Known(sessions);
+            return Sessions::Known(self.service.hub.tree().sessions().collect());
         }
         Sessions::Tracked(self.buckets(Keeper::expiry))
     }

@@ -75,7 +75,9 @@ impl Udp {
     /// its link id.
     fn set_addresses(&mut self) {
         let single = self.outlets.iter().filter(|(_, outlet)| Some(outlet.to) != self.group);
-        self.port.set_members(&single.map(|(link, outlet)| (NodeId(link.0), outlet.to)).collect());
+        self.port.set_members(&sorted::insert_all(
+            single.map(|(link, outlet)| (NodeId(link.0), outlet.to)),
+        ));
     }
 
     /// Buffers a datagram; [`Udp::flush`] sends it.

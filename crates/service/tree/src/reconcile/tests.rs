@@ -22,7 +22,7 @@ fn tree() -> Tree {
 fn apply(tree: &mut Tree, txn: Txn<'_>) {
     let (zxid, op) = (tree.last_zxid().0 + 1, txn.op().number());
     let header = TxnHeader { client_id: 7, cxid: 1, zxid, time: zxid, op };
-    tree.apply(&TxnRecord { header, txn, digest: None }, &mut |_| {});
+    tree.replay(&TxnRecord { header, txn, digest: None });
 }
 
 /// Applies a step, and panics if a server would reject it.

@@ -252,7 +252,7 @@ impl Live {
         let zxid = self.log.len() as i64 + 1;
         let bytes = record(session, zxid, op);
         let mut record = TxnRecord::decode(&bytes).unwrap();
-        self.tree.apply(&record, &mut |_| {});
+        self.tree.replay(&record);
         record.digest = Some(TxnDigest { version: 2, tree: self.tree.digest() });
         let mut bytes = Vec::new();
         jute::Encode::encode(&record, &mut bytes);
@@ -295,7 +295,7 @@ fn replay(live: &Live, builder: TreeBuilder, from: i64, seen: (base::Zxid, u64))
     assert_eq!(tree.digest(), digest(&tree));
     assert_eq!(tree.expect_digest(seen.0, seen.1), None);
     for bytes in &live.log[from as usize..] {
-        let applied = tree.apply(&TxnRecord::decode(bytes).unwrap(), &mut |_| {});
+        let applied = tree.replay(&TxnRecord::decode(bytes).unwrap());
         assert_eq!(applied.digest_mismatch, None);
     }
     tree
@@ -388,7 +388,7 @@ proptest! {
             records.push(bytes);
         }
         for record in records.iter().filter_map(|bytes| TxnRecord::decode(bytes).ok()) {
-            tree.apply(&record, &mut |_| {});
+            tree.replay(&record);
         }
         prop_assert_eq!(tree.digest(), digest(&tree));
     }

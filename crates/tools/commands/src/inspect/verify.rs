@@ -230,7 +230,7 @@ impl Check<'_> {
             }
             replayed += 1;
             compared += u64::from(txn.digest.is_some());
-            let applied = tree.apply(&txn, &mut |_| {});
+            let applied = tree.replay(&txn);
             if let Some(mismatch) = applied.digest_mismatch {
                 wrong += 1;
                 if wrong <= MISMATCHES_SHOWN {
