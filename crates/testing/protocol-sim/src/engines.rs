@@ -6,7 +6,7 @@
 //!
 //! A run has three phases. In the first, anything may fail. Then a set of members that can form a
 //! quorum is healed, and must make progress. Finally the clients go idle, and the members may send
-//! little more than heartbeats. [`explore()`] needs no seeds: it tries every order of events in a
+//! little more than heartbeats. An [`explorer`] needs no seeds: it tries every order of events in a
 //! small ensemble.
 //!
 //! # Invariants
@@ -48,7 +48,7 @@ mod work;
 pub use campaign::{run_drawn, run_planned, run_seed, simulate, simulator};
 pub use change::Members;
 pub use disk::Durable;
-pub use explore::{Bounds, Explored, explore};
+pub use explore::{Bounds, Explored, explorer};
 pub use fallback::QuorumInForce;
 pub use history::State;
 pub use manual::{EngineState, manual};
@@ -60,5 +60,7 @@ pub use subject::paxos::PaxosSubject;
 pub use subject::raft::RaftSubject;
 pub use subject::totem::TotemSubject;
 pub use subject::zab::{ZabSubject, draw_limits, membership, settles_within};
-pub use subject::{Changes, Claim, MessageKind, Observation, Registers, Setup, Subject};
+pub use subject::{
+    Changes, Claim, MessageKind, Observation, Properties, Registers, Setup, Subject,
+};
 pub use votes::{Counted, Votes, ballot};

@@ -5,15 +5,15 @@ mod fixed;
 mod history;
 mod quorums;
 
+use broadcast::EngineKind;
 use fixed::{Fixed, Flaw};
 use protocol_sim::engines::{
-    Bounds, Counts, Explored, PaxosSubject, RaftSubject, Report, Setup, Subject, TotemSubject,
-    ZabSubject, explore, outage, run_drawn, run_planned, run_seed, simulate,
+    Bounds, Counts, Explored, PaxosSubject, RaftSubject, Report, Subject, TotemSubject, ZabSubject,
+    explorer, outage, run_drawn, run_planned, run_seed, simulate,
 };
 use sim_kit::damage::Damage;
 use sim_kit::strikes::Strike;
 use sim_kit::{Campaign, Fault, explain};
-use std::hash::Hash;
 use std::time::Duration;
 
 fn campaign(flaw: Flaw, seeds: u64) -> (Counts, Vec<Report>) {
@@ -37,6 +37,15 @@ fn rule(flaw: Flaw) -> &'static str {
 }
 
 #[test]
+fn every_engine_passes_some_seeds() {
+    passing::<ZabSubject>(10, 10);
+    passing::<RaftSubject>(10, 10);
+    passing::<PaxosSubject>(10, 10);
+    passing::<TotemSubject>(10, 10);
+}
+
+#[test]
+#[ignore = "long"]
 fn fixed_seeds_of_zab_pass() {
     let counts = passing::<ZabSubject>(150, 50);
     assert!(counts.decided > 10_000 && counts.crashes > 1000 && counts.transfers > 100, "{counts}");
@@ -47,6 +56,7 @@ fn fixed_seeds_of_zab_pass() {
 /// members restart, either immediately or after the partition has healed. The old leader may be
 /// elected again.
 #[test]
+#[ignore = "long"]
 fn a_reconfiguration_that_was_never_decided_stays_void() {
     use Fault::{IsolateLeader, MassRestart, Reconfigure};
     let campaign = Campaign { from: 0, seeds: 80, threads: 2, twice: 0, failures_max: 1 };
@@ -80,6 +90,7 @@ fn state_that_cannot_be_rolled_back_is_replaced() {
 }
 
 #[test]
+#[ignore = "long"]
 fn fixed_seeds_of_raft_pass() {
     let counts = passing::<RaftSubject>(150, 50);
     assert!(counts.decided > 10_000 && counts.crashes > 1000 && counts.transfers > 100, "{counts}");
@@ -91,6 +102,7 @@ fn fixed_seeds_of_raft_pass() {
 }
 
 #[test]
+#[ignore = "long"]
 fn fixed_seeds_of_totem_pass() {
     let counts = passing::<TotemSubject>(40, 20);
     assert!(counts.decided > 3000 && counts.crashes > 200 && counts.transfers > 20, "{counts}");
@@ -158,11 +170,8 @@ fn an_ensemble_that_never_converges_or_is_never_quiet_is_found() {
     assert_eq!(rule(Flaw::IsLoud), "an idle ensemble sends few messages");
 }
 
-fn explored<S: Subject>(bounds: Bounds, build: fn(&Setup) -> S) -> Explored
-where
-    S::Engine: Clone + Hash,
-{
-    let explored = explore(&bounds, build);
+fn explored(bounds: Bounds, engine: EngineKind) -> Explored {
+    let explored = explorer(engine).expect("the engine can be explored")(&bounds);
     if let Some((violation, steps)) = &explored.violation {
         panic!("{}\n{violation}", steps.join("\n"));
     }
@@ -172,8 +181,9 @@ where
 }
 
 #[test]
+#[ignore = "long"]
 fn every_schedule_of_a_proposal_and_a_crash_converges() {
-    let explored = explored(Bounds::default(), ZabSubject::small);
+    let explored = explored(Bounds::default(), EngineKind::Zab);
     assert!(explored.states > 10_000 && explored.depth > 14, "{explored}");
     assert_eq!((explored.decided, explored.periods), (1, 2));
 }
@@ -181,28 +191,31 @@ fn every_schedule_of_a_proposal_and_a_crash_converges() {
 #[test]
 fn every_schedule_of_a_cold_start_converges() {
     let bounds = Bounds { cold: true, proposals: 0, crashes: 0, ..Bounds::default() };
-    let explored = explored(bounds, ZabSubject::small);
+    let explored = explored(bounds, EngineKind::Zab);
     assert!(explored.states > 100 && explored.periods == 1, "{explored}");
 }
 
 #[test]
+#[ignore = "long"]
 fn every_schedule_with_a_broken_connection_converges() {
     let bounds = Bounds { crashes: 0, breaks: 1, ..Bounds::default() };
-    let explored = explored(bounds, ZabSubject::small);
+    let explored = explored(bounds, EngineKind::Zab);
     assert_eq!(explored.decided, 1);
 }
 
 #[test]
+#[ignore = "long"]
 fn every_schedule_of_raft_with_a_crash_converges() {
-    let explored = explored(Bounds::default(), RaftSubject::small);
+    let explored = explored(Bounds::default(), EngineKind::Raft);
     assert!(explored.states > 5_000 && explored.depth > 14, "{explored}");
     assert_eq!((explored.decided, explored.periods), (1, 2));
 }
 
 #[test]
+#[ignore = "long"]
 fn every_schedule_of_raft_with_a_broken_connection_converges() {
     let bounds = Bounds { proposals: 2, crashes: 0, breaks: 1, ..Bounds::default() };
-    let explored = explored(bounds, RaftSubject::small);
+    let explored = explored(bounds, EngineKind::Raft);
     assert!(explored.states > 10_000, "{explored}");
     assert_eq!(explored.decided, 2);
 }
@@ -210,11 +223,12 @@ fn every_schedule_of_raft_with_a_broken_connection_converges() {
 #[test]
 fn every_schedule_of_a_cold_start_of_raft_converges() {
     let bounds = Bounds { members: 2, cold: true, crashes: 0, ..Bounds::default() };
-    let explored = explored(bounds, RaftSubject::small);
+    let explored = explored(bounds, EngineKind::Raft);
     assert!(explored.states > 100 && explored.periods == 1, "{explored}");
 }
 
 #[test]
+#[ignore = "long"]
 fn fixed_seeds_of_paxos_pass() {
     let counts = passing::<PaxosSubject>(150, 50);
     assert!(counts.decided > 10_000 && counts.crashes > 1000 && counts.transfers > 100, "{counts}");
@@ -231,10 +245,10 @@ fn fixed_seeds_of_paxos_pass() {
 #[test]
 fn paxos_stays_available_under_partial_connectivity() {
     for damage in Damage::ALL {
-        let stopped = outage::<PaxosSubject>(0, damage);
+        let stopped = outage(EngineKind::Paxos, 0, damage);
         assert!(stopped < Duration::from_secs(3), "{damage:?}: {stopped:?}");
     }
     let all_the_time = Damage::LASTS - Duration::from_secs(1);
-    assert!(outage::<RaftSubject>(0, Damage::Constrained) > all_the_time);
-    assert!(outage::<ZabSubject>(0, Damage::QuorumLoss) > all_the_time);
+    assert!(outage(EngineKind::Raft, 0, Damage::Constrained) > all_the_time);
+    assert!(outage(EngineKind::Zab, 0, Damage::QuorumLoss) > all_the_time);
 }

@@ -6,6 +6,7 @@ use protocol_sim::engines::{
 };
 use protocol_sim::{commit, gossip};
 use sim_kit::{Command, Event, Fault, Process, Run, Simulation, Trace, Violation};
+use std::any::type_name;
 use std::time::Duration;
 use swim::State;
 
@@ -23,14 +24,14 @@ fn survives_the_loss_of_its_leader<S: Subject>() -> Result<(), Violation> {
 
     assert!(world.apply(Command::PowerLoss { member: old })?);
     world.run_for(LONG)?;
-    assert_eq!(world.member_state(old).process, Process::Down, "{}", S::NAME);
+    assert_eq!(world.member_state(old).process, Process::Down, "{}", type_name::<S>());
     let new = world.leader().unwrap();
     world.apply(Command::Request { member: new })?;
     world.apply(Command::Start { member: old })?;
     world.run_for(LONG)?;
 
     let applied = [0, 1, 2].map(|member| world.member_state(member).state.applied);
-    assert!(applied[0] > before && applied == [applied[0]; 3], "{}: {applied:?}", S::NAME);
+    assert!(applied[0] > before && applied == [applied[0]; 3], "{}: {applied:?}", type_name::<S>());
     Ok(())
 }
 

@@ -2,10 +2,7 @@
 
 use broadcast::EngineKind;
 use clap::Args;
-use protocol_sim::engines::{
-    Bounds, Explored, PaxosSubject, RaftSubject, Setup, Subject, ZabSubject, explore,
-};
-use std::hash::Hash;
+use protocol_sim::engines::{Bounds, Explored, explorer};
 
 /// The bounds of an exploration. If none is given, the standard explorations of the CI gate run.
 #[derive(Clone, Debug, Args)]
@@ -72,22 +69,19 @@ impl ExploreArgs {
     /// Explores an engine. Returns whether every schedule within the bounds was tried without
     /// violating an invariant, or a usage error for an engine that cannot be explored here.
     pub(crate) fn of(&self, engine: EngineKind) -> Result<bool, String> {
-        Ok(match engine {
-            EngineKind::Zab => run(&self.bounds(&Bounds::GATE), ZabSubject::small),
-            EngineKind::Raft => run(&self.bounds(&Bounds::GATE_RAFT), RaftSubject::small),
-            EngineKind::Paxos => run(&self.bounds(&Bounds::GATE_PAXOS), PaxosSubject::small),
-            EngineKind::Totem => {
-                return Err("explore does not support totem: run `cargo test -p totem`".to_owned());
-            }
-        })
+        let explore = explorer(engine).ok_or_else(|| {
+            format!("explore does not support {engine}: run `cargo test -p {engine}`")
+        })?;
+        let usual: &[Bounds] = match engine {
+            EngineKind::Zab | EngineKind::Totem => &Bounds::GATE,
+            EngineKind::Raft => &Bounds::GATE_RAFT,
+            EngineKind::Paxos => &Bounds::GATE_PAXOS,
+        };
+        Ok(run(&self.bounds(usual), explore))
     }
 }
 
-fn run<S: Subject>(all: &[Bounds], build: fn(&Setup) -> S) -> bool
-where
-    S::Engine: Clone + Hash,
-{
-    let explore = |bounds: &Bounds| explore(bounds, build);
+fn run(all: &[Bounds], explore: fn(&Bounds) -> Explored) -> bool {
     let explored: Vec<Explored> = std::thread::scope(|scope| {
         let threads: Vec<_> =
             all.iter().map(|bounds| scope.spawn(move || explore(bounds))).collect();

@@ -1,6 +1,7 @@
 //! `sim outages`: compares the engines under partial network partitions.
 
-use protocol_sim::engines::{PaxosSubject, RaftSubject, Subject, ZabSubject, outage};
+use broadcast::EngineKind;
+use protocol_sim::engines::outage;
 use sim_kit::damage::Damage;
 use sorted::StableSort;
 use std::time::Duration;
@@ -10,14 +11,13 @@ use std::time::Duration;
 pub(crate) fn print() {
     println!("| damage | ZAB | Raft | Paxos |\n|---|---|---|---|");
     for damage in Damage::ALL {
-        let cells =
-            [of::<ZabSubject>(damage), of::<RaftSubject>(damage), of::<PaxosSubject>(damage)];
+        let cells = [EngineKind::Zab, EngineKind::Raft, EngineKind::Paxos].map(|it| of(it, damage));
         println!("| {} | {} |", damage.name(), cells.join(" | "));
     }
 }
 
-fn of<S: Subject>(damage: Damage) -> String {
-    let mut runs: Vec<Duration> = (0..RUNS).map(|seed| outage::<S>(seed, damage)).collect();
+fn of(engine: EngineKind, damage: Damage) -> String {
+    let mut runs: Vec<Duration> = (0..RUNS).map(|seed| outage(engine, seed, damage)).collect();
     runs.stable_sort();
     let (median, worst) = (Damage::show(runs[runs.len() / 2]), Damage::show(runs[runs.len() - 1]));
     if median == worst { median } else { format!("{median}, worst {worst}") }

@@ -97,7 +97,7 @@ impl Database {
 
     pub(crate) fn prepared(&self) -> BTreeSet<(Id, Branch)> {
         let prepared = self.branches.iter().filter(|(_, work)| work.is_prepared);
-        prepared.map(|(key, _)| *key).collect()
+        sorted::insert_all(prepared.map(|(key, _)| *key))
     }
 }
 

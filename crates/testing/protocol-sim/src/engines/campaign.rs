@@ -3,7 +3,7 @@
 use crate::engines::events::World;
 use crate::engines::options::{IDENTITY_FAULTS, Options, draw_groups, draw_setup, draw_spares};
 use crate::engines::report::Report;
-use crate::engines::subject::{Changes, Setup, Subject};
+use crate::engines::subject::{AnySubject, Changes, Properties, Setup, Subject};
 use crate::engines::{PaxosSubject, RaftSubject, TotemSubject, ZabSubject};
 use base::Rng;
 use broadcast::EngineKind;
@@ -23,7 +23,7 @@ pub fn simulate<S: Subject>(run: Run) -> Report {
     World::new(subject, options, rng, run).run()
 }
 
-/// [`simulate`] for a built-in engine. Because this function is not generic, the simulators are
+/// [`simulate`] for a built-in engine. Because this function is not generic, the subjects are
 /// compiled in this crate, and its tests and other crates reuse them.
 #[must_use]
 #[inline(never)]
@@ -57,13 +57,22 @@ pub fn run_planned<S: Subject>(seed: u64, plan: impl Fn(&mut Options, Duration))
 pub(crate) fn draw<S: Subject>(
     seed: u64,
     make: impl Fn(&Setup, &mut Rng) -> S,
-) -> (S, Options, Rng) {
+) -> (AnySubject, Options, Rng) {
+    draw_any(seed, S::properties(), &|setup, rng| AnySubject::new(make(setup, rng)))
+}
+
+fn draw_any(
+    seed: u64,
+    properties: Properties,
+    make: &dyn Fn(&Setup, &mut Rng) -> AnySubject,
+) -> (AnySubject, Options, Rng) {
     let mut rng = Rng::new(seed);
-    let mut setup = draw_setup(&mut rng, S::VOTERS_MIN, S::CHANGES == Changes::Always);
-    if S::GROUPS && rng.one_in(4) {
+    let mut setup =
+        draw_setup(&mut rng, properties.voters_min, properties.changes == Changes::Always);
+    if properties.groups && rng.one_in(4) {
         setup.groups = draw_groups(&setup, &mut rng);
     }
-    if S::CHANGES == Changes::Half && setup.groups.is_empty() {
+    if properties.changes == Changes::Half && setup.groups.is_empty() {
         // This draw uses its own generator, so that it does not affect the runs of seeds without
         // membership changes.
         let mut rng = Rng::new(!seed);
@@ -74,7 +83,7 @@ pub(crate) fn draw<S: Subject>(
     let mut options = Options::draw(&mut rng, setup, subject.patience());
     if subject.stores_identity() {
         options.add_operators(&mut rng, subject.patience(), &IDENTITY_FAULTS);
-    } else if S::LOST_VOTERS {
+    } else if properties.lost_voters {
         // ZAB members can detect a member of another ensemble, but not that their own disk is an
         // old copy. So only the first of these faults is injected.
         options.add_operators(

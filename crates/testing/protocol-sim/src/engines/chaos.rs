@@ -3,7 +3,6 @@
 use crate::engines::events::{Event, World};
 use crate::engines::heal::Phase;
 use crate::engines::judge::Step;
-use crate::engines::subject::Subject;
 use base::Rng;
 use sim_kit::chance::log_uniform;
 use sim_kit::partition::pairs;
@@ -19,7 +18,7 @@ pub(crate) enum FaultStep {
     WipeBeside { member: usize, old_primary: usize, seed: u64 },
 }
 
-impl<S: Subject> World<S> {
+impl World {
     /// Injects the planned fault with this index.
     pub(crate) fn strike(&mut self, index: usize) -> Step {
         if self.phase != Phase::Unsafe {

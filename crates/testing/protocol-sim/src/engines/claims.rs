@@ -3,18 +3,18 @@
 
 use crate::engines::host::{Host, StepContext};
 use crate::engines::judge::{Step, violated};
-use crate::engines::subject::{Claim, Subject};
-use base::{Machine, Zxid};
-use broadcast::{Input, LinkId, Output};
+use crate::engines::subject::Claim;
+use base::Zxid;
+use broadcast::LinkId;
 use bytes::Bytes;
 
-impl<E: Machine<Input = Input, Output = Output>> Host<E> {
+impl Host {
     /// Checks an outgoing frame: everything that it claims about the disk must already be durable.
-    pub(crate) fn check_claims<S: Subject<Engine = E>>(
+    pub(crate) fn check_claims(
         &mut self,
         id: LinkId,
         frame: &Bytes,
-        scene: &mut StepContext<'_, S>,
+        scene: &mut StepContext<'_>,
     ) -> Step {
         let Some(channel) = self.links.get(&id).map(|link| link.channel) else { return Ok(()) };
         for claim in scene.subject.claims(channel, frame) {
@@ -62,11 +62,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         violated("promises are durable", evidence)
     }
 
-    fn check_promised<S: Subject<Engine = E>>(
-        &self,
-        period: i64,
-        scene: &StepContext<'_, S>,
-    ) -> Step {
+    fn check_promised(&self, period: i64, scene: &StepContext<'_>) -> Step {
         let registers = &self.disk.durable.registers;
         match scene.subject.periods(registers) {
             Some((promised, _)) if promised < period => {
@@ -80,12 +76,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
 
     /// Checks a member's claim to have installed a period: its disk must hold the period and the
     /// period's initial history.
-    fn check_installed<S: Subject<Engine = E>>(
-        &mut self,
-        id: LinkId,
-        period: i64,
-        scene: &StepContext<'_, S>,
-    ) -> Step {
+    fn check_installed(&mut self, id: LinkId, period: i64, scene: &StepContext<'_>) -> Step {
         if let Some(link) = self.links.get_mut(&id) {
             // Check only the first claim on each link: the member repeats the message when the
             // broadcast phase begins.
@@ -112,15 +103,15 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
     }
 
     /// Checks the state that the engine exposes.
-    pub(crate) fn look<S: Subject<Engine = E>>(&mut self, scene: &mut StepContext<'_, S>) -> Step {
+    pub(crate) fn look(&mut self, scene: &mut StepContext<'_>) -> Step {
         let Some(engine) = &self.engine else { return Ok(()) };
         if self.fuse == Some(0) {
             return Ok(()); // about to lose power; the engine is ahead of its disk
         }
-        if let Some(in_force) = scene.subject.quorum_in_force(engine) {
+        if let Some(in_force) = engine.quorum_in_force() {
             scene.judge.fallback.observe(in_force);
         }
-        let Some(seen) = scene.subject.observe(engine) else { return Ok(()) };
+        let Some(seen) = engine.observe() else { return Ok(()) };
         let node = self.node;
         if seen.established {
             scene.judge.leads(node, seen.current)?;

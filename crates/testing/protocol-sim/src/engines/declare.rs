@@ -3,16 +3,11 @@
 use crate::engines::host::{Host, StepContext};
 use crate::engines::judge::Step;
 use crate::engines::operator::{has_vote, starts};
-use crate::engines::subject::Subject;
-use base::{Machine, Zxid};
-use broadcast::{Input, Output};
+use base::Zxid;
 
-impl<E: Machine<Input = Input, Output = Output>> Host<E> {
+impl Host {
     /// Reports the durable contents of the disk to the checker.
-    pub(crate) fn declare<S: Subject<Engine = E>>(
-        &mut self,
-        scene: &mut StepContext<'_, S>,
-    ) -> Step {
+    pub(crate) fn declare(&mut self, scene: &mut StepContext<'_>) -> Step {
         if self.tampering.own_disk.is_some() {
             return Ok(()); // this disk belongs to another ensemble
         }
@@ -21,24 +16,27 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
             let (period, index) = self.disk.durable.end()?;
             Some((period.cast_signed(), Zxid(index.cast_signed())))
         };
-        let rank = match S::RANKED_BY_LOG {
+        let rank = match scene.subject.properties.ranked_by_log {
             true => by_log(),
             false => scene.subject.rank(&self.disk.durable.registers, last),
         };
         let periods = scene.subject.periods(&self.disk.durable.registers);
         // A member that lost its disk may vote again as soon as it has received the initial history
         // of some period.
-        if self.disk.lost && S::LOST_VOTERS && periods.is_some_and(|(_, stands_in)| stands_in > 0) {
+        if self.disk.lost
+            && scene.subject.properties.lost_voters
+            && periods.is_some_and(|(_, stands_in)| stands_in > 0)
+        {
             self.disk.lost = false;
             scene.judge.restored(self.index);
         }
-        if S::READMITS {
+        if scene.subject.properties.readmits {
             self.declare_vote(scene);
         }
         scene.judge.holds(self.index, tip, rank, periods)
     }
 
-    fn declare_vote<S: Subject<Engine = E>>(&mut self, scene: &mut StepContext<'_, S>) {
+    fn declare_vote(&mut self, scene: &mut StepContext<'_>) {
         let registers = &self.disk.durable.registers;
         let lost = registers.get("lost");
         self.disk.lost &= lost != Some(&0);

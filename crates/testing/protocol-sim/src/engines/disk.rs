@@ -220,7 +220,7 @@ impl Durable {
         let InForce { base, slots, .. } = in_force(self.bases.clone(), self.slots.clone(), applied);
         let registers = self.registers.iter().map(|(name, value)| ((*name).to_owned(), *value));
         let is_lost = self.lost || self.registers.get("lost") == Some(&1);
-        Log { registers: registers.collect(), base, slots, applied, is_lost }
+        Log { registers: sorted::insert_all(registers), base, slots, applied, is_lost }
     }
 
     /// The zxid of the last entry.

@@ -3,12 +3,11 @@
 use crate::engines::events::{Event, World};
 use crate::engines::host::{Effect, Link};
 use crate::engines::judge::Step;
-use crate::engines::subject::Subject;
 use broadcast::Input;
 use sim_kit::net::{self, LinkEvent, LinkNotice};
 use std::time::Duration;
 
-impl<S: Subject> World<S> {
+impl World {
     pub(crate) fn perform(&mut self, index: usize, effect: Effect) -> Step {
         let run = self.members[index].host.run;
         match effect {

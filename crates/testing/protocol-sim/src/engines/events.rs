@@ -8,7 +8,7 @@ use crate::engines::judge::{Checker, Step, violated};
 use crate::engines::options::Options;
 use crate::engines::report::{Counts, Report};
 use crate::engines::service::Notice;
-use crate::engines::subject::Subject;
+use crate::engines::subject::AnySubject;
 use base::{Machine, NodeId, Rng, Time, Zxid};
 use broadcast::{Input, LinkId};
 use sim_kit::chance;
@@ -40,8 +40,8 @@ pub(crate) enum Event {
 }
 
 /// A member and its current faults.
-pub(crate) struct SimMember<E> {
-    pub(crate) host: Host<E>,
+pub(crate) struct SimMember {
+    pub(crate) host: Host,
     pub(crate) clock: Clock,
     /// The time of the event scheduled for the engine's deadline.
     wake: Option<Time>,
@@ -63,15 +63,15 @@ pub(crate) struct SimMember<E> {
 }
 
 /// The state of one run.
-pub(crate) struct World<S: Subject> {
-    pub(crate) subject: S,
+pub(crate) struct World {
+    pub(crate) subject: AnySubject,
     pub(crate) options: Options,
     pub(crate) rng: Rng,
     pub(crate) now: Time,
     /// The engine's timeout, which is the unit of all durations in the run.
     pub(crate) unit: Duration,
     queue: Queue<Event>,
-    pub(crate) members: Vec<SimMember<S::Engine>>,
+    pub(crate) members: Vec<SimMember>,
     pub(crate) net: Net,
     pub(crate) judge: Checker,
     /// The end of each member's log, against which the checker verifies other members' claims.
@@ -91,20 +91,20 @@ pub(crate) struct World<S: Subject> {
     pub(crate) is_manual: bool,
 }
 
-impl<S: Subject> World<S> {
-    pub(crate) fn new(subject: S, mut options: Options, rng: Rng, mut run: Run) -> World<S> {
+impl World {
+    pub(crate) fn new(subject: AnySubject, mut options: Options, rng: Rng, mut run: Run) -> World {
         run.parameters = format!("{options}; {}", subject.describe());
         run.select(&mut options.strikes);
         let nodes = options.setup.all_nodes();
         let hosts = nodes.iter().enumerate().map(|(index, node)| {
             let mut host = Host::new(*node, index);
             host.service.window = options.window;
-            if S::VOTES_BY_SLOT {
+            if subject.properties.votes_by_slot {
                 host.disk.keep_votes();
             }
             host
         });
-        let members: Vec<SimMember<S::Engine>> = hosts.map(SimMember::new).collect();
+        let members: Vec<SimMember> = hosts.map(SimMember::new).collect();
         let count = members.len();
         let unit = subject.patience();
         let Options { latency, cuts, .. } = options;
@@ -112,13 +112,12 @@ impl<S: Subject> World<S> {
         let manners = NetConfig { latency, patience: unit, cuts };
         World {
             unit,
-            subject,
             rng,
             now: Time::ZERO,
             queue: Queue::default(),
             members,
             net: Net::new(count, manners),
-            judge: Checker::new(S::UNIQUE_ZXIDS, &options.setup, accept),
+            judge: Checker::new(subject.properties.unique_zxids, &options.setup, accept),
             logs: vec![Chain::ROOT; count],
             effects: Vec::new(),
             notices: Vec::new(),
@@ -131,6 +130,7 @@ impl<S: Subject> World<S> {
             run,
             is_manual: false,
             options,
+            subject,
         }
     }
 
@@ -312,7 +312,7 @@ impl<S: Subject> World<S> {
     pub(crate) fn with(
         &mut self,
         index: usize,
-        act: impl FnOnce(&mut Host<S::Engine>, Time, &mut StepContext<'_, S>) -> Step,
+        act: impl FnOnce(&mut Host, Time, &mut StepContext<'_>) -> Step,
     ) -> Step {
         let mut effects = std::mem::take(&mut self.effects);
         let member = &mut self.members[index];
@@ -381,7 +381,7 @@ impl<S: Subject> World<S> {
         }
         member.wake = None;
         let local = member.clock.local(self.now);
-        let due = member.host.engine.as_ref().and_then(Machine::deadline);
+        let due = member.host.engine.as_deref().and_then(Machine::deadline);
         if due.is_none_or(|due| due > local) {
             self.rewake(index);
             return Ok(());
@@ -398,7 +398,7 @@ impl<S: Subject> World<S> {
     /// Schedules an event for the engine's deadline, unless an earlier one is scheduled.
     pub(crate) fn rewake(&mut self, index: usize) {
         let member = &mut self.members[index];
-        let Some(due) = member.host.engine.as_ref().and_then(Machine::deadline) else { return };
+        let Some(due) = member.host.engine.as_deref().and_then(Machine::deadline) else { return };
         let at = member.clock.world(due).max(self.now);
         if at > self.now {
             member.spins = 0;
@@ -442,8 +442,8 @@ impl<S: Subject> World<S> {
     }
 }
 
-impl<E: Machine<Input = Input, Output = broadcast::Output>> SimMember<E> {
-    fn new(host: Host<E>) -> SimMember<E> {
+impl SimMember {
+    fn new(host: Host) -> SimMember {
         SimMember {
             host,
             clock: Clock::default(),

@@ -22,8 +22,12 @@ mod logs;
 mod moves;
 mod small;
 
+pub(crate) use fingerprint::Mixer;
+
 use crate::engines::judge::Violation;
-use crate::engines::subject::{Setup, Subject};
+use crate::engines::subject::{AnySubject, Setup, Subject};
+use crate::engines::{PaxosSubject, RaftSubject, ZabSubject};
+use broadcast::EngineKind;
 use moves::Move;
 use small::ExploreState;
 use sorted::SortedSet;
@@ -143,36 +147,47 @@ impl fmt::Display for Explored {
     }
 }
 
-/// Tries all schedules within the bounds, for the subject that `build` creates.
+/// The function that tries all schedules of an engine within given bounds; `None` for an engine
+/// whose state cannot be hashed.
 #[must_use]
-pub fn explore<S: Subject>(bounds: &Bounds, build: impl Fn(&Setup) -> S) -> Explored
+#[inline(never)]
+pub fn explorer(engine: EngineKind) -> Option<fn(&Bounds) -> Explored> {
+    match engine {
+        EngineKind::Zab => Some(|bounds| explore(bounds, ZabSubject::small)),
+        EngineKind::Raft => Some(|bounds| explore(bounds, RaftSubject::small)),
+        EngineKind::Paxos => Some(|bounds| explore(bounds, PaxosSubject::small)),
+        EngineKind::Totem => None,
+    }
+}
+
+fn explore<S: Subject>(bounds: &Bounds, build: impl Fn(&Setup) -> S) -> Explored
 where
-    S::Engine: Clone + Hash,
+    S::Engine: Hash,
 {
     let setup = Setup::voters(bounds.members);
-    let subject = build(&setup);
+    explore_any(bounds, &setup, &AnySubject::hashable(build(&setup)))
+}
+
+fn explore_any(bounds: &Bounds, setup: &Setup, subject: &AnySubject) -> Explored {
     let mut explored = Explored::default();
-    match ExploreState::begin(&subject, &setup, bounds) {
-        Ok(root) => search(&subject, root, bounds, &mut explored),
+    match ExploreState::begin(subject, setup, bounds) {
+        Ok(root) => search(subject, root, bounds, &mut explored),
         Err(violation) => explored.violation = Some((violation, Vec::new())),
     }
     explored
 }
 
 /// A state on the current search path, and its moves. The moves before `next` have been tried.
-struct Fork<S: Subject> {
-    state: ExploreState<S>,
+struct Fork {
+    state: ExploreState,
     moves: Vec<Move>,
     next: usize,
 }
 
-fn search<S: Subject>(subject: &S, root: ExploreState<S>, bounds: &Bounds, explored: &mut Explored)
-where
-    S::Engine: Clone + Hash,
-{
+fn search(subject: &AnySubject, root: ExploreState, bounds: &Bounds, explored: &mut Explored) {
     let mut seen = SortedSet::from([root.fingerprint()]);
     let fork =
-        |state: ExploreState<S>| state.moves(subject).map(|moves| Fork { state, moves, next: 0 });
+        |state: ExploreState| state.moves(subject).map(|moves| Fork { state, moves, next: 0 });
     let first = root.clone();
     let mut way = vec![fork(root).expect("the initial state violates no invariant")];
     while let Some(last) = way.last_mut() {

@@ -3,7 +3,6 @@
 
 use crate::engines::events::{Event, World};
 use crate::engines::judge::{Step, violated};
-use crate::engines::subject::Subject;
 use base::{Time, Zxid};
 use broadcast::View;
 use sim_kit::Fault;
@@ -44,7 +43,7 @@ pub(crate) struct Probe {
     asked: Option<Time>,
 }
 
-impl<S: Subject> World<S> {
+impl World {
     /// Ends all faults of the core, and partitions the other members from it.
     pub(crate) fn heal(&mut self) -> Step {
         (0..self.members.len()).try_for_each(|member| self.return_address(member))?;
@@ -250,7 +249,7 @@ impl<S: Subject> World<S> {
 
     fn take_withdrawals(&mut self) -> bool {
         let engines = self.members.iter_mut().filter_map(|member| member.host.engine.as_mut());
-        engines.map(S::has_withdrawn).filter(|has| *has).count() > 0
+        engines.map(|engine| engine.has_withdrawn()).filter(|has| *has).count() > 0
     }
 
     /// How often these members became primary or replica. Removed and partitioned members are left

@@ -10,9 +10,9 @@ use crate::engines::history::State;
 use crate::engines::judge::{Checker, Step, violated};
 use crate::engines::operator::Tampering;
 use crate::engines::service::{Notice, Service};
-use crate::engines::subject::Subject;
+use crate::engines::subject::{AnyEngine, AnySubject};
 use crate::engines::transfer::Fetch;
-use base::{Lsn, Machine, NodeId, Rng, Time, Zxid};
+use base::{Lsn, NodeId, Rng, Time, Zxid};
 use broadcast::{Addresses, Channel, Input, LinkId, Order, Output, Record, View};
 use bytes::Bytes;
 use sim_kit::{Event, Trace};
@@ -87,8 +87,8 @@ impl Link {
 }
 
 /// The parts of the world that a host needs for one step.
-pub(crate) struct StepContext<'a, S> {
-    pub(crate) subject: &'a S,
+pub(crate) struct StepContext<'a> {
+    pub(crate) subject: &'a AnySubject,
     pub(crate) judge: &'a mut Checker,
     pub(crate) effects: &'a mut Vec<Effect>,
     /// The member at the other end of each link of this host, and the end of each member's log.
@@ -101,11 +101,11 @@ pub(crate) struct StepContext<'a, S> {
 }
 
 /// A member: its engine, service, disk and links.
-#[derive(Clone, Debug)]
-pub(crate) struct Host<E> {
+#[derive(Clone)]
+pub(crate) struct Host {
     pub(crate) node: NodeId,
     pub(crate) index: usize,
-    pub(crate) engine: Option<E>,
+    pub(crate) engine: Option<AnyEngine>,
     /// How often the member was started.
     pub(crate) run: u32,
     pub(crate) disk: Disk,
@@ -128,8 +128,8 @@ pub(crate) struct Host<E> {
     pub(crate) resets: u64,
 }
 
-impl<E: Machine<Input = Input, Output = Output>> Host<E> {
-    pub(crate) fn new(node: NodeId, index: usize) -> Host<E> {
+impl Host {
+    pub(crate) fn new(node: NodeId, index: usize) -> Host {
         Host {
             node,
             index,
@@ -154,15 +154,12 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
     }
 
     /// Starts the engine with what is durable on the member's disk.
-    pub(crate) fn recover<S>(
+    pub(crate) fn recover(
         &mut self,
         now: Time,
         rng: &mut Rng,
-        scene: &mut StepContext<'_, S>,
-    ) -> Step
-    where
-        S: Subject<Engine = E>,
-    {
+        scene: &mut StepContext<'_>,
+    ) -> Step {
         assert!(self.engine.is_none(), "a member has at most one process");
         self.run += 1;
         let durable = Durable { listed: self.tampering.listed.clone(), ..self.disk.recovered() };
@@ -195,25 +192,14 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
     }
 
     /// Feeds one input to the engine, and performs everything that follows from it.
-    pub(crate) fn handle<S>(
-        &mut self,
-        now: Time,
-        input: Input,
-        scene: &mut StepContext<'_, S>,
-    ) -> Step
-    where
-        S: Subject<Engine = E>,
-    {
+    pub(crate) fn handle(&mut self, now: Time, input: Input, scene: &mut StepContext<'_>) -> Step {
         self.step(now, input, scene)?;
         self.settle(now, scene)
     }
 
     /// Performs all work that needs no further event: the service's outputs, and the inputs that
     /// they cause.
-    pub(crate) fn settle<S>(&mut self, now: Time, scene: &mut StepContext<'_, S>) -> Step
-    where
-        S: Subject<Engine = E>,
-    {
+    pub(crate) fn settle(&mut self, now: Time, scene: &mut StepContext<'_>) -> Step {
         loop {
             self.serve(scene)?;
             let Some(input) = self.inputs.pop_front() else { break };
@@ -222,12 +208,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         self.look(scene)
     }
 
-    fn step<S: Subject<Engine = E>>(
-        &mut self,
-        now: Time,
-        input: Input,
-        scene: &mut StepContext<'_, S>,
-    ) -> Step {
+    fn step(&mut self, now: Time, input: Input, scene: &mut StepContext<'_>) -> Step {
         scene.trace.detail(scene.now, || format!("{} <- {}", self.node.0, show_input(&input)));
         self.is_failing = matches!(input, Input::DiskFailed { .. });
         self.silent |= self.is_failing;
@@ -237,11 +218,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         self.perform(out, scene)
     }
 
-    fn perform<S: Subject<Engine = E>>(
-        &mut self,
-        mut out: Vec<Output>,
-        scene: &mut StepContext<'_, S>,
-    ) -> Step {
+    fn perform(&mut self, mut out: Vec<Output>, scene: &mut StepContext<'_>) -> Step {
         for output in out.drain(..) {
             scene.trace.record(scene.now, || {
                 if let Output::Trace(event) = &output {
@@ -263,15 +240,11 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         Ok(())
     }
 
-    fn command<S: Subject<Engine = E>>(
-        &mut self,
-        output: Output,
-        scene: &mut StepContext<'_, S>,
-    ) -> Step {
+    fn command(&mut self, output: Output, scene: &mut StepContext<'_>) -> Step {
         match output {
             Output::Persist { lsn, record } => return self.persist(lsn, record, scene),
             Output::Send { link, frame, after } => {
-                if self.silent && !(S::ANNOUNCES_LEAVE && self.is_failing) {
+                if self.silent && !(scene.subject.properties.announces_leave && self.is_failing) {
                     let what = format!("node {} sends after its disk has failed", self.node.0);
                     return violated("a member with a failed disk is silent", what);
                 }
@@ -312,19 +285,16 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
             | Output::Forwarded { .. }
             | Output::Answered { .. }
             | Output::HeartbeatHeard { .. }
-            | Output::ResetTo { .. } => {
-                self.service.queue(output, self.disk.writes.appended(), S::ORDER)
-            }
+            | Output::ResetTo { .. } => self.service.queue(
+                output,
+                self.disk.writes.appended(),
+                scene.subject.properties.order,
+            ),
         }
         Ok(())
     }
 
-    fn persist<S: Subject<Engine = E>>(
-        &mut self,
-        lsn: Lsn,
-        record: Record,
-        scene: &mut StepContext<'_, S>,
-    ) -> Step {
+    fn persist(&mut self, lsn: Lsn, record: Record, scene: &mut StepContext<'_>) -> Step {
         if self.silent {
             let evidence = format!("node {} persists after its disk has failed", self.node.0);
             return violated("a member with a failed disk is silent", evidence);
@@ -357,8 +327,11 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         };
         let same = self.disk.append(lsn, record);
         match slot {
-            Some(_) if S::VOTES_BY_SLOT => self.check_votes(same, scene),
-            Some(slot) if S::RANKED_BY_LOG || S::ORDER == Order::Requests => {
+            Some(_) if scene.subject.properties.votes_by_slot => self.check_votes(same, scene),
+            Some(slot)
+                if scene.subject.properties.ranked_by_log
+                    || scene.subject.properties.order == Order::Requests =>
+            {
                 scene.judge.slot(self.node, slot, self.disk.live.tip().1)
             }
             Some(_) | None => Ok(()),
@@ -367,11 +340,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
 
     /// Reports to the checker the log entries that result from the Paxos votes. Skips the first
     /// `known` entries, which the checker already has.
-    fn check_votes<S: Subject<Engine = E>>(
-        &self,
-        known: usize,
-        scene: &mut StepContext<'_, S>,
-    ) -> Step {
+    fn check_votes(&self, known: usize, scene: &mut StepContext<'_>) -> Step {
         let log = &self.disk.live;
         let mut before = match known.checked_sub(1) {
             Some(last) => log.entries[last].chain,
@@ -386,12 +355,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         Ok(())
     }
 
-    fn hold<S: Subject<Engine = E>>(
-        &mut self,
-        id: LinkId,
-        what: Held,
-        scene: &mut StepContext<'_, S>,
-    ) -> Step {
+    fn hold(&mut self, id: LinkId, what: Held, scene: &mut StepContext<'_>) -> Step {
         // A frame for a link that is down is lost. The engine will learn that the link is down.
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         link.held.push_back(what);
@@ -400,11 +364,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
 
     /// Sends the items queued on a link, and stops at the first frame that still waits for a record
     /// to become durable.
-    pub(crate) fn release<S: Subject<Engine = E>>(
-        &mut self,
-        id: LinkId,
-        scene: &mut StepContext<'_, S>,
-    ) -> Step {
+    pub(crate) fn release(&mut self, id: LinkId, scene: &mut StepContext<'_>) -> Step {
         loop {
             let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
             let upto = self.disk.writes.durable();
@@ -431,15 +391,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
 
     /// Completes a sync that made everything up to `upto` durable, and releases the outputs that
     /// waited for it.
-    pub(crate) fn durable<S>(
-        &mut self,
-        now: Time,
-        upto: Lsn,
-        scene: &mut StepContext<'_, S>,
-    ) -> Step
-    where
-        S: Subject<Engine = E>,
-    {
+    pub(crate) fn durable(&mut self, now: Time, upto: Lsn, scene: &mut StepContext<'_>) -> Step {
         self.declare(scene)?;
         let ids: Vec<LinkId> =
             self.links.iter().filter(|(_, l)| !l.held.is_empty()).map(|(id, _)| *id).collect();
@@ -460,11 +412,7 @@ fn shortened(mut text: String) -> String {
     text
 }
 
-fn show_output<S: Subject>(
-    subject: &S,
-    links: &SortedMap<LinkId, Link>,
-    output: &Output,
-) -> String {
+fn show_output(subject: &AnySubject, links: &SortedMap<LinkId, Link>, output: &Output) -> String {
     let Output::Send { link, frame, after } = output else {
         return shortened(format!("{output:?}"));
     };

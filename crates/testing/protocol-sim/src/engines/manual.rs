@@ -3,7 +3,7 @@
 use crate::engines::chaos::FaultStep;
 use crate::engines::events::{Event, World};
 use crate::engines::options::Options;
-use crate::engines::subject::{Observation, Setup, Subject};
+use crate::engines::subject::{AnySubject, Observation, Setup, Subject};
 use base::{Rng, Time, Zxid};
 use broadcast::View;
 use sim_kit::view::MemberView;
@@ -28,18 +28,18 @@ pub struct EngineState {
 #[must_use]
 pub fn manual<S: Subject>(setup: Setup, seed: u64) -> impl Simulation<State = EngineState> {
     let (subject, options) = (S::usual(&setup), Options::calm(setup, Duration::ZERO));
-    let mut world = World::new(subject, options, Rng::new(seed), Run::new(seed));
+    let mut world = World::new(AnySubject::new(subject), options, Rng::new(seed), Run::new(seed));
     world.is_manual = true;
     world.begin();
     world
 }
 
-impl<S: Subject> World<S> {
+impl World {
     /// Shows one member, or all, to the observer of the trace.
     pub(super) fn show_members(&mut self, only: Option<usize>) {
         for member in only.map_or(0..self.members.len(), |member| member..member + 1) {
             let (host, is_paused) = (&self.members[member].host, self.members[member].paused);
-            let role = host.engine.as_ref().map(|engine| self.subject.view(engine));
+            let role = host.engine.as_ref().map(|engine| engine.view());
             let role = role.map(|role| role.with(&[("applied", &host.state.last)]));
             let view = MemberView { is_paused, ..MemberView::new("member", host.node.0, role) };
             self.run.trace.state(self.now, member, view);
@@ -47,7 +47,7 @@ impl<S: Subject> World<S> {
     }
 }
 
-impl<S: Subject> Simulation for World<S> {
+impl Simulation for World {
     type State = EngineState;
 
     fn now(&self) -> Time {
@@ -64,7 +64,7 @@ impl<S: Subject> Simulation for World<S> {
 
     fn member_state(&self, member: usize) -> MemberState<EngineState> {
         let (host, is_paused) = (&self.members[member].host, self.members[member].paused);
-        let observation = host.engine.as_ref().and_then(|engine| self.subject.observe(engine));
+        let observation = host.engine.as_ref().and_then(|engine| engine.observe());
         let (logged, applied) = (host.disk.live.tip().0, host.state.last);
         MemberState {
             name: host.node.0.to_string(),

@@ -9,7 +9,7 @@ use crate::engines::chaos::FaultStep;
 use crate::engines::disk::{Disk, Image};
 use crate::engines::events::{Event, World};
 use crate::engines::judge::{Step, violated};
-use crate::engines::subject::{Registers, Subject};
+use crate::engines::subject::Registers;
 use base::Rng;
 use broadcast::View;
 use std::time::Duration;
@@ -43,11 +43,11 @@ pub(crate) fn starts(registers: &Registers, name: &str) -> i64 {
     registers.get(name).map_or(0, |start| start >> 16 & 0xff_ffff)
 }
 
-impl<S: Subject> World<S> {
+impl World {
     /// Empties the data directory of a member.
     pub(crate) fn wipe(&mut self, member: usize, rng: &mut Rng) -> Step {
         let votes = self.judge.may_have_voted(member);
-        let recovers = S::LOST_VOTERS || S::READMITS;
+        let recovers = self.subject.properties.lost_voters || self.subject.properties.readmits;
         if self.is_tampered_with() || votes && !(recovers && self.can_do_without(member)) {
             return Ok(());
         }
@@ -162,7 +162,7 @@ impl<S: Subject> World<S> {
     fn is_blank_newcomer(&self, member: usize) -> bool {
         let host = &self.members[member].host;
         let periods = self.subject.periods(&host.disk.durable.registers);
-        S::LOST_VOTERS
+        self.subject.properties.lost_voters
             && periods.is_some_and(|(_, stands_in)| stands_in == 0)
             && !self.judge.members().voters.contains(&host.node)
     }

@@ -5,8 +5,10 @@
 
 use crate::engines::events::World;
 use crate::engines::options::Options;
-use crate::engines::subject::{Setup, Subject};
+use crate::engines::subject::{AnySubject, Setup, Subject};
+use crate::engines::{PaxosSubject, RaftSubject, TotemSubject, ZabSubject};
 use base::Rng;
+use broadcast::EngineKind;
 use sim_kit::damage::Damage;
 use sim_kit::{Run, Simulation};
 use std::time::Duration;
@@ -17,16 +19,21 @@ use std::time::Duration;
 /// # Panics
 /// If the engine violates an invariant, or there is no leader before the partition.
 #[must_use]
-pub fn outage<S: Subject>(seed: u64, damage: Damage) -> Duration {
+pub fn outage(engine: EngineKind, seed: u64, damage: Damage) -> Duration {
     let setup = Setup::voters(damage.members() as u64);
-    let subject = S::usual(&setup);
+    let subject = match engine {
+        EngineKind::Zab => AnySubject::new(ZabSubject::usual(&setup)),
+        EngineKind::Raft => AnySubject::new(RaftSubject::usual(&setup)),
+        EngineKind::Paxos => AnySubject::new(PaxosSubject::usual(&setup)),
+        EngineKind::Totem => AnySubject::new(TotemSubject::usual(&setup)),
+    };
     let options = Options::calm(setup, Duration::from_millis(20));
     let mut world = World::new(subject, options, Rng::new(seed), Run::new(seed));
     world.begin();
     world.measure_outage(damage).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"))
 }
 
-impl<S: Subject> World<S> {
+impl World {
     fn measure_outage(&mut self, damage: Damage) -> Result<Duration, sim_kit::Violation> {
         self.run_for(WARM_UP)?;
         let leader = self.primary().expect("an ensemble without faults has a leader");

@@ -48,24 +48,28 @@ impl Quorums {
     pub fn can_elect(&self, is_in: impl Fn(usize) -> bool) -> bool {
         let accept = self.accept.unwrap_or(self.voters() / 2 + 1);
         match self.accept {
-            Some(_) => self.count(is_in) + accept > self.voters(),
+            Some(_) => self.count(&is_in) + accept > self.voters(),
             None => self.is_quorum(is_in),
         }
     }
 
-    fn count(&self, is_in: impl Fn(usize) -> bool) -> u64 {
+    fn count(&self, is_in: &dyn Fn(usize) -> bool) -> u64 {
         self.groups.iter().flatten().filter(|(member, _)| is_in(*member)).count() as u64
     }
 
     /// Whether the members for which `is_in` is true are a quorum.
     pub fn is_quorum(&self, is_in: impl Fn(usize) -> bool) -> bool {
+        self.can_write(&is_in)
+    }
+
+    fn can_write(&self, is_in: &dyn Fn(usize) -> bool) -> bool {
         if let Some(accept) = self.accept {
             return self.count(is_in) >= accept;
         }
         let weight = |group: &[(usize, u64)], is_in: &dyn Fn(usize) -> bool| {
             group.iter().filter(|(member, _)| is_in(*member)).map(|(_, weight)| weight).sum::<u64>()
         };
-        let won = |group: &&Vec<(usize, u64)>| weight(group, &is_in) * 2 > weight(group, &|_| true);
+        let won = |group: &&Vec<(usize, u64)>| weight(group, is_in) * 2 > weight(group, &|_| true);
         self.groups.iter().filter(won).count() * 2 > self.groups.len()
     }
 

@@ -12,8 +12,8 @@ use crate::engines::change::Members;
 use crate::engines::host::{Effect, Host, StepContext};
 use crate::engines::judge::{Step, violated};
 use crate::engines::payload;
-use crate::engines::subject::{MessageKind, Subject};
-use base::{Lsn, Machine, Zxid};
+use crate::engines::subject::{AnySubject, MessageKind};
+use base::{Lsn, Zxid};
 use broadcast::{
     Context, Decision, Input, Item, LinkId, Order, Output, Proposal, ReadLevel, Refusal, View,
 };
@@ -126,7 +126,7 @@ impl Service {
     }
 
     /// Proposes an entry for each id, if this member is the primary.
-    pub(crate) fn propose<S: Subject>(&mut self, subject: &S, ids: &[u64]) -> Option<Input> {
+    pub(crate) fn propose(&mut self, subject: &AnySubject, ids: &[u64]) -> Option<Input> {
         let proposer = self.proposer.as_mut().filter(|proposer| !proposer.refused)?;
         let room = self.window.saturating_sub(self.outstanding.len());
         let mut proposals = Vec::new();
@@ -138,9 +138,9 @@ impl Service {
     }
 
     /// Proposes this membership, if this member is the primary.
-    pub(crate) fn propose_change<S: Subject>(
+    pub(crate) fn propose_change(
         &mut self,
-        subject: &S,
+        subject: &AnySubject,
         id: u64,
         members: &Members,
     ) -> Option<Input> {
@@ -155,9 +155,9 @@ impl Service {
     }
 
     /// Starts a read on a replica by forwarding it to the primary's service.
-    pub(crate) fn read_by_message<S: Subject>(
+    pub(crate) fn read_by_message(
         &mut self,
-        subject: &S,
+        subject: &AnySubject,
         id: u64,
         level: ReadLevel,
         bound: Zxid,
@@ -184,9 +184,9 @@ impl Service {
     }
 }
 
-impl<E: Machine<Input = Input, Output = Output>> Host<E> {
+impl Host {
     /// Handles the queued outputs whose gates are open.
-    pub(crate) fn serve<S: Subject<Engine = E>>(&mut self, scene: &mut StepContext<'_, S>) -> Step {
+    pub(crate) fn serve(&mut self, scene: &mut StepContext<'_>) -> Step {
         while self.service.busy.is_none() {
             let upto = self.disk.writes.durable();
             let waits = match self.service.queue.front() {
@@ -210,11 +210,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         Ok(())
     }
 
-    fn handle_output<S: Subject<Engine = E>>(
-        &mut self,
-        output: Output,
-        scene: &mut StepContext<'_, S>,
-    ) -> Step {
+    fn handle_output(&mut self, output: Output, scene: &mut StepContext<'_>) -> Step {
         match output {
             Output::Deliver { at, context, item, .. } => self.deliver(at, context, &item, scene),
             Output::View(view) => self.viewed(view, scene),
@@ -248,12 +244,12 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         }
     }
 
-    fn deliver<S: Subject<Engine = E>>(
+    fn deliver(
         &mut self,
         at: Zxid,
         context: Option<Context>,
         item: &Item,
-        scene: &mut StepContext<'_, S>,
+        scene: &mut StepContext<'_>,
     ) -> Step {
         let node = self.node.0;
         if at <= self.state.last {
@@ -266,7 +262,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
             return violated("the delivered sequence never shrinks", evidence);
         }
         let contents = scene.subject.contents(item).and_then(|body| payload::read(&body));
-        match S::ORDER {
+        match scene.subject.properties.order {
             Order::Transactions => self.match_context(at, context)?,
             Order::Requests => {
                 self.match_request(at, context, contents.map(|(id, _)| id), scene)?
@@ -274,7 +270,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         }
         if let Some((_, before)) = contents
             && before != self.state.work
-            && S::ORDER == Order::Transactions
+            && scene.subject.properties.order == Order::Transactions
         {
             let evidence = format!(
                 "node {node} delivers {at}, proposed after {before}, after {}",
@@ -322,19 +318,18 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         }
     }
 
-    fn viewed<S: Subject<Engine = E>>(
-        &mut self,
-        view: View,
-        scene: &mut StepContext<'_, S>,
-    ) -> Step {
-        if S::ORDER == Order::Requests && matches!(view, View::Primary { .. }) {
+    fn viewed(&mut self, view: View, scene: &mut StepContext<'_>) -> Step {
+        if scene.subject.properties.order == Order::Requests && matches!(view, View::Primary { .. })
+        {
             self.void_requests(scene)?;
         }
         self.service.lapse();
         self.roles += u64::from(view != View::WithoutQuorum);
         let (node, log) = (self.node, self.disk.live.tip().1);
         match view {
-            View::Primary { last } if S::ORDER == Order::Requests => self.take_part(last, scene)?,
+            View::Primary { last } if scene.subject.properties.order == Order::Requests => {
+                self.take_part(last, scene)?
+            }
             View::Primary { last } => {
                 scene.judge.primary(node, log, last)?;
                 if self.state.chain != log {
@@ -363,11 +358,11 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         Ok(())
     }
 
-    fn outcome<S: Subject<Engine = E>>(
+    fn outcome(
         &mut self,
         context: Context,
         decision: Decision,
-        scene: &mut StepContext<'_, S>,
+        scene: &mut StepContext<'_>,
     ) -> Step {
         let (node, id) = (self.node.0, context.0);
         let own = self.service.reads.remove(&id).is_some();
@@ -407,12 +402,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         }
     }
 
-    fn ready<S: Subject<Engine = E>>(
-        &mut self,
-        context: Context,
-        at_least: Zxid,
-        scene: &mut StepContext<'_, S>,
-    ) -> Step {
+    fn ready(&mut self, context: Context, at_least: Zxid, scene: &mut StepContext<'_>) -> Step {
         if let Some(to) = self.service.asked.remove(&context.0) {
             let body = [at_least.0.to_be_bytes(), context.0.to_be_bytes()].concat();
             let letter = scene.subject.letter(MessageKind::Answer, body.into());
@@ -436,7 +426,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         Ok(())
     }
 
-    pub(crate) fn finish_reads<S>(&mut self, scene: &mut StepContext<'_, S>) {
+    pub(crate) fn finish_reads(&mut self, scene: &mut StepContext<'_>) {
         let last = self.state.last;
         self.service.reads.retain(|id, read| {
             // A zxid with counter 0 marks the start of a period and is not an entry. A member that
@@ -452,8 +442,8 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
 }
 
 /// Builds a primary's next proposal, with the request id and `more` as its content.
-fn proposal<S: Subject>(
-    subject: &S,
+fn proposal(
+    subject: &AnySubject,
     proposer: &mut Proposer,
     outstanding: &mut SortedMap<u64, PendingProposal>,
     (id, more): (u64, &[u8]),

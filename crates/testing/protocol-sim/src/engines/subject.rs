@@ -1,10 +1,13 @@
 //! What the simulator must know about an engine beyond the contract in `broadcast`.
 
+mod erased;
 mod journal;
 pub(crate) mod paxos;
 pub(crate) mod raft;
 pub(crate) mod totem;
 pub(crate) mod zab;
+
+pub(crate) use erased::{AnyEngine, AnySubject};
 
 use crate::engines::change::Members;
 use crate::engines::disk::Durable;
@@ -117,61 +120,84 @@ pub enum MessageKind {
     Heartbeat,
 }
 
-/// An engine under test, with the parameters drawn for it from a seed.
-pub trait Subject: Clone + Send + Sync + 'static {
-    /// The engine itself.
-    type Engine: Engine;
-
-    /// The name of the engine on the command line.
-    const NAME: &'static str;
-
+/// The properties of a kind of engine, which do not depend on the seed.
+#[derive(Clone, Copy, Debug)]
+pub struct Properties {
     /// Whether a zxid permanently belongs to one entry, even if that entry is never delivered. The
     /// checker then verifies that no zxid is used twice.
-    const UNIQUE_ZXIDS: bool;
-
+    pub unique_zxids: bool,
     /// What the engine orders, which determines the guarantees of the contract that are checked.
-    const ORDER: Order = Order::Transactions;
-
+    pub order: Order,
     /// Whether a member whose disk fails announces that it is leaving before it goes silent.
-    const ANNOUNCES_LEAVE: bool = false;
-
+    pub announces_leave: bool,
     /// The smallest number of voters with which the engine works.
-    const VOTERS_MIN: u64 = 1;
-
+    pub voters_min: u64,
     /// Whether voters may have groups and weights.
-    const GROUPS: bool = false;
-
+    pub groups: bool,
     /// Whether a voter that lost its disk may rejoin, and votes again once it has received a state.
-    const LOST_VOTERS: bool = false;
-
+    pub lost_voters: bool,
     /// Whether a voter that lost its disk may rejoin, and votes again once it has set its register
     /// `lost` to 0.
-    const READMITS: bool = false;
-
+    pub readmits: bool,
     /// Whether a replica may ask its own engine for the position at which a read may run. Otherwise
     /// the replica's service forwards the read to the primary's service.
-    const READS_AT_REPLICAS: bool = false;
-
+    pub reads_at_replicas: bool,
     /// The seeds in which log entries can change the membership.
-    const CHANGES: Changes = Changes::Never;
-
+    pub changes: Changes,
     /// Whether the engine refuses a membership change that it cannot make now, and continues to
     /// accept other proposals.
-    const REFUSES_CHANGES: bool = false;
-
+    pub refuses_changes: bool,
     /// Whether elections compare the ends of the engine's own logs: the later period wins, then the
     /// longer log. Otherwise elections compare the value of [`Subject::rank`].
-    const RANKED_BY_LOG: bool = false;
-
+    pub ranked_by_log: bool,
     /// Whether the engine votes on each slot of its log separately, as Paxos does. Its records then
     /// hold votes, and a slot can be rewritten while later slots are kept.
-    const VOTES_BY_SLOT: bool = false;
+    pub votes_by_slot: bool,
+}
+
+impl Default for Properties {
+    fn default() -> Properties {
+        Properties {
+            unique_zxids: true,
+            order: Order::Transactions,
+            announces_leave: false,
+            voters_min: 1,
+            groups: false,
+            lost_voters: false,
+            readmits: false,
+            reads_at_replicas: false,
+            changes: Changes::Never,
+            refuses_changes: false,
+            ranked_by_log: false,
+            votes_by_slot: false,
+        }
+    }
+}
+
+/// An engine under test, with the parameters drawn for it from a seed.
+///
+/// The simulator uses a subject as a trait object. Methods that create a subject or take an engine
+/// therefore require `Self: Sized`; an implementation need not repeat that bound.
+pub trait Subject: Send + Sync + 'static {
+    /// The engine itself.
+    type Engine: Engine + Clone
+    where
+        Self: Sized;
+
+    /// The engine's properties.
+    fn properties() -> Properties
+    where
+        Self: Sized;
 
     /// Draws the protocol's own parameters.
-    fn draw(setup: &Setup, rng: &mut Rng) -> Self;
+    fn draw(setup: &Setup, rng: &mut Rng) -> Self
+    where
+        Self: Sized;
 
     /// The engine with a server's default settings and a `tickTime` of 2000.
-    fn usual(setup: &Setup) -> Self;
+    fn usual(setup: &Setup) -> Self
+    where
+        Self: Sized;
 
     /// Starts an engine with what is durable on its member's disk.
     fn recover(
@@ -181,7 +207,9 @@ pub trait Subject: Clone + Send + Sync + 'static {
         now: Time,
         rng: &mut Rng,
         out: &mut Vec<Output>,
-    ) -> Self::Engine;
+    ) -> Self::Engine
+    where
+        Self: Sized;
 
     /// Whether the host restores all registers, so that members know their ensemble's identity.
     fn stores_identity(&self) -> bool {
@@ -201,7 +229,10 @@ pub trait Subject: Clone + Send + Sync + 'static {
     }
 
     /// Whether this primary's service may now propose this membership.
-    fn may_reconfigure(&self, _engine: &Self::Engine, _target: &Members) -> bool {
+    fn may_reconfigure(&self, _engine: &Self::Engine, _target: &Members) -> bool
+    where
+        Self: Sized,
+    {
         false
     }
 
@@ -212,7 +243,10 @@ pub trait Subject: Clone + Send + Sync + 'static {
     }
 
     /// The quorum size that an engine has in effect, if `accept_size` is not 0.
-    fn quorum_in_force(&self, _engine: &Self::Engine) -> Option<QuorumInForce> {
+    fn quorum_in_force(&self, _engine: &Self::Engine) -> Option<QuorumInForce>
+    where
+        Self: Sized,
+    {
         None
     }
 
@@ -233,7 +267,10 @@ pub trait Subject: Clone + Send + Sync + 'static {
 
     /// Whether a member has withdrawn from its ensemble for being slow since this method was last
     /// called.
-    fn has_withdrawn(_engine: &mut Self::Engine) -> bool {
+    fn has_withdrawn(_engine: &mut Self::Engine) -> bool
+    where
+        Self: Sized,
+    {
         false
     }
 
@@ -260,7 +297,11 @@ pub trait Subject: Clone + Send + Sync + 'static {
 
     /// Notifies the engine that the member's state was replaced. `change` is the last membership
     /// change in the new state.
-    fn state_replaced(&self, _engine: &mut Self::Engine, _change: Option<(Zxid, Members)>) {}
+    fn state_replaced(&self, _engine: &mut Self::Engine, _change: Option<(Zxid, Members)>)
+    where
+        Self: Sized,
+    {
+    }
 
     /// How many frames a member of an idle ensemble of this size may send per
     /// [`Subject::patience`].
@@ -286,10 +327,17 @@ pub trait Subject: Clone + Send + Sync + 'static {
 
     /// Resets the engine's random generator to the same value in every state, so that an
     /// exploration recognizes states that it has visited.
-    fn reset_rng(&self, _node: NodeId, _engine: &mut Self::Engine) {}
+    fn reset_rng(&self, _node: NodeId, _engine: &mut Self::Engine)
+    where
+        Self: Sized,
+    {
+    }
 
     /// The state that the engine exposes.
-    fn observe(&self, _engine: &Self::Engine) -> Option<Observation> {
+    fn observe(&self, _engine: &Self::Engine) -> Option<Observation>
+    where
+        Self: Sized,
+    {
         None
     }
 
@@ -340,7 +388,10 @@ pub trait Subject: Clone + Send + Sync + 'static {
     }
 
     /// The engine's role, for an observer of the trace.
-    fn view(&self, _engine: &Self::Engine) -> RoleView {
+    fn view(&self, _engine: &Self::Engine) -> RoleView
+    where
+        Self: Sized,
+    {
         RoleView::new(RoleClass::Normal, "running", "Its engine does not describe its role.")
     }
 

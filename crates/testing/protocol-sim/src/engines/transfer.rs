@@ -5,9 +5,8 @@ use crate::engines::history::State;
 use crate::engines::host::{Host, StepContext};
 use crate::engines::judge::{Step, violated};
 use crate::engines::service::{Busy, Queued};
-use crate::engines::subject::Subject;
-use base::{Machine, Time, Zxid};
-use broadcast::{Input, Item, LinkId, Output};
+use base::{Time, Zxid};
+use broadcast::{Input, Item, LinkId};
 use bytes::Bytes;
 
 /// A snapshot that is being received from another member.
@@ -19,15 +18,15 @@ pub(crate) struct Fetch {
     complete: Option<(State, usize)>,
 }
 
-impl<E: Machine<Input = Input, Output = Output>> Host<E> {
+impl Host {
     /// Starts to receive a snapshot as the next bytes on this link. `rest` holds the bytes that
     /// have already arrived.
-    pub(crate) fn fetch<S: Subject<Engine = E>>(
+    pub(crate) fn fetch(
         &mut self,
         id: LinkId,
         at: Zxid,
         rest: Bytes,
-        scene: &mut StepContext<'_, S>,
+        scene: &mut StepContext<'_>,
     ) -> Step {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         link.fetch = Some(Fetch { at, bytes: Vec::new(), complete: None });
@@ -39,12 +38,12 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
 
     /// Handles bytes from a link. They are part of a snapshot if one is expected on this link;
     /// otherwise they are passed to the engine.
-    pub(crate) fn received<S: Subject<Engine = E>>(
+    pub(crate) fn received(
         &mut self,
         now: Time,
         id: LinkId,
         bytes: Bytes,
-        scene: &mut StepContext<'_, S>,
+        scene: &mut StepContext<'_>,
     ) -> Step {
         match self.links.get(&id) {
             None => Ok(()),
@@ -56,12 +55,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         }
     }
 
-    fn more<S: Subject<Engine = E>>(
-        &mut self,
-        id: LinkId,
-        bytes: &[u8],
-        scene: &mut StepContext<'_, S>,
-    ) -> Step {
+    fn more(&mut self, id: LinkId, bytes: &[u8], scene: &mut StepContext<'_>) -> Step {
         let link = self.links.get_mut(&id).expect("the caller knows the link");
         let fetch = link.fetch.as_mut().expect("the caller knows that a state is expected");
         fetch.bytes.extend_from_slice(bytes);
@@ -105,15 +99,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
     }
 
     /// Finishes storing a snapshot from another member, which replaces this member's log and state.
-    pub(crate) fn stored<S>(
-        &mut self,
-        now: Time,
-        id: LinkId,
-        scene: &mut StepContext<'_, S>,
-    ) -> Step
-    where
-        S: Subject<Engine = E>,
-    {
+    pub(crate) fn stored(&mut self, now: Time, id: LinkId, scene: &mut StepContext<'_>) -> Step {
         if self.service.busy != Some(Busy::Store { link: id }) {
             return Ok(());
         }
@@ -140,15 +126,12 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
     }
 
     /// Handles a failure to store a received snapshot. The member keeps its old state.
-    pub(crate) fn not_stored<S>(
+    pub(crate) fn not_stored(
         &mut self,
         now: Time,
         id: LinkId,
-        scene: &mut StepContext<'_, S>,
-    ) -> Step
-    where
-        S: Subject<Engine = E>,
-    {
+        scene: &mut StepContext<'_>,
+    ) -> Step {
         if self.service.busy != Some(Busy::Store { link: id }) {
             return Ok(());
         }
@@ -164,12 +147,12 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
 
     /// Notifies the engine that a connection has closed. If a snapshot from that connection is
     /// being stored, the notification is deferred until the store completes.
-    pub(crate) fn link_down<S: Subject<Engine = E>>(
+    pub(crate) fn link_down(
         &mut self,
         now: Time,
         id: LinkId,
         reason: String,
-        scene: &mut StepContext<'_, S>,
+        scene: &mut StepContext<'_>,
     ) -> Step {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         if self.service.busy == Some(Busy::Store { link: id }) {
@@ -182,10 +165,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
     }
 
     /// Rebuilds the state from the disk, as the engine has requested.
-    pub(crate) fn reset<S>(&mut self, now: Time, scene: &mut StepContext<'_, S>) -> Step
-    where
-        S: Subject<Engine = E>,
-    {
+    pub(crate) fn reset(&mut self, now: Time, scene: &mut StepContext<'_>) -> Step {
         let Some(Busy::Reset { at }) = self.service.busy.take() else { return Ok(()) };
         let work = |item: &Item| scene.subject.contents(item).is_some();
         let Some(state) = self.disk.durable.replay(at, work) else {
@@ -202,20 +182,20 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         self.handle(now, Input::ResetDone { recent }, scene)
     }
 
-    fn state_replaced<S: Subject<Engine = E>>(&mut self, scene: &StepContext<'_, S>) {
+    fn state_replaced(&mut self, scene: &StepContext<'_>) {
         if let Some(engine) = &mut self.engine {
-            scene.subject.state_replaced(engine, scene.judge.last_change(self.state.chain));
+            engine.state_replaced(scene.judge.last_change(self.state.chain));
         }
     }
 
     /// Reads the log starting at `from`. The result is empty if the log does not reach back that
     /// far.
-    pub(crate) fn log_read<S: Subject<Engine = E>>(
+    pub(crate) fn log_read(
         &mut self,
         now: Time,
         link: LinkId,
         from: Zxid,
-        scene: &mut StepContext<'_, S>,
+        scene: &mut StepContext<'_>,
     ) -> Step {
         let log = &self.disk.durable;
         let entries = if log.purged.0 == Zxid::ZERO || from > log.purged.0 {

@@ -4,12 +4,13 @@ use crate::engines::events::{Event, World};
 use crate::engines::heal::Phase;
 use crate::engines::judge::Step;
 use crate::engines::operator::has_identity;
-use crate::engines::subject::{MessageKind, Subject};
+use crate::engines::subject::AnyEngine;
+use crate::engines::subject::MessageKind;
 use base::{NodeId, Rng};
 use broadcast::{Input, ReadLevel, View};
 use bytes::Bytes;
 
-impl<S: Subject> World<S> {
+impl World {
     /// Sends the next requests of the clients.
     pub(crate) fn work(&mut self) -> Step {
         if self.phase != Phase::Unsafe {
@@ -40,7 +41,7 @@ impl<S: Subject> World<S> {
         let Some(primary) = self.primary() else { return Ok(()) };
         // Sometimes request a membership change although none is possible now. The engine must
         // refuse it.
-        let is_asked = rng.one_in(4) && S::REFUSES_CHANGES;
+        let is_asked = rng.one_in(4) && self.subject.properties.refuses_changes;
         let mut target = self.judge.members().clone();
         let all: Vec<NodeId> = self.members.iter().map(|member| member.host.node).collect();
         let edits = if rng.one_in(4) { all.len() as u64 } else { rng.between(1, 2) };
@@ -54,14 +55,14 @@ impl<S: Subject> World<S> {
                 _ => true,
             };
         }
-        let may_be = |engine| is_asked || self.subject.may_reconfigure(engine, &target);
+        let may_be = |engine: &AnyEngine| is_asked || engine.may_reconfigure(&target);
         let engine = self.members[primary].host.engine.as_ref();
         // When a server checks that the new voters have a quorum, it counts only connected members
         // that can vote. That excludes a member that has not joined yet, which will get no vote. It
         // also excludes a member on an old copy of its disk, which loses its vote when it connects.
         let lacks_vote = |member: usize| {
             let host = &self.members[member].host;
-            let is_new = S::READMITS
+            let is_new = self.subject.properties.readmits
                 && self.subject.stores_identity()
                 && !has_identity(&host.disk.durable.registers);
             is_new || host.tampering.forgot.is_some_and(|at| at >= 0)
@@ -139,7 +140,8 @@ impl<S: Subject> World<S> {
         let bound = self.judge.zxid_of(self.judge.frontier());
         let at_replica = matches!(member.host.view, Some(View::Replica { .. }));
         self.counts.replica_reads += u64::from(at_replica);
-        let by_message = at_replica && !(S::READS_AT_REPLICAS && self.rng.one_in(2));
+        let by_message =
+            at_replica && !(self.subject.properties.reads_at_replicas && self.rng.one_in(2));
         self.with(index, |host, now, scene| {
             let input = match by_message {
                 true => host.service.read_by_message(scene.subject, id, level, bound),

@@ -6,7 +6,7 @@
 use base::{Lsn, Machine, NodeId, Rng, Time, Zxid};
 use broadcast::{Channel, Context, Engine, Input, Item, LinkId, Output, ReadLevel, Record, View};
 use bytes::Bytes;
-use protocol_sim::engines::{Claim, Durable, Registers, Setup, Subject};
+use protocol_sim::engines::{Claim, Durable, Properties, Registers, Setup, Subject};
 use sorted::{SortedMap, SortedSet};
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -59,8 +59,10 @@ impl Fixed {
 
 impl Subject for Fixed {
     type Engine = FixedEngine;
-    const NAME: &'static str = "fixed";
-    const UNIQUE_ZXIDS: bool = true;
+
+    fn properties() -> Properties {
+        Properties::default()
+    }
 
     fn draw(setup: &Setup, _rng: &mut Rng) -> Self {
         Fixed::of(setup, Flaw::None)

@@ -8,7 +8,6 @@ use super::small::{ExploreState, Node};
 use crate::engines::disk::{Disk, Image};
 use crate::engines::history::{Chain, State};
 use crate::engines::host::{Held, Host};
-use crate::engines::subject::Subject;
 use base::Time;
 use sim_kit::hash::mix;
 use sim_kit::net::Packet;
@@ -21,7 +20,7 @@ pub(super) const BEGIN: Time = Time(1 << 62);
 
 /// A 128-bit hash. It is not cryptographic.
 #[derive(Clone, Debug)]
-pub(super) struct Mixer {
+pub(crate) struct Mixer {
     lanes: [u64; 2],
     now: Time,
 }
@@ -106,10 +105,7 @@ impl Hasher for Mixer {
     }
 }
 
-impl<S: Subject> ExploreState<S>
-where
-    S::Engine: Hash,
-{
+impl ExploreState {
     /// The fingerprint of the whole state.
     pub(super) fn fingerprint(&self) -> u128 {
         let mut mixer = Mixer::new(self.now);
@@ -136,7 +132,7 @@ where
     }
 }
 
-impl<E: Hash> Node<E> {
+impl Node {
     /// The fingerprint of one member and its connection endpoints.
     pub(super) fn fingerprint(&self, now: Time) -> u128 {
         let mut mixer = Mixer::new(now);
@@ -149,8 +145,11 @@ impl<E: Hash> Node<E> {
     }
 }
 
-fn host_into<E: Hash>(host: &Host<E>, mixer: &mut Mixer) {
-    host.engine.hash(mixer);
+fn host_into(host: &Host, mixer: &mut Mixer) {
+    host.engine.is_some().hash(mixer);
+    if let Some(engine) = &host.engine {
+        engine.hash(mixer);
+    }
     disk_into(&host.disk, mixer);
     mixer.state(&host.state);
     mixer.debug(&host.view);

@@ -2,18 +2,18 @@
 
 use super::small::ExploreState;
 use crate::engines::judge::{Step, violated};
-use crate::engines::subject::Subject;
+use crate::engines::subject::AnySubject;
 use broadcast::Slot;
 use std::collections::VecDeque;
 
-impl<S: Subject> ExploreState<S> {
+impl ExploreState {
     /// Checks Raft's log matching for the member that took the last step, and leader completeness
     /// for all.
-    pub(super) fn check_logs(&self, subject: &S, changed: usize) -> Step {
+    pub(super) fn check_logs(&self, subject: &AnySubject, changed: usize) -> Step {
         let slots = |member: usize| &self.nodes[member].host.disk.live.slots;
         // Vote records differ between members. The checker compares the resulting histories
         // instead.
-        let others = (0..self.nodes.len()).filter(|_| !S::VOTES_BY_SLOT);
+        let others = (0..self.nodes.len()).filter(|_| !subject.properties.votes_by_slot);
         for other in others.filter(|other| *other != changed) {
             if let Some((ours, theirs)) = mismatch(slots(changed), slots(other)) {
                 let evidence =
@@ -28,7 +28,7 @@ impl<S: Subject> ExploreState<S> {
     }
 
     /// Checks that the leader of the latest period known to any member has every decided entry.
-    fn check_leader(&self, subject: &S) -> Step {
+    fn check_leader(&self, subject: &AnySubject) -> Step {
         let promised = |member: usize| {
             let registers = &self.nodes[member].host.disk.live.registers;
             subject.periods(registers).map_or(0, |(promised, _)| promised)
@@ -36,7 +36,7 @@ impl<S: Subject> ExploreState<S> {
         let latest = (0..self.nodes.len()).map(promised).max().unwrap_or(0);
         for node in &self.nodes {
             let Some(engine) = &node.host.engine else { continue };
-            let leads = subject.observe(engine).filter(|seen| seen.established);
+            let leads = engine.observe().filter(|seen| seen.established);
             if leads.is_none_or(|seen| seen.current < latest) {
                 continue;
             }

@@ -2,7 +2,7 @@
 
 use super::small::ExploreState;
 use crate::engines::judge::{Violation, violated};
-use crate::engines::subject::Subject;
+use crate::engines::subject::AnySubject;
 use base::{Machine, Time};
 use broadcast::View;
 use sim_kit::net::Packet;
@@ -36,12 +36,12 @@ pub(super) enum Move {
     Break { conn: u64 },
 }
 
-impl<S: Subject> ExploreState<S> {
+impl ExploreState {
     /// All possible steps; none if the schedule has ended.
     ///
     /// # Errors
     /// Returns a violation if the members can no longer converge, or take too long.
-    pub(super) fn moves(&self, subject: &S) -> Result<Vec<Move>, Violation> {
+    pub(super) fn moves(&self, subject: &AnySubject) -> Result<Vec<Move>, Violation> {
         let mut moves = self.by_itself();
         let is_quiet = moves.is_empty();
         let converged = is_quiet && self.has_converged();
@@ -161,13 +161,13 @@ impl<S: Subject> ExploreState<S> {
     }
 }
 
-impl<E: Machine> super::small::Node<E> {
+impl super::small::Node {
     pub(super) fn is_up(&self) -> bool {
         self.host.engine.is_some()
     }
 
     fn deadline(&self) -> Option<Time> {
-        self.host.engine.as_ref().and_then(Machine::deadline)
+        self.host.engine.as_deref().and_then(Machine::deadline)
     }
 }
 

@@ -8,7 +8,7 @@ use super::fingerprint::BEGIN;
 use super::moves::{Move, RESET};
 use crate::engines::host::{Effect, Host, Link, StepContext};
 use crate::engines::judge::{Checker, Step, Violation, violated};
-use crate::engines::subject::{Setup, Subject};
+use crate::engines::subject::{AnySubject, Setup};
 use base::{Rng, Time, Zxid};
 use broadcast::{Addresses, Channel, Input, LinkId};
 use bytes::Bytes;
@@ -16,7 +16,7 @@ use sim_kit::net::{End, Packet};
 use sorted::SortedMap;
 use std::collections::VecDeque;
 use std::hash::Hash;
-use std::sync::Arc;
+use std::rc::Rc;
 
 /// Work that a host has requested, and that completes in a separate step.
 #[derive(Clone, Copy, Debug)]
@@ -27,9 +27,9 @@ pub(super) enum Job {
 }
 
 /// A member, its connection endpoints, and its pending jobs.
-#[derive(Clone, Debug)]
-pub(super) struct Node<E> {
-    pub(super) host: Host<E>,
+#[derive(Clone)]
+pub(super) struct Node {
+    pub(super) host: Host,
     pub(super) peers: SortedMap<LinkId, usize>,
     pub(super) conns: SortedMap<LinkId, (u64, usize)>,
     pub(super) jobs: VecDeque<Job>,
@@ -53,11 +53,11 @@ pub(super) struct Budget {
 }
 
 /// A state of the exploration.
-#[derive(Debug)]
-pub(super) struct ExploreState<S: Subject> {
-    pub(super) nodes: Vec<Arc<Node<S::Engine>>>,
-    pub(super) conns: SortedMap<u64, Arc<Conn>>,
-    pub(super) judge: Arc<Checker>,
+#[derive(Clone)]
+pub(super) struct ExploreState {
+    pub(super) nodes: Vec<Rc<Node>>,
+    pub(super) conns: SortedMap<u64, Rc<Conn>>,
+    pub(super) judge: Rc<Checker>,
     pub(super) now: Time,
     /// The time of the last fault or proposal. The time limit for convergence counts from here.
     pub(super) since: Time,
@@ -65,27 +65,20 @@ pub(super) struct ExploreState<S: Subject> {
     lines: Option<Vec<String>>,
 }
 
-impl<S: Subject> Clone for ExploreState<S> {
-    fn clone(&self) -> Self {
-        let (nodes, conns, judge) = (self.nodes.clone(), self.conns.clone(), self.judge.clone());
-        let ExploreState { now, since, left, .. } = *self;
-        ExploreState { nodes, conns, judge, now, since, left, lines: self.lines.clone() }
-    }
-}
-
-impl<S: Subject> ExploreState<S>
-where
-    S::Engine: Clone + Hash,
-{
+impl ExploreState {
     /// The initial state of an exploration.
-    pub(super) fn begin(subject: &S, setup: &Setup, bounds: &Bounds) -> Result<Self, Violation> {
+    pub(super) fn begin(
+        subject: &AnySubject,
+        setup: &Setup,
+        bounds: &Bounds,
+    ) -> Result<Self, Violation> {
         let members = setup.members();
         let node = |(index, node)| {
             let mut host = Host::new(node, index);
-            if S::VOTES_BY_SLOT {
+            if subject.properties.votes_by_slot {
                 host.disk.keep_votes();
             }
-            Arc::new(Node {
+            Rc::new(Node {
                 host,
                 peers: SortedMap::new(),
                 conns: SortedMap::new(),
@@ -99,7 +92,11 @@ where
         let mut small = ExploreState {
             nodes: members.iter().copied().enumerate().map(node).collect(),
             conns: SortedMap::new(),
-            judge: Arc::new(Checker::new(S::UNIQUE_ZXIDS, setup, subject.accept_size())),
+            judge: Rc::new(Checker::new(
+                subject.properties.unique_zxids,
+                setup,
+                subject.accept_size(),
+            )),
             now: BEGIN,
             since: BEGIN,
             left: Budget {
@@ -129,7 +126,7 @@ where
     }
 
     /// Replays the steps from this state, and returns all inputs and outputs as text.
-    pub(super) fn retrace(mut self, subject: &S, moves: &[Move]) -> Vec<String> {
+    pub(super) fn retrace(mut self, subject: &AnySubject, moves: &[Move]) -> Vec<String> {
         self.lines = Some(Vec::new());
         for chosen in moves {
             if let Some(lines) = &mut self.lines {
@@ -143,7 +140,7 @@ where
     }
 
     /// Performs one step, and everything that follows from it without another event.
-    pub(super) fn step(&mut self, subject: &S, chosen: Move) -> Step {
+    pub(super) fn step(&mut self, subject: &AnySubject, chosen: Move) -> Step {
         match chosen {
             Move::Connect { conn } => self.connect(subject, conn),
             Move::Refuse { conn } => {
@@ -191,7 +188,7 @@ where
         }
     }
 
-    fn expire(&mut self, subject: &S, member: usize, at: Time) -> Step {
+    fn expire(&mut self, subject: &AnySubject, member: usize, at: Time) -> Step {
         self.now = self.now.max(at);
         self.with(subject, member, |host, now, scene| {
             host.handle(now, Input::TimerExpired, scene)
@@ -200,28 +197,28 @@ where
         Ok(())
     }
 
-    fn node(&mut self, member: usize) -> &mut Node<S::Engine> {
-        Arc::make_mut(&mut self.nodes[member])
+    fn node(&mut self, member: usize) -> &mut Node {
+        Rc::make_mut(&mut self.nodes[member])
     }
 
     fn conn(&mut self, id: u64) -> &mut Conn {
-        Arc::make_mut(self.conns.get_mut(&id).expect("the caller knows the connection"))
+        Rc::make_mut(self.conns.get_mut(&id).expect("the caller knows the connection"))
     }
 
     /// Runs one step of a host, then performs all its effects.
     fn with(
         &mut self,
-        subject: &S,
+        subject: &AnySubject,
         index: usize,
-        act: impl FnOnce(&mut Host<S::Engine>, Time, &mut StepContext<'_, S>) -> Step,
+        act: impl FnOnce(&mut Host, Time, &mut StepContext<'_>) -> Step,
     ) -> Step {
         let logs: Vec<_> = self.nodes.iter().map(|node| node.host.disk.live.tip().1).collect();
         let (mut effects, mut notices) = (Vec::new(), Vec::new());
         let mut trace = sim_kit::Trace::last(if self.lines.is_some() { usize::MAX } else { 0 });
-        let node = Arc::make_mut(&mut self.nodes[index]);
+        let node = Rc::make_mut(&mut self.nodes[index]);
         let mut scene = StepContext {
             subject,
-            judge: Arc::make_mut(&mut self.judge),
+            judge: Rc::make_mut(&mut self.judge),
             effects: &mut effects,
             peers: &node.peers,
             logs: &logs,
@@ -239,14 +236,14 @@ where
 
     /// Performs the effects of a step. Kept out of [`Self::with`], which is compiled once per
     /// closure.
-    fn perform_all(&mut self, subject: &S, index: usize, effects: Vec<Effect>) -> Step {
+    fn perform_all(&mut self, subject: &AnySubject, index: usize, effects: Vec<Effect>) -> Step {
         for effect in effects {
             self.perform(index, effect)?;
         }
         let now = self.now;
         let node = self.node(index);
         if let Some(engine) = &mut node.host.engine {
-            subject.reset_rng(node.host.node, engine);
+            engine.reset_rng(node.host.node);
             node.host.disk.begin_sync();
         }
         node.print = node.fingerprint(now);
@@ -257,7 +254,7 @@ where
     fn print_all(&mut self) {
         let now = self.now;
         for node in &mut self.nodes {
-            let node = Arc::make_mut(node);
+            let node = Rc::make_mut(node);
             node.print = node.fingerprint(now);
         }
     }
@@ -299,11 +296,11 @@ where
         let conn = Conn { ends, pipes: Default::default(), channel, addresses, up: false };
         let run = self.nodes[index].host.run;
         let id = (index as u64) << 48 | u64::from(run) << 32 | link.0;
-        self.conns.insert(id, Arc::new(conn));
+        self.conns.insert(id, Rc::new(conn));
         self.node(index).conns.insert(link, (id, 0));
     }
 
-    fn connect(&mut self, subject: &S, id: u64) -> Step {
+    fn connect(&mut self, subject: &AnySubject, id: u64) -> Step {
         let (to, channel) =
             self.acceptor(&self.conns[&id]).expect("the step was chosen because a member accepts");
         let from = self.conns[&id].ends[0];
@@ -360,7 +357,7 @@ where
         }
     }
 
-    fn deliver(&mut self, subject: &S, id: u64, side: usize) -> Step {
+    fn deliver(&mut self, subject: &AnySubject, id: u64, side: usize) -> Step {
         let conn = self.conn(id);
         let packet =
             conn.pipes[side].pop_front().expect("the step was chosen because a packet waits");
@@ -386,12 +383,12 @@ where
         }
     }
 
-    fn link_down(&mut self, subject: &S, member: usize, link: LinkId, why: &str) -> Step {
+    fn link_down(&mut self, subject: &AnySubject, member: usize, link: LinkId, why: &str) -> Step {
         let reason = why.to_owned();
         self.with(subject, member, |host, now, scene| host.link_down(now, link, reason, scene))
     }
 
-    fn job(&mut self, subject: &S, member: usize) -> Step {
+    fn job(&mut self, subject: &AnySubject, member: usize) -> Step {
         let job =
             self.node(member).jobs.pop_front().expect("the step was chosen because a job waits");
         self.with(subject, member, |host, now, scene| match job {
@@ -401,7 +398,7 @@ where
         })
     }
 
-    fn propose(&mut self, subject: &S, member: usize) -> Step {
+    fn propose(&mut self, subject: &AnySubject, member: usize) -> Step {
         let id = u64::from(self.left.proposals);
         (self.left.proposals, self.since) = (self.left.proposals - 1, self.now);
         self.with(subject, member, |host, now, scene| {
@@ -412,7 +409,7 @@ where
         })
     }
 
-    fn crash(&mut self, subject: &S, member: usize, kept: usize) -> Step {
+    fn crash(&mut self, subject: &AnySubject, member: usize, kept: usize) -> Step {
         (self.left.crashes, self.since) = (self.left.crashes - 1, self.now);
         let node = self.node(member);
         node.host.crash(kept);
@@ -425,9 +422,7 @@ where
         }
         self.with(subject, member, |host, _, scene| host.declare(scene))
     }
-}
 
-impl<S: Subject> ExploreState<S> {
     /// The member that would accept a connection, and the channel.
     pub(super) fn acceptor(&self, conn: &Conn) -> Option<(usize, Channel)> {
         conn.addresses.iter().find_map(|address| {
@@ -443,7 +438,7 @@ impl<S: Subject> ExploreState<S> {
     pub(super) fn is_down(&self, conn: &Conn) -> bool {
         let host = |address: &str| address.rsplit_once(':').map(|(host, _)| host.to_owned());
         let called = conn.addresses.first().and_then(|address| host(address));
-        let runs = |node: &Arc<Node<S::Engine>>| {
+        let runs = |node: &Rc<Node>| {
             let mut all = node.listening.values().flat_map(|addresses| addresses.iter());
             all.any(|address| host(address) == called)
         };

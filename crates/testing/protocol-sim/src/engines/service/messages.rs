@@ -3,19 +3,14 @@
 use crate::engines::host::{Host, StepContext};
 use crate::engines::judge::{Step, violated};
 use crate::engines::payload;
-use crate::engines::subject::{MessageKind, Subject};
-use base::{Machine, Zxid};
-use broadcast::{Context, Input, LinkId, Output, ReadLevel};
+use crate::engines::subject::{AnySubject, MessageKind};
+use base::Zxid;
+use broadcast::{Context, Input, LinkId, ReadLevel};
 use bytes::Bytes;
 
-impl<E: Machine<Input = Input, Output = Output>> Host<E> {
+impl Host {
     /// Handles a read or a write that a replica has forwarded. A write is answered immediately.
-    pub(super) fn forwarded<S: Subject<Engine = E>>(
-        &mut self,
-        from: LinkId,
-        letter: &Bytes,
-        scene: &mut StepContext<'_, S>,
-    ) {
+    pub(super) fn forwarded(&mut self, from: LinkId, letter: &Bytes, scene: &mut StepContext<'_>) {
         let Some(body) = scene.subject.body(letter) else { return };
         let Some(id) = payload::word(&body, 0) else { return };
         if let Some(linearizable) = body.get(8) {
@@ -37,11 +32,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
 
     /// Handles a response from the primary's service, which must keep its order relative to the
     /// deliveries.
-    pub(super) fn answered<S: Subject<Engine = E>>(
-        &mut self,
-        letter: &Bytes,
-        scene: &mut StepContext<'_, S>,
-    ) -> Step {
+    pub(super) fn answered(&mut self, letter: &Bytes, scene: &mut StepContext<'_>) -> Step {
         let body = scene.subject.body(letter).unwrap_or_default();
         let Some(seen) = payload::word(&body, 0) else {
             return violated("messages arrive unmodified", format!("{letter:?}"));
@@ -59,11 +50,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         violated("messages keep their order relative to deliveries", evidence)
     }
 
-    pub(crate) fn heartbeat<S: Subject<Engine = E>>(
-        &mut self,
-        link: LinkId,
-        scene: &mut StepContext<'_, S>,
-    ) {
+    pub(crate) fn heartbeat(&mut self, link: LinkId, scene: &mut StepContext<'_>) {
         let letter =
             scene.subject.letter(MessageKind::Heartbeat, Bytes::from_static(&HEARTBEAT[..]));
         self.inputs.push_back(Input::Heartbeat { link, letter });
@@ -71,7 +58,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
 }
 
 /// Checks a received heartbeat. A follower appends the heartbeats of its observers to its own.
-pub(super) fn check_heartbeat<S: Subject>(subject: &S, letter: &Bytes) -> Step {
+pub(super) fn check_heartbeat(subject: &AnySubject, letter: &Bytes) -> Step {
     match subject.body(letter) {
         Some(body) if is_made_of(&body, HEARTBEAT) => Ok(()),
         other => violated("messages arrive unmodified", format!("{other:?}")),

@@ -9,16 +9,16 @@ use crate::engines::judge::{Step, violated};
 use base::Zxid;
 use broadcast::{Context, Output};
 
-impl<E> Host<E> {
+impl Host {
     /// Checks the delivery of request `id`. A member's own requests must be delivered with their
     /// contexts, in the order proposed. The context may be missing only if the member has lost its
     /// quorum since it proposed the request.
-    pub(super) fn match_request<S>(
+    pub(super) fn match_request(
         &mut self,
         at: Zxid,
         context: Option<Context>,
         id: Option<u64>,
-        scene: &mut StepContext<'_, S>,
+        scene: &mut StepContext<'_>,
     ) -> Step {
         let node = self.node.0;
         let Some(id) = id else {
@@ -39,13 +39,13 @@ impl<E> Host<E> {
     }
 
     /// Handles a new view, which drops all of this member's undelivered proposals.
-    pub(super) fn void_requests<S>(&mut self, scene: &mut StepContext<'_, S>) -> Step {
+    pub(super) fn void_requests(&mut self, scene: &mut StepContext<'_>) -> Step {
         let void = std::mem::take(&mut self.service.outstanding);
         void.into_keys().try_for_each(|id| scene.judge.settled(id, None))
     }
 
     /// Lets this member start proposing, unless the engine has already started a later view.
-    pub(super) fn take_part<S>(&mut self, last: Zxid, scene: &mut StepContext<'_, S>) -> Step {
+    pub(super) fn take_part(&mut self, last: Zxid, scene: &mut StepContext<'_>) -> Step {
         if self.state.last < last {
             let evidence = format!("node {} has {}, not {last}", self.node.0, self.state.last);
             return violated("a view begins after its entries are delivered", evidence);

@@ -3,7 +3,7 @@
 use crate::engines::change::Members;
 use crate::engines::disk::Durable;
 use crate::engines::payload;
-use crate::engines::subject::Setup;
+use crate::engines::subject::{Changes, Properties, Setup};
 use base::{NodeId, Rng};
 use broadcast::Addresses;
 use raft::{Configuration, Lease, Limits, PEERS};
@@ -55,13 +55,6 @@ impl Settings {
 /// The items of `Subject` that are the same for Raft and Paxos. The subject has a field `settings`.
 macro_rules! elected_subject {
     () => {
-        /// An entry that was never decided can be replaced by another one with the same zxid.
-        const UNIQUE_ZXIDS: bool = false;
-        const READMITS: bool = true;
-        const CHANGES: super::Changes = super::Changes::Always;
-        const REFUSES_CHANGES: bool = true;
-        const READS_AT_REPLICAS: bool = true;
-
         fn stores_identity(&self) -> bool {
             self.settings.stores_identity
         }
@@ -142,4 +135,17 @@ pub(super) fn draw_limits(rng: &mut Rng) -> (Limits, Option<Lease>) {
     // Simulated clocks run at half to double speed.
     let lease = rng.one_in(4).then_some(Lease { drift_percent: 300 });
     (limits, lease)
+}
+
+/// The properties that Raft and Paxos share.
+pub(super) fn elected_properties() -> Properties {
+    Properties {
+        // An entry that was never decided can be replaced by another one with the same zxid.
+        unique_zxids: false,
+        readmits: true,
+        changes: Changes::Always,
+        refuses_changes: true,
+        reads_at_replicas: true,
+        ..Properties::default()
+    }
 }

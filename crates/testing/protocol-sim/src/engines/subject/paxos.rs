@@ -3,7 +3,7 @@
 use super::journal::{Settings, draw_limits, elected_subject, named_by};
 use crate::engines::disk::Durable;
 use crate::engines::fallback::QuorumInForce;
-use crate::engines::subject::{Claim, Observation, Registers, Setup, Subject};
+use crate::engines::subject::{Claim, Observation, Properties, Registers, Setup, Subject};
 use base::{NodeId, Rng, Time, Zxid};
 use broadcast::{Channel, Output};
 use bytes::Bytes;
@@ -22,8 +22,10 @@ pub struct PaxosSubject {
 
 impl Subject for PaxosSubject {
     type Engine = Paxos;
-    const NAME: &'static str = "paxos";
-    const VOTES_BY_SLOT: bool = true;
+
+    fn properties() -> Properties {
+        Properties { votes_by_slot: true, ..super::journal::elected_properties() }
+    }
 
     elected_subject!();
 

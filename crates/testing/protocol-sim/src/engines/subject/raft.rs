@@ -2,7 +2,7 @@
 
 use super::journal::{Settings, draw_limits, elected_subject, named_by};
 use crate::engines::disk::Durable;
-use crate::engines::subject::{Claim, Observation, Registers, Setup, Subject};
+use crate::engines::subject::{Claim, Observation, Properties, Registers, Setup, Subject};
 use base::{NodeId, Rng, Time};
 use broadcast::{Channel, Output};
 use bytes::Bytes;
@@ -19,8 +19,10 @@ pub struct RaftSubject {
 
 impl Subject for RaftSubject {
     type Engine = Raft;
-    const NAME: &'static str = "raft";
-    const RANKED_BY_LOG: bool = true;
+
+    fn properties() -> Properties {
+        Properties { ranked_by_log: true, ..super::journal::elected_properties() }
+    }
 
     elected_subject!();
 

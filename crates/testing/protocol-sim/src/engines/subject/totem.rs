@@ -5,7 +5,7 @@
 
 use super::journal::Settings;
 use crate::engines::disk::Durable;
-use crate::engines::subject::{Registers, Setup, Subject};
+use crate::engines::subject::{Properties, Registers, Setup, Subject};
 use base::{NodeId, Rng, Time, Zxid};
 use broadcast::{Order, Output};
 use raft::{Limits, PEERS};
@@ -25,12 +25,17 @@ pub struct TotemSubject {
 
 impl Subject for TotemSubject {
     type Engine = Replica;
-    const NAME: &'static str = "totem";
-    const ORDER: Order = Order::Requests;
-    /// An entry that was never decided can be replaced by another one with the same zxid.
-    const UNIQUE_ZXIDS: bool = false;
-    const ANNOUNCES_LEAVE: bool = true;
-    const READMITS: bool = true;
+
+    fn properties() -> Properties {
+        Properties {
+            order: Order::Requests,
+            // An entry that was never decided can be replaced by another one with the same zxid.
+            unique_zxids: false,
+            announces_leave: true,
+            readmits: true,
+            ..Properties::default()
+        }
+    }
 
     fn draw(setup: &Setup, rng: &mut Rng) -> TotemSubject {
         let election_timeout = Duration::from_millis(*rng.pick(&[200, 800, 2000]));

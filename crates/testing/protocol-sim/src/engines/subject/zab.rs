@@ -4,7 +4,7 @@ use crate::engines::change::Members;
 use crate::engines::disk::Durable;
 use crate::engines::payload;
 use crate::engines::subject::{
-    Changes, Claim, MessageKind, Observation, Registers, Setup, Subject,
+    Changes, Claim, MessageKind, Observation, Properties, Registers, Setup, Subject,
 };
 use base::{NodeId, Rng, Time, Zxid};
 use broadcast::{Channel, Item, Output};
@@ -37,13 +37,17 @@ pub struct ZabSubject {
 
 impl Subject for ZabSubject {
     type Engine = Zab;
-    const NAME: &'static str = "zab";
-    const UNIQUE_ZXIDS: bool = true;
-    /// ZAB needs two members: a standalone server uses another engine.
-    const VOTERS_MIN: u64 = 2;
-    const GROUPS: bool = true;
-    const LOST_VOTERS: bool = true;
-    const CHANGES: Changes = Changes::Half;
+
+    fn properties() -> Properties {
+        Properties {
+            // ZAB needs two members: a standalone server uses another engine.
+            voters_min: 2,
+            groups: true,
+            lost_voters: true,
+            changes: Changes::Half,
+            ..Properties::default()
+        }
+    }
 
     fn draw(setup: &Setup, rng: &mut Rng) -> ZabSubject {
         let tick = Duration::from_millis(*rng.pick(&[40, 100, 400, 2000]));

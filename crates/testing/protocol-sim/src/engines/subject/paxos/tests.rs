@@ -3,7 +3,7 @@
 use super::PaxosSubject;
 use crate::engines::events::World;
 use crate::engines::options::Options;
-use crate::engines::subject::{Setup, Subject};
+use crate::engines::subject::{AnySubject, Setup, Subject};
 use base::Rng;
 use sim_kit::{Run, Simulation};
 use std::time::Duration;
@@ -30,7 +30,7 @@ fn followers_get_time_to_drain_a_backlog() {
     let limits = &mut subject.settings.limits;
     (limits.inflight_max, limits.recent_entries) = (1, 100_000);
     let (bound, duration) = (subject.settles_within(), options.duration);
-    let report = World::new(subject, options, Rng::new(0), Run::new(0)).run();
+    let report = World::new(AnySubject::new(subject), options, Rng::new(0), Run::new(0)).run();
     assert!(report.violation.is_none(), "{:?}", report.violation);
     assert!(report.counts.simulated > duration + bound * 2, "the backlog is too short");
 }
@@ -40,7 +40,7 @@ fn an_ensemble_has_converged_only_when_the_preferred_voter_leads() -> Result<(),
 {
     let options = Options { sync: Duration::from_millis(1), burst: 1, ..options() };
     let subject = PaxosSubject { has_priorities: true, ..PaxosSubject::small(&options.setup) };
-    let mut world = World::new(subject, options, Rng::new(0), Run::new(0));
+    let mut world = World::new(AnySubject::new(subject), options, Rng::new(0), Run::new(0));
     world.begin();
     let (all, wait) = ([0, 1, 2], Duration::from_secs(5));
     world.run_for(wait)?;
