@@ -36,7 +36,13 @@ pub(crate) fn config(dir: &Path, options: &[(&str, &str)]) -> Config {
     sources.config().unwrap().config
 }
 
+/// Held while a test starts a child process. Until its `exec`, the child has copies of all our
+/// sockets and locked files, so a server that another test has just stopped could not start again.
+static SPAWNING: std::sync::Mutex<()> = std::sync::Mutex::new(());
+
+/// The options for starting a server. Waits until no child process is being started.
 fn options() -> Options {
+    drop(SPAWNING.lock());
     Options { workers: 2, version: "3.9.5-test, built on today".to_owned() }
 }
 

@@ -3,7 +3,8 @@
 use super::Running;
 use super::client::{Client, create, get, word};
 use jute::Encode;
-use std::io::Write;
+use std::io::{Read, Write};
+use std::process::Stdio;
 use wire::{OpCode, RequestHeader};
 
 #[test]
@@ -167,7 +168,13 @@ fn is_alone_in_process() -> bool {
 fn run_alone() {
     let thread = std::thread::current();
     let mut command = std::process::Command::new(std::env::current_exe().unwrap());
-    let output = command.args(["--exact", thread.name().unwrap()]).output().unwrap();
+    command.args(["--exact", thread.name().unwrap()]).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let spawning = super::SPAWNING.lock();
+    let mut child = command.spawn().unwrap();
+    // Once the child prints, it has closed its copies of our descriptors.
+    child.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+    drop(spawning);
+    let output = child.wait_with_output().unwrap();
     let text = [output.stdout, output.stderr].concat();
     let text = String::from_utf8_lossy(&text);
     assert!(output.status.success() && text.contains(" 1 passed;"), "{text}");
