@@ -22,11 +22,11 @@ use std::process::ExitCode;
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 use tracing::Subscriber;
-use tracing_subscriber::filter::filter_fn;
+use tracing_subscriber::filter::{ParseError, Targets, filter_fn};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt;
-use tracing_subscriber::{EnvFilter, Layer, Registry, reload};
+use tracing_subscriber::{Layer, Registry, reload};
 
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -96,7 +96,7 @@ where
         .with_thread_names(is_shown)
         .with_target(is_shown);
     match format {
-        Format::Text => lines.with_ansi(false).boxed(),
+        Format::Text => lines.boxed(),
         Format::Json => lines.json().flatten_event(true).boxed(),
     }
 }
@@ -111,7 +111,7 @@ pub(crate) fn set_level(level: Option<&str>) -> Result<(), String> {
     FILTER.get().map_or(Ok(()), |handle| handle.reload(filter)).map_err(|error| error.to_string())
 }
 
-static FILTER: OnceLock<reload::Handle<EnvFilter, Registry>> = OnceLock::new();
+static FILTER: OnceLock<reload::Handle<Targets, Registry>> = OnceLock::new();
 
 /// Reopens the log files, after they have been renamed.
 pub(crate) fn reopen_files() {
@@ -151,22 +151,27 @@ impl Outputs {
     }
 }
 
-fn filter(level: Option<&str>) -> Result<EnvFilter, String> {
+fn filter(level: Option<&str>) -> Result<Targets, String> {
     let from_environment = std::env::var(VARIABLE).ok().filter(|value| !value.is_empty());
     let (source, level) = match (level, &from_environment) {
         (Some(level), _) => ("--log-level", level),
         (None, Some(level)) => (VARIABLE, level.as_str()),
         (None, None) => ("default", "info"),
     };
-    let filter = EnvFilter::try_new(level).map_err(|error| {
+    parse_filter(level).map_err(|error| {
         format!(
             "{source}: {level:?} is not a log level: {error}; use error, warn, info, debug, trace"
         )
-    })?;
-    let directive = |text: &str| text.parse().expect("it is a directive");
+    })
+}
+
+/// Parses a list such as `warn,server=debug`. A target without a level logs everything.
+fn parse_filter(list: &str) -> Result<Targets, ParseError> {
+    let directives = list.split(',').map(|it| it.trim().trim_end_matches('='));
     // The message about lost lines is logged regardless of the filter. So is the audit log, which
     // is enabled separately.
-    Ok(filter.add_directive(directive(OWN_LINES)).add_directive(directive(AUDIT_LINES)))
+    let all = directives.filter(|it| !it.is_empty()).chain([OWN_LINES, AUDIT_LINES]);
+    all.collect::<Vec<_>>().join(",").parse()
 }
 
 fn report(lost: u64, cause: &str) {
@@ -254,3 +259,27 @@ const AUDIT_LINES: &str = "audit=info";
 const AUDIT_TARGET: &str = "audit";
 /// How long an exiting process waits for stderr and the log files to be flushed.
 const FLUSH_MAX: Duration = Duration::from_secs(1);
+
+#[cfg(test)]
+mod tests {
+    use super::parse_filter;
+    use tracing::Level;
+
+    #[test]
+    fn a_filter_sets_levels_by_target_and_keeps_the_audit_log() {
+        let filter =
+            parse_filter("WARN, server=debug,server::peers=off,zab,raft=,audit=off,").unwrap();
+        for (target, most_verbose, hidden) in [
+            ("keeper", Some(Level::WARN), Some(Level::INFO)),
+            ("server::ledger", Some(Level::DEBUG), Some(Level::TRACE)),
+            ("server::peers::dial", None, Some(Level::ERROR)),
+            ("zab", Some(Level::TRACE), None),
+            ("raft", Some(Level::TRACE), None),
+            ("audit", Some(Level::INFO), Some(Level::DEBUG)),
+        ] {
+            assert!(most_verbose.is_none_or(|it| filter.would_enable(target, &it)), "{target}");
+            assert!(hidden.is_none_or(|it| !filter.would_enable(target, &it)), "{target}");
+        }
+        assert!(parse_filter("server=loud").is_err());
+    }
+}
