@@ -181,7 +181,7 @@ fn explored(bounds: Bounds, engine: EngineKind) -> Explored {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "slow"]
 fn every_schedule_of_a_proposal_and_a_crash_converges() {
     let explored = explored(Bounds::default(), EngineKind::Zab);
     assert!(explored.states > 10_000 && explored.depth > 14, "{explored}");
@@ -196,7 +196,7 @@ fn every_schedule_of_a_cold_start_converges() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "slow"]
 fn every_schedule_with_a_broken_connection_converges() {
     let bounds = Bounds { crashes: 0, breaks: 1, ..Bounds::default() };
     let explored = explored(bounds, EngineKind::Zab);
@@ -204,7 +204,7 @@ fn every_schedule_with_a_broken_connection_converges() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "slow"]
 fn every_schedule_of_raft_with_a_crash_converges() {
     let explored = explored(Bounds::default(), EngineKind::Raft);
     assert!(explored.states > 5_000 && explored.depth > 14, "{explored}");
@@ -212,7 +212,7 @@ fn every_schedule_of_raft_with_a_crash_converges() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "slow"]
 fn every_schedule_of_raft_with_a_broken_connection_converges() {
     let bounds = Bounds { proposals: 2, crashes: 0, breaks: 1, ..Bounds::default() };
     let explored = explored(bounds, EngineKind::Raft);
