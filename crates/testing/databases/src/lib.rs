@@ -3,11 +3,12 @@
 //! killed.
 
 mod bouncer;
+mod processes;
 mod standby;
 
 pub use bouncer::Bouncer;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use rustix::process::{Pid, Signal, geteuid, kill_process};
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, chown};
@@ -104,7 +105,7 @@ impl Server {
     /// Starts the server with its existing data.
     ///
     /// # Errors
-    /// If the server does not respond in time.
+    /// If the server exits, or does not respond in time.
     pub fn start_again(&mut self) -> Result<()> {
         let (data, socket) = (self.data(), self.socket());
         let mut command = match self.kind {
@@ -138,12 +139,17 @@ impl Server {
                 command
             }
         };
-        let log = fs::File::create(self.directory.path().join("log"))?;
+        let log_file = self.directory.path().join("log");
+        let log = fs::File::create(&log_file)?;
         let command = command.args(&self.settings).stdout(Stdio::null()).stderr(log);
         self.process = Some(command.spawn().with_context(|| format!("{:?}", self.kind))?);
         let began = Instant::now();
         while let Err(error) = self.run("SELECT 1") {
-            let log = || fs::read_to_string(self.directory.path().join("log")).unwrap_or_default();
+            let log = || fs::read_to_string(&log_file).unwrap_or_default();
+            if let Some(status) = self.process.as_mut().context(NOT_RUNNING)?.try_wait()? {
+                self.process = None;
+                bail!("the server exited with {status}\n{}", log());
+            }
             ensure!(began.elapsed() < START_TIME_MAX, "no answer: {error:#}\n{}", log());
             std::thread::sleep(Duration::from_millis(20));
         }
@@ -208,15 +214,12 @@ impl Server {
         Ok(String::from_utf8(output.stdout)?.trim().to_owned())
     }
 
-    /// Kills the server. Data that it has not written is lost.
+    /// Kills all processes of the server. Data that it has not written is lost.
     ///
     /// # Errors
     /// If the server is not running.
     pub fn kill(&mut self) -> Result<()> {
-        let mut process = self.process.take().context("it does not run")?;
-        process.kill()?;
-        process.wait()?;
-        Ok(())
+        processes::kill_with_children(&mut self.process.take().context(NOT_RUNNING)?)
     }
 
     /// Pins the server to these cores, given as a `taskset` list such as `0,2-3`.
@@ -224,7 +227,7 @@ impl Server {
     /// # Errors
     /// If the server is not running, or the machine does not have these cores.
     pub fn keep_to(&self, cores: &str) -> Result<()> {
-        let process = self.process.as_ref().context("it does not run")?;
+        let process = self.process.as_ref().context(NOT_RUNNING)?;
         keep_to(process.id(), cores)
     }
 
@@ -237,9 +240,8 @@ impl Server {
     }
 
     fn signal(&self, signal: Signal) -> Result<()> {
-        let process = self.process.as_ref().context("it does not run")?;
-        let pid = Pid::from_raw(process.id().cast_signed()).context("it has no number")?;
-        Ok(kill_process(pid, signal)?)
+        let process = self.process.as_ref().context(NOT_RUNNING)?;
+        Ok(kill_process(Pid::from_child(process), signal)?)
     }
 }
 
@@ -372,6 +374,7 @@ fn as_its_user(program: &Path) -> Command {
     command
 }
 
+const NOT_RUNNING: &str = "the server is not running";
 const POSTGRES: &str = "/usr/lib/postgresql";
 const POSTGRES_PORT: u16 = 5432;
 const POSTGRES_USER: &str = "postgres";

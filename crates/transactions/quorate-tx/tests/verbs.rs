@@ -1,7 +1,7 @@
 //! The responses of the databases themselves in each state of a branch. The resource
 //! implementations depend on this behaviour.
 
-use crate::fixture::{Fixture, TIME, transfer};
+use crate::fixture::{Fixture, TIME, soon, transfer};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
 use quorate_tx::{BranchName, Committed, Found, Outcome, Postgres, Resource};
@@ -10,6 +10,8 @@ use tokio_postgres::NoTls;
 const NAME: &str = "quorate/aaaaaaaa/1-1/0";
 const XID: &str = "'quorate/aaaaaaaa/1-1','0',5338232";
 const CHANGE: &str = "UPDATE accounts SET balance = 0 WHERE id = 1";
+const BUSY: &str = "DO $$ BEGIN WHILE now() > clock_timestamp() - make_interval(mins => 1) LOOP \
+                    END LOOP; END $$";
 
 /// Runs a statement, and returns its error code, or 0.
 async fn code(conn: &mut Conn, sql: &str) -> u16 {
@@ -135,9 +137,17 @@ async fn postgresql_rejects_invalid_use_of_prepared_transactions() {
         "{refused:?}"
     );
 
-    // A prepared transaction also survives a server crash.
+    // A prepared transaction also survives a server crash. The process of a busy connection does
+    // not notice that the main process is gone, and would prevent the restart if it were left alive.
+    let parameters = house.postgres.parameters("postgres");
+    let (client, connection) = tokio_postgres::connect(&parameters, NoTls).await.unwrap();
+    tokio::spawn(connection);
+    let busy = tokio::spawn(async move { client.batch_execute(BUSY).await });
+    let running = format!("SELECT count(*) FROM pg_stat_activity WHERE query = '{BUSY}'");
+    soon("the statement runs", async || house.postgres.run(&running).unwrap() == "1").await;
     house.postgres.kill().unwrap();
     house.postgres.start_again().unwrap();
+    assert!(busy.await.unwrap().is_err_and(|error| error.as_db_error().is_none()));
     assert_eq!((house.prepared(), house.balances(1)), (1, (100, 100)));
     for found in [Found::Branch, Found::Nothing] {
         assert_eq!(house.bank.finish(None, &name, Outcome::Commit).await, Ok(found));
