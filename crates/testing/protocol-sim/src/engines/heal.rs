@@ -294,5 +294,5 @@ impl World {
     }
 }
 
-/// How long the core must be quiet, in units of [`Subject::patience`].
+/// How long the core must be quiet, in units of [`super::Subject::patience`].
 const QUIET_UNITS: u32 = 10;
