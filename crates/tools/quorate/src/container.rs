@@ -6,6 +6,7 @@
 //! Source: the image's `docker-entrypoint.sh`. The generated files are byte-for-byte identical to
 //! that script's.
 
+use crate::own_binary;
 use crate::serve::fail;
 use clap::Args;
 use std::ffi::OsString;
@@ -75,7 +76,7 @@ fn prepare(arguments: &Arguments) -> Result<Command, String> {
     };
     write_unless_there(&places.data.join("myid"), &format!("{id}\n"))?;
     let Some((program, words)) = arguments.command.split_first() else {
-        let mut server = Command::new(own_path()?);
+        let mut server = own_binary::command();
         server.arg("serve").arg(config);
         return Ok(server);
     };
@@ -196,7 +197,7 @@ fn as_user(user: User, places: &Directories) -> io::Result<Command> {
         fs::create_dir_all(place)?;
         give(place, user)?;
     }
-    let mut command = Command::new(own_path().map_err(io::Error::other)?);
+    let mut command = own_binary::command();
     command.args(std::env::args_os().skip(1)).uid(user.id).gid(user.group);
     Ok(command)
 }
@@ -211,11 +212,6 @@ fn give(path: &Path, user: User) -> io::Result<()> {
         fs::read_dir(path)?.try_for_each(|entry| give(&entry?.path(), user))?;
     }
     Ok(())
-}
-
-fn own_path() -> Result<PathBuf, String> {
-    std::env::current_exe()
-        .map_err(|error| format!("cannot determine this program's path: {error}"))
 }
 
 const DATA_DIR: &str = "/data";

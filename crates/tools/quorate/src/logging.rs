@@ -22,7 +22,7 @@ use std::process::ExitCode;
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 use tracing::Subscriber;
-use tracing_subscriber::filter::{ParseError, Targets, filter_fn};
+use tracing_subscriber::filter::{LevelFilter, ParseError, Targets, filter_fn};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt;
@@ -158,6 +158,13 @@ fn filter(level: Option<&str>) -> Result<Targets, String> {
         (None, Some(level)) => (VARIABLE, level.as_str()),
         (None, None) => ("default", "info"),
     };
+    for word in targets_without_level(level) {
+        // Otherwise a misspelled level, such as `warning`, would silently hide the whole log.
+        eprintln!(
+            "warning: {source}: {word:?} is not a log level, so it selects a log target; the \
+             levels are error, warn, info, debug and trace"
+        );
+    }
     parse_filter(level).map_err(|error| {
         format!(
             "{source}: {level:?} is not a log level: {error}; use error, warn, info, debug, trace"
@@ -172,6 +179,11 @@ fn parse_filter(list: &str) -> Result<Targets, ParseError> {
     // is enabled separately.
     let all = directives.filter(|it| !it.is_empty()).chain([OWN_LINES, AUDIT_LINES]);
     all.collect::<Vec<_>>().join(",").parse()
+}
+
+fn targets_without_level(list: &str) -> impl Iterator<Item = &str> {
+    let words = list.split(',').map(str::trim).filter(|it| !it.is_empty() && !it.contains('='));
+    words.filter(|it| it.parse::<LevelFilter>().is_err())
 }
 
 fn report(lost: u64, cause: &str) {
@@ -262,7 +274,7 @@ const FLUSH_MAX: Duration = Duration::from_secs(1);
 
 #[cfg(test)]
 mod tests {
-    use super::parse_filter;
+    use super::{parse_filter, targets_without_level};
     use tracing::Level;
 
     #[test]
@@ -281,5 +293,11 @@ mod tests {
             assert!(hidden.is_none_or(|it| !filter.would_enable(target, &it)), "{target}");
         }
         assert!(parse_filter("server=loud").is_err());
+    }
+
+    #[test]
+    fn a_misspelled_level_is_reported() {
+        let words: Vec<_> = targets_without_level("WARN, warning,server=debug,off,").collect();
+        assert_eq!(words, ["warning"]);
     }
 }

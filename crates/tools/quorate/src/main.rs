@@ -19,6 +19,7 @@ mod migrate;
 mod notify;
 #[cfg(not(all(feature = "registry", feature = "simulator", feature = "transactions")))]
 mod omitted;
+mod own_binary;
 mod pipes;
 mod purge;
 mod recover;

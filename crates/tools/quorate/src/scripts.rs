@@ -8,11 +8,11 @@ mod server;
 mod status_query;
 mod toolkits;
 
+use crate::own_binary;
 use environment::{Environment, split_config_dir};
 use std::ffi::{OsStr, OsString};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::Command;
 
 /// The result of invoking the binary under a script's name.
 pub(crate) enum Called {
@@ -46,12 +46,7 @@ fn call_as(words: &[OsString]) -> Option<Called> {
 fn shell(called: &Path, words: &[String]) -> Called {
     let (config_dir, words) = split_config_dir(words);
     let flags = Environment::find(called, config_dir, None).client_flags();
-    let error = match std::env::current_exe() {
-        Ok(binary) => {
-            Command::new(binary).arg0("quorate").arg("shell").args(words).envs(flags).exec()
-        }
-        Err(error) => error,
-    };
+    let error = own_binary::command().arg("shell").args(words).envs(flags).exec();
     Called::failed(1, &format!("cannot start quorate shell: {error}"))
 }
 

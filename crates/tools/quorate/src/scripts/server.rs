@@ -11,6 +11,7 @@ use super::environment::{Environment, split_config_dir};
 use super::pid_file::PidFile;
 use super::status_query;
 use crate::notify;
+use crate::own_binary;
 use crate::sources;
 use config::{Loaded, Speaks};
 use std::fs::{File, create_dir_all};
@@ -103,15 +104,15 @@ impl Server {
         [&self.config, Path::new("--config-dir"), &self.environment.config_dir]
     }
 
-    fn command(&self) -> io::Result<Command> {
-        let mut command = Command::new(std::env::current_exe()?);
-        command.arg0("quorate").arg("serve").args(self.arguments());
+    fn command(&self) -> Command {
+        let mut command = own_binary::command();
+        command.arg("serve").args(self.arguments());
         command.arg("--log-file").arg(self.log_file());
-        Ok(command)
+        command
     }
 
     fn command_line(&self) -> String {
-        let Ok(command) = self.command() else { return String::new() };
+        let command = self.command();
         let words = std::iter::once(command.get_program()).chain(command.get_args());
         let words: Vec<String> = words.map(|word| format!("{word:?}")).collect();
         format!("{} &>{:?} </dev/null", words.join(" "), self.out_file())
@@ -141,7 +142,7 @@ impl Server {
         let out = self.out_file();
         [out.parent(), file.0.parent()].into_iter().flatten().try_for_each(create_dir_all)?;
         let output = File::create(&out)?;
-        let mut command = self.command()?;
+        let mut command = self.command();
         // In its own process group, the server outlives the terminal and gets no signals from it.
         command.process_group(0).env(notify::VARIABLE, format!("@{name}"));
         command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);

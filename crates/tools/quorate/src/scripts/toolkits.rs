@@ -3,10 +3,10 @@
 
 use super::Called;
 use super::environment::Environment;
+use crate::own_binary;
 use std::fs;
 use std::io;
 use std::path::Path;
-use std::process::Command;
 
 /// `zkTxnLogToolkit.sh`: prints a log. With `-r` it repairs the checksums in a copy, and with `-c
 /// -z ZXID` it truncates a copy after that transaction.
@@ -42,7 +42,7 @@ fn on_copy(file: &str, extension: &str, way: &[&str]) -> Called {
             return Err(io::Error::other("it already exists"));
         }
         fs::copy(file, &copy)?;
-        let mut command = Command::new(std::env::current_exe()?);
+        let mut command = own_binary::command();
         command.args(["inspect", "repair", &copy]).args(way).args(["--backup-to", &backup]);
         let is_done = command.status()?.success();
         for path in [Some(&backup), Some(&copy).filter(|_| !is_done)].into_iter().flatten() {
