@@ -1,4 +1,4 @@
-//! Compares the CPU time and instructions per committed entry of Quorate and other implementations.
+//! Compares Quorate with other implementations by CPU time and instructions per committed entry.
 //!
 //! `cargo bench [-- [--entries N] [--rounds N] [--instructions] [FILTER ...]]`. The implementations
 //! run in alternation, so that load on the machine affects all of them equally. The result is the
@@ -55,8 +55,8 @@ fn one(words: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// Warms up until the logs have their full length, then runs the load through `measure` and returns
-/// its result.
+/// Warms up until the logs have reached their maximum length. Then runs the load through `measure`,
+/// and returns what `measure` returns.
 fn run<T>(
     candidate: &Candidate,
     load: &Load,

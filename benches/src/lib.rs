@@ -1,11 +1,11 @@
 //! Benchmarks Quorate's Raft and Paxos engines against other libraries. Each implementation runs
 //! three members in one thread, under the same load.
 //!
-//! An [`Ensemble`] puts items (opaque commands) into a total order. Each item is appended to an
-//! in-memory log and acknowledged on all three members, committed, and applied on all three to an
-//! [`Applied`]. Links are queues and disks are memory with no latency, so only the cost of the
-//! protocol is measured. `cargo bench` prints the CPU time and instructions per entry; `README.md`
-//! explains what is comparable and what is not.
+//! An [`Ensemble`] puts items (opaque commands) into a total order. All three members append each
+//! item to an in-memory log and acknowledge it. After the commit, each member applies the item to
+//! its state machine, an [`Applied`]. Queues replace the network and memory replaces the disks,
+//! both without latency, so only the cost of the protocol is measured. `cargo bench` prints the CPU
+//! time and instructions per entry; `README.md` explains what is comparable and what is not.
 
 mod applied;
 mod load;

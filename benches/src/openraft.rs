@@ -195,7 +195,7 @@ impl RaftNetworkFactory<Types> for Network {
     }
 }
 
-/// A link to another member, which caches that member's handle on first use.
+/// A link to another member. The link caches that member's handle on first use.
 struct Link {
     handles: Handles,
     target: u64,

@@ -27,7 +27,7 @@ pub(crate) struct Members<E> {
     members: Vec<EngineNode<E>>,
     inbox: VecDeque<(usize, Input)>,
     outputs: Vec<Output>,
-    /// The number of items of the load that have been proposed.
+    /// How many of the load's items have been proposed.
     next: usize,
     /// The number of items that the leader had applied before this load.
     before: u64,

@@ -1,4 +1,4 @@
-//! ACLs and identities: an ACL that the server stores must be accepted again.
+//! ACLs and identities. If the server has stored an ACL, it must accept that ACL again as input.
 
 use auth::{Config, DigestAlg};
 use jute::{Encode, Reader, Writer};

@@ -55,8 +55,8 @@ pub(crate) fn properties_file(data: &[u8]) {
     }
 }
 
-/// Parses the bytes as client properties. If the server's parser finds no error, both parsers must
-/// agree.
+/// Parses the bytes as client properties. If the server's properties parser finds no error, the
+/// client's parser must agree with it.
 pub(crate) fn client_properties(data: &[u8]) {
     const KEY: &str = "zookeeper.ssl.trustStore.location";
     let Ok(text) = std::str::from_utf8(data) else { return };
@@ -66,7 +66,7 @@ pub(crate) fn client_properties(data: &[u8]) {
     };
     let read = properties::read("client", data);
     if let Some(tls) = properties.tls
-        // The server's parser may interpret NUL bytes as UTF-16.
+        // Skip inputs with NUL bytes, which the server's parser may take for UTF-16 text.
         && text.is_ascii()
         && !text.contains('\0')
         && read.errors.is_empty()

@@ -2,8 +2,8 @@
 
 use ::consul_config::{Format, Host, Interface, Network, load_text};
 
-/// A file in HCL or JSON. Every message must name a line of the file, and an unchanged
-/// configuration must need no restart.
+/// Parses the bytes as a file in HCL or JSON. Every error or warning must name a line of the file.
+/// Reloading an unchanged configuration must not require a restart.
 pub(crate) fn file(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else { return };
     let addresses = Network::parse("10.0.0.5/24").into_iter().collect();

@@ -5,8 +5,8 @@ use dns::{NameServer, Settings, Transport};
 use registry::model::{Key, Node, Service, Value};
 use registry::{Config, Input, Registry};
 
-/// Uses the bytes as a DNS message over UDP and TCP. Any response must be well-formed, must match
-/// the query, and must not itself get a response.
+/// Uses the bytes as a DNS message over UDP and TCP. Any response must be well-formed, and must
+/// match the query. If the response is fed back as a query, the server must not reply.
 pub(crate) fn query(data: &[u8]) {
     let mut registry = registry();
     let settings = Settings { alternative: Some("example.com".into()), ..Settings::new("dc1") };
@@ -43,8 +43,8 @@ fn records(message: &[u8]) -> Option<usize> {
     Some(at)
 }
 
-/// A registry of two nodes that covers what a DNS name can resolve to: IPv4 and IPv6 addresses,
-/// other names, tags, and strings that are not valid in a name.
+/// A registry of two nodes with everything that a DNS name can resolve to: IPv4 and IPv6 addresses,
+/// other names and tags. It also has strings that are not valid in a DNS name.
 fn registry() -> Registry {
     let mut registry = Registry::new(Config::new("a", 1), Time::ZERO, Rng::new(1));
     registry.handle(Time::from_millis(10_000), Input::TimerExpired, &mut Vec::new());

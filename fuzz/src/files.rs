@@ -109,7 +109,8 @@ fn snapshot(data: &[u8], name: &str, compression: Compression) {
                 SnapshotItem::End(_) => {}
             }
         }
-        // A file without a valid checksum cannot be trusted, but must do no harm either.
+        // A file without a valid checksum cannot be trusted. But if it yields a tree at all, the
+        // tree must still be valid.
         if let Ok(tree) = builder.finish(Zxid(5)) {
             trees::check(&tree);
         }
@@ -184,7 +185,7 @@ fn node(chunk: Chunk<'_>) -> Option<NodeRecord<'_>> {
         _ => 0,
     };
     let stat = StatPersisted { ephemeral_owner: owner, ..StatPersisted::default() };
-    // The path "/" marks the end of the nodes in a snapshot.
+    // In a snapshot the root has the empty path, because "/" marks the end of the nodes.
     let path = if path == "/" { Cow::Borrowed("") } else { path };
     let data = (*size != 1).then_some(data);
     Some(NodeRecord { path, data, acl_id: i64::from(size % 3) - 1, stat })

@@ -361,9 +361,9 @@ impl Harness {
 }
 
 impl Client {
-    /// Takes the reply to a request that is answered on arrival, ahead of pending requests. The
-    /// connection's output was empty before the request, so it holds only this reply. A malformed
-    /// request closes the connection without a reply.
+    /// Takes the reply to a request that the server answers immediately, ahead of pending requests.
+    /// The connection's output was empty before the request, so it holds only this reply. A
+    /// malformed request closes the connection without a reply.
     fn take_immediate(&mut self, xid: i32) {
         let mut bytes = Vec::new();
         self.connection.take_output(&mut bytes);

@@ -1,7 +1,8 @@
-//! The links of the laboratory.
+//! The laboratory's links (URLs), each of which holds a script.
 
-/// A system's settings on the first line, and one command on each further line. The system is a
-/// small one, so that the time goes into parsing. Every input must get a JSON response.
+/// Runs the input as a script: the first line has a system's settings, and each further line is a
+/// command. The system is cheap to simulate, so that fuzzing spends its time in the parsers. Every
+/// input must get a JSON response.
 pub(crate) fn link(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
     let mut lines = text.lines();

@@ -1,10 +1,11 @@
 //! Fuzz targets for every decoder, as plain functions over bytes.
 //!
-//! Each function takes arbitrary bytes, and panics if the code under test violates a property:
-//! decoded values round-trip, rejected input changes nothing, replies arrive in order, a snapshot
-//! restores the same tree. [`TARGETS`] lists the functions, and `fuzz_targets/` has a libFuzzer
-//! binary for each. `tests/corpora` runs the seeds in `corpus/` and mutations of them under `cargo
-//! test`, and checks that no decoder allocates memory just because a length field claims it.
+//! Each function takes arbitrary bytes, and panics if the code under test violates a property. For
+//! example, decoded values must round-trip, rejected input must change nothing, replies must arrive
+//! in order, and a snapshot must restore the same tree. [`TARGETS`] lists the functions, and
+//! `fuzz_targets/` has a libFuzzer binary for each. Under `cargo test`, `tests/corpora` runs the
+//! seeds in `corpus/` and mutations of them. It also checks that no decoder allocates memory just
+//! because a length field is large.
 
 mod access;
 mod bridges;

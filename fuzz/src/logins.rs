@@ -1,5 +1,5 @@
-//! SASL authentication: no token made without the password may authenticate, however it is split
-//! into pieces, and no JAAS file may crash the server.
+//! SASL authentication. A token that was made without the password must never authenticate, however
+//! its bytes are split. No JAAS file may crash the server.
 
 use sasl::members::{Accepting, Dialling, Next, NoLogin};
 use sasl::{Acceptor, Accounts, Answer, BETWEEN_SERVERS, Client, Initiator, Jaas, Password, Reply};
@@ -44,8 +44,8 @@ fn packets(data: &[u8]) {
     assert_eq!(all, None, "the other side does not know the password");
 }
 
-/// Feeds the pieces to one side. If that side accepts its peer, returns the bytes that follow the
-/// authentication exchange.
+/// Feeds the pieces to one side of the authentication exchange. If that side accepts its peer,
+/// returns the bytes that follow the exchange.
 fn run(
     step: &mut dyn FnMut(&mut Vec<u8>) -> Result<Next, NoLogin>,
     pieces: &[&[u8]],

@@ -21,9 +21,9 @@ pub(crate) fn synod(data: &[u8]) {
     }
 }
 
-/// One of three members receives a sequence of message bodies. Each is prefixed with a byte that
-/// selects the sender and the link, and a length byte. The member may reject them, but must not
-/// panic.
+/// One of three members receives a sequence of message bodies. Each body has two prefix bytes: the
+/// first selects the sender and the link, and the second is the length. The member may reject
+/// messages, but must not panic.
 pub(crate) fn member(mut data: &[u8]) {
     let mut member = PaxosHost::new();
     while let Some(([what, len], rest)) = data.split_first_chunk() {

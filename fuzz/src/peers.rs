@@ -1,6 +1,6 @@
 //! The quorum protocol between members. Packet boundaries must not depend on how the bytes arrive.
-//! A decoded value must encode to the same bytes or, if it has several encodings, to bytes that
-//! decode to the same value.
+//! A decoded value must encode to the original bytes. If it has several encodings, it must at least
+//! round-trip to the same value.
 
 use jute::{Decode, Encode, Reader};
 use wire::quorum::{
@@ -88,7 +88,8 @@ pub(crate) fn opening(data: &[u8]) {
     assert_eq!(quorum::opening_len(&data[..end - 1]), Ok(None));
     if opening.form == OpeningForm::Bare || !opening.addresses.is_empty() {
         let long: usize = opening.addresses.iter().map(|address| address.host.len() + 10).sum();
-        // IPv6 addresses grow when they are written in full.
+        // Encoding writes IPv6 addresses in full, which can exceed the size limit. Skip the round
+        // trip in that case.
         if long <= quorum::ADDRESSES_SIZE_MAX {
             assert_eq!(Opening::decode(&encoded(&opening)), Ok(opening));
         }

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use client_core::{Layout, decode_items};
 
-/// Decoded items must be consecutive in the input, each after a 5-byte header, followed by an end
-/// marker.
+/// The decoded items must be consecutive in the input, each with a 5-byte header. An end marker
+/// must follow the last item.
 pub(crate) fn items(data: &[u8]) {
     if let Ok(items) = decode_items(Layout::Curator, &Bytes::copy_from_slice(data)) {
         let end: usize = 4 + items.iter().map(|item| 5 + item.len()).sum::<usize>();

@@ -1,5 +1,6 @@
-//! The service data that agents exchange: as messages to a registry that is queried throughout, and
-//! as its saved state file.
+//! The service data that agents exchange, in two forms. One is a sequence of messages to a
+//! registry; the registry is queried between the messages. The other is the registry's saved state
+//! file.
 
 use base::{Machine, Rng, Time, WallTime};
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! Well-formed requests over a small set of paths, so that they interact.
+//! Well-formed requests. They use a small set of paths, so that the requests affect each other.
 
 use arbitrary::Arbitrary;
 use jute::{Encode, Writer, put_buffer, put_int, put_long, put_string};

@@ -5,9 +5,9 @@ use bytes::Bytes;
 use std::time::Duration;
 use totem::{Config, Guarantee, Input, Output, Ring, RingId};
 
-/// The first or the last of three members receives a sequence of datagrams. Each is prefixed with a
-/// byte that selects the sender or another event, and two length bytes. The member may reject them,
-/// but must not panic.
+/// Member 1 or member 3 of a ring of three receives a sequence of datagrams. Each datagram has
+/// three prefix bytes: the first selects the sender or another event, and the other two are the
+/// length. The member may reject datagrams, but must not panic.
 pub(crate) fn member(data: &[u8]) {
     let Some((first, mut data)) = data.split_first() else { return };
     let mut member = RingHost::new(if first & 1 == 0 { 1 } else { 3 });

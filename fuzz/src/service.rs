@@ -115,7 +115,7 @@ fn house(options: u8) -> Harness {
     })
 }
 
-/// The option bit that starts with a populated tree.
+/// The option bit that makes the harness start with a populated tree.
 const FILLED: u8 = 1;
 /// The limit on steps per input. Longer inputs only cost more time.
 const STEPS_MAX: usize = 2000;

@@ -1,5 +1,5 @@
 //! Java key stores (JKS), PEM files, and certificate revocation data. The digest at the end of a
-//! store is skipped, since no mutation would have the right one.
+//! key store is not checked, since no mutated input would have a correct digest.
 
 /// Parses the bytes as a key store. It must not yield more entries than fit into the input.
 pub(crate) fn jks(data: &[u8]) {

@@ -1,5 +1,5 @@
-//! The names of prepared transactions, which databases list together with those of other software,
-//! and the records of their outcomes.
+//! The names of prepared transactions, and the records of their outcomes. A database lists these
+//! names together with arbitrary names from other software.
 
 use quorate_tx::{BranchName, record_text};
 

@@ -6,8 +6,9 @@ use bytes::Bytes;
 use node::{SnapshotError, SnapshotProgress, SnapshotReceiver, SnapshotSender};
 use tree::Tree;
 
-/// A stream, prefixed with a byte that sets the size of the pieces in which it arrives. The result
-/// must not depend on that size, and a received tree must survive being sent again.
+/// Receives the bytes as a snapshot stream. The first byte sets the size of the pieces in which the
+/// rest arrives. The result must not depend on that size, and a received tree must be unchanged
+/// after another transfer.
 pub(crate) fn snapshot_stream(data: &[u8]) {
     let Some((size, stream)) = data.split_first() else { return };
     let whole = receive(stream, usize::MAX);

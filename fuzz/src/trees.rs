@@ -13,8 +13,8 @@ pub(crate) fn empty() -> Tree {
     Tree::new(CONFIG)
 }
 
-/// A tree with a few nodes of every kind that needs no session, one with its own ACL, and one with
-/// quotas.
+/// A tree with a few nodes of every kind that needs no session. One node has its own ACL, and one
+/// has quotas.
 pub(crate) fn filled() -> Tree {
     let mut tree = empty();
     let kinds = [

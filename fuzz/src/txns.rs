@@ -22,8 +22,8 @@ pub(crate) fn record(data: &[u8]) {
 }
 
 /// Applies a sequence of records, each prefixed with two length bytes. The tree must stay valid
-/// whatever they contain. A `Chunk::Mark` in place of a record advances a snapshot that is taken
-/// meanwhile.
+/// whatever the records contain. A snapshot is taken concurrently, and a `Chunk::Mark` in place of
+/// a record advances it.
 pub(crate) fn replay(data: &[u8]) {
     let (mut tree, data) = match data.split_first() {
         Some((0, rest)) => (trees::empty(), rest),
@@ -40,8 +40,8 @@ pub(crate) fn replay(data: &[u8]) {
             }
             Chunk::Bytes(payload) => {
                 let Ok(mut record) = TxnRecord::decode(payload) else { continue };
-                // Put the record in order: the log, not the tree, is responsible for checking the
-                // order of records.
+                // Give the record the next zxid. The tree assumes that records arrive in order,
+                // because the log checks that.
                 record.header.zxid = tree.last_zxid().next().0;
                 record.digest = None;
                 let applied = tree.apply(&record, &mut |change| {

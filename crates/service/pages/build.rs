@@ -1,5 +1,5 @@
-//! Embeds the files of `pages` and `lessons`, so that a new file needs no entry in a list. The
-//! crates `lab` and `console` use this script too.
+//! Embeds all files in the directories `pages` and `lessons`, so that a new file does not have to
+//! be added to a list. The crates `lab` and `console` use this script too.
 
 use std::fmt::Write;
 use std::path::{Path, PathBuf};

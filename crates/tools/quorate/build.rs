@@ -37,8 +37,8 @@ const MERGE_FUNCTIONS: &str = "-Wl,--icf=all";
 /// be run as well as linked.
 const PACK_RELOCATIONS: &str = "-Wl,-z,pack-relative-relocs";
 
-/// Links a trivial program with this option. Returns its path if the linker of this build accepts
-/// the option.
+/// Links a trivial program with this option. Returns the program's path if the linker of this build
+/// accepts the option.
 fn probe(option: &str) -> Option<PathBuf> {
     let variable = std::env::var_os;
     let program = PathBuf::from(variable("OUT_DIR")?).join("probe");

@@ -41,7 +41,7 @@ corpora! {
     consul_config sealed_datagrams lab_link console_input
 }
 
-/// The share of its mutations that the test of each target runs.
+/// The percentage of a target's mutations that its default test runs.
 const SAMPLE_PERCENT: u32 = 10;
 
 #[test]
@@ -102,7 +102,8 @@ fn run(target: &Target, input: &[u8], origin: &str) {
     std::mem::forget(report);
 }
 
-/// Prints the failing input when it is dropped. A successful run calls `mem::forget` on it.
+/// A guard that prints the input when it is dropped, which happens only on failure. A successful
+/// run calls `mem::forget` on the guard.
 struct Report<'a> {
     target: &'a Target,
     input: &'a [u8],

@@ -11,7 +11,8 @@ thread_local! {
     static PEAK: Cell<usize> = const { Cell::new(0) };
 }
 
-/// The peak memory held during `act`, beyond the memory held before, in bytes.
+/// Runs `act`, and returns the peak number of bytes that it held in addition to the memory held
+/// before.
 pub(crate) fn peak_of(act: impl FnOnce()) -> usize {
     let before = HELD.get();
     PEAK.set(before);

@@ -41,8 +41,8 @@ impl Chroot {
         }
     }
 
-    /// Translates the server's `path` to the client's path. A path outside the prefix (the
-    /// ensemble's configuration) is returned unchanged.
+    /// Translates the server's `path` to the client's path. A path outside the prefix, such as that
+    /// of the ensemble's configuration, is returned unchanged.
     #[must_use]
     pub fn strip<'a>(&self, path: &'a str) -> &'a str {
         match path.strip_prefix(self.0.as_str()) {

@@ -38,10 +38,10 @@ pub struct Config {
     pub servers: ConnectString,
     /// How long the session survives without a connection. Default: 30 s.
     ///
-    /// The server has its own bounds, by default 2 and 20 ticks, and may grant a different value.
-    /// With a short timeout, a client pause or a leader election expires the session and deletes
-    /// its ephemeral znodes. With a long timeout, other clients take that long to detect that this
-    /// client has died, and its locks stay held until then.
+    /// The server may grant a different timeout, within its own bounds: by default, from 2 to 20
+    /// ticks. With a short timeout, a client pause or a leader election expires the session and
+    /// deletes its ephemeral znodes. With a long timeout, other clients take that long to detect
+    /// that this client has died, and its locks stay held until then.
     pub session_timeout: Duration,
     /// A session to take over. [`Identity::NONE`], the default, opens a new one.
     pub resume: Identity,
@@ -63,8 +63,9 @@ pub struct Config {
     /// server closes the connection, and every write in flight has an unknown outcome.
     pub frame_size_max_bytes: usize,
     /// The client treats the session as expired if it receives nothing from any server for this
-    /// long. Default: `None`, which waits until a server reports the expiry. Use at least the
-    /// session timeout; a shorter time abandons sessions that are still alive.
+    /// long. The default is `None`: the client waits until a server reports the expiry. Use at
+    /// least the session timeout; with a shorter time, the client abandons sessions that are still
+    /// alive.
     pub expire_unheard_after: Option<Duration>,
     /// The seed for all randomness: the order of the servers and the backoff jitter. Give each
     /// client a different seed, or all clients connect to the same server first.

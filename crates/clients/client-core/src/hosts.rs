@@ -24,8 +24,8 @@ pub(crate) struct Hosts {
     wait: Duration,
     /// How many of the failures in this round were handshakes that timed out.
     late: usize,
-    /// The number of rounds since the last success in which the handshake timed out with at least
-    /// half of the servers.
+    /// The number of slow rounds since the last success. A round is slow if the handshake timed out
+    /// with at least half of the servers.
     late_rounds: u32,
     rng: Rng,
 }
@@ -57,10 +57,10 @@ impl Hosts {
     /// The handshake timeout. As in ZooKeeper's clients, the session timeout is divided among the
     /// servers so that each can be tried.
     ///
-    /// If the handshake timed out with at least half of the servers, the handshake timeout doubles,
-    /// up to half of the session timeout. Otherwise a client of slow servers might never be served:
-    /// a server can still process a connect request that the client has abandoned, which takes the
-    /// session away from the client's next connection.
+    /// After a round in which at least half of the handshakes timed out, the handshake timeout
+    /// doubles, up to half of the session timeout. Without the doubling, a client of slow servers
+    /// might never be served. A slow server can still process a connect request after the client
+    /// has given up on it, and so take the session away from the client's next connection.
     pub(crate) fn handshake_time(&self, timeout: Duration) -> Duration {
         let share = timeout / u32::try_from(self.hosts.len()).unwrap_or(u32::MAX);
         share.saturating_mul(2_u32.saturating_pow(self.late_rounds)).min(timeout / 2).max(share)

@@ -1,4 +1,4 @@
-//! The watchers of a session, which outlive its connections.
+//! The watchers of a session. They outlive the session's connections.
 //!
 //! For each connection, the server knows only *that* a path is watched, and with which kind of
 //! watch. On the client, any number of watchers share such a watch. Paths are server paths,
@@ -23,9 +23,9 @@ pub enum EventKind {
     DataChanged,
     /// A child was created or deleted.
     ChildrenChanged,
-    /// The watch was re-registered after a connection loss, and changes in between were not
-    /// reported. Only persistent watches get this event; a one-time watch fires for the change that
-    /// it missed.
+    /// The watch was re-registered after a connection loss, and the changes made while the client
+    /// was disconnected were not reported. Only persistent watches get this event; a one-time watch
+    /// fires for the change that it missed.
     Resumed,
     /// The watch was removed, and gets no more events.
     Removed,
@@ -171,8 +171,8 @@ impl Watches {
         types.into_iter().any(|t| self.pending.contains_key(&(path.to_owned(), t as i32)))
     }
 
-    /// Whether a path has a watch, set or pending, that a removal of type `which` would leave in
-    /// place.
+    /// Whether a removal of type `which` would leave any watch on this path in place. Pending
+    /// watches count too.
     pub(crate) fn has_others(&self, path: &str, which: WatcherType) -> bool {
         let others = [
             WatcherType::Data,

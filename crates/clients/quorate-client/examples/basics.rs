@@ -21,7 +21,7 @@ async fn main() -> Result<(), Error> {
     println!("version {}", write.await?.version);
     println!("{:?}", again.await?.0);
 
-    // A client that has not seen the change cannot overwrite it.
+    // The version check prevents a client from overwriting a change that it has not seen.
     match client.set(&node.path, "third", Some(0)).await {
         Err(Error::BadVersion) => println!("the version is another by now"),
         other => println!("{other:?}"),

@@ -1,5 +1,6 @@
-//! Measures a cache: the time and memory that the initial load of a given number of znodes takes,
-//! how quickly changes reach the cache, and how long it takes to catch up after a connection loss.
+//! Measures a cache that holds a given number of znodes: the time and memory that the initial load
+//! takes, how quickly changes reach the cache, and how long the cache takes to catch up after a
+//! connection loss.
 //!
 //! `cargo run --release -p quorate-client --example copy -- 127.0.0.1:2181 100000 [single]`
 

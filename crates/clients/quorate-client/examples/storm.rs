@@ -4,8 +4,8 @@
 //!
 //! Workers create znodes in batches and record every outcome. Watchers follow a clock znode that
 //! another client updates. The run fails if an acknowledged write is missing, a write was applied
-//! twice, a write was applied although its error said otherwise, a watcher misses the clock's last
-//! value, or a session is lost.
+//! twice, a write was applied although its error said that it had no effect, a watcher misses the
+//! clock's last value, or a session is lost.
 
 // The proxy is shared with the tests.
 #![allow(clippy::unwrap_used, missing_docs, unreachable_pub, dead_code)]

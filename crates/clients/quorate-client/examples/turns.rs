@@ -1,10 +1,11 @@
-//! Many clients contend for one lock, and each requests it again as soon as it has released it.
+//! Many clients contend for one lock. Each client requests the lock again immediately after
+//! releasing it.
 //!
 //! `cargo run --release --example turns -- HOSTS CLIENTS`
 //!
-//! Prints `ready` once the lock has been acquired as many times as there are clients. After that,
-//! each line on stdin makes it print the total number of acquisitions so far. It exits at the end
-//! of the input.
+//! The program prints `ready` once the number of acquisitions has reached the number of clients.
+//! After that, it prints the total number of acquisitions so far for each line that it reads from
+//! stdin. It exits at the end of the input.
 
 use quorate_client::{Client, Error};
 use std::sync::Arc;

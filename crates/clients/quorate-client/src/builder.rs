@@ -182,8 +182,8 @@ impl Builder {
 
     /// The maximum size of requests and responses, in bytes. Set it to the servers'
     /// `jute.maxbuffer`. Default: 1,048,575. If this value is above the servers' limit, a server
-    /// closes the connection when it receives an oversized request. If it is below their limit, a
-    /// read with a larger response fails with [`Error::ReplyTooLarge`].
+    /// closes the connection when it receives an oversized request. If this value is below the
+    /// servers' limit, a read whose response exceeds the value fails with [`Error::ReplyTooLarge`].
     pub fn frame_size_max(mut self, bytes: usize) -> Self {
         self.reply_size_max_bytes = bytes;
         self.with(|config| config.frame_size_max_bytes = bytes)
@@ -208,8 +208,8 @@ impl Builder {
     /// Must be called within a tokio runtime.
     ///
     /// # Errors
-    /// [`Error::ConnectString`], [`Error::NoEntropy`]; [`Error::Tls`] or [`Error::Properties`] if a
-    /// file cannot be used.
+    /// [`Error::ConnectString`] or [`Error::NoEntropy`]. If a file cannot be used, [`Error::Tls`]
+    /// or [`Error::Properties`].
     pub fn start(self) -> Result<Client, Error> {
         let mut config = self.config?;
         config.seed = match self.seed {
@@ -254,9 +254,10 @@ impl Builder {
     /// Starts a client and waits for its session.
     ///
     /// # Errors
-    /// [`Error::ConnectString`], [`Error::Unreachable`], [`Error::Tls`]; [`Error::SessionExpired`]
-    /// for a session that cannot be resumed, [`Error::AuthFailed`], [`Error::LoginRefused`],
-    /// [`Error::LinearizableReadsRefused`].
+    /// [`Error::ConnectString`], [`Error::Unreachable`] or [`Error::Tls`] if the client cannot
+    /// connect. [`Error::SessionExpired`] if the session cannot be resumed. [`Error::AuthFailed`],
+    /// [`Error::LoginRefused`] or [`Error::LinearizableReadsRefused`] if the server rejects the
+    /// client.
     pub async fn connect(self) -> Result<Client, Error> {
         let session_timeout = self.config.as_ref().map(|config| config.session_timeout);
         let timeout = self.connect_timeout.or(session_timeout.ok()).unwrap_or_default();

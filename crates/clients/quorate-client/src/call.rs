@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 #[must_use = "dropping a call cancels it"]
 pub struct Call<T> {
     answer: Answer,
-    /// The watch that the request sets, which is returned with the response.
+    /// The watch that the request sets. It is returned together with the response.
     watch: Option<Watch>,
     convert: fn(Reply, Option<Watch>) -> Option<T>,
 }

@@ -30,8 +30,8 @@ use tokio::time::Instant;
 
 /// The maximum number of commands that are taken from the queue at once.
 const BATCH_MAX: usize = 1024;
-/// While more bytes than this wait to be written, the task takes no commands. This backpressure
-/// fills the command queue, until callers reach the queue's limit.
+/// While more than this many bytes are waiting to be written, the task takes no commands. The
+/// command queue then fills up to its limit, which passes the backpressure on to the callers.
 const OUTGOING_MAX_BYTES: usize = 4 * 1024 * 1024;
 
 /// The maximum interval between clock checks while recipes are running.
@@ -141,7 +141,8 @@ impl Driver {
             }
             self.send();
         }
-        // The session has ended. Pass it the commands that are still queued, so that it fails them.
+        // The session has ended. Pass the remaining queued commands to the session, which fails
+        // them.
         queue.close();
         while let Ok(command) = queue.try_recv() {
             self.obey(command);

@@ -112,7 +112,7 @@ pub enum Error {
     /// The server's response cannot be decoded. If the request was a write, it was applied.
     #[error("the server's response is malformed")]
     BadReply,
-    /// No server has responded for so long that the session may have expired, and another client
+    /// No server has responded for a long time, so the session may have expired and another client
     /// may hold the lock.
     #[error("no server responded in time: another client may hold the lock by now")]
     LockDoubtful,

@@ -93,7 +93,7 @@ impl Shared {
         self.certain_until.store(until.0, Ordering::Release);
     }
 
-    /// The error of every call after the end of the session.
+    /// The error that every call returns once the session has ended.
     pub(crate) fn final_error(&self) -> Error {
         self.ending.get().cloned().unwrap_or(Error::Closed)
     }
@@ -153,7 +153,7 @@ impl Handle {
         self.submit(make(id), Some(pair), convert)
     }
 
-    /// Starts a recipe, whose updates go to the listener.
+    /// Starts a recipe, and passes its updates to the listener.
     pub(crate) fn begin(
         &self,
         recipe: Box<dyn Recipe>,

@@ -54,7 +54,8 @@ struct NoLogin {
     why: String,
 }
 
-/// Prepares the SASL exchange for a new connection to `host`. Returns it with the user name.
+/// Prepares the SASL exchange for a new connection to `host`. Returns the exchange and the user
+/// name.
 pub(crate) async fn begin(
     credentials: Option<Arc<dyn Credentials>>,
     host: String,

@@ -34,7 +34,7 @@ pub struct Properties {
     pub frame_size_max: Option<usize>,
     /// `zookeeper.request.timeout`.
     pub request_timeout: Option<Duration>,
-    /// The SASL credentials from the JAAS file that `java.security.auth.login.config` names.
+    /// The SASL credentials, read from the JAAS file named in `java.security.auth.login.config`.
     pub(crate) login: Option<Login>,
 }
 
@@ -195,8 +195,8 @@ impl Entries {
         })
     }
 
-    /// The credentials in the JAAS section `Client`, or in the section that
-    /// `zookeeper.sasl.clientconfig` names.
+    /// The credentials in the JAAS section `Client`, or in the section named in
+    /// `zookeeper.sasl.clientconfig`.
     fn login(&self) -> Result<Option<Login>, Error> {
         const SECTION: &str = "zookeeper.sasl.clientconfig";
         let Some(path) = self.text("java.security.auth.login.config") else { return Ok(None) };
@@ -284,7 +284,7 @@ impl Entries {
         Ok(Some(Store { path: path.into(), format: format.transpose()?, password }))
     }
 
-    /// The TLS versions in `enabledProtocols` or, without that key, the single version in
+    /// The TLS versions in `enabledProtocols`. If that key is absent, the single version in
     /// `protocol`.
     fn versions(&self) -> Result<Vec<Version>, Error> {
         const LIST: &str = "zookeeper.ssl.enabledProtocols";

@@ -54,9 +54,9 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 /// - **A registry failure never removes working instances.** While the registry is unreachable, the
 ///   last known instances are kept. An instance is removed immediately in only two cases: its
 ///   health check fails, or it disappears while the registry still lists at least half as many
-///   instances as before. Any other missing instance is kept and marked as doubted. It is removed
-///   once agents have not listed it for five minutes, or a call to it has
-///   [failed](Service::failed).
+///   instances as before. Any other missing instance is kept and marked as *doubted*. A doubted
+///   instance is removed when a call to it has [failed](Service::failed), or when it has been
+///   missing from the agents' responses for five minutes.
 /// - **If an agent fails, the client fails over to the next one.** When all have failed, it retries
 ///   with a backoff that grows from 100 ms to 10 s.
 #[derive(Clone, Debug)]

@@ -38,7 +38,7 @@ impl Stream {
     /// Performs the TLS handshake with a host, if the client uses TLS.
     ///
     /// # Errors
-    /// A readable cause, if either side rejects the other.
+    /// An error with a human-readable cause, if either side rejects the other.
     pub(crate) async fn open(
         socket: TcpStream,
         host: &str,

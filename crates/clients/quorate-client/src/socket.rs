@@ -140,9 +140,9 @@ impl Outgoing {
 
 /// The addresses that were connected to, most recent last.
 ///
-/// A host name can resolve to several servers, and one of them may accept connections without
-/// serving them. Each attempt to connect to a name therefore starts with a different address than
-/// the previous attempt.
+/// A host name can resolve to several servers, and one of them may accept connections but never
+/// respond on them. Each attempt to connect to a name therefore starts with a different address
+/// than the previous attempt.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Used(Vec<SocketAddr>);
 

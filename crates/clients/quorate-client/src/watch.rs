@@ -1,8 +1,8 @@
 //! Streams of watch events.
 //!
-//! A stream buffers a bounded number of events. If its consumer falls further behind, the excess
-//! events are dropped and replaced by one [`EventKind::Lagged`]. After that event the stream is
-//! complete again.
+//! A stream buffers a bounded number of events. If its consumer falls behind by more than that
+//! number, the excess events are dropped and replaced by one [`EventKind::Lagged`]. After that
+//! event, the stream reports every change again.
 
 use crate::Error;
 use crate::handle::{Command, WeakHandle};
@@ -24,8 +24,8 @@ pub enum EventKind {
     DataChanged,
     /// A child was created or deleted. Recursive watches report the child itself instead.
     ChildrenChanged,
-    /// A persistent watch was re-registered after a connection loss, and changes in between were
-    /// not reported. Re-read the znodes that you depend on.
+    /// A persistent watch was re-registered after a connection loss, and the changes made while the
+    /// client was disconnected were not reported. Re-read the znodes that you depend on.
     Resumed,
     /// Events were dropped here, because they arrived faster than they were consumed. Re-read the
     /// znodes that you depend on.
@@ -58,11 +58,11 @@ pub struct Watch {
     events: mpsc::UnboundedReceiver<Event>,
     buffer: Arc<Buffer>,
     handle: WeakHandle,
-    /// True if the watch no longer exists on the server, so that nothing must be removed.
+    /// True if the watch no longer exists on the server, so that there is nothing to remove.
     is_over: bool,
 }
 
-/// Counts the events in the channel, so that it stays bounded.
+/// Counts the events in the channel, so that the channel's length can be limited.
 #[derive(Debug)]
 struct Buffer {
     /// How many events are in the channel.

@@ -75,7 +75,8 @@ pub async fn an_increment_survives_a_lost_reply(place: Fixture) {
     let client = place.builder_at(&proxy.address()).connect().await.unwrap();
     let other = place.client().await;
     let (counter, same) = (client.counter("/count"), other.counter("/count"));
-    // The counter now caches the value, and needs no response before its next write.
+    // After this call the counter has cached the value, so it can send its next write without first
+    // waiting for a response.
     assert_eq!(counter.add(1).await, Ok(1));
     for sum in 2..6 {
         proxy.set_answers(false);

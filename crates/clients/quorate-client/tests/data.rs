@@ -168,7 +168,7 @@ pub async fn a_thousand_calls_are_answered_in_order(place: Fixture) {
     client.create("/n", "").await.unwrap();
     let calls: Vec<_> = (0..1000)
         .map(|i| {
-            // Each read must see the write before it and none after it.
+            // Each read must see the write that precedes it, and no later write.
             (client.set("/n", i.to_string(), Some(i)), client.get("/n"))
         })
         .collect();

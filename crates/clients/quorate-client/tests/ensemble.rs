@@ -4,7 +4,8 @@ use crate::servers::{Server, member_address};
 use quorate_client::{Client, Error, ErrorCode, Mode, Reconfig, State};
 use std::time::Duration;
 
-/// The longest wait for a state. Probes for a read-write server can be up to a minute apart.
+/// How long to wait for the session to reach a state. Probes for a read-write server can be up to a
+/// minute apart.
 const WAIT_MAX: Duration = Duration::from_secs(100);
 
 async fn until(client: &Client, state: State) {
@@ -28,8 +29,8 @@ async fn quorate_without_quorum_serves_reads_until_a_writable_server_is_found() 
     reads_until_a_better_one_is_found(&alone, &whole).await;
 }
 
-/// Both servers must have read-only mode enabled. Otherwise the server that has a quorum would not
-/// answer every client's `isro` probe with `rw`.
+/// Both servers must have read-only mode enabled. Without that mode, even the server that has a
+/// quorum does not reliably answer a client's `isro` probe with `rw`.
 async fn reads_until_a_better_one_is_found(alone: &Server, whole: &Server) {
     let client = Client::builder(&alone.hosts).read_only(true).connect().await.unwrap();
     assert_eq!(client.status().state, State::ReadOnly);

@@ -232,7 +232,7 @@ pub async fn cuts_neither_lose_nor_duplicate_writes(place: Fixture) {
             })
             .collect();
         let mut calls = calls.into_iter();
-        // Cut partway through the responses.
+        // Cut the connection after only some of the responses have arrived.
         for (tag, call) in calls.by_ref().take(round * 2) {
             outcomes.insert(tag, call.await);
         }

@@ -92,9 +92,9 @@ struct Gate {
 }
 
 impl Gate {
-    /// Waits until responses may be forwarded again. Returns false if the held responses must be
-    /// discarded because of a cut. A cut discards them even if forwarding resumes right afterwards
-    /// and this task sees both changes at once.
+    /// Waits until responses may be forwarded again. Returns false if a cut has happened, in which
+    /// case the held responses must be discarded. The result is also false if forwarding resumed
+    /// right after the cut and this task sees both changes at once.
     async fn passes(&mut self) -> bool {
         self.answers.wait_for(|pass| *pass).await.is_ok()
             && self.cuts.has_changed().is_ok_and(|is_cut| !is_cut)

@@ -84,7 +84,7 @@ async fn goes_by_tls(server: Server, secure: u16, keys: &Keys) {
     assert!(text.contains("in the server's certificate"), "{text}");
     let text = refusal(&server.hosts, keys.options()).await;
     assert!(text.contains("secureClientPort"), "{text}");
-    // One of two servers is unreachable, and the other is a plaintext port.
+    // Of the two addresses, one is unreachable and the other is a plaintext port.
     let two = format!("{},127.0.0.1:{}", server.hosts, free_port());
     let builder = Client::builder(&two).tls(keys.options()).connect_timeout(QUICK);
     let text = builder.connect().await.unwrap_err().to_string();

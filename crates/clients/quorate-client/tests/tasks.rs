@@ -10,7 +10,7 @@ const COUNT: usize = 12;
 /// For each task, its current owner and the last owner's token.
 type Owners = Arc<Mutex<BTreeMap<String, (Option<&'static str>, i64)>>>;
 
-/// Works on every task that it gets, until the session ends.
+/// Works on every task that this member acquires, until the session ends.
 async fn work(mut share: Share, who: &'static str, owners: Owners) {
     while let Ok(task) = share.next().await {
         let owners = Arc::clone(&owners);

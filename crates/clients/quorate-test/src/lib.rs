@@ -16,8 +16,8 @@
 //! ```
 //!
 //! Clients reach each server through its own [`Network`], which can cut or refuse connections, and
-//! delay, hold back or lose responses. No function in this crate needs an async runtime, and all
-//! may be called within one.
+//! delay, hold back or lose responses. All functions in this crate can be called with or without an
+//! async runtime.
 
 mod ensemble;
 mod network;

@@ -81,7 +81,7 @@ impl Network {
 
     /// Cuts a connection when the server responds to the client's next request. The request is
     /// applied, but the client never receives the response. In applications, this fault typically
-    /// causes lost locks and duplicate orders.
+    /// leads to bugs such as a lost lock or a purchase that is made twice.
     pub fn lose_next_answer(&self) {
         self.state.loses_next.store(true, Ordering::Release);
     }

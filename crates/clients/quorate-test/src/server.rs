@@ -31,7 +31,7 @@ impl Server {
     /// Starts a server with these `zoo.cfg` settings.
     ///
     /// # Errors
-    /// As [`Server::start`], and if a setting is not valid.
+    /// The errors of [`Server::start`], and an error if a setting is not valid.
     pub fn with(settings: &[(&str, &str)]) -> io::Result<Server> {
         let defaults = [("tickTime", "50"), ("maxSessionTimeout", "60000")];
         let settings = defaults.iter().chain(settings);

@@ -1,7 +1,7 @@
 //! The table of engines that a member can run, with the capabilities of each.
 //!
-//! Hosts and tools never branch on the kind of engine, only on what it stores and what it supports.
-//! `ARCHITECTURE.md` lists the places that a new engine must change.
+//! Hosts and tools never branch on the kind of engine, only on what the engine stores and what it
+//! supports. `ARCHITECTURE.md` lists the places that must be changed to add an engine.
 
 use crate::view::Order;
 use std::fmt;
@@ -19,17 +19,18 @@ pub enum EngineKind {
     Totem,
 }
 
-/// The properties of an engine that hosts and tools need before it runs.
+/// The properties of an engine that hosts and tools need to know before the engine runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Capabilities {
     /// The name used in `engine=`, in messages and in files on disk. It never changes.
     pub name: &'static str,
     /// The display name, for use in prose.
     pub title: &'static str,
-    /// The engine's subdirectory of `dataDir` and `dataLogDir`; empty if it uses them directly. No
-    /// two engines share a directory, so one cannot mistake another's data for its own.
+    /// The engine's subdirectory of `dataDir` and `dataLogDir`; empty if the engine uses those
+    /// directories directly. No two engines share a directory, so one cannot mistake another's data
+    /// for its own.
     pub folder: &'static str,
-    /// The kind of log that it stores there, in addition to snapshots.
+    /// The kind of log that the engine stores in its directory, in addition to snapshots.
     pub store: Store,
     /// Whether it orders transactions or requests.
     pub order: Order,

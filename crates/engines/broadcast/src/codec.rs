@@ -90,8 +90,8 @@ impl Base {
     }
 }
 
-/// The name of the text record that holds the `Base` for a snapshot that has been announced but has
-/// not arrived yet.
+/// The name of the text record that holds the `Base` of a snapshot between the snapshot's
+/// announcement and its arrival.
 pub const ANNOUNCED: &str = "announced";
 
 #[cfg(test)]

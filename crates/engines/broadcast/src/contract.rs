@@ -3,8 +3,8 @@
 //! Three parties are involved. The *service* (ZooKeeper's tree and sessions) proposes items, which
 //! are opaque transactions or requests. The *engine* puts the items into a total order and delivers
 //! them to the service, which applies them. The *host* owns the disk, the connections and the
-//! clock: it passes inputs to the engine and performs its outputs. This is a write as the primary
-//! sees it:
+//! clock: it passes inputs to the engine and performs the engine's outputs. On the primary, a write
+//! takes these steps:
 //!
 //! ```text
 //! in   Proposed [item at 0x5]
@@ -36,8 +36,9 @@ pub type Item = Bytes;
 /// Identifies a connection to another member. An id is never reused while the process runs, so a
 /// member that reconnects gets a new one.
 ///
-/// The engine numbers outgoing connections and the host numbers accepted ones. Ids of accepted
-/// connections have the highest bit set ([`LinkId::accepted`]), so the two ranges never overlap.
+/// The engine assigns the ids of outgoing connections, and the host assigns the ids of accepted
+/// connections. Ids of accepted connections have the highest bit set ([`LinkId::accepted`]), so the
+/// two ranges never overlap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LinkId(pub u64);
 
@@ -70,12 +71,14 @@ impl LinkId {
 /// - [`Output::Listen`] opens a single link for the port ([`Input::LinkUp`]). That link receives
 ///   from all senders, so each datagram must identify its sender. The host filters out datagrams
 ///   from unauthorized senders.
-/// - Links can be dialled while the port is open, and [`Output::Unlisten`] closes all of them.
+/// - Links can be dialled while the port is open. [`Output::Unlisten`] closes all links of the
+///   port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Channel(pub u8);
 
 impl Channel {
-    /// The reason with which a host without datagram support rejects a datagram port.
+    /// The reason that a host without datagram support gives when it refuses to open a datagram
+    /// port.
     pub const NO_DATAGRAMS: &str = "this server has no datagram port";
 
     /// The `n`th datagram port. `n` must be less than 128.
@@ -101,9 +104,10 @@ pub struct Proposal {
     /// The service's tag.
     pub context: Context,
     /// The position recorded in the item itself (ZooKeeper's transactions carry their zxid). It
-    /// must follow the previous position, starting from the one reported in [`View::Primary`]. It
-    /// is 0 with an engine that orders requests ([`Order`](crate::Order)), where an item has no
-    /// position until it is delivered.
+    /// must be the successor of the previous proposal's position; the sequence starts from the
+    /// position reported in [`View::Primary`]. With an engine that orders requests
+    /// ([`Order`](crate::Order)), this field is 0, because an item has no position until it is
+    /// delivered.
     pub at: Zxid,
     /// The item.
     pub item: Item,
@@ -117,10 +121,10 @@ pub enum Input {
     /// The primary's service proposes all of its pending items. Each one results in an
     /// [`Output::Deliver`], an [`Output::Outcome`] or a view change.
     Proposed(Vec<Proposal>),
-    /// Before it serves a read, the service asks how far this member must first have applied the
-    /// total order. The engine responds with [`Output::ReadReady`], unless the view changes first.
-    /// Only a primary gets this input; with an engine that orders requests, every member is a
-    /// primary.
+    /// The service wants to serve a read, and asks which position in the total order it must have
+    /// applied first. The engine responds with [`Output::ReadReady`], unless the view changes
+    /// first. Only a primary gets this input; with an engine that orders requests, every member is
+    /// a primary.
     ReadRequested {
         /// The service's tag.
         context: Context,
@@ -201,9 +205,9 @@ pub enum Input {
         /// The first record that is not durable.
         at: Lsn,
     },
-    /// A snapshot that covers everything up to this position is durable. An engine that keeps its
-    /// own log persists a new [`Base`](crate::Base) in response, once it no longer needs the
-    /// earlier entries.
+    /// A snapshot that covers everything up to this position is durable. In response, an engine
+    /// that keeps its own log persists a new [`Base`](crate::Base) as soon as it no longer needs
+    /// the earlier entries.
     Checkpointed {
         /// The position.
         at: Zxid,
@@ -225,8 +229,9 @@ pub enum Input {
         /// Bytes that were received after the snapshot.
         rest: Bytes,
     },
-    /// The snapshot was not installed. Either the received data was not a valid snapshot, and this
-    /// member's state is unchanged, or the snapshot could not be stored.
+    /// The snapshot was not installed, for one of two reasons. Either the received data was not a
+    /// valid snapshot, in which case this member's state is unchanged, or the snapshot could not be
+    /// stored.
     SnapshotRefused {
         /// The connection on which the data arrived.
         link: LinkId,
@@ -265,9 +270,9 @@ pub enum Output {
         /// The record.
         record: Record,
     },
-    /// Send bytes after everything already sent on this link, but not before the record `after` is
-    /// durable. Without this gate, a member could acknowledge something and then lose it in a
-    /// crash.
+    /// Send bytes after everything already sent on this link, but only once the record numbered
+    /// `after` is durable. Without this wait, a member could acknowledge a record and then lose it
+    /// in a crash.
     Send {
         /// The connection.
         link: LinkId,
@@ -277,7 +282,7 @@ pub enum Output {
         after: Lsn,
     },
     /// The next entry of the total order is committed. The service applies it once the record
-    /// `after` is durable. All members deliver the same entries in the same order.
+    /// numbered `after` is durable. All members deliver the same entries in the same order.
     Deliver {
         /// Its position.
         at: Zxid,
@@ -323,9 +328,10 @@ pub enum Output {
     },
     /// The primary requests a heartbeat. The service immediately reports its active sessions with
     /// [`Input::Heartbeat`], so that the primary does not expire them. With an engine that orders
-    /// requests, only the member that expires sessions for the ensemble may request heartbeats. A
-    /// second requester would take reports away from it, because a response lists only the sessions
-    /// that were active since the previous response.
+    /// requests, one member expires sessions for the whole ensemble, and only that member may
+    /// request heartbeats. The reason is that a response lists only the sessions that were active
+    /// since the previous response. If a second member requested heartbeats too, the first would
+    /// miss the activity reported to the second.
     HeartbeatDue {
         /// The connection on which to respond.
         link: LinkId,
@@ -376,14 +382,15 @@ pub enum Output {
     /// an earlier one.
     ///
     /// With an engine that orders requests, the snapshot is the state at exactly one position. That
-    /// position may be later than the last delivery that precedes this output. It is never earlier
-    /// than the last delivery whose `after` record was durable.
+    /// position is no earlier than the last delivery whose `after` record was durable. The snapshot
+    /// may even include deliveries that the engine emits after this output.
     SendSnapshot {
         /// The connection.
         link: LinkId,
     },
     /// The next bytes on this link are a snapshot ([`Output::SendSnapshot`]). Replace this member's
-    /// state with it, in memory and on disk, and discard any durable data after `at`.
+    /// state with the snapshot, in memory and on disk, and discard any durable data beyond position
+    /// `at`.
     FetchSnapshot {
         /// The connection.
         link: LinkId,

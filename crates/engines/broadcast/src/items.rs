@@ -1,4 +1,4 @@
-//! A batch of items in one buffer, which an engine sends, logs and stores as a unit.
+//! A batch of items in one buffer. An engine sends, logs and stores a batch as a unit.
 //!
 //! ```text
 //! | count: 4 | length: 4 | item | length: 4 | item | ...        numbers are big-endian
@@ -63,7 +63,8 @@ impl Items {
     pub const OVERHEAD: usize = 4;
 }
 
-/// An iterator over the entries of the total order in a record, with their positions.
+/// An iterator over the total-order entries that a record contains. It yields each entry with its
+/// position.
 #[derive(Clone, Debug, Default)]
 pub struct Entries<'a> {
     next: Zxid,

@@ -72,8 +72,8 @@ impl Record {
     }
 }
 
-/// A slot of an engine's own log. An engine uses slots if its log holds more than the entries of
-/// the total order, and a position alone therefore does not identify a log entry.
+/// A slot of an engine's own log. An engine uses slots if its log also holds entries that are not
+/// part of the total order, because such entries cannot be identified by a position alone.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Slot {
     /// The index in that log, starting at 1.
@@ -114,12 +114,12 @@ pub enum SlotKind {
     Items,
 }
 
-/// The start of an engine's own log. A base takes effect once the service's durable state has
-/// reached the base's position. If several bases qualify, the one with the largest index applies.
-/// The slots up to its index may then be deleted.
+/// A base: the position at which the engine's log starts. A base takes effect once the service's
+/// durable state has reached the base's position. If several bases qualify, the one with the
+/// largest index applies. The slots up to its index may then be deleted.
 ///
-/// The whole log is discarded if it conflicts with the base, that is, if the log has other slots at
-/// that point but none with the base's index and period.
+/// The whole log is discarded if it conflicts with the base. A log conflicts if it starts at or
+/// before the base's index, but has no slot whose index and period both equal those of the base.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Base {
     /// The index of the last slot before the start of the log.
@@ -142,8 +142,8 @@ pub struct Log {
     pub base: Option<Base>,
     /// The slots after the base, without gaps.
     pub slots: Vec<Slot>,
-    /// The position of the durable state. It includes all entries up to here, and the service has
-    /// applied them.
+    /// The position of the service's durable state. That state includes all entries up to this
+    /// position, so the service has already applied them.
     pub applied: Zxid,
     /// Whether this member has lost its disk. It has then forgotten its promises, so it must not
     /// vote until it has recovered from the other members.

@@ -4,7 +4,7 @@ use crate::contract::Output;
 use base::NodeId;
 use trace::{Ensemble, Event, Notice};
 
-/// A setting that another member has with a different value.
+/// A setting whose value differs between this member and another one.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Difference {
     /// The other member.
@@ -19,7 +19,7 @@ pub struct Difference {
 
 impl Difference {
     /// Compares two lists of `name=value` settings. A setting that appears in only one list is
-    /// ignored, because the other member runs a release without it.
+    /// ignored, because one of the two members runs a release that does not have the setting.
     #[must_use]
     pub fn between(ours: &[String], peer: NodeId, theirs: &[String]) -> Vec<Difference> {
         let compare = |setting: &String| {

@@ -1,5 +1,5 @@
-//! The `Engine` trait and its deprecated self-description. Hosts use
-//! [`EngineKind`](crate::EngineKind) instead.
+//! The `Engine` trait, and the deprecated types with which an engine describes itself. Hosts use
+//! [`EngineKind`](crate::EngineKind) instead of those types.
 
 #![allow(deprecated)] // kept for compatibility with existing programs
 

@@ -9,24 +9,26 @@ pub enum Order {
     /// transactions, so it computes the changes that a request makes, and every member only applies
     /// them.
     Transactions,
-    /// Requests from all members. A proposer cannot know what will be delivered before its request,
-    /// so each member executes the request on delivery and determines then whether it fails.
+    /// Requests from all members. A proposer cannot know what will be delivered before its request.
+    /// Each member therefore executes the request on delivery, and only then determines whether the
+    /// request fails.
     ///
     /// Executing a request against a different state gives a different result. An engine that
     /// orders requests therefore gives additional guarantees:
     /// - Deliveries are final. Neither [`Output::ResetTo`](crate::Output) nor a crash rolls them
-    ///   back: a restarted member delivers every entry that its recovered state lacks, taking them
-    ///   from its own log or from other members. Entries that the state already includes may be
-    ///   delivered again, and are skipped.
+    ///   back. A restarted member delivers every entry that its recovered state lacks, from its own
+    ///   log or from other members. It may also deliver entries that the state already includes;
+    ///   the service skips those.
     /// - All members deliver the same requests at the same positions. Positions increase, but may
     ///   have gaps.
-    /// - [`View::Primary`] defines which proposals were dropped, so no outcome is unknown while
-    ///   that view lasts. All other proposals are delivered to their proposer with their tags, in
-    ///   proposal order. If the tag were missing, the service would propose the request again.
+    /// - Each [`View::Primary`] drops the member's undelivered proposals, so no outcome is unknown
+    ///   while that view lasts. Every proposal that is not dropped is delivered to its proposer in
+    ///   proposal order, together with the tag that the service attached to it. Without the tag,
+    ///   the service would not recognise its own request, and would propose it again.
     /// - A proposal is rejected only if the disk has failed. The engine queues proposals that it
     ///   cannot accept yet.
-    /// - The log is stored in a journal ([`Store::Journal`](crate::Store)), because ZooKeeper's
-    ///   logs hold transactions.
+    /// - The log is stored in a journal ([`Store::Journal`](crate::Store)), because ZooKeeper's log
+    ///   files hold transactions, not requests.
     Requests,
 }
 
@@ -43,10 +45,10 @@ pub enum View {
     /// in between.
     ///
     /// With such an engine, this view also drops every proposal of this member that has not been
-    /// delivered yet: no member will ever deliver it. That includes the proposals of an
-    /// [`Input::Proposed`](crate::Input) whose outputs contain this view. The service proposes a
-    /// dropped item again if it is still needed. Pending read requests are dropped too, and the
-    /// service repeats them.
+    /// delivered yet: no member will ever deliver it. If the engine emits this view while it
+    /// handles an [`Input::Proposed`](crate::Input), the proposals of that input are dropped too.
+    /// The service proposes a dropped item again if the item is still needed. Pending read requests
+    /// are also dropped, and the service repeats them.
     Primary {
         /// The last position in use.
         last: Zxid,
@@ -77,8 +79,8 @@ impl View {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadLevel {
     /// The read sees everything that the primary has proposed so far. This is ZooKeeper's `sync`.
-    /// The result can be stale, because a primary that does not yet know that it was replaced may
-    /// also respond. This level is not used with engines in which all members propose.
+    /// The result can be stale, because a primary keeps responding until it learns that it has been
+    /// replaced. This level is not used with engines in which all members propose.
     Proposed,
     /// The read sees everything that any member committed before the read was requested. The engine
     /// must confirm that no other member has become primary, which takes a round trip to a quorum

@@ -1,4 +1,4 @@
-//! Two duelling proposers that livelock, and how random back-off resolves it.
+//! Shows how two duelling proposers livelock, and how random back-off ends the livelock.
 //!
 //! Run it with `cargo run -p paxos --example duel`. Member 1 proposes "red" and member 2 "blue",
 //! and each starts a higher ballot as soon as the other has outbid it. Every message takes 10 ms.

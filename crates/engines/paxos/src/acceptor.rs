@@ -1,11 +1,11 @@
 //! An acceptor: promises ballots and reports its votes.
 //!
-//! Invariants: an acceptor never votes in a lower ballot than it has promised, even across crashes,
-//! so it sends a promise only once the promise is durable. Before the promise, it reports its votes
-//! in all open slots (slots not known to be chosen). A proposer never mistakes a chosen slot for an
-//! empty one: the acceptor reports its last chosen slot, and the proposer first learns the values
-//! up to that slot.
-//! Source: Lamport, "Paxos Made Simple", 2001, section 2.
+//! Invariants: an acceptor never votes in a ballot below the one that it has promised. So that this
+//! holds across crashes, the acceptor sends a promise only once the promise is durable. Before the
+//! promise, it reports its votes in all open slots (slots not known to be chosen). It also reports
+//! its last chosen slot. The proposer learns the values up to that slot before it proposes, and so
+//! never mistakes a chosen slot for an empty one. Source: Lamport, "Paxos Made Simple", 2001,
+//! section 2.
 
 use crate::ballot::Ballot;
 use crate::engine::{Paxos, Role};
@@ -16,7 +16,7 @@ use broadcast::{LinkId, Output};
 
 impl Paxos {
     /// Handles a `Prepare`. The acceptor promises or refuses the ballot, or ignores the message if
-    /// the proposer must not lead.
+    /// the proposer is not allowed to lead.
     pub(crate) fn prepare_received(
         &mut self,
         from: NodeId,

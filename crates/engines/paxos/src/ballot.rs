@@ -32,10 +32,10 @@ impl fmt::Display for Ballot {
 
 /// The reported vote with the highest ballot.
 ///
-/// If a value was chosen in an earlier ballot, then among the votes that a quorum reports, the vote
-/// with the highest ballot is for that value (Lamport, "Paxos Made Simple", 2001, section 2.2). A
-/// proposer must therefore adopt the value of that vote, and may pick its own value only if no vote
-/// was reported.
+/// Suppose that a value was chosen in an earlier ballot, and a quorum now reports its votes. Among
+/// those votes, the one with the highest ballot is for the chosen value (Lamport, "Paxos Made
+/// Simple", 2001, section 2.2). A proposer must therefore adopt the value of the highest vote, and
+/// may pick its own value only if no vote was reported.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Highest<V>(Option<(Ballot, V)>);
 

@@ -19,18 +19,19 @@ pub struct Config {
     pub listen: Addresses,
     /// The initial membership. It is ignored once the log holds a reconfiguration.
     ///
-    /// All members of a new ensemble must be given the same value. A member that is added later
-    /// must be given the existing members without itself, so that it cannot bootstrap an ensemble
-    /// of its own.
+    /// All members of a new ensemble must be given the same value. For a member that is added
+    /// later, the value must list only the existing members, so that the new member cannot
+    /// bootstrap an ensemble of its own.
     pub initial: Configuration,
     /// How many voters must accept a value; 0 for a majority. See [`Config::with_accept`].
     pub(crate) accept: u16,
     /// This member's priority in elections. Among the voters that could lead, the one with the
-    /// highest priority becomes leader. It takes over from a leader with a lower priority as soon
-    /// as it has the whole log. Default: 0.
+    /// highest priority becomes leader. As soon as that voter has the whole log, it takes over from
+    /// any leader with a lower priority. Default: 0.
     pub priority: u32,
-    /// Extracts the new members from a reconfiguration item; `None` for all other items. It is
-    /// called for every item, so it must be fast, and must return the same result on every member.
+    /// A function that extracts the new members from a reconfiguration item, and returns `None` for
+    /// all other items. The engine calls it for every item, so it must be fast. It must also return
+    /// the same result on every member.
     pub names: fn(&[u8]) -> Option<Configuration>,
     /// Lets a leader answer linearizable reads without a heartbeat round while its lease lasts.
     /// Default: `None`, because leases depend on clocks: see [`Lease`].
@@ -50,9 +51,9 @@ impl Config {
         Config { me, cluster, listen, initial, accept, priority, names, lease, limits }
     }
 
-    /// Sets how many voters must accept a value, instead of a majority. A smaller quorum makes
-    /// writes faster and lets them tolerate more failed voters, but a new leader needs `voters -
-    /// accept + 1` promises.
+    /// Sets how many voters must accept a value; the default is a majority. A smaller quorum makes
+    /// writes faster and lets them tolerate more failed voters, but a new leader needs
+    /// `voters - accept + 1` promises.
     ///
     /// The quorum size is part of the replicated state, and the leader changes it with a log entry.
     /// If the voters are configured with different sizes, the largest applies. The leader reduces
@@ -84,8 +85,9 @@ pub struct Durable {
     pub slots: Vec<Slot>,
     /// The last zxid in the service's durable state. The engine delivers the items after that zxid.
     pub applied: Zxid,
-    /// Whether this member has lost its disk, and with it its promises and votes. It then only
-    /// follows until a leader readmits it, which sets the register `lost` to 0.
+    /// Whether this member has lost its disk, and with it its promises and votes. Such a member can
+    /// follow a leader but cannot vote, until a leader readmits it. Readmission sets the register
+    /// `lost` to 0.
     pub is_lost: bool,
     /// The register [`HISTORY`]; 0 if it was never written.
     pub history: u64,
@@ -115,9 +117,10 @@ impl From<Log> for Durable {
 pub const ROUND: &str = "round";
 /// The register that holds the proposer of that ballot.
 pub const NODE: &str = "node";
-/// The register that holds a slot number up to which all values in the log are known to be chosen.
-/// The number may be out of date, because it only serves to save work after a restart.
+/// The register that holds the last slot of the log's chosen prefix. The number may be out of date.
+/// That is harmless, because the register only serves to save work after a restart.
 pub const CHOSEN: &str = "chosen";
-/// The register that distinguishes logs that began with different imported states. It is 0 or unset
-/// if the log began empty. Members with different histories refuse each other.
+/// The register that identifies the imported state with which the log began (the log's *history*).
+/// It is 0 or unset if the log began empty. Members with different histories refuse each other's
+/// connections.
 pub const HISTORY: &str = replication::History::REGISTER;

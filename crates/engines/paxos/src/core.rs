@@ -38,7 +38,7 @@ pub(crate) struct Core {
     /// The highest ballot that this member has promised: it votes in no lower one.
     pub(crate) promised: Ballot,
     /// The journal record that last changed the promise. Messages that depend on the promise wait
-    /// until it is durable.
+    /// until this record is durable.
     pub(crate) hard: Lsn,
     /// The highest round that this member has seen.
     pub(crate) seen: u64,
@@ -91,8 +91,9 @@ impl Core {
         admission.set_origin(log.origin().unwrap_or_default(), log.last() > 0);
         admission.set_write_quorum(config.accept);
         let links = Links::new(config.me, config.cluster, config.limits.patience(), admission);
-        // A lease outlives a voter's restart: this member may have just acknowledged a heartbeat,
-        // so it accepts no other leader for an election timeout.
+        // A leader's lease can outlast a voter's restart. This member may have acknowledged a
+        // heartbeat just before it restarted, so it accepts no other leader for an election
+        // timeout.
         let last_contact = (config.lease.is_some() && promised.round > 0).then_some(now);
         Ok(Core {
             config,
@@ -134,13 +135,15 @@ impl Core {
         self.log.chosen() > self.log.members().0 || self.log.members_before().is_none()
     }
 
-    /// Whether this member may promise, and its votes count; see [`replication::Admission`].
+    /// Whether this member is allowed to make promises and cast votes that count; see
+    /// [`replication::Admission`].
     pub(crate) fn votes(&self) -> bool {
         self.links.admission.votes()
     }
 
-    /// Whether the votes of members that have lost their disk count. They do if every voter must
-    /// accept each value, because this member is then certain to hold all chosen values itself.
+    /// Whether to count the votes of members that have lost their disk. Counting them is safe if
+    /// every voter must accept each value: this member is a voter too, so it then holds all chosen
+    /// values itself.
     pub(crate) fn counts_lost(&self) -> bool {
         let members = self.log.members().1;
         members.accept_size() == members.configuration.voters().count()
@@ -156,9 +159,9 @@ impl Core {
         }
     }
 
-    /// Whether this member takes part in elections. Voters do. So does a voter that was removed by
-    /// a reconfiguration that is not settled yet, because it may be the only member that knows of
-    /// that reconfiguration.
+    /// Whether this member takes part in elections. All voters take part. A removed voter keeps
+    /// taking part until the reconfiguration is settled, because it may be the only member that
+    /// knows of the reconfiguration.
     pub(crate) fn stands(&self) -> bool {
         let me = self.me();
         let voted = |before: &Arc<Members>| before.is_voter(me);
@@ -220,7 +223,7 @@ impl Core {
     }
 
     /// Dials new members as soon as the reconfiguration is chosen, and disconnects removed members
-    /// once it is settled.
+    /// once the reconfiguration is settled.
     pub(crate) fn follow_members(&mut self, now: Time, out: &mut Vec<Output>) {
         let slot = self.log.members().0;
         if !self.links.is_following((slot, self.is_settled())) {

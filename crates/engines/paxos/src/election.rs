@@ -1,10 +1,10 @@
-//! Leader election by connectivity: each voter reports which peers it receives messages from, and a
-//! voter that reaches a quorum in both directions leads.
+//! Leader election by connectivity. Each voter reports which peers it receives messages from. A
+//! voter can become leader if it can both send to and receive from a quorum.
 //!
 //! A voter that has lost its leader is *free*. It reports this immediately, and again at every
-//! heartbeat interval. A free voter *stands* (starts a ballot) if the free voters connected to it
-//! in both directions form a quorum. Its log need not be up to date, because it learns the missing
-//! values from that quorum.
+//! heartbeat interval. A free voter *stands* (starts a ballot) if it has two-way connections to
+//! enough free voters to form a quorum. Its log need not be up to date, because it learns the
+//! missing values from that quorum.
 //!
 //! ```text
 //! quorum-loss       all, even leader 5, reach only 1:   5 steps down, 1 stands
@@ -59,9 +59,9 @@ pub(crate) struct Connectivity {
     not_before: Time,
     /// The number of consecutive failed ballots.
     failures: u32,
-    /// The voters with a higher priority to which this member has tried to hand over leadership,
-    /// and which it has not yet seen as leader. For each: the number of attempts, and the earliest
-    /// time for a retry.
+    /// This member's handover attempts to voters with a higher priority. For each voter: the number
+    /// of attempts, and the earliest time for a retry. An entry is removed when that voter is seen
+    /// to lead.
     hand_overs: SortedMap<NodeId, (u32, Time)>,
 }
 
@@ -105,8 +105,8 @@ impl Connectivity {
         core.connectivity.backed = None;
     }
 
-    /// The highest chosen slot reported by any connected member that has no leader, and the member
-    /// that reported it.
+    /// The highest chosen slot that any connected member without a leader has reported, and the id
+    /// of that member.
     pub(crate) fn furthest(&self, now: Time, core: &Core) -> Option<(u64, NodeId)> {
         let free = self.reports.keys().filter_map(|node| {
             let reach = self.of(*node, now, core).filter(|reach| reach.is_free)?;
@@ -169,8 +169,8 @@ impl Paxos {
         }
     }
 
-    /// Sends a report as soon as the connection to a voter is ready, as that voter may be waiting
-    /// for it.
+    /// Sends a report to a voter as soon as the connection is ready, because the voter may be
+    /// waiting for the report.
     pub(crate) fn reach_to(
         &mut self,
         node: NodeId,
@@ -184,9 +184,9 @@ impl Paxos {
         }
     }
 
-    /// Responds to a report from a voter that does not get this member's periodic reports. This
-    /// happens if this member has missed a reconfiguration, and so does not know that the sender,
-    /// or this member itself, is a voter.
+    /// Responds to a voter's report if this member sends no periodic reports to that voter. That
+    /// happens when this member has missed a reconfiguration, and so does not know that the sender,
+    /// or this member itself, has become a voter.
     pub(crate) fn reach_back(
         &mut self,
         to: NodeId,
@@ -277,9 +277,9 @@ impl Paxos {
         }
     }
 
-    /// The voters that would follow this member, with their ranks: this member itself, and every
-    /// voter without a leader that is connected to it in both directions. Voters that could not
-    /// lead have the lowest rank.
+    /// The voters that would follow this member, with their ranks. They are this member itself, and
+    /// every voter that has no leader and has a two-way connection to this member. Voters that
+    /// could not lead have the lowest rank.
     fn backers(&self, members: &Members, now: Time) -> SortedMap<NodeId, Rank> {
         let (core, me) = (&self.core, self.core.me());
         let own = self.reach(now);
@@ -361,5 +361,5 @@ impl Paxos {
 
 /// The back-off stops growing after this many failed ballots.
 const FAILURES_MAX: u32 = 6;
-/// The wait after a failed hand-over grows from 4 election timeouts to 32.
+/// The wait after a failed handover grows from 4 to 32 election timeouts.
 const HAND_OVER_DOUBLINGS_MAX: u32 = 4;

@@ -57,8 +57,9 @@ impl Paxos {
         Paxos::recover_at(config, durable, BTreeMap::new(), rng, now, out)
     }
 
-    /// Like [`Paxos::recover`], but `addresses` override the members' addresses in the log, which
-    /// may be out of date if all members have moved. The set of voters is taken from the log alone.
+    /// Like [`Paxos::recover`], but `addresses` override the addresses in the log. The log's
+    /// addresses may be out of date if all members have moved. The set of voters is still taken
+    /// from the log alone.
     ///
     /// # Errors
     /// As for [`Paxos::recover`].
@@ -77,9 +78,9 @@ impl Paxos {
         Ok(Paxos::begin(core.map_err(Corrupt)?, addresses, now, out))
     }
 
-    /// Like [`Paxos::recover_at`], for a host that restores all of the engine's journal registers,
-    /// in `log`. The extra registers let the ensemble keep an identity, and ensure that a member
-    /// with an empty disk votes only if that is safe.
+    /// Like [`Paxos::recover_at`], for a host that passes back all of the engine's journal
+    /// registers in `log`. The additional registers give the ensemble an identity, and ensure that
+    /// a member with an empty disk votes only if that is safe.
     ///
     /// # Errors
     /// As for [`Paxos::recover`].
@@ -141,7 +142,8 @@ impl Paxos {
         self.role = Role::Following;
     }
 
-    /// Promises another member's ballot, and stops leading or following in a lower one.
+    /// Promises another member's ballot. If this member was leading or following in a lower ballot,
+    /// it stops doing so.
     pub(crate) fn yield_to(&mut self, ballot: Ballot, out: &mut Vec<Output>) {
         let reason = format!("ballot {ballot} has begun");
         if let Role::Leading(leader) = &self.role {
@@ -239,8 +241,9 @@ impl Paxos {
         self.check_leader_link(reason, now, out);
     }
 
-    /// Cleans up after a peer has reconnected, which closes that peer's earlier connections. One of
-    /// them may have been the connection to the leader, or may have carried an incoming snapshot.
+    /// Cleans up after a peer has reconnected. The reconnect closes that peer's earlier
+    /// connections, and one of those may have been the connection to the leader, or may have
+    /// carried an incoming snapshot.
     fn check_links(&mut self, now: Time, out: &mut Vec<Output>) {
         if let Some(link) = self.core.fetching.link()
             && !self.core.links.is_ready(link)
@@ -378,8 +381,8 @@ impl Paxos {
         }
     }
 
-    /// Keeps the leader's connection, or this member's own ballot, alive during a snapshot
-    /// transfer.
+    /// During a snapshot transfer, prevents the connection to the leader, or this member's own
+    /// ballot, from timing out.
     pub(crate) fn keep_alive(&mut self, link: LinkId, now: Time, out: &mut Vec<Output>) {
         let core = &mut self.core;
         match &self.role {

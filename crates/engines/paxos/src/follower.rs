@@ -1,9 +1,9 @@
 //! A follower: votes for its leader's proposals and delivers the chosen values.
 //!
-//! Non-voters follow in the same way, but the leader does not count them.
-//! Invariants: a vote is acknowledged only when it is durable. A slot is marked chosen only if the
-//! follower knows that it holds the leader's value there, because a vote from an older ballot may
-//! be for another value.
+//! Non-voters follow in the same way, but the leader does not count their votes. Invariants: a vote
+//! is acknowledged only when it is durable. The follower marks a slot as chosen only if it knows
+//! that its log holds the leader's value in that slot, because a vote from an older ballot may be
+//! for another value.
 
 use crate::ballot::Ballot;
 use crate::core::Timer;
@@ -104,16 +104,17 @@ impl Paxos {
         core.log.accept(run, Vec::new(), &mut core.journal, out);
         core.matched = core.matched.max(last);
         self.chosen_upto(chosen, out);
-        // The acknowledgement waits for all records written so far. If the run extends past a
-        // reconfiguration, the record that marks the reconfiguration as chosen must be durable too,
-        // because the old members may shut down as soon as this vote counts.
+        // The acknowledgement waits until all records written so far are durable, not only the
+        // votes. If the run extends past a reconfiguration, one of those records marks the
+        // reconfiguration as chosen. This member must not lose that record, because the old members
+        // may shut down as soon as this vote counts.
         let core = &mut self.core;
         let after = core.journal.lsn;
         core.links.send(link, &Message::Accepted { ballot, upto: last }, after, out);
         Ok(())
     }
 
-    /// Marks the slots up to the leader's last chosen one as chosen, but only as far as this log is
+    /// Marks slots as chosen up to the leader's last chosen slot, but only as far as this log is
     /// known to match the leader's.
     pub(crate) fn chosen_upto(&mut self, chosen: u64, out: &mut Vec<Output>) {
         let Role::Following = self.role else { return };
@@ -140,9 +141,9 @@ impl Paxos {
         core.service.heartbeat(beat, out);
     }
 
-    /// Lets the service start serving clients once it has caught up. It must have applied
-    /// everything that was chosen when this member began to follow, and a value that the current
-    /// leader itself proposed.
+    /// Lets the service start serving clients once it has caught up. The service must have applied
+    /// two things: everything that was chosen when this member began to follow, and a value that
+    /// the current leader itself proposed.
     pub(crate) fn settle_follower(&mut self, out: &mut Vec<Output>) {
         let core = &mut self.core;
         let Some((_, link)) = core.service.leader() else { return };
@@ -154,7 +155,7 @@ impl Paxos {
         let is_caught_up =
             core.service.catch_up::<Message>(position, &mut core.links, core.hard, out);
         // Wait for readmission, because operators assume that a serving member also votes. Do not
-        // wait under a leader of an older release, which never readmits a member.
+        // wait if the leader runs an older release, which never readmits a member.
         let is_admitted = core.votes() || core.links.peer_votes(link).is_none();
         if is_caught_up && is_admitted && core.is_settled() && place.origin == Some(core.promised) {
             core.service.become_replica(core.promised.round, out);

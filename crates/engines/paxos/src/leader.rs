@@ -1,12 +1,12 @@
-//! A leader: proposes values for consecutive slots in its ballot until they are chosen. It steps
-//! down when it loses contact with an accept quorum.
+//! A leader: proposes values for consecutive slots in its ballot, and replicates them until they
+//! are chosen. It steps down when it loses contact with an accept quorum.
 //!
 //! Invariants:
 //! - The leader proposes only one value per slot in its ballot.
 //! - It proposes nothing after a reconfiguration until the reconfiguration is chosen and enough of
 //!   the new members have promised the ballot.
-//! - Its service becomes primary only when all values inherited from earlier ballots, followed by
-//!   the leader's own no-op, are chosen and applied.
+//! - Its service becomes primary only when two things are chosen and applied: all values inherited
+//!   from earlier ballots, and the leader's own no-op that follows them.
 
 mod handover;
 mod members;
@@ -43,19 +43,20 @@ pub(crate) struct Leader {
     /// The voters that have promised the ballot and whose votes this leader has recorded
     /// completely.
     pub(crate) promised: SortedSet<NodeId>,
-    /// The voters whose promises are known to have all been valid at the same time; see
-    /// [`promises`].
+    /// The voters whose promises are confirmed, which means that all of them were valid at the same
+    /// time; see [`promises`].
     confirmed: SortedSet<NodeId>,
     /// The heartbeat round whose responses will confirm the promises in `promised`; `None` until
     /// that round has begun.
     confirming: Option<u64>,
     /// Acceptors whose reported votes were discarded because the leader already had enough
-    /// promises. The next promise from such an acceptor does not count, because its votes are
-    /// missing.
+    /// promises. The next promise from such an acceptor does not count, because the leader does not
+    /// have that acceptor's votes.
     pub(crate) unreported: SortedSet<NodeId>,
     /// The reported votes for slots that are not yet proposed in this ballot.
     pub(crate) reports: Reports,
-    /// The last slot that is proposed in this ballot, or was known to be chosen before it.
+    /// The last slot that has been proposed in this ballot, or that was known to be chosen before
+    /// this ballot began.
     pub(crate) proposed: u64,
     /// The last slot that is durable on this member. The leader's own vote counts towards a quorum
     /// up to this slot.
@@ -67,12 +68,12 @@ pub(crate) struct Leader {
     written: VecDeque<(Lsn, u64)>,
     /// The slot of this leader's first no-op; 0 until the no-op is proposed.
     first: u64,
-    /// The slot of a reconfiguration that is not settled. No later slot is proposed until it is
-    /// chosen.
+    /// The slot of a reconfiguration that is not settled yet. No later slot is proposed until that
+    /// reconfiguration is chosen.
     barrier: Option<u64>,
     /// Whether the next slot may hold an item from the service. True if the last proposed value is
-    /// this leader's own and is not a reconfiguration. An item that directly followed another
-    /// leader's value would be void, so every member would skip it.
+    /// this leader's own and is not a reconfiguration. If an item directly followed another
+    /// leader's value, the item would be void, and every member would skip it.
     is_open: bool,
     /// Proposals that wait for a slot.
     waiting: VecDeque<Proposal>,
@@ -243,8 +244,9 @@ impl Paxos {
 }
 
 impl Leader {
-    /// The highest slot or heartbeat round that an accept quorum has reached. `own` is this
-    /// member's number, and `of` extracts a peer's. Only members that may vote are counted.
+    /// The highest number (a slot or a heartbeat round) that an accept quorum has reached. `own` is
+    /// the number that this member has reached, and the function `of` returns the number for a
+    /// peer. Only members that may vote are counted.
     #[inline]
     fn reached(&self, core: &Core, own: u64, of: impl Fn(&Progress) -> u64) -> u64 {
         let me = core.me();

@@ -2,19 +2,20 @@
 //! offers single-decree Paxos on its own.
 //!
 //! Every member is an acceptor and a learner, and one member at a time is also the proposer, or
-//! leader. The path of a write, from the leader's service to the services of all members:
+//! leader. A write takes these steps from the leader's service to the services of all members:
 //!
-//! 1. The service proposes an item. The leader assigns it the next slot of its [`Ballot`] and sends
-//!    it to the acceptors (`Accept`), in parallel with its own disk write.
+//! 1. The service proposes an item. The leader assigns the item to the next slot, and sends it to
+//!    the acceptors under the leader's [`Ballot`] (`Accept`). In parallel, the leader writes the
+//!    item to its own disk.
 //! 2. Each acceptor writes its vote to disk and responds once it is durable (`Accepted`).
 //! 3. When a quorum has voted in that ballot, the value is chosen: every later leader will propose
 //!    the same value for the slot. The leader delivers the item to its service and notifies the
 //!    followers, which deliver it to their services.
 //!
-//! If the leader falls silent, a voter that reaches a quorum in both directions starts a higher
-//! ballot (`Prepare`). The acceptors promise to ignore lower ballots and report their votes. The
-//! new leader learns the chosen values and for each remaining slot proposes the value of the
-//! highest reported vote. Its own log therefore need not be up to date.
+//! If the leader falls silent, a voter with two-way connections to a quorum starts a higher ballot
+//! (`Prepare`). The acceptors promise to ignore lower ballots, and report their votes. The new
+//! leader first learns the chosen values. For each remaining slot, it then proposes the value of
+//! the highest reported vote. The new leader's own log therefore need not be up to date.
 //!
 //! Quorums are majorities by default. [`Config::with_accept`] trades a smaller write quorum for a
 //! larger election quorum, and [`Config::priority`] selects a preferred leader.
@@ -23,8 +24,8 @@
 //! [`Paxos`] does no I/O. The host passes it one [`broadcast::Input`] at a time (bytes received, a
 //! record is durable, a timer expired, the service proposes) and then performs every
 //! [`broadcast::Output`] in order (persist, send, deliver, dial). An output that names a record in
-//! `after` waits until that record is durable. The contract is the same as Raft's, so the host in
-//! that crate's `examples/replicated_counter.rs` shows the loop.
+//! `after` waits until that record is durable. The Raft engine has the same contract, so see
+//! `examples/replicated_counter.rs` in the `raft` crate for a host's main loop.
 //!
 //! - **Journal.** Persist every [`broadcast::Record`] in order, and report how far the journal is
 //!   durable. The records are votes (one [`Run`] of slots each), bases (where the log starts) and
@@ -52,8 +53,8 @@
 //! - A member never sends a promise or a vote before it is durable.
 //! - A follower never treats its vote from an older ballot as the current leader's value.
 //! - An item is delivered only if the previous slot holds the value that the item's own proposer
-//!   put there. Otherwise the item was computed from a state that never existed, and it is *void*:
-//!   every member skips it.
+//!   put there. Otherwise the item was computed from a state that never existed. Such an item is
+//!   *void*: every member skips it.
 //!
 //! Sources: Lamport, "Paxos Made Simple", 2001; Howard, Malkhi, Spiegelman, "Flexible Paxos", 2016;
 //! Ng, Haridi, Carbone, "Omni-Paxos", 2023. `docs/protocols/paxos.md` lists the messages and this

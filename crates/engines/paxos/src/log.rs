@@ -6,10 +6,10 @@
 //!                    ^base            ^chosen       ^last
 //! vote                     -    -    -  | 3.1  3.1  2.2     the ballot in which it was cast
 //! ```
-//! Votes after `chosen` are *open*: a later leader may have another value chosen in their slots.
-//! All votes of a ballot are for consecutive slots, starting at the first that the member did not
-//! know to be chosen. The log therefore has no gaps, and the ballots of its votes never increase
-//! towards its end.
+//! Votes after `chosen` are *open*: a later leader may get a different value chosen in their slots.
+//! In each ballot, a member votes for consecutive slots, starting at the first slot that it does
+//! not know to be chosen. The log therefore has no gaps, and an open vote never has a higher ballot
+//! than the open vote before it.
 //!
 //! # Void items
 //! A leader prepares each transaction on top of the previous one, but Paxos decides every slot
@@ -21,11 +21,12 @@
 //! chosen             slot 7: no-op slot 8: "b"
 //! ```
 //! Applying "b" would modify a tree that never contained "a". An item is therefore valid only if
-//! the previous slot holds the value that its own proposer put there. Otherwise it is void on every
-//! member.
+//! the previous slot holds the value that the item's own proposer put there. Otherwise the item is
+//! void on every member.
 //!
-//! This also covers a leader's first item, because a leader starts with a no-op, which it proposes
-//! only when all earlier slots are chosen. The no-op represents that whole history.
+//! This rule also covers a leader's first item. A leader starts with a no-op, which it proposes
+//! only when all earlier slots are chosen. An item that directly follows that no-op was therefore
+//! computed from exactly those slots.
 
 mod comparing;
 mod mark;
@@ -74,9 +75,9 @@ pub(crate) struct Log {
     chosen: u64,
     /// The position in the delivery order at the slot `chosen`.
     place: DeliveryPosition,
-    /// A chosen reconfiguration item whose delivery waits until the next slot is chosen too.
-    /// Choosing that slot takes a quorum of the new members, which shows that the old members are
-    /// no longer needed.
+    /// A chosen reconfiguration item whose delivery waits until the next slot is chosen too. That
+    /// slot needs a quorum of the new members, so once it is chosen, the old members are no longer
+    /// needed.
     held: Option<Held>,
     /// Bytes of the chosen values that stay in memory for lagging members.
     chosen_bytes: usize,
@@ -85,7 +86,8 @@ pub(crate) struct Log {
     /// Each configuration, by the slot that introduced it.
     members: VecDeque<(u64, Arc<Members>)>,
     records: Records,
-    /// Later positions that can become the base on disk once a checkpoint has reached them.
+    /// Positions later in the log. Each can become the base on disk once a checkpoint has reached
+    /// it.
     marks: Marks<Mark>,
     disk_base: u64,
     pub(crate) retention: Retention,
@@ -196,8 +198,8 @@ impl Log {
         self.votes.from(slot)
     }
 
-    /// The members that decide the slots after the last chosen one, and the slot that introduced
-    /// them.
+    /// The members that decide the slots after the last chosen slot, and the slot of the
+    /// reconfiguration that introduced these members.
     pub(crate) fn members(&self) -> (u64, &Arc<Members>) {
         let (slot, members) = self.members.back().expect("the base has members");
         (*slot, members)
@@ -219,8 +221,8 @@ impl Log {
         changed(self.names, self.members().1, value)
     }
 
-    /// Votes for a whole run and has the host persist it. A slot that is known to be chosen already
-    /// holds the same value.
+    /// Votes for a whole run and has the host persist it. If a slot of the run is already known to
+    /// be chosen, the log holds the same value there.
     ///
     /// `contexts` identify this member's own proposals.
     pub(crate) fn accept(
@@ -310,8 +312,8 @@ impl Log {
         }
     }
 
-    /// Drops the oldest delivered values from memory, as long as the remaining ones still reach a
-    /// retention limit of [`replication::Limits`]. A run is dropped as a whole.
+    /// Drops the oldest delivered values from memory, one whole run at a time, while the log
+    /// exceeds a retention limit of [`replication::Limits`].
     fn trim(&mut self, journal: &Persisted) {
         let delivered = self.delivered();
         loop {
@@ -369,7 +371,8 @@ impl Log {
     }
 
     /// Records the log base of an incoming snapshot. The old base stays valid until the snapshot is
-    /// durable, so a crash leaves either the old log and state or the new ones.
+    /// durable, so after a crash the member has either its old log and state, or its new log and
+    /// state.
     ///
     /// Votes for slots after the snapshot are kept, because other members may depend on them. They
     /// are rewritten, so that all earlier records can be deleted.
@@ -405,7 +408,8 @@ impl Log {
         self.members = [(mark.slot, Arc::new(members))].into();
     }
 
-    /// The votes from this slot on as runs, each of one ballot and of about `size_max` bytes.
+    /// The votes from this slot on, grouped into runs. Each run has a single ballot and is about
+    /// `size_max` bytes long.
     pub(crate) fn runs_from(&self, slot: u64, size_max: usize) -> Vec<Run> {
         let (mut runs, mut next) = (Vec::new(), slot.max(self.base.slot + 1));
         let mut votes = self.votes_from(next).peekable();

@@ -10,8 +10,9 @@
 //!              3       3       3 of 5             3 of 5               majorities, the default
 //!              4       2       4 of 5             4 of 5
 //! ```
-//! A new leader must also have a value chosen, so it never needs fewer than `accept` voters.
-//! Source: Howard, Malkhi, Spiegelman, "Flexible Paxos: Quorum intersection revisited", 2016.
+//! A new leader must also get a value chosen, so it needs at least `accept` voters even if the
+//! promise quorum is smaller. Source: Howard, Malkhi, Spiegelman, "Flexible Paxos: Quorum
+//! intersection revisited", 2016.
 
 use base::NodeId;
 use replication::{Configuration, ConfigurationError};
@@ -22,7 +23,8 @@ use std::fmt;
 pub struct Members {
     /// Voters and learners.
     pub configuration: Configuration,
-    /// How many voters must accept a value; 0 for a majority. If there are fewer voters, all must.
+    /// How many voters must accept a value; 0 for a majority. If there are fewer voters than this,
+    /// all voters must accept.
     pub accept: u16,
 }
 
@@ -92,8 +94,8 @@ impl Members {
         self.can_promise(&is_in) && self.can_accept(&is_in)
     }
 
-    /// The largest number that all voters of some accept quorum have reached, given each voter's
-    /// number by `place`.
+    /// The largest number that a whole accept quorum has reached. `place` returns each voter's
+    /// number.
     pub(crate) fn accepted(&self, place: impl Fn(NodeId) -> u64) -> u64 {
         self.configuration.reached_by(self.accept_size(), place)
     }

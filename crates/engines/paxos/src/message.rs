@@ -29,8 +29,9 @@ use replication::{Greeting, ReadIndex};
 /// One message of the protocol.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Message {
-    /// The first message on a connection: `Hello` from the dialler, which names the member that it
-    /// expects, then `Welcome` from that member. After that both sides may send other messages.
+    /// The first message on a connection. The dialler sends `Hello`, which names the member that
+    /// the dialler expects to reach. That member responds with `Welcome`. After that, both sides
+    /// may send other messages.
     Greeting(Greeting, Option<NodeId>),
     /// A voter's connectivity report: the voters from which it receives messages, and whether it
     /// would follow a new leader. The voter sends it to all other voters every
@@ -40,14 +41,14 @@ pub(crate) enum Message {
     /// directions, so poorly connected members cause no disruption.
     Reach(Reach),
     /// The response to `Reach` from a member that does not consider itself a voter. The member may
-    /// in fact be a voter, if a reconfiguration has promoted it and only the sender of `Reach`
-    /// knows that.
+    /// in fact be a voter: a reconfiguration that only the sender of `Reach` knows about may have
+    /// promoted it.
     ReachBack(Reach),
     /// From a proposer to every voter: phase 1 of this ballot.
     ///
-    /// `founds` means that the proposer's log is empty. An acceptor ignores such a proposer unless
-    /// it knows the proposer as a voter; otherwise the proposer could found an ensemble of its own.
-    /// `wanted` means that the current leader requested the ballot, so voters take part although
+    /// `founds` means that the proposer's log is empty. Such a proposer could bootstrap an ensemble
+    /// of its own, so an acceptor ignores the message unless it knows that the proposer is a voter.
+    /// `wanted` means that the current leader requested the ballot, so voters take part even though
     /// that leader is alive.
     Prepare { ballot: Ballot, founds: bool, wanted: bool },
     /// The acceptor's open votes, which it sends before its `Promise`. Votes that were cast in the
@@ -91,11 +92,11 @@ pub(crate) enum Message {
     Read(ReadIndex),
     /// From a replica's service to the primary's.
     Forward { ballot: Ballot, letter: Bytes },
-    /// From the primary's service to a replica's service. The replica passes it to its service only
-    /// after it has delivered the slot `behind`.
+    /// From the primary's service to a replica's service. The replica passes the message to its
+    /// service only after delivering the slot given in the field `behind`.
     Answer { ballot: Ballot, behind: u64, letter: Bytes },
-    /// The reply to a `Lead` message that has `beat` set. It carries the heartbeat of a follower's
-    /// service to the leader's service.
+    /// The reply to a `Lead` message that has `beat` set. It carries a heartbeat from the
+    /// follower's service to the leader's service.
     Touch { ballot: Ballot, letter: Bytes },
 }
 

@@ -109,8 +109,8 @@ impl Paxos {
     pub(crate) fn report_received(&mut self, from: NodeId, ballot: Ballot, run: Run) {
         match &mut self.role {
             Role::Preparing(proposer) if proposer.ballot == ballot => proposer.reports.add(&run),
-            // Once a quorum has promised, the slots belong to this leader, and it discards late
-            // reports. After a reconfiguration it requests promises and reports again.
+            // Once a quorum has promised, this leader fills the slots itself, and discards late
+            // reports. After a reconfiguration, it requests new promises and new reports.
             Role::Leading(leader) if leader.ballot == ballot => {
                 if leader.has_promises(self.core.log.members().1) {
                     leader.unreported.insert(from);
@@ -135,8 +135,8 @@ impl Paxos {
             }
             Role::Leading(leader) if leader.ballot == ballot => {
                 // Do not count the promise of an acceptor whose reports were discarded. That
-                // acceptor may have helped choose a value in a new configuration, and this leader
-                // would overwrite the value.
+                // acceptor may have helped choose a value in a new configuration. Without its
+                // reports, this leader would not know the value, and would overwrite it.
                 let is_complete = !leader.unreported.remove(&from);
                 if !is_complete || leader.has_promises(self.core.log.members().1) {
                     return;
@@ -192,8 +192,8 @@ impl Paxos {
         if !members.can_promise(|node| proposer.promises.contains_key(&node)) {
             return;
         }
-        // After a reconfiguration, members that have not promised may know more chosen slots than
-        // the members that have.
+        // Consider the connectivity reports too. After a reconfiguration, a member that has not
+        // promised may know more chosen slots than any of the members that have promised.
         let promised = proposer.promises.iter().map(|(node, chosen)| (*chosen, *node));
         let furthest = promised.chain(core.connectivity.furthest(now, core)).max();
         let (chosen, source) = furthest.unwrap_or((0, me));
@@ -242,7 +242,8 @@ impl Paxos {
     /// Handles an acceptor's snapshot, sent because the missing values are compacted away.
     ///
     /// # Errors
-    /// If this member no longer waits for it, for example because it now leads.
+    /// If this member is no longer waiting for the snapshot, for example because it is now the
+    /// leader.
     pub(crate) fn learned_state(
         &mut self,
         from: NodeId,

@@ -63,7 +63,7 @@ impl Run {
         self.spots.is_empty()
     }
 
-    /// The slot of the last value; the one before the first if there is none.
+    /// The slot of the last value. For an empty run, this is `first - 1`.
     #[must_use]
     pub fn last(&self) -> u64 {
         self.first + self.spots.len() as u64 - 1
@@ -173,7 +173,7 @@ impl Spot {
 /// Calls `take` with the zxid and the bytes of each item in a record of votes, including void
 /// items.
 pub fn each_item(record: &Bytes, take: &mut dyn FnMut(Zxid, &[u8])) {
-    // The engine has written the record itself.
+    // The record is well-formed, because the engine wrote it itself.
     for (_, value) in Run::read(record).iter().flat_map(Run::values) {
         if let Some(item) = value.item() {
             take(value.at, item);
@@ -260,9 +260,9 @@ const ITEM: u8 = 1;
 const QUORUM: u8 = 2;
 /// Flags a value that was first proposed in a different ballot than the run's.
 const FOREIGN: u8 = 0x80;
-/// The origin of a foreign value, in bytes.
+/// The size in bytes of the `origin` field of a value that is flagged `FOREIGN`.
 const ORIGIN: usize = 16;
-/// The length of an item, in bytes.
+/// The size in bytes of an item's length field.
 const LENGTH: usize = 4;
 /// Kind, zxid and length, in bytes.
 const SMALLEST: usize = 1 + 8 + LENGTH;

@@ -15,8 +15,8 @@ impl Paxos {
     /// Starts to receive a snapshot.
     ///
     /// # Errors
-    /// If this member does not need it. The connection must then be closed, because the snapshot's
-    /// bytes follow and only the host can consume them.
+    /// If this member does not need the snapshot. The connection must then be closed, because the
+    /// snapshot's bytes follow and only the host can consume them.
     pub(crate) fn fetch(
         &mut self,
         link: LinkId,

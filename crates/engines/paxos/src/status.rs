@@ -15,7 +15,7 @@ pub enum Role {
     Follower,
     /// It prepares a ballot.
     Proposer,
-    /// It leads. It may not serve yet: see [`Status::serving`].
+    /// It leads, but might not be serving clients yet: see [`Status::serving`].
     Leader,
     /// Its disk has failed, and it is inactive until it is restarted.
     Silent,
@@ -98,8 +98,8 @@ impl Paxos {
         self.core.log.place().at
     }
 
-    /// The member at the other end of a connection, and the zxid up to which it has accepted this
-    /// leader's values; `None` unless this member is that member's leader.
+    /// The member at the other end of a connection, and the zxid up to which that member has
+    /// accepted this leader's values. `None` unless this member is its leader.
     #[must_use]
     pub fn learner(&self, link: LinkId) -> Option<(NodeId, Zxid)> {
         let Activity::Leading(leader) = &self.role else { return None };
@@ -120,7 +120,8 @@ impl Paxos {
         self.core.links.relations()
     }
 
-    /// Sets the content of this member's configuration file, for comparison with its peers'.
+    /// Tells the engine what this member's configuration file contains, so that the engine can
+    /// compare it with the peers' files.
     pub fn set_profile(&mut self, profile: Profile, out: &mut Vec<Output>) {
         self.core.links.set_profile(profile, &self.core.log.members().1.configuration, out);
     }

@@ -5,9 +5,10 @@
 //! is *chosen* when a quorum, normally a majority, has voted for it in the same ballot.
 //!
 //! Votes alone are not enough. If a proposer fails halfway, the votes that it has won must not
-//! block other proposers. But if those votes were a quorum, they must not be overruled. Each ballot
-//! therefore starts by querying the acceptors. In this example, the votes of members 1 and 2 choose
-//! "a", but member 1 fails before any member knows that. Then member 3 proposes "b":
+//! block other proposers. But if those votes formed a quorum, they must not be overruled. Each
+//! ballot therefore starts by querying the acceptors. In this example, members 1 and 2 vote for
+//! "a", so "a" is chosen. Member 1 fails before any member learns that "a" is chosen. Then member 3
+//! proposes "b":
 //!
 //! ```text
 //!  member 1                        member 2                         member 3
@@ -23,17 +24,17 @@
 //!
 //! Ballot 2.3 is round 2 of member 3. Two rules make this safe:
 //!
-//! - **A promise excludes lower ballots.** The acceptor never again votes in one, so the votes that
-//!   a quorum reports cannot change afterwards.
+//! - **A promise excludes lower ballots.** The acceptor never again votes in a lower ballot, so the
+//!   votes that a quorum reports cannot change afterwards.
 //! - **The highest vote is binding.** Any two quorums intersect, so a proposer learns of any value
 //!   that may be chosen. It proposes the value of the highest reported vote, and its own only if
 //!   there is none.
 //!
 //! # When to use it alone
-//! Use it for a fact that is decided once and never changes: which member founds a cluster, which
-//! configuration is next, whether a transaction commits. It needs no leader, and any member can
-//! finish what another one began. For a sequence of values use an engine of [`broadcast`], whose
-//! leader runs phase 1 once rather than for each value.
+//! Use this module for a fact that is decided once and never changes: which member bootstraps a
+//! cluster, which configuration is next, whether a transaction commits. The protocol needs no
+//! leader, and any member can finish what another one began. For a sequence of values, use an
+//! engine of [`broadcast`], whose leader runs phase 1 once rather than for each value.
 //!
 //! # How to host it
 //! Pass a member one [`Input`] at a time, and then perform every [`Output`] in order.
@@ -105,7 +106,7 @@ pub enum Output {
         /// The member's complete durable state.
         record: Record,
     },
-    /// Send this message as soon as the record `after` is durable.
+    /// Send this message as soon as the record numbered `after` is durable.
     Send {
         /// The receiver, which is never this member.
         to: NodeId,

@@ -44,20 +44,20 @@ fn accept(chosen: u64, ballot: Ballot, first: u64, values: Vec<Value>) -> Messag
     Message::Accept { chosen, run: Run::of(ballot, first, values) }
 }
 
-/// Member 1 of three; the test plays the others.
+/// A cluster of three in which only member 1 runs the engine. The test acts as the other members.
 fn alone() -> Cluster {
     sim_kit::cluster::scenarios::alone()
 }
 
-/// Makes member 2, which the test plays, lead in this ballot and then hand the leadership over to
-/// member 1.
+/// The test acts as member 2: it leads in this ballot, and then hands the leadership over to member
+/// 1.
 fn hand_over(cluster: &mut Cluster, ballot: Ballot) -> LinkId {
     let link = cluster.dial_as(2, 1);
     cluster.send(2, link, &Message::HandOver { ballot });
     link
 }
 
-/// The values, each with its slot, that member 1 sends to the member `id`, which the test plays.
+/// The values that member 1 sends to member `id`, each with its slot. The test acts as member `id`.
 fn proposed(cluster: &mut Cluster, id: u64) -> Vec<(u64, Value)> {
     let runs = cluster.requests_from(id, 1).into_iter().filter_map(|message| {
         let Message::Accept { run, .. } = message else { return None };

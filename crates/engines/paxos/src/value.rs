@@ -10,8 +10,8 @@ use replication::frames::words;
 pub enum Payload<I = Item> {
     /// Fills a gap or starts a leadership.
     NoOp,
-    /// An item that the service proposed; no other payload is delivered. An item with zxid 0, which
-    /// no proposal has, is the engine's own and holds a new
+    /// An item that the service proposed; no other payload is delivered. The service never uses
+    /// zxid 0. An item with that zxid comes from the engine itself, and holds a new
     /// [`Configuration`](replication::Configuration).
     Item(I),
     /// How many voters must accept a value from now on.
@@ -19,7 +19,7 @@ pub enum Payload<I = Item> {
 }
 
 /// A value with its identity. A leader proposes at most one value per slot, so `origin` and the
-/// slot identify it permanently, even when later leaders propose it again.
+/// slot together identify the value permanently, even when later leaders propose it again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Value<I = Item> {
     /// The ballot in which it was proposed first.

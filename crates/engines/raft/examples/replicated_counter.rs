@@ -1,7 +1,7 @@
-//! A replicated counter: three members in one process, hosted in a hundred lines.
+//! A replicated counter: three members in one process, with a host of about a hundred lines.
 //!
-//! Run it with `cargo run -p raft --example replicated_counter`. Links are queues and time is a
-//! number, but this host performs its steps in the same order as a real host must.
+//! Run it with `cargo run -p raft --example replicated_counter`. This host uses queues as links and
+//! a number as its clock, but it performs its steps in the order that a real host must follow.
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "nothing fails in this example")]
 

@@ -18,10 +18,11 @@ use trace::Ensemble as Event;
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Candidate {
     pub(crate) kind: Campaign,
-    /// When this stage began. A winning candidate reports the duration.
+    /// When this stage of the campaign began. A candidate that wins reports how long the stage
+    /// took.
     pub(crate) since: Time,
-    /// The voters that have answered, and whether they agreed. This member's own vote is among them
-    /// once it is durable.
+    /// The voters that have answered, and whether they agreed. This member's own vote is included
+    /// once that vote is durable.
     votes: SortedMap<NodeId, bool>,
 }
 
@@ -32,7 +33,8 @@ pub(crate) enum Campaign {
     Pre,
     /// The member has begun a new term, and asks for votes in it.
     Real,
-    /// Like `Real`, but requested by the leader: voters take part although that leader is alive.
+    /// Like `Real`, but requested by the leader, so voters take part even though that leader is
+    /// alive.
     Transfer,
 }
 
@@ -94,7 +96,8 @@ impl Raft {
         self.role = Role::Candidate(candidate);
     }
 
-    /// Requests the vote of a voter whose connection became ready during the campaign.
+    /// Requests the vote of a voter whose connection did not become ready until the campaign had
+    /// begun.
     pub(crate) fn request_late_vote(&mut self, node: NodeId, link: LinkId, out: &mut Vec<Output>) {
         let Role::Candidate(candidate) = &self.role else { return };
         if self.core.log.configuration().1.is_voter(node) {
@@ -149,12 +152,12 @@ impl Raft {
     /// Whether this member could vote for a candidate with this log.
     fn would_vote(&self, from: NodeId, link: LinkId, claim: &Claim) -> bool {
         let (core, log) = (&self.core, &self.core.log);
-        // A candidate with an empty log has only the configuration that its host gave it. Unless it
-        // is a voter in this member's configuration, it must not be elected, because it would found
-        // a separate ensemble.
+        // A candidate with an empty log has only the configuration that its host gave it, so it
+        // could bootstrap a separate ensemble. Vote for such a candidate only if it is a voter in
+        // this member's configuration.
         let founds = claim.last_index == 0 && !log.configuration().1.is_voter(from);
-        // A lost member may vote for a candidate that knows that the member is lost. Such a
-        // candidate counts the vote only where that is safe.
+        // A member that has lost its disk may still vote, if the candidate knows about the loss.
+        // Such a candidate counts the vote only where that is safe.
         let is_known = !core.links.admission.is_empty() && core.links.peer_votes(link).is_some();
         (core.votes || is_known) && !founds && log.is_up_to_date(claim.last_term, claim.last_index)
     }

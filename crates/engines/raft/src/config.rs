@@ -17,14 +17,15 @@ pub struct Config {
     /// The addresses on which this member listens for peers. [`Config::new`] takes them from
     /// `initial`.
     pub listen: Addresses,
-    /// The members until a log entry replaces them; after that this field is ignored.
+    /// The initial membership. This field is ignored once a log entry has changed the membership.
     ///
-    /// All founding members must get the same value, or two majorities could elect two leaders. A
-    /// member that is added later must be given the list of existing members, excluding itself, so
-    /// that it cannot found an ensemble of its own.
+    /// All founding members must be given the same value; otherwise two majorities could elect two
+    /// leaders. For a member that is added later, the value must list only the existing members, so
+    /// that the new member cannot bootstrap an ensemble of its own.
     pub initial: Configuration,
-    /// Extracts the new members from a reconfiguration item; `None` for all other items. It is
-    /// called for every item, so it must be fast, and must return the same result on every member.
+    /// A function that extracts the new members from a reconfiguration item, and returns `None` for
+    /// all other items. The engine calls it for every item, so it must be fast. It must also return
+    /// the same result on every member.
     pub names: fn(&[u8]) -> Option<Configuration>,
     /// PreVote: a member checks that it would be elected before it starts a new term. Default:
     /// true. Without it, a partitioned member returns with a later term and deposes a healthy
@@ -66,7 +67,7 @@ impl Config {
 pub struct Durable {
     /// The register [`TERM`]; 0 if it was never written.
     pub term: i64,
-    /// The register [`VOTE`]; it counts only if `vote_term` is `term`.
+    /// The register [`VOTE`]. It is valid only if `vote_term` equals `term`.
     pub vote: i64,
     /// The register [`VOTE_TERM`]; 0 if it was never written.
     pub vote_term: i64,
@@ -78,8 +79,9 @@ pub struct Durable {
     pub slots: Vec<Slot>,
     /// The last zxid in the service's durable state. The engine delivers what follows it.
     pub applied: Zxid,
-    /// Whether this member has lost its disk, and with it its votes and acknowledgements. It then
-    /// only follows until a leader readmits it, which sets the register `lost` to 0.
+    /// Whether this member has lost its disk, and with it its votes and acknowledgements. Such a
+    /// member only follows a leader, until a leader readmits it. Readmission sets the register
+    /// `lost` to 0.
     pub is_lost: bool,
     /// The register [`HISTORY`]; 0 if it was never written.
     pub history: u64,
@@ -109,12 +111,12 @@ pub const VOTE: &str = "vote";
 /// The register that holds the term of the vote.
 ///
 /// The registers are written in the order [`TERM`], [`VOTE`], `VOTE_TERM`, and the vote is sent
-/// when all are durable. A crash in between leaves a vote of an older term, which is ignored and
-/// was never sent.
+/// when all are durable. After a crash between the writes, `VOTE_TERM` still holds an older term,
+/// so the vote is ignored. That is safe, because the vote was never sent.
 pub const VOTE_TERM: &str = "voteTerm";
-/// The register that distinguishes logs that began with different imported states.
+/// The register that identifies the imported state with which the log began (the log's *history*).
 ///
-/// Only members that imported the same state share the number. It is 0 or unset if the log began
-/// empty. Members with different histories refuse each other's connections, because each considers
-/// its own initial state committed.
+/// Two members have the same number only if they imported the same state. The register is 0 or
+/// unset if the log began empty. Members with different histories refuse each other's connections,
+/// because each considers its own initial state committed.
 pub const HISTORY: &str = replication::History::REGISTER;

@@ -35,8 +35,8 @@ pub(crate) struct Core {
     pub(crate) term: u64,
     /// The member that this one voted for in `term`.
     pub(crate) vote: Option<NodeId>,
-    /// The journal record that last changed term or vote. Messages that depend on either wait until
-    /// it is durable.
+    /// The journal record that last changed the term or the vote. Messages that depend on either
+    /// wait until this record is durable.
     pub(crate) hard: Lsn,
     pub(crate) journal: Persisted,
     pub(crate) log: Log,
@@ -106,7 +106,8 @@ impl Core {
         Ok(core)
     }
 
-    /// The history that this member announces in its greetings.
+    /// The history id (see `Durable::history`) that this member announces when it connects to a
+    /// peer.
     pub(crate) fn history(&self) -> u64 {
         self.history.announced(self.log.last_index())
     }
@@ -157,8 +158,8 @@ impl Core {
     }
 
     /// Starts the first election timer after startup. With PreVote and without leases, the wait is
-    /// at most two and a half heartbeats. That is safe because a PreVote is not disruptive, and an
-    /// existing leader will have made contact by then.
+    /// at most two and a half heartbeat intervals. Such a short wait is safe because a PreVote is
+    /// not disruptive, and an existing leader will have made contact by then.
     pub(crate) fn begin_election(&mut self, now: Time) {
         if !self.config.pre_vote || self.config.lease.is_some() {
             return self.reset_election(now);
@@ -171,9 +172,9 @@ impl Core {
     /// Schedules an early election, because a broken connection to the leader is stronger evidence
     /// of failure than silence.
     ///
-    /// The voters start their campaigns in descending order of id, half a heartbeat apart. This
-    /// avoids split votes, and a voter that lags or has also failed delays the others by at most
-    /// half a heartbeat.
+    /// The voters start their campaigns in descending order of id, half a heartbeat interval apart.
+    /// This avoids split votes. A voter that lags or has also failed delays the others by at most
+    /// half an interval.
     pub(crate) fn hasten_election(&mut self, lost: NodeId, now: Time) {
         let (_, members) = self.log.configuration();
         let me = self.me();

@@ -55,10 +55,10 @@ impl Raft {
 
     /// Like [`Raft::recover`], but `addresses` override the members' addresses in the log.
     ///
-    /// The log holds the addresses that members had when it was written. If all members have since
-    /// moved, for example to a new network, they can neither reach each other nor commit an entry
-    /// with the new addresses. The set of voters is still taken from the log alone, as is the
-    /// address of any member missing from `addresses`.
+    /// The log holds the addresses that the members had when it was written. If all members have
+    /// since moved, for example to a new network, then without the override they could neither
+    /// reach each other nor commit an entry with the new addresses. The set of voters is still
+    /// taken from the log alone. So is the address of any member that is missing from `addresses`.
     ///
     /// # Errors
     /// As for [`Raft::recover`].
@@ -75,9 +75,9 @@ impl Raft {
         Ok(Raft::begin(core.map_err(Corrupt)?, addresses, now, out))
     }
 
-    /// Like [`Raft::recover_at`], for a host that passes back every journal register. With these
-    /// registers the ensemble has an identity, and a member with an empty disk votes only if that
-    /// is safe.
+    /// Like [`Raft::recover_at`], for a host that passes back every journal register. These
+    /// registers give the ensemble an identity, and ensure that a member with an empty disk votes
+    /// only if that is safe.
     ///
     /// # Errors
     /// As for [`Raft::recover`].
@@ -151,7 +151,8 @@ impl Raft {
         self.become_follower(now, out);
     }
 
-    /// Handles every message that these bytes complete.
+    /// Appends received bytes to the connection's buffer, and handles every message that is now
+    /// complete.
     pub(crate) fn received(
         &mut self,
         link: LinkId,
@@ -223,8 +224,8 @@ impl Raft {
         self.check_leader_link(reason, now, out);
     }
 
-    /// Checks for connections that were closed because their peer has reconnected. These may
-    /// include the leader's connection or that of an incoming snapshot.
+    /// Checks for connections that were closed because their peer has reconnected. One of them may
+    /// have been the connection to the leader, or may have carried an incoming snapshot.
     fn check_links(&mut self, now: Time, out: &mut Vec<Output>) {
         if let Some(link) = self.core.fetching.link()
             && !self.core.links.is_ready(link)

@@ -19,12 +19,12 @@ use trace::Ensemble as Event;
 pub(crate) struct Follower {
     /// The last index acknowledged on the leader's connection.
     acknowledged: u64,
-    /// Whether the leader is still owed an acknowledgement for an `Append`. Even an `Append`
+    /// Whether this member has yet to acknowledge an `Append` from the leader. Even an `Append`
     /// without new entries gets a response, because it may be a probe that the leader is waiting
     /// on.
     owes: bool,
-    /// Whether entries of this leader were ignored while an earlier leader's snapshot was
-    /// installed.
+    /// Whether this member ignored entries from the current leader while it was installing an
+    /// earlier leader's snapshot.
     has_ignored_entries: bool,
 }
 
@@ -47,7 +47,8 @@ impl Follower {
 }
 
 impl Raft {
-    /// Follows the sender of a message that only this term's leader sends.
+    /// Starts or continues to follow the sender of a message. Only the leader of the current term
+    /// sends such a message.
     ///
     /// # Errors
     /// If another member is known to lead this term, which is a protocol violation.
@@ -93,8 +94,8 @@ impl Raft {
         emit(Event::EpochPromised { leader, epoch: self.core.term.cast_signed() }, out);
     }
 
-    /// Appends the leader's entries, or rejects them with a hint at the index where the logs may
-    /// match.
+    /// Appends the leader's entries, or rejects them. A rejection includes a hint: the index at
+    /// which the logs may match.
     ///
     /// # Errors
     /// If no correct leader could have sent them.
@@ -170,7 +171,8 @@ impl Raft {
     }
 
     /// Acknowledges newly durable entries. Also lets the service start serving once it has applied
-    /// an entry of the leader's term and everything that was committed when this member joined.
+    /// two things: everything that was committed when this member joined, and an entry of the
+    /// leader's term.
     pub(crate) fn settle_follower(&mut self, out: &mut Vec<Output>) {
         let Role::Follower(follower) = &mut self.role else { return };
         let core = &mut self.core;
@@ -192,8 +194,9 @@ impl Raft {
         let position = (core.log.committed(), core.log.committed_at());
         let is_caught_up =
             core.service.catch_up::<Message>(position, &mut core.links, core.hard, out);
-        // Operators assume that a serving member votes, so a lost member waits for its readmission.
-        // The exception is a leader of an older release, which never readmits members.
+        // Operators assume that a member that serves clients also votes. A member that has lost its
+        // disk therefore does not serve until it is readmitted. It does not wait if the leader runs
+        // an older release, because such a leader never readmits members.
         let is_admitted = core.votes || core.links.peer_votes(link).is_none();
         if is_caught_up && is_admitted && core.log.term(position.0) == Some(core.term) {
             core.service.become_replica(core.term, out);
@@ -214,8 +217,8 @@ impl Raft {
     }
 }
 
-/// Appends one entry from the leader. An identical entry is kept; a conflicting one is truncated
-/// with all later entries.
+/// Appends one entry from the leader. If the log already has an identical entry at that index, that
+/// entry is kept. If it has a conflicting entry, that entry and all later ones are removed.
 fn take(core: &mut Core, index: u64, entry: Entry, out: &mut Vec<Output>) -> Result<(), Bad> {
     if index <= core.log.committed() {
         let differs = core.log.contradicts(index, entry.term);

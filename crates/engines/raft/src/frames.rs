@@ -94,8 +94,8 @@ impl Message {
     }
 }
 
-/// Encodes an `Append` of these entries. `words` are the term, the previous index, the previous
-/// term and the commit index.
+/// Encodes an `Append` of these entries. The array `words` holds the term, the previous index, the
+/// previous term and the commit index.
 pub(crate) fn put_append<'e>(
     out: &mut Vec<u8>,
     words: [u64; 4],

@@ -2,10 +2,10 @@
 //! contact with a quorum.
 //!
 //! Invariants: an entry of the leader's term is committed when it is durable on a quorum, and all
-//! earlier entries are committed with it. The leader counts towards that quorum only with what is
-//! durable on its own disk. Its service becomes primary once the whole log, including an entry of
-//! the term, is committed and delivered.
-//! Sources: dissertation, sections 3.6, 6.4, 3.10, chapter 4.
+//! earlier entries are committed with it. The leader counts itself towards that quorum only for
+//! entries that are durable on its own disk. Its service becomes primary once the whole log,
+//! including an entry of the leader's term, is committed and delivered. Sources: dissertation,
+//! sections 3.6, 6.4, 3.10, chapter 4.
 
 mod membership;
 mod readmission;
@@ -25,13 +25,13 @@ use bytes::Bytes;
 use sorted::SortedMap;
 use trace::Ensemble as Event;
 
-/// The state of one leadership.
+/// The state of a leader, for the duration of one term.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Leader {
     /// All other members, including learners and members that are being removed.
     pub(crate) peers: SortedMap<NodeId, Progress>,
-    /// The index of the leader's own first entry. Only when that is committed does the leader know
-    /// what earlier leaders have committed.
+    /// The index of the leader's own first entry. The leader does not know what earlier leaders
+    /// have committed until this entry is committed.
     first: u64,
     reads: Reads,
     transfer: LeadershipTransfer,
@@ -235,8 +235,9 @@ impl Raft {
                 replication::report_sync(from, progress, before, log, out);
             }
             Some((hint, term)) => {
-                // If the logs diverge before the first entry in memory, the leader moves its probe
-                // there. It then finds that the entries are compacted away, and sends a snapshot.
+                // If the logs diverge before the first entry in memory, move the probe to an index
+                // before that entry. The leader then finds that the entries there are compacted
+                // away, and sends a snapshot.
                 let agreed = log.find_conflict(hint, term).map(|(index, _)| index);
                 let compacted = || hint.min(log.base().0.saturating_sub(1));
                 progress.rejected(index, agreed.unwrap_or_else(compacted));
@@ -292,8 +293,8 @@ impl Leader {
         })
     }
 
-    /// Lets the service propose once the whole log is committed, which includes an entry of this
-    /// term.
+    /// Lets the service propose once the whole log is committed. The log always includes an entry
+    /// of this term.
     fn become_primary(&self, core: &mut Core, out: &mut Vec<Output>) {
         let log = &core.log;
         let is_all_committed = log.committed() >= self.first && log.committed() == log.last_index();

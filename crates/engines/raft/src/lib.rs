@@ -6,7 +6,8 @@
 //!    in parallel with its own disk write.
 //! 2. Each follower writes the item to disk and acknowledges it once it is durable.
 //! 3. When the item is durable on a majority, it is committed: every later leader will have it. The
-//!    leader delivers it to its service and notifies the followers, which do the same.
+//!    leader delivers the item to its service and notifies the followers, which deliver it to their
+//!    services.
 //!
 //! If the leader falls silent, a follower stands for election in a new term. It needs the votes of
 //! a majority, and each voter requires the candidate's log to be at least as up to date as its own.
@@ -27,10 +28,10 @@
 //! - **Time.** Pass `TimerExpired` to the engine when its deadline is reached. Give each member an
 //!   [`Rng`](base::Rng) with its own seed.
 //! - **Service.** Apply delivered items in order. Propose only while the last `View` that the
-//!   engine reported is `Primary`, and give each item the next zxid. With Raft these are 1, 2, 3
-//!   and so on; the engine's own entries use none. Checkpoint the state at any time and send
-//!   `Checkpointed`, so that the log on disk can be compacted. A member that lags too far receives
-//!   a snapshot.
+//!   engine reported is `Primary`, and give each item the next zxid. With Raft, the zxids are 1, 2,
+//!   3 and so on; the engine's own entries do not use up a zxid. Checkpoint the state at any time
+//!   and send `Checkpointed`, so that the log on disk can be compacted. A member that lags too far
+//!   receives a snapshot.
 //! - **Members.** To change the members, propose an item that [`Config::names`] recognises as a
 //!   reconfiguration; see [`Configuration`].
 //!

@@ -15,9 +15,9 @@ impl Raft {
     /// Whether this member may stand for election: it is a voter, has not lost its disk, and is not
     /// receiving a snapshot.
     ///
-    /// A voter that is removed by an entry may still stand until that entry is committed. It may be
-    /// the only reachable member that has the entry, so no leader might be elected if it did not
-    /// stand (dissertation, section 4.2.2).
+    /// If a log entry removes a voter, that voter may still stand for election until the entry is
+    /// committed. The voter may be the only reachable member that has the entry, and in that case
+    /// the ensemble might be unable to elect any other leader (dissertation, section 4.2.2).
     pub(crate) fn may_campaign(&self) -> bool {
         let (log, me) = (&self.core.log, self.core.me());
         let (index, now) = log.configuration();

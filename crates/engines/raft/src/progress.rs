@@ -39,16 +39,17 @@ pub enum Replication {
 /// A leader's record of one follower. Each leadership starts with a new one.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Progress {
-    /// The follower's log matches and is durable up to this index, which counts towards the quorum.
-    /// Only a new connection resets it to 0, because the follower may have lost its disk.
+    /// The follower's log matches the leader's and is durable up to this index. The follower counts
+    /// towards the quorum for those entries. The index is reset to 0 only when the follower
+    /// reconnects, because the follower may have lost its disk in the meantime.
     pub(crate) matched: u64,
     /// The first entry of the next `Append`.
     pub(crate) next: u64,
     pub(crate) state: Replication,
     /// The unacknowledged `Append`s.
     window: Window,
-    /// The number of `Append`s sent since the probe began. Only the first one carries entries,
-    /// because those may still be in flight when the probe is repeated.
+    /// The number of `Append`s sent since the probe began. Only the first one carries entries. A
+    /// repeated probe omits them, because they may still be in flight.
     probes: u32,
     /// The last index and the size of the entries in the first probe. If that probe matches, these
     /// entries are not retransmitted.
@@ -58,7 +59,8 @@ pub(crate) struct Progress {
     joins_at: Option<u64>,
     /// Whether the follower was sent a snapshot and has not caught up since.
     pub(crate) is_restoring: bool,
-    /// The last commit index sent to the follower. A later one can be sent without an `Append`.
+    /// The last commit index sent to the follower. A newer commit index can be sent without an
+    /// `Append`.
     pub(crate) commit_sent: u64,
     /// The last heartbeat round that the follower acknowledged, which confirms reads and the lease.
     pub(crate) round: u64,
@@ -132,8 +134,8 @@ impl Progress {
         self.joins_at = Some(last_index);
     }
 
-    /// Returns true once: at the first call after the follower has caught up to the index given to
-    /// [`Progress::joins`].
+    /// Returns true only once: on the first call after the follower has caught up to the index
+    /// given to [`Progress::joins`].
     pub(crate) fn has_joined(&mut self) -> bool {
         let matched = self.matched;
         let has_joined = self.joins_at.take_if(|index| *index <= matched).is_some();
@@ -149,8 +151,8 @@ impl Progress {
             && self.votes
     }
 
-    /// The index after which entries must stay in memory while the follower catches up from a
-    /// snapshot.
+    /// While the follower catches up from a snapshot, the leader must keep the entries after the
+    /// returned index in memory.
     pub(crate) fn needs_after(&self) -> Option<u64> {
         self.is_restoring.then(|| self.next - 1)
     }
@@ -221,8 +223,8 @@ impl Progress {
         self.state = Replication::Replicate;
     }
 
-    /// The follower rejected the `Append` after `prev`; the logs match up to `agreed` at most. A
-    /// stale rejection is ignored.
+    /// The follower rejected the `Append` whose previous index was `prev`. The logs match at most
+    /// up to the index `agreed`. A stale rejection is ignored.
     pub(crate) fn rejected(&mut self, prev: u64, agreed: u64) {
         let is_stale = match self.state {
             Replication::Replicate => prev <= self.matched,

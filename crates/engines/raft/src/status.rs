@@ -16,7 +16,7 @@ pub enum Role {
     PreCandidate,
     /// It stands for election in a term of its own.
     Candidate,
-    /// It leads. It may not serve yet: see [`Status::serving`].
+    /// It leads, but might not be serving clients yet: see [`Status::serving`].
     Leader,
     /// Its disk has failed, and it is inactive until it is restarted.
     Silent,
@@ -126,7 +126,8 @@ impl Raft {
         self.core.links.relations()
     }
 
-    /// Sets the content of this member's configuration file, for comparison with its peers'.
+    /// Tells the engine what this member's configuration file contains, so that the engine can
+    /// compare it with the peers' files.
     pub fn set_profile(&mut self, profile: Profile, out: &mut Vec<Output>) {
         self.core.links.set_profile(profile, self.core.log.configuration().1, out);
     }

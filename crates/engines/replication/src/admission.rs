@@ -1,8 +1,8 @@
 //! Admission: which ensemble a member belongs to, and whether its vote counts there.
 //!
-//! A member cannot distinguish a new disk from a wiped one. An empty member therefore votes only if
-//! it takes part in founding the ensemble. Otherwise it is *lost*: it may have forgotten earlier
-//! votes and acknowledgements.
+//! A member cannot distinguish a new disk from a wiped one. A member with an empty disk (an *empty*
+//! member) therefore votes only if it takes part in founding the ensemble. Any other empty member
+//! is *lost*: it may have forgotten earlier votes and acknowledgements.
 //!
 //! ```text
 //! empty -- a quorum of the initial voters is empty, and no peer has data --> founder, votes
@@ -13,8 +13,8 @@
 //! ```
 //!
 //! Each engine readmits a lost member once the member again holds everything that it may have
-//! acknowledged. A quorum *without* that member must establish this. Source: Michael et al.,
-//! "Recovering Shared Objects Without Stable Storage", 2017.
+//! acknowledged. A quorum that does *not* include the lost member must confirm this. Source:
+//! Michael et al., "Recovering Shared Objects Without Stable Storage", 2017.
 
 mod files;
 mod registers;
@@ -52,10 +52,11 @@ pub(crate) struct Effects<'a> {
 pub struct Admission {
     me: NodeId,
     identity: Identity,
-    /// The token of this disk; `None` if the host does not store identities.
+    /// The token (a random id) of this disk; `None` if the host does not store identities.
     disk: Option<u64>,
     is_lost: bool,
-    /// Whether the member has been lost since it joined with an empty disk, and so has never voted.
+    /// Whether the member joined with an empty disk and has been lost ever since, and so has never
+    /// voted.
     is_newcomer: bool,
     starts: Starts,
     initial: Configuration,
@@ -66,7 +67,8 @@ pub struct Admission {
     /// Whether `origin` came from another member and the engine has not fetched it yet with
     /// `take_origin`.
     is_origin_new: bool,
-    /// How long a quorum of empty members waits for the other voters, which may have data.
+    /// How long a quorum of empty members waits for the remaining voters, in case one of those
+    /// voters has data.
     grace: Duration,
     founds_at: Option<Time>,
     trusts_callers_at: Option<Time>,
@@ -101,8 +103,8 @@ impl Admission {
         }
     }
 
-    /// Reads the identity from a member's journal, or draws the token of a new disk. Call it
-    /// before the engine writes anything.
+    /// Reads the identity from a member's journal, or generates a random token if the disk is new.
+    /// Call it before the engine writes anything.
     pub fn recover(
         (me, initial, limits): (NodeId, &Configuration, &Limits),
         log: &Log,
@@ -150,8 +152,8 @@ impl Admission {
     }
 
     /// Sets the configuration at the start of this member's log, in the engine's format. The call
-    /// is ignored on a lost member with an empty log: that log's configuration is taken from the
-    /// configuration file, which may be newer than the ensemble's original one.
+    /// is ignored on a lost member with an empty log, because such a log takes its configuration
+    /// from the configuration file, and the file may have changed since the ensemble started.
     pub fn set_origin(&mut self, origin: Bytes, has_entries: bool) {
         if has_entries || !self.is_lost {
             self.origin = origin;
@@ -209,8 +211,8 @@ impl Admission {
         self.founds_at
     }
 
-    /// Handles a peer's introduction. `is_dialled` means that this member reached the peer at the
-    /// address it has on record.
+    /// Handles a peer's introduction. `is_dialled` means that this member opened the connection,
+    /// using the address that it has on record for the peer.
     ///
     /// # Errors
     /// If the two members do not belong to the same ensemble.
@@ -244,10 +246,12 @@ impl Admission {
             (Stage::Final, Stage::Final) => self.merge(theirs, effects),
         }
         self.compare_starts(from, peer, effects);
-        // Founders may have seen different quorums. A founder that counted this member in its
-        // quorum may need the member's vote for the first election, even if the member joined
-        // through another founder first. An identity with a single token may result from an
-        // upgrade, so it does not show which members are founders.
+        // Let a newcomer vote if the identity lists it as a founder. Different founders may have
+        // seen different quorums. So this member may have joined through one founder, while a
+        // second founder counted this member as part of the founding quorum. The second founder may
+        // need this member's vote for the first election. An identity with a single token is
+        // ignored here: it may result from an upgrade, and so does not show which members are
+        // founders.
         let is_founder = self.identity.stage == Stage::Final
             && self.identity.tokens.len() > 1
             && self.disk.is_some_and(|disk| self.identity.tokens.contains(&disk));
@@ -293,17 +297,18 @@ impl Admission {
     }
 
     /// Whether this empty member trusts that an inbound connection is from the server listed in its
-    /// configuration file. The member has not reached that server by dialling, which a firewall may
-    /// prevent. Another ensemble can have the same server lines, so the member first waits a while
-    /// for its own connection attempts to succeed.
+    /// configuration file. The member has not reached that server by dialling, perhaps because of a
+    /// firewall. Matching addresses are no proof, because another ensemble's configuration files
+    /// can have the same server lines. Before it trusts the inbound connection, the member
+    /// therefore gives its own connection attempts some time to succeed.
     fn trusts_caller(&mut self, from: NodeId, peer: &Introduction, now: Time) -> bool {
         let is_same = !peer.addresses.is_empty() && peer.addresses == self.addresses_of(from);
         is_same && now >= *self.trusts_callers_at.get_or_insert(now + self.grace * 2)
     }
 
-    /// Joins an ensemble that was founded without this empty member. The member joins only an
-    /// ensemble that its own configuration file points to, because members of another ensemble may
-    /// still dial this address if it was reused.
+    /// Makes this empty member join an ensemble that was founded without it. The member joins only
+    /// an ensemble that its own configuration file points to. If the member's address was reused,
+    /// members of another ensemble may still be dialling it.
     fn join(
         &mut self,
         from: NodeId,
@@ -342,7 +347,8 @@ impl Admission {
         )
     }
 
-    /// Adds the founders that only the peer knows, so that all members show the same identity.
+    /// Adds the founders that the peer knows of and this member does not, so that all members show
+    /// the same identity.
     fn merge(&mut self, theirs: &Identity, effects: &mut Effects<'_>) {
         let mut merged = self.identity.clone();
         merged.tokens.extend(theirs.tokens.iter().filter(|t| !self.identity.tokens.contains(t)));

@@ -1,12 +1,13 @@
 //! How far a follower's service must have applied the log before it may serve.
 //!
 //! Snapshots are fuzzy: they are written while further entries are applied, and may contain only
-//! some of those entries. The service's state is consistent only once it has applied all of them.
+//! some of those entries. The service's state is consistent only once the service has applied all
+//! of those entries.
 
 use base::Zxid;
 
-/// The catch-up target. After a snapshot it passes through `Fetched`, `Asked` and `At`; after
-/// `Refused` the next heartbeat returns it to `Fetched`.
+/// The position that the service must catch up to. After a snapshot, this value passes through
+/// `Fetched`, `Asked` and `At`. From `Refused`, the next heartbeat returns it to `Fetched`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) enum CatchUp {
     /// The service's state did not come from a leader's snapshot, and the leader has not sent a

@@ -133,7 +133,7 @@ impl Configuration {
         self.voters.contains(&node) || self.outgoing.contains(&node)
     }
 
-    /// Whether every decision takes a majority of the old voters and one of the new.
+    /// Whether every decision needs a majority of the old voters and a majority of the new voters.
     #[must_use]
     pub fn is_joint(&self) -> bool {
         !self.outgoing.is_empty()
@@ -148,8 +148,8 @@ impl Configuration {
         self.voters.len() == 2 && !self.is_joint()
     }
 
-    /// The first step from this configuration to `target`: a joint one if the voters change, else
-    /// the target itself.
+    /// The first step from this configuration to `target`. It is a joint configuration if the
+    /// voters change, and otherwise `target` itself.
     #[must_use]
     pub fn enter(&self, target: &Configuration) -> Configuration {
         assert!(!self.is_joint() && !target.is_joint(), "one change at a time");
@@ -170,7 +170,8 @@ impl Configuration {
         }
     }
 
-    /// This configuration, with the additional members of `more` as learners.
+    /// This configuration, plus the members that only the configuration `more` has, added as
+    /// learners.
     #[must_use]
     pub fn with(mut self, more: &Configuration) -> Configuration {
         for (node, addresses) in &more.members {
@@ -182,8 +183,8 @@ impl Configuration {
         self
     }
 
-    /// The current voters, with all other members of `target` as learners, so that they can catch
-    /// up before they vote.
+    /// A configuration that keeps the current voters, and has all other members of `target` as
+    /// learners. The learners can then catch up before they vote.
     #[must_use]
     pub fn prepare(&self, target: &Configuration) -> Configuration {
         let mut members = target.members.clone();
@@ -318,10 +319,11 @@ fn nth_largest(places: &mut [u64], count: usize) -> u64 {
     places.get(count - 1).copied().unwrap_or(0)
 }
 
-/// Quorums of up to this many voters are computed without allocating, as this runs for every entry.
+/// Quorums of up to this many voters are computed without allocating, because the computation runs
+/// for every entry.
 const FEW: usize = 16;
 
-/// The maximum number of members, several times that of the largest real ensembles.
+/// The maximum number of members. It is several times the size of the largest real ensembles.
 pub const MEMBERS_MAX: usize = 255;
 
 #[cfg(test)]

@@ -4,7 +4,8 @@
 //! | length of the body | CRC-32C of the body | body: kind, fields |
 //! | 4 bytes            | 4 bytes             |                    |   all little-endian
 //! ```
-//! Decoders never panic. They allocate for the bytes received, not for what a length field claims.
+//! Decoders never panic. They allocate memory only for bytes that have been received, not for the
+//! size that a length field claims.
 
 use bytes::{Buf, BufMut, Bytes};
 use crc32c::crc32c;
@@ -38,7 +39,7 @@ pub fn frame_len(bytes: &[u8], max: usize) -> Result<Option<usize>, &'static str
     Ok((bytes.len() >= HEADER + len).then_some(HEADER + len))
 }
 
-/// The body of a frame that [`frame_len`] measured.
+/// The body of a frame whose length was determined with [`frame_len`].
 ///
 /// # Errors
 /// If the checksum is wrong.

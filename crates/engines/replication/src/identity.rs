@@ -1,11 +1,13 @@
 //! The identity of an ensemble, by which its members recognize each other.
 //!
-//! Every disk draws a random token on first use. The identity is the set of the founders' tokens,
-//! and later members copy it. Each founder lists a quorum of the founders, so the token sets of any
-//! two founders intersect. No consensus on a single number is needed.
+//! Each disk gets a random token on first use. The identity is the set of the founders' tokens, and
+//! members that join later copy that set. Each founder stores the tokens of a quorum of the
+//! founders, so the sets stored by any two founders intersect. Members recognize each other by that
+//! overlap, and so do not need consensus on a single number.
 //!
-//! A log that was written without an identity is *upgrading*: the members converge on the smallest
-//! of their tokens, which becomes the final identity once all members have it.
+//! An ensemble whose log was written without an identity is *upgrading*. Its members converge on
+//! the smallest of their tokens, and that token becomes the final identity once all members have
+//! it.
 
 use crate::frames::{byte, put_words, words};
 use base::NodeId;
@@ -31,16 +33,17 @@ impl Stage {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Identity {
     pub(crate) stage: Stage,
-    /// At most [`TOKENS_MAX`]. There are none if the host does not store identities.
+    /// The founders' tokens, at most [`TOKENS_MAX`]. Empty if the host does not store identities.
     pub(crate) tokens: Vec<u64>,
 }
 
 impl Identity {
     /// Whether both identities belong to the same ensemble.
     ///
-    /// If the identities list two different disks of the same founder, they belong to two
-    /// ensembles: that founder was wiped, and then founded a new ensemble with a member that had
-    /// missed the first founding.
+    /// Identities that list two different disks of the same founder belong to different ensembles,
+    /// even if they share a token. This happens if the founder's disk was wiped, and the founder
+    /// then bootstrapped a new ensemble together with a member that had missed the founding of the
+    /// first ensemble.
     pub(crate) fn is_related(&self, other: &Identity) -> bool {
         let is_replaced = |own: &u64| {
             let mut added = other.tokens.iter().filter(|token| !self.tokens.contains(token));
@@ -77,8 +80,9 @@ pub(crate) fn token(me: NodeId, random: u64) -> u64 {
     random & !MEMBER | me.0 & MEMBER
 }
 
-/// The maximum number of tokens in an identity. Each token takes a register, and a journal has only
-/// 64 registers. Founders beyond this limit join like later members.
+/// The maximum number of tokens in an identity. Each token occupies a register, and a journal has
+/// only 64 registers. Founders beyond this limit join the ensemble in the same way as members that
+/// are added later.
 pub(crate) const TOKENS_MAX: usize = 24;
 const MEMBER: u64 = 0xff;
 

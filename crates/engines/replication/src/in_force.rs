@@ -1,7 +1,8 @@
 //! Selects the valid log after a restart, if the disk holds several log bases.
 //!
-//! A member records the new base before it stores or receives a snapshot. A crash can happen before
-//! or after the snapshot is durable, and the recovered state shows which of the two happened.
+//! A log base is the position after which a log starts. A member records the new base before it
+//! stores or receives a snapshot. A crash can happen before or after the snapshot becomes durable,
+//! and the service's recovered state shows which was the case.
 
 use base::Zxid;
 use broadcast::{Base, Slot};
@@ -13,13 +14,14 @@ pub struct InForce {
     pub base: Option<Base>,
     /// The entries after the base.
     pub slots: Vec<Slot>,
-    /// The first slot to truncate, if the snapshot came from a leader whose log differed from this
-    /// member's. The snapshot contains all old slots that were committed.
+    /// The index from which the stored slots must be truncated, if the snapshot came from a leader
+    /// whose log differed from this member's. Nothing committed is lost, because the snapshot
+    /// contains all old slots that were committed.
     pub void: Option<u64>,
 }
 
-/// Finds the log that continues the service's state, which is applied up to the zxid `applied`.
-/// That log's base is the latest base that the state has reached.
+/// Finds the log that continues from the service's state. The state includes everything up to the
+/// zxid `applied`. The base of that log is the latest base that the state has reached.
 pub fn in_force(bases: Vec<Base>, slots: Vec<Slot>, applied: Zxid) -> InForce {
     let reached = bases.into_iter().filter(|base| base.at <= applied);
     let Some(base) = reached.max_by_key(|base| base.index) else {

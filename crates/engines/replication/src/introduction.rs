@@ -1,7 +1,7 @@
 //! Control frames, by which members decide whether they belong together and which of them may vote.
 //!
-//! These frames are the same for all engines, and their kinds start at `0xf0`. Releases that
-//! predate them close the connection when one arrives.
+//! These frames are the same for all engines, and their kind bytes start at `0xf0`. Releases that
+//! predate these frames close the connection when one arrives.
 
 use crate::configuration::Configuration;
 use crate::frames::{self, HEADER, bytes, flags, frame, put_bytes, put_words, short_word, words};
@@ -12,7 +12,8 @@ use sorted::SortedSet;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Control {
-    /// Precedes the engine's greeting in both directions, and is repeated whenever it changes.
+    /// The sender's description of itself. Each side sends it before the engine's greeting, and
+    /// again whenever the description changes.
     Introduction(Box<Introduction>),
     /// The reason why the accepting member is about to close the connection.
     Refusal(String),
@@ -23,7 +24,8 @@ pub(crate) enum Control {
 /// protocol so that older releases can still decode that protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Note {
-    /// From the leader to a lost member: the member may vote again.
+    /// From the leader to a *lost* member (one that may have forgotten its acknowledgements): the
+    /// member may vote again.
     Readmission {
         /// The term or round.
         period: u64,
@@ -50,15 +52,16 @@ pub(crate) struct Introduction {
     pub(crate) identity: Identity,
     /// Whether the sender may have forgotten its acknowledgements.
     pub(crate) is_lost: bool,
-    /// The number of its current start; see `admission::starts`.
+    /// The number that identifies the sender's current process start; see `admission::starts`.
     pub(crate) start: u64,
-    /// The latest start of the receiver that the sender has seen.
+    /// The latest start number that the sender has seen from the receiver.
     pub(crate) seen: u64,
     /// The write quorum in its configuration file; 0 for a majority.
     pub(crate) write_quorum: u16,
-    /// The members with which it would found an ensemble.
+    /// The members with which the sender would bootstrap an ensemble.
     pub(crate) initial: Roles,
-    /// The members in its configuration file, if the ensemble is to adopt the files' member list.
+    /// The members in the sender's configuration file. `None` unless the ensemble takes its member
+    /// list from the configuration files.
     pub(crate) file: Option<Roles>,
     /// The members at the beginning of its log, in the engine's format; empty if unknown.
     pub(crate) origin: Bytes,
@@ -186,10 +189,11 @@ fn text(body: &mut &[u8]) -> Result<String, &'static str> {
     Ok(text.chars().take(TEXT_CHARS_MAX).collect())
 }
 
-/// For fuzzers: decodes `body` as a control frame, and checks that the result encodes to itself.
+/// For fuzzers: decodes `body` as a control frame, and checks that encoding and decoding the result
+/// gives the same value again.
 ///
 /// # Panics
-/// If it does not.
+/// If the check fails.
 pub fn reread_control(body: &[u8]) {
     let (mut first, mut second) = (Vec::new(), Vec::new());
     frame(&mut first, |out| out.put_slice(body));

@@ -4,14 +4,14 @@ use crate::limits::Lease;
 use base::NodeId;
 use std::time::Duration;
 
-/// The transfers of one leadership.
+/// The transfers that a leader has attempted since it was elected.
 #[derive(Clone, Copy, Debug, Default, Hash)]
 pub struct LeadershipTransfer {
     /// The target of the transfer in progress, and whether it was asked to take over.
     target: Option<(NodeId, bool)>,
-    /// Whether any target was asked to take over. If so, the leader has no lease any more: the
-    /// request can reach the target at any time, and voters then elect the target although this
-    /// leader is alive.
+    /// Whether any target was asked to take over. If so, this leader no longer uses a lease: the
+    /// request may still reach the target at any time, and the voters would then elect the target
+    /// even though this leader is alive.
     has_released: bool,
 }
 
@@ -23,7 +23,7 @@ impl LeadershipTransfer {
         self.target.map(|(node, _)| node)
     }
 
-    /// The target, until it has been asked to take over.
+    /// The target of the transfer in progress, if it has not been asked to take over yet.
     #[must_use]
     #[inline]
     pub fn pending(&self) -> Option<NodeId> {
@@ -51,7 +51,8 @@ impl LeadershipTransfer {
     #[must_use]
     pub fn lease(&self, lease: Option<Lease>, election_timeout: Duration) -> Option<Duration> {
         let lease = lease.filter(|_| self.target.is_none() && !self.has_released)?;
-        // The voters' clocks may run faster, so their timeout may expire that much earlier.
+        // The voters' clocks may run up to `drift_percent` faster, so their election timeout may
+        // expire early. Shorten the lease to match.
         Some(election_timeout * 100 / (100 + lease.drift_percent))
     }
 }

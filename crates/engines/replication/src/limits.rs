@@ -15,17 +15,17 @@ use std::time::Duration;
 
 /// The bound on clock drift that lease reads depend on.
 ///
-/// After a quorum has acknowledged a heartbeat round, the voters elect no other leader for an
-/// election timeout, so the leader can serve reads without another round. With a timeout of 1000 ms
-/// and a drift of 10 %, the lease lasts 909 ms, because the voters' clocks may run that much
-/// faster.
+/// After a quorum has acknowledged a heartbeat round, the voters elect no other leader for one
+/// election timeout. During that time (the lease), the leader can serve reads without another
+/// round. The lease is shortened because the voters' clocks may run faster than the leader's. With
+/// a timeout of 1000 ms and a drift of 10 %, it lasts 909 ms.
 ///
 /// A read can be stale if the clocks drift further, or if the process is paused between the
 /// engine's response and the read itself, for example during a VM migration. Do not use leases
 /// where either can happen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Lease {
-    /// By how many percent the clock of one member may run faster than that of another.
+    /// The percentage by which one member's clock may run faster than another's.
     pub drift_percent: u32,
 }
 
@@ -37,24 +37,25 @@ pub struct Limits {
     /// Default: 1 s.
     ///
     /// Choose at least ten heartbeats, and more than the longest pause of a healthy process or
-    /// disk. If it is too short, such a pause deposes the leader; if it is long, writes stall for
-    /// longer after a machine fails. A leader whose process exits is replaced sooner, because its
-    /// connections break. With leases it must be the same on all members: a voter with a shorter
-    /// timeout breaks the lease.
+    /// disk. If the timeout is too short, such a pause deposes the leader. If it is long, writes
+    /// stall for longer after a machine fails. (A leader whose process exits is replaced sooner,
+    /// because its connections break.) With leases, all members need the same timeout, because a
+    /// voter with a shorter one could elect a new leader during the lease.
     pub election_timeout: Duration,
     /// The interval between a leader's heartbeats. Default: 100 ms.
     ///
-    /// Choose several round trips, and at most a tenth of the election timeout. When a leader's
-    /// connections break, the voters stand for election half a heartbeat apart, so an interval
-    /// below two round trips splits votes, and a long one delays the next leader.
+    /// Choose an interval of several round trips, but at most a tenth of the election timeout. When
+    /// a leader's connections break, the voters stand for election one after another, half a
+    /// heartbeat apart. With an interval below two round trips, their candidacies overlap and split
+    /// the votes. A long interval delays the election.
     pub heartbeat: Duration,
     /// The minimum delay before a member redials a peer; the actual delay is random, up to twice
     /// this value. Default: 100 ms. Keep it short, because a disconnected follower receives
     /// nothing.
     pub connect_retry: Duration,
     /// The timeout for the greetings on a new connection. Default: 5 s. If it is shorter than a
-    /// round trip under load, members never connect; if it is long, unknown peers can hold
-    /// connections that long.
+    /// round trip under load, members never connect. A long timeout lets unknown peers keep
+    /// connections open for that time.
     pub opening: Duration,
     /// How long a snapshot transfer may stall. Default: 10 s. After that the receiver closes the
     /// connection and the transfer restarts, so choose more than the longest pause of the sender's
@@ -65,15 +66,15 @@ pub struct Limits {
     pub append_size_max: usize,
     /// The largest frame that a member accepts from another one, in bytes. Default: 64 MiB.
     ///
-    /// The leader refuses proposals that do not fit. If a follower has a smaller limit than its
-    /// leader, it closes the connection at the first larger entry, each time, and never catches up.
+    /// The leader refuses proposals that do not fit. A follower with a smaller limit than its
+    /// leader closes the connection every time it receives a larger entry, and never catches up.
     pub frame_size_max: usize,
     /// The maximum number of unacknowledged frames of entries per follower. Default: 256. This
     /// limit and `inflight_bytes_max` define the window. The replication rate is at most the window
     /// size divided by the acknowledgement latency.
     pub inflight_max: usize,
-    /// The maximum bytes of unacknowledged entries per follower. Default: 64 MiB. This is the
-    /// memory that a slow follower can cost its leader; the last frame may exceed it.
+    /// The maximum bytes of unacknowledged entries per follower. Default: 64 MiB. This limits the
+    /// memory that a leader uses for a slow follower. The last frame sent may exceed the limit.
     pub inflight_bytes_max: usize,
     /// The maximum bytes of uncommitted items on the leader. Further proposals are refused as
     /// [`Full`](broadcast::Refusal::Full), but a single item is always accepted. Default: no limit,
@@ -84,9 +85,9 @@ pub struct Limits {
     /// A follower that needs an older entry gets a snapshot, so choose at least the number of
     /// entries written during a member's restart.
     pub recent_entries: usize,
-    /// The maximum total size of the delivered entries in memory, in bytes. Default: 64 MiB. This
-    /// limit or `recent_entries` applies, whichever is reached first. More entries are kept while a
-    /// member catches up: see [`Retention`].
+    /// The maximum total size of the delivered entries in memory, in bytes. Default: 64 MiB. Old
+    /// entries are dropped as soon as either this limit or `recent_entries` is exceeded. More
+    /// entries are kept while a member catches up: see [`Retention`].
     pub recent_bytes: usize,
 }
 

@@ -46,8 +46,8 @@ pub trait Message: Sized {
     /// If the frame is not a valid message.
     fn decode(frame: &Bytes) -> Result<Self, &'static str>;
 
-    /// Whether the dialling side sends this message. From the other side it is a protocol
-    /// violation, which closes the connection.
+    /// Whether only the dialling side may send this message. If the accepting side sends it, the
+    /// connection is closed for a protocol violation.
     fn is_asked(&self) -> bool;
 
     /// The dialler's first message, addressed to the member that it expects.
@@ -106,7 +106,7 @@ struct Link {
     /// Received bytes that do not form a complete frame yet.
     inbound: Inbound,
     /// Messages produced while handling the current input. They are sent together once the input is
-    /// handled, or earlier if the next message must wait for a different journal record (`gate`).
+    /// handled, or earlier if a new message has to wait for a journal record other than `gate`.
     outgoing: Vec<u8>,
     /// The journal record that must be durable before `outgoing` is sent.
     gate: Lsn,
@@ -116,7 +116,7 @@ struct Link {
     has_introduced: bool,
     /// Whether a control frame has arrived.
     is_answered: bool,
-    /// When this connection was marked for replacement by one with introductions.
+    /// When this connection was marked for replacement by a new one that starts with introductions.
     retired: Option<Time>,
 }
 
@@ -124,11 +124,13 @@ struct Link {
 pub enum Next<M> {
     /// The member with this id sent a message.
     Message(NodeId, M),
-    /// The connection that this member dialled to that member is ready for requests.
+    /// The connection that this member dialled to the member with this id is ready for requests.
     Ready(NodeId),
-    /// A member that dialled this one has greeted, and its earlier connections are closed.
+    /// A peer that dialled this member has sent its greeting. That peer's earlier connections are
+    /// now closed.
     Greeted,
-    /// The other member has introduced itself again: its admission or this member's has changed.
+    /// The peer has sent a new introduction, because the admission state of the peer or of this
+    /// member has changed.
     Changed,
     /// The other member sent a note.
     Note(Note),
@@ -155,18 +157,20 @@ pub struct Links {
     old_releases: SortedSet<NodeId>,
     patience: Patience,
     links: SortedMap<LinkId, Link>,
-    /// The connection that this member dialled to each other one, ready or not. A member is in this
-    /// map or in `retry`, never in both.
+    /// For each other member, the connection that this member dialled to it, ready or not. A member
+    /// is in this map or in `retry`, never in both.
     dialled: SortedMap<NodeId, LinkId>,
-    /// When [`Links::dial`] has work again, if the members stay the same.
+    /// The next time at which [`Links::dial`] has a member to dial, assuming that the membership
+    /// does not change.
     dial_at: Option<Time>,
-    /// The log index of the configuration that the connections follow, and whether it is final.
+    /// The log index of the configuration that the connections match, and whether that
+    /// configuration is final.
     followed: Option<(u64, bool)>,
     /// When to redial the members that were unreachable or whose connection broke.
     retry: SortedMap<NodeId, Time>,
     /// The number of the last connection that was dialled.
     numbers: u64,
-    /// Whether some `outgoing` may hold messages.
+    /// Whether the `outgoing` buffer of any connection may hold messages.
     is_unsent: bool,
 }
 
@@ -201,7 +205,7 @@ impl Links {
         self.dial_at = self.dial_at.and(Some(Time::ZERO));
     }
 
-    /// Dials every member that has no connection, unless its retry is not due yet.
+    /// Dials every member that has no connection, except those whose retry delay is still running.
     pub fn dial(&mut self, members: &Configuration, now: Time, out: &mut Vec<Output>) {
         self.retry.retain(|node, _| members.is_member(*node));
         let me = self.me;
@@ -239,7 +243,8 @@ impl Links {
 
     /// Closes the dialled connections to nodes that are no longer members.
     pub fn leave(&mut self, members: &Configuration, out: &mut Vec<Output>) {
-        // An empty member dials before it is added, to learn which ensemble it belongs to.
+        // A member with an empty disk dials even before it is added, to learn which ensemble it
+        // belongs to.
         let belongs = members.is_member(self.me) || self.admission.is_empty();
         let is_member = |node: NodeId| belongs && members.is_member(node);
         self.retry.retain(|node, _| is_member(*node));

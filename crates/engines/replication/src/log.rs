@@ -1,6 +1,6 @@
 //! The log: consecutive entries, of which the oldest are compacted away. Each entry has the term
-//! (or the engine's equivalent) of the leader that wrote it. Two logs with an entry of the same
-//! index and term are identical up to that entry.
+//! (or the engine's equivalent) of the leader that wrote it. If two logs have an entry with the
+//! same index and term, the logs are identical up to that entry.
 //!
 //! ```text
 //!            on the disk only      in memory
@@ -59,13 +59,15 @@ pub struct Log {
     delivered_weight: u64,
     /// The total size of the uncommitted entries, in bytes. A leader limits this size.
     uncommitted_bytes: usize,
-    /// Every configuration since the start of the log on disk, by the index that introduced it. The
-    /// last is in force; earlier ones are needed after a truncation and for sending a snapshot.
+    /// Every configuration since the start of the log on disk, with the index that introduced it.
+    /// The last configuration is in force. Earlier ones are needed after a truncation, and for
+    /// sending a snapshot.
     configurations: VecDeque<(u64, Arc<Configuration>)>,
     /// The last entry before the log on the disk.
     disk_base: u64,
-    /// Later positions that can become the base on disk once a checkpoint has reached them. They
-    /// are kept separately because the entries are no longer in memory by then.
+    /// Positions after `disk_base` that can become the base on disk once a checkpoint covers them.
+    /// They are recorded here because, by the time of the checkpoint, their entries are no longer
+    /// in memory.
     marks: Marks<Mark>,
     /// Which delivered entries stay in memory.
     pub retention: Retention,
@@ -82,14 +84,14 @@ struct Parts {
     applied: Zxid,
     /// Which delivered entries stay in memory.
     retention: Retention,
-    /// Finds the new members in an item that changes them.
+    /// Returns the new members if an item is a reconfiguration.
     names: fn(&[u8]) -> Option<Configuration>,
 }
 
 /// A member's log as stored on disk.
 pub struct Stored {
-    /// The positions at which the log may start. [`Log::open`] uses the latest one that `applied`
-    /// has reached.
+    /// The positions at which the log may start. [`Log::open`] uses the latest position that is not
+    /// after `applied`.
     pub bases: Vec<Base>,
     /// The slots by index, without a gap.
     pub slots: Vec<Slot>,
@@ -98,7 +100,8 @@ pub struct Stored {
 }
 
 impl Log {
-    /// Opens the log at startup. If the disk has none, the log starts with the members `initial`.
+    /// Opens the log at startup. If the disk has no log, creates one whose initial configuration is
+    /// `initial`.
     ///
     /// # Errors
     /// If the slots are not consecutive or cannot be decoded.
@@ -127,8 +130,8 @@ impl Log {
         Log::recover(Parts { base, slots, applied, retention: limits.retention(), names })
     }
 
-    /// Recovers the log from disk. Entries in the service's state were committed; only a leader
-    /// knows whether later ones are.
+    /// Recovers the log from disk. The entries that the service has already applied count as
+    /// committed. Only a leader can tell whether later entries are committed.
     ///
     /// # Errors
     /// If the slots are not consecutive or cannot be decoded.
@@ -162,8 +165,9 @@ impl Log {
         if log.last_at() < applied {
             return Err(format!("the state is at {applied}, the log ends at {}", log.last_at()));
         }
-        // Several slots can have the zxid of the service's state. The first of them holds the item
-        // with that zxid; the no-ops and configurations after it may never have been committed.
+        // Several slots can carry the zxid that the service last applied. Only the first of them
+        // holds the item with that zxid. The others are no-ops and configurations, and it is
+        // possible that they were never committed.
         let held = log.entries.partition_point(|entry| entry.at < applied);
         if applied > at && held < log.entries.len() {
             let held = index + held as u64 + 1;
@@ -226,7 +230,7 @@ impl Log {
         self.entry(index).map(|entry| entry.term)
     }
 
-    /// The zxid at an entry; that of the base if the entry is not in memory.
+    /// The zxid at an entry, or the base's zxid if the entry is not in memory.
     pub fn at(&self, index: u64) -> Zxid {
         self.entry(index).map_or(self.base.at, |entry| entry.at)
     }
@@ -280,11 +284,11 @@ impl Log {
         (last_term, last_index) >= (self.last_term(), self.last_index())
     }
 
-    /// The last entry up to `from` whose term is not later than `term`, and that entry's term;
-    /// `None` if that entry is compacted away.
+    /// The index and term of the last entry whose index is at most `from` and whose term is at most
+    /// `term`. `None` if that entry is compacted away.
     ///
-    /// Another log that has an entry of `term` at `from` can agree with this log only up to the
-    /// returned entry.
+    /// If another log's entry at the index `from` has the term `term`, the two logs can match only
+    /// up to the returned entry.
     pub fn find_conflict(&self, from: u64, term: u64) -> Option<(u64, u64)> {
         let mut index = from.min(self.last_index());
         loop {
@@ -296,7 +300,7 @@ impl Log {
         }
     }
 
-    /// The last entry that is not in memory, and its term. It was committed.
+    /// The index and term of the last entry that is no longer in memory. That entry is committed.
     pub fn base(&self) -> (u64, u64) {
         (self.base.index, self.base.term)
     }
@@ -351,9 +355,9 @@ impl Log {
         }
     }
 
-    /// Delivers the newly committed entries. Each delivery still waits until the entry's own
-    /// journal record is durable, because a quorum of other members may have stored the entry
-    /// before this member has.
+    /// Delivers the newly committed entries. Each delivery still waits until the entry is durable
+    /// in this member's journal. A quorum of other members can commit an entry before this member
+    /// has stored it.
     pub fn deliver(&mut self, journal: &Persisted, out: &mut Vec<Output>) {
         let due = self.offset(self.delivered)..self.offset(self.committed);
         self.delivered = self.committed;
@@ -391,7 +395,7 @@ impl Log {
         self.entries.range_mut(delivered..).for_each(|entry| entry.context = None);
     }
 
-    /// Drops delivered entries from memory beyond the limits of [`crate::Limits`].
+    /// Drops the oldest delivered entries from memory while they exceed [`crate::Limits`].
     fn trim(&mut self, journal: &Persisted) {
         while let Some(first) = self.entries.front().filter(|_| self.delivered > self.base.index)
             && let rest = self.delivered_weight - first.payload.weight()

@@ -1,6 +1,7 @@
-//! Positions that can become the log's base on disk once a checkpoint has reached them.
+//! Positions that can become the log's base on disk once a checkpoint covers them.
 //!
-//! They are kept separately because the entries are no longer in memory by then.
+//! The positions are recorded separately because, by the time of the checkpoint, their entries are
+//! no longer in memory.
 
 use std::collections::VecDeque;
 
@@ -36,7 +37,8 @@ impl<M> Marks<M> {
         self.marks.back()
     }
 
-    /// Takes the last position that is reached, and forgets those before it.
+    /// Removes and returns the last position that satisfies `is_reached`, and drops all earlier
+    /// ones.
     pub fn take_reached(&mut self, is_reached: impl Fn(&M) -> bool) -> Option<M> {
         let reached = self.marks.partition_point(is_reached);
         self.marks.drain(..reached).next_back()

@@ -1,4 +1,5 @@
-//! The sequence numbers of a member's journal, and the register that names its history.
+//! The sequence numbers of a member's journal, and the register that records the state from which
+//! the member's log started.
 
 use base::Lsn;
 use broadcast::{Output, Record};

@@ -1,9 +1,9 @@
-//! Read index and leases: they determine when a read may run if it must see all earlier commits or
-//! proposals.
+//! Read index and leases: decides when a read may run. Depending on its level, a read must see all
+//! earlier commits or all earlier proposals.
 //!
 //! A linearizable read records the commit index when it arrives. A quorum must then acknowledge a
-//! heartbeat round, which proves that no other leader had committed more. The read may run on any
-//! member that has applied the recorded index.
+//! heartbeat round. This proves that, when the read arrived, no other leader had committed later
+//! entries. The read may run on any member that has applied the recorded index.
 //!
 //! ```text
 //! commit index is 7 | a read arrives: notes 7, begins round 12
@@ -14,7 +14,8 @@
 //!   earlier leaders have committed.
 //! - A read that must see earlier *proposals* waits until they are committed, and then proceeds as
 //!   a linearizable read.
-//! - A lease replaces the round: while it lasts, the voters elect no other leader.
+//! - A leader with a lease skips the heartbeat round, because the voters elect no other leader
+//!   until the lease expires.
 //!
 //! Source: Ongaro, "Consensus: bridging theory and practice", 2014, section 6.4.
 
@@ -25,8 +26,8 @@ use broadcast::{Context, LinkId, Output, ReadLevel};
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// A leader's pending reads, queued by what they wait for, and its heartbeat rounds.
-/// Invariant: answered <= round, and each queue is in completion order.
+/// A leader's heartbeat rounds and pending reads. The reads are queued by the condition that they
+/// wait for. Invariant: `answered <= round`, and the reads in each queue complete in queue order.
 #[derive(Clone, Debug, Default, Hash)]
 pub struct Reads {
     /// Linearizable reads that wait until an entry of this leader is committed.
@@ -40,10 +41,10 @@ pub struct Reads {
     /// Confirmed reads. They stay here until [`Reads::respond`] is called, while the same input is
     /// being handled.
     ready: Vec<(Reader, Zxid)>,
-    /// The last round that was sent; each heartbeat is one.
+    /// The last round that was sent. Each heartbeat starts a round.
     round: u64,
-    /// The last round that was sent for pending reads. The next such round starts only when this
-    /// one is acknowledged, so that reads share rounds under load.
+    /// The last round that was sent for pending reads. The next round for reads starts only after a
+    /// quorum has acknowledged this one, so that many reads share a round under load.
     for_reads: u64,
     /// The last round that a quorum has answered.
     answered: u64,
@@ -79,7 +80,8 @@ pub enum Reader {
 /// are valid on their connection only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadIndex {
-    /// From a follower to its leader: for a read of its service, or once after a snapshot.
+    /// From a follower to its leader. The follower sends it for each read of its service, and once
+    /// after it has installed a snapshot.
     Request {
         /// Identifies the request; never reused.
         number: u64,
@@ -96,7 +98,8 @@ pub enum ReadIndex {
 }
 
 impl ReadIndex {
-    /// Appends the message, with the engine's frame kinds for a request and a response.
+    /// Appends the message. The caller passes the engine's two frame kinds: one for a request, and
+    /// one for a response.
     #[inline]
     pub fn put(&self, [request, response]: [u8; 2], out: &mut Vec<u8>) {
         match *self {
@@ -157,7 +160,7 @@ impl Reads {
         self.proposed.push_back((reader, index));
     }
 
-    /// Takes a linearizable read. With a lease it is confirmed at once.
+    /// Accepts a linearizable read. If the leader holds a lease, the read is confirmed at once.
     pub fn ask(&mut self, reader: Reader, standing: &Standing, now: Time) {
         if standing.committed < standing.first {
             return self.early.push_back(reader);
@@ -240,5 +243,5 @@ impl Reads {
     }
 }
 
-/// How many round start times are kept. The lease of an older round would have expired.
+/// How many round start times are kept. A lease based on an older round would already have expired.
 const ROUNDS_MAX: usize = 1024;

@@ -1,8 +1,8 @@
 //! Which delivered entries a log keeps in memory for lagging members.
 //!
-//! A member that receives a snapshot needs all entries written in the meantime. On a busy ensemble
-//! these exceed the normal limit; if they were dropped, the member would receive one snapshot after
-//! another and never serve.
+//! A member that receives a snapshot also needs all entries written during the transfer. On a busy
+//! ensemble these entries exceed the normal limit. If they were dropped, the member would receive
+//! one snapshot after another and never serve.
 
 /// The [`Limits`](crate::Limits) for delivered entries, and the exception for a member that is
 /// catching up.
@@ -12,9 +12,9 @@ pub struct Retention {
     pub entries: usize,
     /// How many bytes they may take.
     pub bytes: usize,
-    /// A member that is catching up needs the entries after this index. They are kept however many
-    /// there are, as long as their size stays within four times `bytes`. The log resets this field
-    /// on each delivery, so the value cannot persist after a role change.
+    /// A member that is catching up needs the entries after this index. These entries are exempt
+    /// from the `entries` limit, and may take up to four times `bytes`. The log resets this field
+    /// on each delivery, so a stale value cannot survive a role change.
     pub needed_behind: Option<u64>,
 }
 

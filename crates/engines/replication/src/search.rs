@@ -1,5 +1,5 @@
-//! Decides when a long search for a leader is reported to operators: first after a quiet period,
-//! then each time its duration has doubled.
+//! Decides when to tell operators that a search for a leader is taking long. The first report comes
+//! after a quiet period, and another one each time the duration of the search has doubled.
 
 use base::Time;
 use std::time::Duration;

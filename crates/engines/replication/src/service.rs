@@ -1,4 +1,4 @@
-//! The side of a leader-based engine that faces its service: views, forwarded requests and the
+//! The interface between a leader-based engine and its service: views, forwarded requests and the
 //! reads of a follower.
 //!
 //! ```text
@@ -8,8 +8,9 @@
 //!   ReadRequested ----->   | ---- Request ----> |
 //!   ReadReady <---------   | <--- Response ---- |  once a quorum has confirmed the leadership
 //! ```
-//! Invariant: the service is a replica only while the member follows a leader on one connection.
-//! Messages on a lost connection are lost too, and the service learns that from the new view.
+//! Invariant: the service is a replica only as long as the member follows a leader on the same
+//! connection. If that connection breaks, the messages in flight are lost, and a new view tells the
+//! service so.
 
 use crate::catch_up::CatchUp;
 use crate::links::{Links, Message};
@@ -41,8 +42,8 @@ struct Following {
     leader: Option<(NodeId, LinkId)>,
     /// The service's reads that wait for the leader's response, by request number.
     reads: SortedMap<u64, Context>,
-    /// Answers from the primary, oldest first, each with the log index that must be delivered
-    /// before the answer.
+    /// Answers from the primary, oldest first. Each has a log index, and is held back until the log
+    /// is delivered up to that index.
     answers: VecDeque<(u64, Bytes)>,
     /// Whether this leader has sent a snapshot.
     has_fetched: bool,
@@ -97,9 +98,9 @@ impl Service {
         }
     }
 
-    /// Stops the service without a change of role, as during a snapshot or leadership transfer.
-    /// Pending answers are dropped, because the entries that they wait for may never be delivered
-    /// individually.
+    /// Stops the service without a change of role, for example during a snapshot or leadership
+    /// transfer. Pending answers are dropped: each one waits for the delivery of a log entry, and
+    /// that entry may now never be delivered on its own.
     pub fn suspend(&mut self, out: &mut Vec<Output>) {
         self.following.answers.clear();
         self.set_view(View::WithoutQuorum, out);
@@ -128,7 +129,8 @@ impl Service {
         }
     }
 
-    /// Hands a leader's service a forwarded request, or holds it until the service is primary.
+    /// Passes a forwarded request to the leader's service, or holds the request until the service
+    /// is primary.
     #[inline]
     pub fn forwarded(&mut self, node: NodeId, from: LinkId, letter: Bytes, out: &mut Vec<Output>) {
         if self.is_primary() {
@@ -138,7 +140,7 @@ impl Service {
         }
     }
 
-    /// Hands the primary a replica's response to a heartbeat.
+    /// Passes a replica's heartbeat response to the primary.
     pub fn touched(&self, node: NodeId, from: LinkId, letter: Bytes, out: &mut Vec<Output>) {
         if self.is_primary() {
             out.push(Output::HeartbeatHeard { from, node, letter });
@@ -158,7 +160,8 @@ impl Service {
         }
     }
 
-    /// Records a commit index from the leader. The first one is the target for catching up.
+    /// Records a commit index from the leader. The follower counts as caught up once it reaches the
+    /// first commit index that the leader sent.
     #[inline]
     pub fn note_commit(&mut self, commit: u64) {
         self.following.catch_up.note_commit(commit);
@@ -182,8 +185,9 @@ impl Service {
         is_from_leader
     }
 
-    /// Whether a follower that has delivered the log up to this index and zxid has caught up. After
-    /// a snapshot this first asks the leader for its commit position, once `gate` is durable.
+    /// Whether the follower has caught up, given the index and zxid up to which it has delivered
+    /// the log. After a snapshot, this method first asks the leader for its commit position. That
+    /// request is sent once `gate` is durable.
     pub fn catch_up<M: Message + From<ReadIndex>>(
         &mut self,
         (committed, at): (u64, Zxid),
@@ -215,7 +219,7 @@ impl Service {
         }
     }
 
-    /// Hands the service the answers that waited for entries up to `committed`.
+    /// Passes to the service the answers that were waiting for entries up to `committed`.
     #[inline]
     pub fn release_answers(&mut self, committed: u64, out: &mut Vec<Output>) {
         let answers = &mut self.following.answers;

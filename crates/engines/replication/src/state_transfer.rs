@@ -1,4 +1,5 @@
-//! State transfer: a member whose next entry is compacted away receives a snapshot instead.
+//! State transfer: if the next entry that a member needs has been compacted away, the member
+//! receives a snapshot instead.
 //!
 //! 1. The sender announces the snapshot in a message. The connection then carries the snapshot in
 //!    the host's format, and after the snapshot it carries messages again.
@@ -88,8 +89,8 @@ impl<B> Fetching<B> {
     }
 
     /// Handles a snapshot that the host has refused. Returns whether the engine must close the
-    /// connection. A complete snapshot has already replaced the old state, so failing to store it
-    /// is fatal.
+    /// connection. If the whole snapshot had arrived, it has already replaced the old state, so the
+    /// failure to store it is fatal.
     pub fn refused(&mut self, link: LinkId, reason: &str, out: &mut Vec<Output>) -> bool {
         let Some(fetch) = self.on(link) else { return false };
         if fetch.is_complete {

@@ -9,7 +9,8 @@ use base::NodeId;
 use bytes::Bytes;
 use trace::view::{MessageView, list};
 
-/// Decodes the frames in `bytes`: control frames here, and an engine's messages with `view`.
+/// Decodes the frames in `bytes`. This function decodes control frames itself, and passes the
+/// engine's messages to `view`.
 pub fn decode<M: Message>(bytes: &Bytes, view: fn(&M) -> Option<MessageView>) -> Vec<MessageView> {
     let decode = |frame: Bytes| match Control::begins(&frame) {
         true => Control::decode(&frame).ok().map(|it| control(&it)),
@@ -91,7 +92,7 @@ pub fn snapshot() -> MessageView {
     MessageView::new("Snapshot", about)
 }
 
-/// What these entries hold: the zxid of each one's last transaction, or its kind.
+/// Describes these entries, each by the zxid of its last transaction or by its kind.
 #[must_use]
 pub fn entries(entries: &[Entry]) -> String {
     list(entries.iter().map(|entry| match entry.payload {

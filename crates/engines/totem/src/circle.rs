@@ -3,8 +3,8 @@
 //! The same rules apply while a ring is starting (`recovery`) and after it is installed
 //! (`operational`); only the content of the packets differs. Source: Amir et al., "The Totem
 //! Single-Ring Ordering and Membership Protocol", 1995, section 4. Deviations: flow control counts
-//! bytes, and the token records up to which packet each member has stored everything, in addition
-//! to the packet up to which all members have received everything.
+//! bytes instead of messages. In addition to the packet up to which all members have received
+//! everything, the token records the packet up to which each member has stored everything.
 
 use crate::config::Limits;
 use crate::frames::WANTED_MAX;
@@ -23,7 +23,8 @@ pub(crate) struct Circle {
     /// The members, in the order in which the token visits them.
     pub(crate) members: Vec<NodeId>,
     pub(crate) store: Store,
-    /// All packets up to here have been delivered, or only carried packets of older rings.
+    /// Every packet up to this sequence number has been delivered, or was skipped because it only
+    /// wrapped a packet of an older ring.
     pub(crate) delivered: u64,
     /// The last packet that completed a message.
     pub(crate) last_message: u64,
@@ -54,8 +55,8 @@ struct Left {
     safe: u64,
 }
 
-/// How often a member has requested retransmissions since its aru (all received up to) last
-/// advanced.
+/// How often a member has requested retransmissions since its aru last advanced. The aru ("all
+/// received up to") is the sequence number up to which the member has every packet.
 #[derive(Clone, Copy, Debug, Default, Hash)]
 struct Asked {
     aru: u64,
@@ -85,7 +86,7 @@ pub(crate) struct Visit {
     pub(crate) is_back: bool,
     /// Whether no member has sent anything for a whole rotation, and all members have all packets.
     pub(crate) is_quiet: bool,
-    /// Whether `safe` is unchanged since the previous visit, so that all members know it.
+    /// Whether all members already know `safe`, because it is unchanged since the previous visit.
     pub(crate) is_told: bool,
     /// The number of retransmitted packets.
     pub(crate) resent: u64,
@@ -138,7 +139,7 @@ impl Circle {
         successor(&self.members, me)
     }
 
-    /// Accepts a token and returns whether it is new. Duplicates and older tokens are not.
+    /// Accepts a token and returns whether it is new, rather than a duplicate or an older token.
     ///
     /// # Errors
     /// If the token's numbers contradict the local state, so that no member can have sent it.
@@ -159,8 +160,9 @@ impl Circle {
         Ok(true)
     }
 
-    /// Whether a packet proves that the token has moved on since it left this member. An older
-    /// packet may just have been delayed.
+    /// Whether a packet proves that the next member has received the token from this member. A
+    /// packet that got its sequence number before the token left proves nothing, because the packet
+    /// may just have been delayed.
     pub(crate) fn is_news(&self, packet: &Packet) -> bool {
         packet.seq > self.left.seq
     }
@@ -175,20 +177,21 @@ impl Circle {
         source: &mut impl Source,
         packets: &mut Vec<Bytes>,
     ) -> Visit {
-        // All members have the packets up to a number if the aru had reached that number both when
-        // the token left and after a full rotation. A token that this member has kept holding has
-        // not made a rotation.
+        // A packet is known to be on all members if the token's aru covered it twice: when the
+        // token left, and again after a full rotation. If this member has kept the token since its
+        // last visit, there was no rotation.
         let is_back = token.hop > self.left.hop;
         let received = if is_back { self.left.aru.min(token.aru.upto) } else { 0 };
         let safe = self.safe_by(me, token);
         self.store.release(received.min(self.delivered));
 
-        // A member's backlog counts for at most one full window. Busy members thus get equal
-        // shares, and a member with little to send does not have to wait.
+        // Each member's backlog is capped at one window. Busy members thus get equal shares of the
+        // window, and a member with little to send does not have to wait.
         let counted = |source: &_| Source::backlog(source).min(limits.window as u64);
         let before = self.sent_meanwhile(token);
         // Every member may send at least one packet. Otherwise a member with little to send would
-        // starve, because busy members fill the window and overshoot it by part of a packet.
+        // starve, because busy members use up the whole window, and even exceed it by part of a
+        // packet.
         let mut quota = self.quota(token, counted(source), limits).saturating_sub(before).max(1);
         let mut sent = self.resend(token, received, quota, packets);
         let resent = packets.len() as u64;
@@ -258,12 +261,14 @@ impl Circle {
         let mut sent = 0;
         self.resent = self.resent.split_off(&(received + 1));
         token.wanted.retain(|seq| {
-            // Always send at least one, or a full window would never drain.
+            // Always retransmit at least one packet, even if the window is full. Otherwise the
+            // window would never drain.
             let Some(packet) = self.store.get(*seq).filter(|_| sent == 0 || sent < quota) else {
                 return *seq > received;
             };
-            // This member's last retransmission of the packet did not help. It may be unable to
-            // reach the requester, so it leaves the retransmission to another member.
+            // This member retransmitted the packet on the token's previous visit, and the requester
+            // still lacks it. The path from this member to the requester may be broken, so let
+            // another member retransmit the packet this time.
             if self.resent.remove(seq) {
                 return true;
             }

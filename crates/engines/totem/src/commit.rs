@@ -1,9 +1,10 @@
 //! Commit: the commit token of a new ring makes two rotations before any member uses the ring.
 //!
 //! The node with the smallest id creates the commit token. In the first rotation, each member adds
-//! the state of its old ring, so when the token returns, all members have agreed to exactly this
-//! ring. In the second rotation, each member learns of this agreement and enters recovery. If the
-//! token is lost in the meantime, the ring is abandoned, and the next ring gets a larger number.
+//! the state of its old ring and thereby agrees to the new ring. When the token returns, all
+//! members have agreed to exactly this ring. In the second rotation, each member learns of this
+//! agreement and enters recovery. If the token is lost in the meantime, the ring is abandoned, and
+//! the next ring gets a larger number.
 
 use crate::circle::{Circle, successor};
 use crate::contract::Output;
@@ -55,9 +56,9 @@ impl Ring {
                 if is_agreed && commit.ring.seq > self.circle.id.seq && !commit.is_complete() {
                     self.commits(now, commit, out);
                 } else if commit.ring.seq > self.highest {
-                    // The other members are waiting for this node, but its sets of known and failed
-                    // nodes have changed since it agreed. A Join with their ring number makes them
-                    // abandon that ring.
+                    // The other members are waiting for this node to commit, but its sets of known
+                    // and failed nodes have changed since it agreed. Send a Join that carries the
+                    // new ring's number, so that the other members abandon the new ring.
                     self.highest = commit.ring.seq;
                     self.send_join(now, out);
                 }
@@ -120,8 +121,8 @@ impl Ring {
         }
     }
 
-    /// Sends a token to the next member, and schedules a retransmission in case there is no
-    /// evidence that it arrived.
+    /// Sends a token to the next member, and schedules a retransmission. The token is retransmitted
+    /// unless this member sees evidence that it arrived.
     pub(crate) fn pass(&mut self, now: Time, to: NodeId, datagram: Bytes, out: &mut Vec<Output>) {
         self.copy = Some((to, datagram.clone()));
         self.timers.set(Timer::Retransmit, now + self.config.timing.retransmit);

@@ -15,8 +15,9 @@ pub struct Config {
     /// Whether the host reports durable messages with [`Input::Stored`](crate::Input::Stored).
     /// Otherwise a message counts as stored as soon as it is received.
     pub stores: bool,
-    /// Whether messages that are still unsent when a ring breaks are sent in the next ring.
-    /// Otherwise they are dropped, which suits hosts whose messages are valid in only one ring.
+    /// Whether messages that are still unsent when a ring breaks are sent in the next ring. If
+    /// false, they are dropped. Set it to false if the host's messages are valid only in the ring
+    /// for which they were submitted.
     pub carries_over: bool,
     /// Timeouts and intervals.
     pub timing: Timing,
@@ -34,7 +35,7 @@ pub struct Timing {
     /// The token timeout. After this long without the token, a member considers it lost and the
     /// ring broken.
     pub token: Duration,
-    /// After this long without any activity on the ring, a member retransmits the token that it
+    /// How long a member waits for any activity on the ring before it retransmits the token that it
     /// sent last.
     pub retransmit: Duration,
     /// The interval between Join messages in the gather state.
@@ -66,8 +67,8 @@ pub struct Limits {
     pub window: usize,
     /// The maximum size of a message.
     pub message: usize,
-    /// The number of datagrams that one member may lag behind before the others stop sending new
-    /// ones.
+    /// The number of datagrams by which one member may lag. If a member lags further, the other
+    /// members stop sending new datagrams.
     pub unstable: u64,
 }
 

@@ -28,8 +28,8 @@ pub enum Input {
     },
     /// Another node has become reachable. That node has missed this member's earlier announcements.
     Opened,
-    /// Only these nodes may be in a ring with this one. Until this input is given, any node may
-    /// join.
+    /// Only these nodes may be in a ring with this member. Until the host gives this input, any
+    /// node may join.
     Allowed(BTreeSet<NodeId>),
     /// The nodes to prefer: if some nodes cannot reach each other, nodes outside this set are
     /// excluded first.
@@ -80,16 +80,16 @@ pub enum Output {
         /// The datagram.
         datagram: Bytes,
     },
-    /// Persist this ring number in place of the previous one, then report [`Input::Reserved`]. The
-    /// next start needs the number to ensure that no ring id is reused.
+    /// Persist this ring number in place of the previous one, then report [`Input::Reserved`].
+    /// After a restart, the member needs the number to avoid reusing a ring id.
     Reserve {
         /// The number.
         number: u64,
     },
     /// Deliver the next message in the total order.
     Deliver(Delivery),
-    /// All members have the messages of the packets up to `seq`. If the members store messages,
-    /// these messages are on their disks.
+    /// All members have the messages of the packets up to `seq`. If the members are configured to
+    /// store messages, all of them have these messages on disk.
     Safe {
         /// The last packet.
         seq: u64,
@@ -102,8 +102,8 @@ pub enum Output {
         number: u64,
     },
     /// The transitional configuration: the ring has broken, and only these members continue
-    /// together. Members outside this list may lack the messages that are delivered next, and some
-    /// earlier messages may be lost on all members.
+    /// together. The old ring's other members may lack the messages that are delivered next. Some
+    /// earlier messages may have been lost by all members.
     Transitional {
         /// The members of the old ring that also belong to the next one.
         members: Vec<NodeId>,
@@ -149,8 +149,8 @@ pub enum Event {
         /// The member.
         node: NodeId,
     },
-    /// A node is reachable, but does not agree on the next ring's members or cannot reach all other
-    /// nodes. The other nodes continue without it for now.
+    /// A reachable node was excluded, because it does not agree on the next ring's members or
+    /// cannot reach all other nodes. The other nodes continue without it until they try again.
     PutOff {
         /// The node.
         node: NodeId,

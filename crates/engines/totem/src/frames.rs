@@ -1,8 +1,8 @@
 //! The wire format of the datagrams: one byte for the kind, then the fields. All numbers are
 //! little-endian.
 //!
-//! Decoders never panic. They allocate according to the bytes present, not according to a claimed
-//! length.
+//! Decoders never panic. The memory that they allocate depends on the bytes actually received, not
+//! on what a length field claims.
 
 #[cfg(test)]
 mod tests;

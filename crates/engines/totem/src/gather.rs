@@ -27,7 +27,7 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug, Hash)]
 pub(crate) struct Ban {
     pub(crate) until: Time,
-    /// From this time on, a join from the node ends the ban early.
+    /// From this time on, a Join from the node ends the ban early.
     lenient_from: Time,
 }
 
@@ -47,14 +47,14 @@ pub(crate) struct Gather {
     pub(crate) failed: SortedSet<NodeId>,
     /// The nodes that have announced exactly these sets.
     agreed: SortedSet<NodeId>,
-    /// For this node and each node that has sent a Join in this gather: the nodes from which it
-    /// receives messages.
+    /// For each node, the nodes from which it receives messages. The map has an entry for this
+    /// node, and one for each node that has sent a Join in this gather.
     hears: SortedMap<NodeId, SortedSet<NodeId>>,
     /// Whether this node has waited long enough for nodes that have not responded yet.
     has_settled: bool,
     /// Whether this node has already waited once for the others to proceed.
     has_waited: bool,
-    /// The nodes to exclude last.
+    /// The preferred nodes, which are excluded only after all others.
     vital: SortedSet<NodeId>,
 }
 
@@ -100,9 +100,9 @@ impl Gather {
         }
     }
 
-    /// A fully connected subset of the members. Nodes are removed one at a time: non-vital nodes
-    /// first, then the node with the fewest links, then the largest id. All nodes therefore choose
-    /// the same subset.
+    /// A fully connected subset of the members. Nodes are removed one at a time until the rest are
+    /// fully connected. Non-vital nodes are removed first. Ties are broken by the fewest links, and
+    /// then by the largest id. The order is deterministic, so all nodes choose the same subset.
     fn circle(&self) -> SortedSet<NodeId> {
         let mut circle = self.members();
         loop {
@@ -122,8 +122,8 @@ impl Gather {
     fn missing(&self) -> Option<Vec<NodeId>> {
         let members = self.members();
         if self.is_agreed() {
-            // The future representative may still be waiting for other nodes, but must not wait
-            // indefinitely.
+            // The future representative may still be waiting for other nodes, so give it one more
+            // timeout. After that, exclude it.
             let first = members.first().filter(|first| **first != self.me && self.has_waited)?;
             return Some(vec![*first]);
         }
@@ -132,7 +132,8 @@ impl Gather {
             let without = if circle == members { &self.agreed } else { &circle };
             return Some(members.difference(without).copied().collect());
         }
-        // The others will continue without this node, and will announce that.
+        // This node is not in the fully connected subset. The others will continue without it, so
+        // first wait for their announcement.
         let is_lost = |node: &&NodeId| !self.is_linked(self.me, **node);
         self.has_waited.then(|| members.iter().filter(is_lost).copied().collect())
     }
@@ -223,9 +224,9 @@ impl Ring {
         self.highest = self.highest.max(join.highest);
         self.reserve(out); // during gather, so the disk causes no delay later
         if self.has_member(from) {
-            // Bans must end at the same time on all members. If each member started a full-length
-            // ban when it learned of another member's ban, the members would keep renewing each
-            // other's bans.
+            // A ban must end at the same time on all members, so adopt only its remaining time. If
+            // each member started a full-length ban when it learned of another member's ban, the
+            // members would keep renewing each other's bans.
             for (node, left) in join.expelled.iter().filter(|(node, _)| **node != me) {
                 let time = Duration::from_millis(*left).min(self.config.timing.quarantine);
                 if self.expelled.len() < MEMBERS_MAX {
@@ -247,12 +248,12 @@ impl Ring {
         join.highest < self.circle.id.seq && self.has_member(from)
     }
 
-    /// When another node has banned this node, bans that node for the same remaining time, so that
-    /// both retry together. With independent timers, one side would always retry while the other
-    /// still ignores it.
+    /// If another node has banned this node, this node bans it in return for the same remaining
+    /// time, so that both retry together. With independent timers, each side would always retry
+    /// while the other side is still ignoring it.
     pub(crate) fn is_put_off(&mut self, now: Time, from: NodeId, join: &Join) {
-        // Ignore a late Join from before this ring: a ban would make this node drop the sender's
-        // tokens.
+        // Ignore a late Join from before this ring. Banning its sender, which is now a member,
+        // would make this node drop that member's tokens.
         let is_old = self.is_operational() && self.is_before_this_ring(from, join);
         if let Some(left) = join.expelled.get(&self.config.me).filter(|_| !is_old) {
             let time = Duration::from_millis(*left).min(self.config.timing.quarantine);
@@ -263,10 +264,10 @@ impl Ring {
         }
     }
 
-    /// Lifts a ban that is about to end when a Join arrives from the banned node. Both sides time a
-    /// ban on their own clocks, so the side with the faster clock sends a Join first. If this node
-    /// ignored that Join, the sender would ban this node for twice as long and would then be early
-    /// again, so the two rings would never merge.
+    /// Lifts a ban that is about to end, when a Join arrives from the banned node. Each side times
+    /// the ban on its own clock, so the side with the faster clock sends a Join slightly early. If
+    /// this node ignored that Join, the sender would ban this node for twice as long. The sender's
+    /// next Join would be early again, so the two rings would never merge.
     pub(crate) fn lift_ending_ban(&mut self, now: Time, from: NodeId, join: &Join) {
         let is_ending = self.expelled.get(&from).is_some_and(|ban| now >= ban.lenient_from);
         if is_ending && !join.failed.contains(&self.config.me) {
@@ -301,7 +302,7 @@ impl Ring {
         if join.failed.contains(&me) {
             failed.insert(from);
         } else if is_member {
-            // Nodes of other rings cannot declare members of this ring failed.
+            // A node from another ring may not declare members of this ring failed.
             failed.extend(&join.failed);
         }
         if nodes == gather.nodes && failed == gather.failed {
@@ -375,5 +376,5 @@ impl Ring {
 
 /// The maximum exponent of the ban's exponential backoff.
 const PUT_OFF_MAX: u32 = 16;
-/// A ban tolerates clocks whose rates differ by one part in this many.
+/// A ban tolerates clocks whose rates differ by up to `1 / DRIFT_DIVISOR`.
 const DRIFT_DIVISOR: u32 = 8;

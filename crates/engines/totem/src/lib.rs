@@ -9,8 +9,8 @@
 //!    passes the token on.
 //! 3. Each member delivers the packets in sequence order (*agreed* delivery). A member that misses
 //!    a packet adds a request to the token, and any member that has the packet retransmits it.
-//! 4. The token also carries how far each member has stored the packets. Once all members have a
-//!    message, the ring reports it as *safe*.
+//! 4. The token also records the packet up to which each member has stored everything. Once all
+//!    members have a message, the ring reports the message as *safe*.
 //!
 //! When the token is lost, or a node joins or leaves, the nodes form a new ring. They agree on its
 //! members (*gather*), confirm it with a commit token (*commit*), and exchange the packets of the
@@ -38,11 +38,11 @@
 //! - **Time.** Pass [`Input::TimerExpired`] to the ring when its deadline is reached. All members
 //!   need the same [`Timing`] and [`Limits`].
 //! - **Disk.** Persist the number from [`Output::Reserve`], confirm it with [`Input::Reserved`],
-//!   and pass it to [`Ring::start`] after a restart. With [`Config::stores`], also report with
-//!   [`Input::Stored`] which delivered messages are durable.
+//!   and pass it to [`Ring::start`] after a restart. If [`Config::stores`] is set, also use
+//!   [`Input::Stored`] to report which delivered messages are durable.
 //! - **Messages.** Submit them with [`Input::Submitted`], and apply each [`Output::Deliver`] in
-//!   order. For [`Guarantee::Safe`], hold the message and all later ones back until
-//!   [`Output::Safe`] covers it.
+//!   order. If a message requests [`Guarantee::Safe`], hold it back, along with all later messages,
+//!   until [`Output::Safe`] covers it.
 //! - **Membership.** [`Output::Transitional`] and [`Output::Regular`] report changes.
 //!   [`Input::Allowed`] restricts which nodes may join, and [`Input::Leave`] leaves gracefully.
 //!
@@ -67,7 +67,8 @@
 //!   between.
 //! - A message that is reported as safe is on every member of the ring. If the ring breaks, each
 //!   member that does not crash still delivers it.
-//! - A replica commits an entry only after all members of a ring with a quorum have it on disk.
+//! - A replica commits an entry only in a ring that contains a quorum, and only after all members
+//!   of that ring have the entry on disk.
 //!
 //! # Sources
 //! - The ring: Amir, Moser, Melliar-Smith, Agarwal, Ciarfella, "The Totem Single-Ring Ordering and
@@ -78,10 +79,12 @@
 //!
 //! # Deviations from the 1995 paper
 //! - Flow control counts bytes, not messages.
-//! - The token carries how far each member has stored the packets, so "safe" can mean "on every
-//!   disk". Members also send this information directly, without waiting for the token.
+//! - The token records the packet up to which each member has stored everything, so "safe" can mean
+//!   "on every disk". Members also send this information to each other directly, without waiting
+//!   for the token.
 //! - An idle token stays with the last sender, and other members request it when they need it. If
-//!   members store messages, a sole sender keeps the token between its messages.
+//!   members store messages and only one member is sending, that member keeps the token between its
+//!   messages.
 //! - A ring is formed only from nodes that can all reach each other.
 //! - A node that stalls the ring, or cannot reach all members, is banned for a while.
 //!

@@ -43,8 +43,9 @@ impl Message {
     }
 }
 
-/// A member's messages to all members. Only the token holder may send new packets, with the next
-/// sequence numbers, so all members order them identically.
+/// One member's messages, broadcast to all members. Only the token holder may send new packets, and
+/// it gives them the next sequence numbers. All members therefore put the packets in the same
+/// order.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Packet {
     pub(crate) ring: RingId,
@@ -62,11 +63,11 @@ pub(crate) struct Packet {
 pub(crate) enum Kind {
     /// New messages. The token is passed on.
     New,
-    /// New messages. The token stays with the sender, or at least returns to it before any other
-    /// member sends.
+    /// New messages from a sole sender. The sender keeps the token, or at least gets it back before
+    /// any other member sends.
     Lone,
-    /// A packet of an older ring, retransmitted during recovery so that its members reach the same
-    /// state before the new ring starts.
+    /// A packet of an older ring. It is retransmitted during recovery, so that the members of the
+    /// older ring reach the same state before the new ring starts.
     Recovered,
 }
 
@@ -92,8 +93,8 @@ pub(crate) struct Token {
     pub(crate) backlog: u64,
     /// During recovery: the number of members that still have old packets to retransmit.
     pub(crate) recovering: u64,
-    /// The retransmission list: packets that some member lacks. Any member that has one retransmits
-    /// it.
+    /// The retransmission list: packets that some member lacks. Any member that has a listed packet
+    /// retransmits it.
     pub(crate) wanted: Vec<u64>,
 }
 
@@ -159,10 +160,10 @@ pub(crate) struct Past {
     pub(crate) aru: u64,
     /// The last packet that it has.
     pub(crate) high: u64,
-    /// The member knows that all members of that ring have stored all packets up to here.
+    /// All members of the old ring have stored all packets up to here, as far as this member knows.
     pub(crate) safe: u64,
-    /// The senders whose messages must be delivered even after a gap, because some member may
-    /// already have delivered them. See `recovery`.
+    /// The senders whose messages must be delivered even if they follow a missing packet, because
+    /// some member may already have delivered them. See `recovery`.
     pub(crate) obliged: SortedSet<NodeId>,
 }
 

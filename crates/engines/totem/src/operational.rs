@@ -47,8 +47,8 @@ impl Ring {
         if next == self.config.me {
             return self.turn(now, token, out);
         }
-        // The token has already been processed here. A second visit now would look like a full
-        // rotation, and this member would discard packets that others lack.
+        // Only forward the token, because this member has already processed it. Processing it again
+        // would look like a full rotation, and this member would discard packets that others lack.
         self.forward(now, token, next, out);
         self.want_token(now, out); // the token does not show this backlog yet
     }
@@ -123,7 +123,7 @@ impl Ring {
         }
     }
 
-    /// Delivers all messages that follow without a gap.
+    /// Delivers the next messages, up to the first missing packet.
     pub(crate) fn deliver(&mut self, out: &mut Vec<Output>) {
         while let Some(packet) = self.circle.store.get(self.circle.delivered + 1).cloned() {
             self.circle.delivered += 1;
@@ -155,9 +155,10 @@ impl Ring {
         }
     }
 
-    /// Tracks the member that is delaying the ring, and expels it if it makes no progress.
-    /// Receiving and storing are tracked separately: on a busy ring some member always lacks a
-    /// packet briefly, and that must not mask a stalled disk.
+    /// Tracks the member that is delaying the ring, and expels it if it makes no progress. Progress
+    /// in receiving and progress in storing are tracked separately. On a busy ring there is always
+    /// some member that briefly lacks a packet, and such a member must not hide another one whose
+    /// disk has stalled.
     fn watch(&mut self, now: Time, marks: [Mark; 2], out: &mut Vec<Output>) {
         let me = self.config.me;
         let mut expelled = None;

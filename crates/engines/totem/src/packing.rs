@@ -22,8 +22,8 @@ pub enum Guarantee {
     /// As soon as all earlier messages in the order have been delivered.
     Agreed,
     /// Like `Agreed`, but only once all members of the ring have the message (on disk, if they
-    /// store messages). No crash can then leave the message on only some members. Later messages
-    /// are not delivered before it.
+    /// store messages). After that, no crash can leave some members without the message. Later
+    /// messages wait until this one is delivered.
     Safe,
 }
 

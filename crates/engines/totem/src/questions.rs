@@ -11,7 +11,7 @@ pub(crate) struct Confirmations(VecDeque<Confirmation>);
 struct Confirmation {
     /// The host's id for the request.
     number: u64,
-    /// The sequence number of the ring's last packet, as of the token's first visit after the
+    /// The sequence number of the ring's last packet when the token first visited after the
     /// request.
     last: Option<u64>,
     /// Whether the token has made a full rotation since that first visit.

@@ -1,22 +1,23 @@
-//! Recovery: members of a new ring that were in the same old ring reach the same state, before any
-//! of them delivers a message of the new ring.
+//! Recovery: members that come from the same old ring reach the same state, before any of them
+//! delivers a message of the new ring.
 //!
 //! The commit token lists the packets that each member has. The member with the longest gap-free
-//! sequence retransmits the packets of that sequence that other members lack, and every member
-//! retransmits the packets that it has after the first gap. Packets that all members lack cannot be
-//! recovered. The old packets are wrapped in packets of the new ring, so the new token ensures that
-//! all members receive them.
+//! sequence of packets retransmits the part of that sequence that other members lack. Every member
+//! also retransmits any packets that it has beyond the end of that sequence. Packets that all
+//! members lack cannot be recovered. The old packets are wrapped in packets of the new ring, so the
+//! new token ensures that all members receive them.
 //!
 //! # After a gap
-//! A gap is a packet that no remaining member has; its sender must have left the ring. Later
-//! packets from departed nodes may depend on it, and are dropped. Later packets from the remaining
-//! members cannot depend on it, because none of them ever delivered it. Those messages are
-//! delivered after the transitional configuration.
+//! A gap is a packet that no remaining member has, which implies that its sender has left the ring.
+//! Later packets from departed nodes may depend on the missing packet, so they are dropped. Later
+//! packets from the remaining members cannot depend on the missing packet, because none of these
+//! members ever delivered it. The messages in these later packets are delivered after the
+//! transitional configuration.
 //!
-//! A ring may break after some members have installed it but before others have. The members that
-//! installed it have delivered messages after the gap, and the senders of these messages may not be
-//! in the next ring. The other members therefore record those senders ([`Ring::obliged`]) as soon
-//! as they have all packets, and deliver their messages too.
+//! A new ring may break when only some members have installed it. Those members have already
+//! delivered the messages after the gap. The other members must deliver the same messages, even if
+//! the senders of these messages are not in the next ring. Each member therefore records the
+//! senders ([`Ring::obliged`]) as soon as it has all packets.
 //!
 //! Source: Amir et al., 1995, section 6.
 
@@ -34,7 +35,7 @@ use std::collections::VecDeque;
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Recovery {
     pub(crate) circle: Circle,
-    /// The members that were in the same old ring as this one.
+    /// The members that were in the same old ring as this member.
     together: Vec<NodeId>,
     /// The senders whose messages are delivered even after a gap.
     obliged: SortedSet<NodeId>,
@@ -88,8 +89,8 @@ impl Recovery {
         let bearer = pasts.iter().find(|(_, past)| past.aru == top).map(|(node, _)| *node);
         let mut obliged: SortedSet<NodeId> = together.iter().copied().collect();
         pasts.iter().for_each(|(_, past)| obliged.extend(&past.obliged));
-        // A packet is released only when all members have it, so skip released packets whatever the
-        // members report.
+        // Skip the packets that this member has already discarded, regardless of what the other
+        // members report. A packet is discarded only when all members have it.
         let first = if bearer == Some(me) { low } else { top }.max(old.store.released());
         let alone = pasts.len() < 2;
         let rest = (first + 1..=old.store.high()).filter(|_| !alone);
@@ -146,7 +147,7 @@ impl Ring {
         }
         let mut is_whole = false;
         if token.recovering == 0 {
-            // No member sends new messages until all members have seen that the retransmissions are
+            // No member sends new messages until all members know that the retransmissions are
             // finished.
             let end = *recovery.end.get_or_insert(token.seq);
             if recovery.circle.store.aru() >= end {
@@ -176,7 +177,8 @@ impl Ring {
         };
         self.deliver(out);
         if !self.circle.members.is_empty() {
-            // Cap the other members' claims at the packets that were delivered here.
+            // The other members may report a safe mark beyond the packets that this member has
+            // delivered, so cap it.
             let seq = recovery.safe.min(self.circle.delivered).max(self.safe);
             out.push(Output::Safe { seq });
             out.push(Output::Transitional { members: recovery.together });

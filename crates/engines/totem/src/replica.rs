@@ -15,13 +15,14 @@
 //! all       Ready: the history and the number of the new epoch are on my disk
 //!           when all are ready, the epoch has begun, and every member may propose
 //! ```
-//! No committed entry is lost: it was on the disks of all members of its ring, and those members
-//! were a quorum. Every later quorum includes one of those members, and no member with a later
-//! epoch lacks the entry. Each member proposes for its own clients, so writes are not forwarded to
-//! a leader.
+//! No committed entry is lost. Such an entry was on the disks of all members of its ring, and those
+//! members were a quorum. Every later quorum includes one of those members, and any member that has
+//! adopted a later epoch also has the entry. Each member proposes the writes of its own clients, so
+//! writes are not forwarded to a leader.
 //!
-//! An item that was proposed before an epoch and is not in its history will never be delivered. The
-//! service can therefore safely propose it again, and clients see a ring change only as a pause.
+//! If an item was proposed before an epoch began and is not in that epoch's history, it will never
+//! be delivered. The service can therefore safely propose the item again, and clients notice a ring
+//! change only as a short delay.
 //!
 //! Sources: Amir, Tutu, "From Total Order to Database Replication", 2002; and, for the order of
 //! durable writes, known ZooKeeper bugs. `docs/protocols/totem.md` lists that order.
@@ -98,7 +99,7 @@ pub struct Replica {
     history: u64,
     /// Whether this member is excluded from quorums. See [`replication::Admission`].
     is_lost: bool,
-    /// The search for a quorum, for the trace.
+    /// The ongoing search for a quorum. A search that takes a long time is reported in the trace.
     search: Option<Search>,
     phase: Phase,
     /// The ring whose messages are being handled. [`Ring::id`] may already name a later ring.
@@ -116,15 +117,16 @@ pub struct Replica {
     fetching: Option<Fetching>,
     /// The last configuration known to be committed, with a log index at which it is in effect.
     members: (u64, Arc<replication::Configuration>),
-    /// The nodes that may form a ring with this member. This member need not be among them.
+    /// The nodes that may form a ring with this member. The set does not necessarily include this
+    /// member.
     around: Arc<replication::Configuration>,
-    /// Whether `around` was set since its members were last dialled.
+    /// Whether `around` has been updated since this member last dialled the nodes in it.
     is_around_new: bool,
     allowed: BTreeSet<NodeId>,
     /// The configuration that this member last sent to the others.
     own_told: Option<Arc<replication::Configuration>>,
-    /// The configuration that each other member has sent, with the log index of the last
-    /// configuration that this peer knows to be committed.
+    /// For each peer, the configuration that it has sent, and the log index of the last
+    /// configuration that the peer knows to be committed.
     added: SortedMap<NodeId, (u64, Arc<replication::Configuration>)>,
     /// The last configuration that the service has requested. `applied` is the position up to which
     /// the service has applied the order.
@@ -173,9 +175,9 @@ impl Replica {
         Replica::start(config, (durable, admission, Persisted::default()), addresses, rng, now, out)
     }
 
-    /// Like [`Replica::recover`], for a host that restores every register of the journal. The
-    /// ensemble then has an identity, and a member with an empty disk counts toward quorums only if
-    /// that is safe.
+    /// Like [`Replica::recover`], for a host that restores every register of the journal. With this
+    /// constructor the ensemble has an identity, and a member with an empty disk counts toward
+    /// quorums only if that is safe.
     ///
     /// # Errors
     /// See [`Replica::recover`].
@@ -212,8 +214,9 @@ impl Replica {
         links.addresses = addresses;
         let (reserved, epoch) = (ring.cast_unsigned(), epoch.cast_unsigned());
         let mut told = Vec::new();
-        // Pair the configuration with the commit index rather than with the index that introduced
-        // it, so that the most up-to-date member's configuration wins.
+        // Pair the configuration with the commit index, not with the index that introduced the
+        // configuration. Members compare these indexes, so the configuration of the most up-to-date
+        // member wins.
         let decided = log.committed();
         let members = (decided, Arc::clone(log.configuration_at(decided)));
         let ring = Ring::start(config.of_ring(log.configuration().1), reserved, now, &mut told);
@@ -285,7 +288,7 @@ impl Replica {
         self.ring.handle(now, input, &mut self.told);
     }
 
-    /// Performs the ring's outputs, and any that result from them, until none are left.
+    /// Performs the ring's outputs, and any further outputs that they cause, until none are left.
     fn settle(&mut self, now: Time, out: &mut Vec<Output>) {
         self.perform_ring_outputs(now, out);
         if self.journal.lsn > self.journal.durable {

@@ -1,16 +1,16 @@
-//! Token holding: where the token rests while no member needs it, and how a member gets it from
-//! there.
+//! Token holding: which member keeps the token while no member needs it, and how another member
+//! then obtains it.
 //!
-//! The token rests with the last sender, which is the most likely to send next. A sole sender keeps
-//! sending without passing the token on, and marks its packets accordingly. The other members
-//! report directly to that sender how far they have stored the packets (their *stored marks*). The
-//! sender responds with the packet up to which all members have stored everything (the *safe
-//! mark*). A sole sender's message therefore costs no more than in a leader-based protocol,
-//! whichever member the client uses.
+//! An idle token stays (*rests*) with the last sender, because that member is the most likely to
+//! send next. A sole sender keeps sending without passing the token on, and flags this in its
+//! packets. Each of the other members reports directly to that sender the packet up to which it has
+//! stored everything (its *stored mark*). The sender responds with the packet up to which all
+//! members have stored everything (the *safe mark*). A sole sender's message therefore costs no
+//! more than in a leader-based protocol, and the sender can be any member.
 //!
-//! Any other member that has something to send requests the token, unless the token is already on
-//! its way: a moving token visits all other members before it can rest with the last sender. If a
-//! datagram is lost and the token does not arrive this way, it arrives after
+//! Any other member that has something to send requests the token. No request is needed while the
+//! token is moving, because a moving token visits all other members before it can rest with the
+//! last sender. If a datagram such as the request is lost, the token still arrives after
 //! [`Timing::hold`](crate::Timing).
 
 use crate::circle::Visit;
@@ -22,7 +22,7 @@ use base::{NodeId, Time};
 /// A member's knowledge of the resting token.
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct Resting {
-    /// The member that holds the token, or will hold it before it reaches this member.
+    /// The member that holds the token, or that will hold the token before this member gets it.
     keeper: Option<NodeId>,
     /// Whether `keeper` is sending without passing the token on.
     is_lone: bool,
@@ -55,8 +55,9 @@ impl Resting {
 }
 
 impl Ring {
-    /// Whether this member is the only recent sender, and no other member has a backlog. This
-    /// requires members that store messages, because only they report their progress directly.
+    /// Whether this member is the only recent sender, and no other member has a backlog. Always
+    /// false if the members do not store messages, because such members do not report their
+    /// progress directly to the sender.
     pub(crate) fn is_lone(&self, token: &Token) -> bool {
         self.config.stores
             && token.speaker == self.config.me
@@ -67,10 +68,10 @@ impl Ring {
             && !self.questions.need_token()
     }
 
-    /// Whether this member holds the token after a visit. `is_lone` means that it has just sent as
-    /// the sole sender.
+    /// Whether this member keeps the token after a visit. `is_lone` is true if this member has just
+    /// sent packets as the sole sender.
     pub(crate) fn rests(&self, token: &Token, visit: &Visit, is_lone: bool) -> bool {
-        // Members that do not report stored marks learn what is safe only from the token.
+        // If members do not report stored marks, only the token tells them which packets are safe.
         let is_told = self.config.stores || visit.is_told;
         token.speaker == self.config.me
             && self.sending.is_empty()
@@ -118,8 +119,8 @@ impl Ring {
         }
     }
 
-    /// Obtains the token for this member. If another member may be holding it, requests it from
-    /// that member.
+    /// Obtains the token for this member. If another member may be holding the token, sends that
+    /// member a request.
     pub(crate) fn wake(&mut self, now: Time, out: &mut Vec<Output>) {
         if !self.is_operational() {
             return;
@@ -150,8 +151,8 @@ impl Ring {
         self.more_is_safe(out);
     }
 
-    /// Reports to the host if the safe mark has advanced. A token holder also broadcasts the mark,
-    /// because the other members have reported only to the holder.
+    /// If the safe mark has advanced, reports it to the host. A token holder also broadcasts the
+    /// safe mark, because the other members have sent their stored marks only to the holder.
     pub(crate) fn more_is_safe(&mut self, out: &mut Vec<Output>) {
         if !self.is_operational() {
             return; // the installed ring is broken, or none exists yet

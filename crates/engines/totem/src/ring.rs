@@ -31,8 +31,8 @@ pub struct Ring {
     pub(crate) state: State,
     /// The last ring that was installed. Its packets are needed until the next ring is installed.
     pub(crate) circle: Circle,
-    /// The senders whose messages must be delivered even after a gap, because some member may
-    /// already have delivered them. See `recovery`.
+    /// The senders whose messages must be delivered even if they follow a missing packet, because
+    /// some member may already have delivered them. See `recovery`.
     pub(crate) obliged: SortedSet<NodeId>,
     /// All members of the installed ring have stored all packets up to here.
     pub(crate) safe: u64,
@@ -46,12 +46,12 @@ pub struct Ring {
     pub(crate) reserved: u64,
     /// Ring numbers up to here are reserved or being reserved.
     pub(crate) reserving: u64,
-    /// The only nodes that may be in a ring with this one, if the host has set a restriction.
+    /// The only nodes that may be in a ring with this member, if the host has set a restriction.
     allowed: Option<SortedSet<NodeId>>,
     /// The nodes that are temporarily banned.
     pub(crate) expelled: SortedMap<NodeId, Ban>,
-    /// For each node, how often it has been banned for not agreeing. The count restarts when the
-    /// node is in a ring with this member again.
+    /// For each node, how often it has been banned because it did not agree on a ring's members.
+    /// The count restarts when the node is in a ring with this member again.
     pub(crate) put_off: SortedMap<NodeId, u32>,
     /// See [`Input::Vital`].
     pub(crate) vital: SortedSet<NodeId>,
@@ -59,14 +59,16 @@ pub struct Ring {
     pub(crate) held: Option<Token>,
     /// The last token sent, and its recipient, for retransmission.
     pub(crate) copy: Option<(NodeId, Bytes)>,
-    /// The member that is delaying the ring, the time since which it has been stuck, and the packet
-    /// at which it is stuck. The first element tracks received packets, the second stored packets.
+    /// The member that is delaying the ring, the time at which it got stuck, and the packet that it
+    /// is stuck at. The first element tracks received packets, and the second tracks stored
+    /// packets.
     pub(crate) stuck: [Option<(NodeId, Time, u64)>; 2],
     pub(crate) questions: Confirmations,
     pub(crate) rest: Resting,
     /// When this member last passed the token on.
     pub(crate) passed: Time,
-    /// Joins are ignored until this time, because they were queued while this process was paused.
+    /// Joins are ignored until this time, because they may be stale ones that queued up while this
+    /// process was paused.
     deaf_until: Time,
     has_left: bool,
     pub(crate) figures: Figures,
@@ -322,7 +324,7 @@ impl Ring {
         }
     }
 
-    /// Whether a node may be in a ring with this one.
+    /// Whether a node may be in a ring with this member.
     pub(crate) fn is_allowed(&self, node: NodeId) -> bool {
         node == self.config.me
             || self.allowed.as_ref().is_none_or(|allowed| allowed.contains(&node))
@@ -447,9 +449,9 @@ impl Machine for Ring {
     }
 }
 
-/// The largest plausible jump in ring numbers. Even a new node that meets an old ring is not this
-/// far behind. Every member persists the largest number that it sees, so without this limit a bogus
-/// number could exhaust the ring numbers.
+/// The largest plausible jump in ring numbers. Even a new node that meets a long-running ring sees
+/// a smaller jump. Every member persists the largest number that it sees, so without this limit a
+/// single bogus number could use up the whole range of ring numbers.
 const RINGS_AHEAD_MAX: u64 = 1 << 40;
-/// The number of ring numbers reserved with one disk write.
+/// How many ring numbers are reserved with one disk write.
 const RESERVE: u64 = 1 << 12;

@@ -3,7 +3,7 @@
 use base::NodeId;
 use std::fmt;
 
-/// The id of a ring, which is a set of members that pass one token. Two rings have different ids
+/// The id of a ring. A ring is a set of members that pass one token. Two rings have different ids
 /// even if they have the same members. The ids of a node's successive rings always increase, even
 /// across crashes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -17,7 +17,7 @@ pub struct Config {
     /// leader.
     pub committed: Membership,
     /// A later configuration that this member has seen but does not know to be committed. While
-    /// there is one, decisions need a quorum of both configurations.
+    /// such a configuration exists, decisions need a quorum of both configurations.
     pub last_seen: Option<Membership>,
     /// Whether dynamic reconfiguration is enabled (`reconfigEnabled`). If not, entries that contain
     /// a configuration are treated as ordinary entries.
@@ -26,8 +26,8 @@ pub struct Config {
     /// older than 3.6 cannot read the resulting messages.
     pub multi_address: bool,
     /// Whether the peer ports are bound on all interfaces, not only on the configured addresses
-    /// (`quorumListenOnAllIPs`). Use it for machines that are reached through an address that is
-    /// not local to them.
+    /// (`quorumListenOnAllIPs`). Use it if the other members reach this machine through an address
+    /// that is not on one of its interfaces.
     pub listen_on_all: bool,
     /// The port on which followers serve observers (`observerMasterPort`). If it is set, observers
     /// connect to a follower, which takes load off the leader. `None` if observers connect to the
@@ -50,25 +50,25 @@ pub struct Limits {
     /// member that is far behind times out on every attempt to join, and a new leader cannot gather
     /// a quorum.
     pub init: u32,
-    /// The timeout, in ticks, after which a leader drops a silent learner that has joined, and a
-    /// learner leaves a silent leader (`syncLimit`). A follower has the same time to acknowledge a
-    /// proposal. Default: 5.
+    /// The timeout for silence during broadcast, in ticks (`syncLimit`). After this time a leader
+    /// drops a silent learner that has joined, and a learner leaves a silent leader. A follower
+    /// must also acknowledge each proposal within this time. Default: 5.
     ///
     /// It must be longer than any pause of a healthy process or disk, or members are dropped
     /// needlessly. It is also the time needed to detect a machine that fails silently. A process
     /// that exits is detected immediately, because its connections close.
     pub sync: u32,
     /// How long an election continues after a quorum agrees, in case a voter that has not responded
-    /// yet has a better history. Default: 200 ms. It should exceed one round trip, or a member that
-    /// lacks entries may be elected. Such a leader must reject the members that have those entries,
-    /// and another election follows if the remaining members are no quorum. The election does not
-    /// wait for unreachable voters.
+    /// yet has a better history. Default: 200 ms. The wait should exceed one round trip, or a
+    /// member that lacks entries may be elected. Such a leader has to reject the members that have
+    /// those entries. If the remaining members do not form a quorum, another election follows. The
+    /// election does not wait for unreachable voters.
     pub finalize_wait: Duration,
     /// How long a looking member waits before it retransmits its vote. The interval doubles with
     /// each retransmission. Default: 200 ms.
     pub notify_min: Duration,
     /// The maximum interval between retransmissions of a vote. Default: 1 min. A changed vote is
-    /// sent immediately, so this matters only if a message was lost when a connection failed.
+    /// sent immediately, so this interval matters only if a failed connection has lost a message.
     pub notify_max: Duration,
     /// The maximum backoff before a member tries again to connect to its leader. Default: 100 ms.
     /// The initial backoff is 2 ms, because a new leader opens its port immediately.
@@ -100,13 +100,13 @@ pub struct Limits {
     /// The maximum number of concurrent DIFF synchronizations (`leader.maxConcurrentDiffSyncs`).
     /// Default: 100. Only observers are throttled.
     pub differences_max: usize,
-    /// How long a new leader keeps waiting for a quorum once one of the voters that elected it has
-    /// started a new election (`leader.maxTimeToWaitForEpoch`). Default: `None`, which means
+    /// How long a new leader keeps waiting for a quorum after one of its voters has started a new
+    /// election (`leader.maxTimeToWaitForEpoch`). Default: `None`, which means
     /// [`Limits::gather_time`].
     pub disloyal_wait: Option<Duration>,
-    /// The zxid counter at which a leader steps down, so that a new epoch restarts the counter
-    /// at 1. The last batch may overshoot this value slightly, so the value must leave headroom
-    /// below `u32::MAX`.
+    /// The value of the zxid counter at which a leader steps down, so that a new epoch restarts the
+    /// counter at 1. The last batch may overshoot this value slightly, so leave headroom below
+    /// `u32::MAX`.
     pub counter_max: u32,
 }
 
@@ -152,9 +152,10 @@ impl Limits {
     }
 
     /// How long a member waits for its leader or its quorum after it has decided an election. The
-    /// other members may still be waiting for a better vote, for up to [`Limits::finalize_wait`].
-    /// Deviation: ZooKeeper's members time out after [`Limits::init_time`], and never connect if
-    /// that is shorter than the wait for a better vote.
+    /// time includes [`Limits::finalize_wait`], because the other members may still be waiting that
+    /// long for a better vote. Deviation: ZooKeeper's members time out after [`Limits::init_time`].
+    /// If that timeout is shorter than the wait for a better vote, ZooKeeper's members never
+    /// connect.
     #[must_use]
     pub fn gather_time(&self) -> Duration {
         self.init_time() + self.finalize_wait
@@ -167,8 +168,8 @@ impl Limits {
     }
 }
 
-/// The state that a member recovers from disk at startup. It must be complete: a member that
-/// forgets a promise or an entry can cause committed entries to be lost.
+/// The state that a member recovers from disk at startup. The state must be complete: if a member
+/// forgets a promise or an entry, committed entries can be lost.
 #[derive(Clone, Debug, Default, Hash)]
 pub struct Durable {
     /// The largest epoch that this member has promised to take part in (file `acceptedEpoch`).
@@ -180,9 +181,9 @@ pub struct Durable {
     pub last: Zxid,
     /// The most recent log entries, without gaps, for lagging learners. May be empty.
     pub recent: Vec<(Zxid, Item)>,
-    /// Whether this member has lost its disk. It has then forgotten its promises, so it does not
-    /// vote until it has adopted a leader's history. A snapshot that it has received since the loss
-    /// may be incomplete, and is fetched again.
+    /// Whether this member has lost its disk. Such a member has forgotten its promises, so it does
+    /// not vote until it has adopted a leader's history. If it has received a snapshot since the
+    /// loss, it fetches a snapshot again, because the earlier one may be incomplete.
     pub is_lost: bool,
     /// The version of the configuration stored in the service's state, or 0 if there is none. This
     /// member ignores earlier configurations that other members report.

@@ -16,7 +16,8 @@ use std::time::Duration;
 use trace::Event;
 use wire::quorum::Address;
 
-/// The state of a member that survives role changes between looking, leading and following.
+/// The part of a member's state that is kept when its role changes between looking, leading and
+/// following.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Core {
     pub(crate) me: NodeId,
@@ -37,16 +38,17 @@ pub(crate) struct Core {
     pub(crate) elected: Vote,
     /// The round of that election.
     pub(crate) elected_round: i64,
-    /// Whether this member's state is unusable, because it could not be rolled back to the zxid at
-    /// which a leader truncated the log. The next leader must send a snapshot; until the snapshot
-    /// arrives, this member does not vote for itself.
+    /// Whether this member's state is unusable. That happens if a leader told it to truncate its
+    /// log, and the state could not be rolled back to the truncation point. The next leader must
+    /// send a snapshot. Until the snapshot arrives, this member does not vote for itself.
     pub(crate) wants_snapshot: bool,
-    /// [`Durable::is_lost`], until this member has adopted the history of an epoch again. While it
-    /// is set, this member's votes and promises do not count.
+    /// Whether this member has lost its disk. The initial value is [`Durable::is_lost`], and the
+    /// flag is cleared once this member has adopted the history of an epoch again. While it is set,
+    /// this member's votes and promises do not count.
     pub(crate) is_lost: bool,
     /// [`Durable::configuration`]. Earlier configurations reported by other members are ignored.
     pub(crate) shown_configuration: i64,
-    /// The configuration that the service's state contained when the state was last loaded or
+    /// The configuration in the service's state, as of the last time that the state was loaded or
     /// replaced.
     pub(crate) shown: Shown,
     /// The ensemble's identity as this member has stored it; `None` if the host keeps none.
@@ -70,8 +72,8 @@ pub(crate) struct Core {
     pub(crate) setbacks: u32,
     /// The number of times that this observer has searched for an observer master.
     pub(crate) masters_asked: u64,
-    /// The leader designated by the new configuration. It takes over without an election when this
-    /// member's role ends.
+    /// The leader designated by the new configuration. When this member's current role ends, the
+    /// designated leader takes over without an election.
     pub(crate) designated: Option<NodeId>,
     /// The id of the last outgoing connection.
     links: u64,
@@ -118,8 +120,8 @@ impl Core {
         }
     }
 
-    /// Maps advertised addresses to the addresses to bind: either the same ones, or the same ports
-    /// on all interfaces (`quorumListenOnAllIPs`).
+    /// Maps advertised addresses to the addresses to bind. These are the advertised addresses
+    /// themselves or, with `quorumListenOnAllIPs`, the same ports on all interfaces.
     pub(crate) fn listen_addresses(&self, addresses: &Addresses) -> Addresses {
         if !self.listen_on_all {
             return addresses.clone();
@@ -166,8 +168,8 @@ impl Core {
         LinkId(self.links)
     }
 
-    /// Promises not to take part in any earlier epoch. The promise may be sent once the returned
-    /// journal record is durable.
+    /// Promises not to take part in any epoch before this one. The promise may be sent once the
+    /// returned journal record is durable.
     pub(crate) fn promise(&mut self, epoch: i64, out: &mut Vec<Output>) -> Lsn {
         assert!(epoch > self.accepted_epoch, "promises only grow");
         self.accepted_epoch = epoch;
@@ -176,10 +178,11 @@ impl Core {
     }
 
     /// Records that the log holds the whole initial history of the epoch. Call it after persisting
-    /// the last entry of that history: this record must not become durable before the entries.
+    /// the last entry of that history, because the epoch must not become durable before the
+    /// entries.
     ///
-    /// A member that had lost its disk may vote again from now on, because that history contains
-    /// every committed entry that it had acknowledged.
+    /// If this member had lost its disk, it may vote again from now on. The initial history
+    /// contains every committed entry that it acknowledged before the loss.
     pub(crate) fn install(&mut self, epoch: i64, out: &mut Vec<Output>) -> Lsn {
         assert!(epoch >= self.current_epoch && epoch <= self.accepted_epoch, "promised before");
         (self.current_epoch, self.is_lost, self.has_abstained) = (epoch, false, false);
@@ -193,8 +196,8 @@ impl Core {
     }
 }
 
-/// The last zxid that a member reports after it has lost its disk. It signals that the member's
-/// promise does not count.
+/// The value that a member reports as its last zxid after it has lost its disk. It signals that the
+/// member's promise does not count.
 pub(crate) const NOT_INITIALISED: Zxid = Zxid(-1);
 
 /// Adds an event to the trace.

@@ -24,8 +24,8 @@ pub struct Zab {
     mesh: Mesh,
     pub(crate) role: Role,
     /// The last votes of voters that are looking while this member has a leader. If this member
-    /// loses its leader, it counts these votes, because their senders will not retransmit them
-    /// soon.
+    /// loses its leader, it counts these stored votes, because their senders will not retransmit
+    /// them soon.
     looking: SortedMap<NodeId, ReceivedVote>,
 }
 
@@ -187,9 +187,9 @@ impl Zab {
 
     /// Passes the oracle's decision to the engine. In an ensemble of two voters, the oracle decides
     /// whether this voter may continue without the other one. Until the first call, there is no
-    /// oracle. The oracle must never allow both voters to continue. It may allow only the voter
-    /// that led last, or that followed the last leader to the end, because entries that one voter
-    /// commits alone are missing on the other.
+    /// oracle. The oracle must never allow both voters to continue. If one voter commits entries
+    /// alone, the other voter lacks them. The oracle may therefore allow a voter to continue only
+    /// if that voter was the last leader, or followed the last leader for as long as it led.
     pub fn oracle_says(&mut self, now: Time, may_go_on: bool, out: &mut Vec<Output>) {
         if self.core.ensemble.oracle.replace(may_go_on) == Some(may_go_on) {
             return;

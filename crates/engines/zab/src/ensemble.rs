@@ -1,7 +1,8 @@
 //! The members of the ensemble: voters, quorums and addresses.
 //!
 //! During a reconfiguration there are two configurations, the committed one and the next. Every
-//! decision then needs a quorum of both, so that neither can decide without the other.
+//! decision then needs a quorum of both, so that the members of one configuration cannot decide
+//! without those of the other.
 
 use base::NodeId;
 use broadcast::Addresses;
@@ -33,8 +34,8 @@ impl Ensemble {
         self.next = Some(next).filter(|next| next.version() > self.committed.version());
     }
 
-    /// Makes this the committed configuration if it is later than the current one. Returns whether
-    /// it did.
+    /// Makes `membership` the committed configuration if it is later than the current one. Returns
+    /// whether the committed configuration changed.
     pub(crate) fn activate(&mut self, membership: Membership) -> bool {
         if membership.version() <= self.committed.version() {
             return false;
@@ -60,17 +61,17 @@ impl Ensemble {
         is_quorum(&self.committed) && self.next.as_ref().is_none_or(is_quorum)
     }
 
-    /// Whether `members` can make a decision. They can if they are a quorum, or if they consist of
-    /// only this member and the oracle allows it to continue without the other voter. `members`
-    /// must include all connected voters, because this member may not decide alone while the other
-    /// voter is connected.
+    /// Whether `members` can make a decision. That is the case if they are a quorum, or if the
+    /// oracle allows this member to continue without the other voter. `members` must include all
+    /// connected voters, because this member may not decide alone while the other voter is
+    /// connected.
     pub(crate) fn decides(&self, members: &SortedSet<NodeId>) -> bool {
         let is_alone = || members.len() == 1 && members.contains(&self.me) && self.has_oracle();
         self.is_quorum(members) || (self.oracle == Some(true) && is_alone())
     }
 
-    /// Whether the oracle has chosen the other voter to continue alone. This member then follows
-    /// that voter even though that voter has no other followers.
+    /// Whether the oracle has chosen the other voter to continue alone. If so, this member follows
+    /// the other voter even if no other member does.
     pub(crate) fn yields(&self) -> bool {
         self.oracle == Some(false) && self.has_oracle()
     }
@@ -85,9 +86,9 @@ impl Ensemble {
         self.committed.is_quorum(members.iter().map(|node| sid(*node)))
     }
 
-    /// The largest value that a deciding set of members has reached, given the value of each
-    /// connected member. `None` if these members cannot decide. For three members with 7, 5 and 3,
-    /// it is 5.
+    /// Given a value for each connected member, returns the largest value that has been reached by
+    /// enough members to make a decision. For example, if three members have the values 7, 5 and 3,
+    /// the result is 5. `None` if the connected members cannot decide.
     pub(crate) fn reached<T: Ord>(&self, mut members: Vec<(T, NodeId)>) -> Option<T> {
         if let [(_, only)] = members[..] {
             return members.pop().map(|(value, _)| value).filter(|_| self.decides(&[only].into()));

@@ -6,14 +6,14 @@
 //!                   ^before                ^committed     ^last
 //! ```
 //! Committed entries stay in memory for learners that reconnect. Uncommitted entries stay until
-//! they are committed.
-//! Invariant: `entries` has no gaps, begins with the committed entries, and ends at `last`. It ends
-//! earlier only if `last` is (e, 0), the start of an epoch that has no proposals yet.
+//! they are committed. Invariant: `entries` has no gaps, begins with the committed entries, and
+//! ends at `last`. The exception is an epoch that has no proposals yet. In that case `last` is the
+//! zxid (epoch, 0), and `entries` ends earlier.
 //!
 //! A logged but uncommitted entry survives a role change: it is part of the history with which the
 //! member votes. Deviation: ZooKeeper applies such entries to its tree before it votes, and reloads
-//! the tree if they are later truncated. Here they are not applied until a leader has a quorum for
-//! them.
+//! the tree if they are later truncated. This engine does not apply them until a leader has a
+//! quorum for them.
 
 use base::{Lsn, Zxid};
 use broadcast::{Context, Item, Output, Record};
@@ -24,7 +24,8 @@ use std::collections::VecDeque;
 pub(crate) struct Entry {
     pub(crate) at: Zxid,
     pub(crate) item: Item,
-    /// The journal record that holds the entry. The entry is locally durable once that record is.
+    /// The journal record that holds the entry. The entry is locally durable once this record is
+    /// durable.
     pub(crate) lsn: Lsn,
     /// The proposal's `Context`, if this member's service proposed the entry and is waiting for the
     /// outcome.
@@ -43,7 +44,8 @@ pub(crate) struct History {
     committed: Zxid,
     /// The end of the history: the zxid of the last entry, or the start of a later epoch.
     last: Zxid,
-    /// The zxid just before `entries`: that of the preceding entry, or the start of their epoch.
+    /// The zxid just before `entries`: either the zxid of the preceding entry, or the start of the
+    /// first entry's epoch.
     before: Zxid,
     /// The last journal record that was given to the host.
     lsn: Lsn,
@@ -59,8 +61,9 @@ pub(crate) struct History {
     bytes_max: usize,
 }
 
-/// Whether `at` can directly follow `last`: it is the next zxid, or the first of a later epoch.
-/// Deviation: for most gaps, ZooKeeper only warns and writes the entry to its log.
+/// Whether `at` can directly follow `last`. That is the case if `at` is the next zxid, or the first
+/// zxid of a later epoch. Deviation: for most gaps, ZooKeeper only warns and writes the entry to
+/// its log.
 pub(crate) fn follows(last: Zxid, at: Zxid) -> bool {
     at == last.next() || (at.counter() == 1 && at.epoch() > last.epoch())
 }
@@ -199,8 +202,8 @@ impl History {
     }
 
     /// Commits everything up to this zxid and delivers the newly committed entries. Each delivery
-    /// waits for the entry's own record, because a quorum of other members may have the entry
-    /// before the local disk does.
+    /// waits until the entry's journal record is durable, because a quorum of other members can
+    /// commit an entry before it is on the local disk.
     pub(crate) fn commit(&mut self, upto: Zxid, out: &mut Vec<Output>) {
         while let Some(entry) = self.entries.get_mut(self.delivered).filter(|e| e.at <= upto) {
             let Entry { at, item, lsn, context } = entry.clone();
@@ -222,8 +225,9 @@ impl History {
     }
 
     /// Ends the epoch that this member has led. If the epoch has no entries, the end of the history
-    /// moves back from (e, 0) to the last entry, as it would after a restart. The leader of another
-    /// epoch could not compare (e, 0) with its own history.
+    /// moves back from the zxid (epoch, 0) to the last entry, as it would after a restart. This is
+    /// necessary because the leader of another epoch could not compare (epoch, 0) with its own
+    /// history.
     pub(crate) fn end_epoch(&mut self) {
         if self.last.counter() == 0 {
             self.last = self.last_entry();

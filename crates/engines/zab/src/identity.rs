@@ -1,13 +1,14 @@
 //! The identity of an ensemble, which keeps members of two ensembles from joining each other.
 //!
-//! A leader without an identity generates a random one, and every learner stores its leader's. At
-//! first the identity is *tentative*, and the next leader may replace it. Once all voters have
-//! stored the identity, it becomes *confirmed*, because no future leader can have a different one.
-//! A member with a confirmed identity rejects votes and leaders that carry a different one.
+//! A leader without an identity generates a random one, and every learner stores its leader's
+//! identity. At first the identity is *tentative*, and the next leader may replace it. Once all
+//! voters have stored the identity, no future leader can have a different one, so the identity
+//! becomes *confirmed*. A member with a confirmed identity rejects votes and leaders that carry a
+//! different identity.
 //!
 //! The identity is sent as a suffix of notifications, FOLLOWERINFO, OBSERVERINFO, LEADERINFO and
-//! PING. ZooKeeper ignores the suffix and sends none. An ensemble with a ZooKeeper voter therefore
-//! never confirms an identity, and a message without a suffix is never rejected.
+//! PING. ZooKeeper ignores the suffix and sends none. As a result, an ensemble never confirms an
+//! identity while one of its voters runs ZooKeeper. A message without a suffix is never rejected.
 
 use crate::core::{Core, tell};
 use broadcast::{Output, Record};
@@ -79,7 +80,8 @@ impl Core {
         out: &mut Vec<Output>,
     ) {
         let known = of_learners.chain(self.identity).filter(|identity| identity.number() != 0);
-        // `max_by_key` returns the last of equal elements, and this member's own identity is last.
+        // This member's own identity wins a tie: it comes last, and `max_by_key` returns the last
+        // of equal elements.
         let best = known.max_by_key(|identity| identity.is_confirmed());
         self.take_identity(best.unwrap_or(self.unused_identity), out);
     }

@@ -49,7 +49,7 @@ pub(crate) struct Leading {
     /// The voters that have the initial history and the epoch on their disks.
     installed: SortedSet<NodeId>,
     /// Voters that joined as observers, because they did not know the latest configuration yet.
-    /// They will connect again as followers, and count as alive until then.
+    /// They will connect again as followers. Until then, the leader counts them as alive.
     returning: SortedSet<NodeId>,
     /// The leader designated by the configuration that took effect with this epoch, if it is
     /// another member.
@@ -68,8 +68,8 @@ pub(crate) struct Leading {
     /// quorum.
     electors: (SortedSet<NodeId>, Time),
     /// A voter that has promised a later epoch than this leader's, and the epoch that it promised.
-    /// Such a voter can never join this leader, so the leader steps down. Set only after the leader
-    /// is established.
+    /// Such a voter can never join this leader, so the leader steps down. This field is set only
+    /// after the leader is established.
     outdated: Option<(NodeId, i64)>,
     /// True once synchronization has taken longer than a tick. From then on, the leader sends a
     /// learner a snapshot even if that discards the learner's log, because the learner is needed
@@ -278,7 +278,7 @@ impl Leading {
             let who = who.0;
             return Err(format!("server {who} has promised the later epoch {promised:#x}"));
         }
-        // Commit once for all these packets, so that the COMMITs share a frame.
+        // Commit once after all these packets are handled, so that the COMMITs share a frame.
         self.decide(core, out)
     }
 

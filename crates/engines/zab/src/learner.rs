@@ -7,8 +7,9 @@
 //!   acknowledges NEWLEADER. It acknowledges no proposal before that.
 //! - Until the leader is established, only entries that were already committed are delivered.
 //!
-//! Source: ZooKeeper's `Learner` and `Follower`. Deviation: a leader also sends COMMITs before it
-//! has a quorum. This learner delivers those entries only at UPTODATE, when the quorum exists.
+//! Source: ZooKeeper's `Learner` and `Follower`. Deviation: a leader sends some COMMITs before it
+//! has a quorum. This learner delays the delivery of those entries until UPTODATE, when the quorum
+//! exists.
 
 mod active;
 mod join;
@@ -55,8 +56,8 @@ pub(crate) struct Learning {
     retry: Duration,
     /// The epoch of the leader, once it is known.
     epoch: i64,
-    /// The ensemble identity received with LEADERINFO. The learner stores it only when NEWLEADER
-    /// arrives, because only one leader per epoch can send that packet.
+    /// The ensemble identity received with LEADERINFO. The learner does not store the identity
+    /// until NEWLEADER arrives, because only one leader per epoch can send NEWLEADER.
     identity: Option<Identity>,
     /// The synchronization method, once the leader has chosen it.
     method: SyncMethod,
@@ -138,7 +139,8 @@ impl Learning {
         if core.setbacks == 0 {
             learning.call(core, out)?;
         } else {
-            // A learner that the leader keeps rejecting must not reconnect in a tight loop.
+            // If the leader keeps rejecting this learner, the learner must not reconnect in a tight
+            // loop.
             let doubled = RETRY_FIRST * 2_u32.saturating_pow(core.setbacks.min(16));
             learning.stage = Stage::Pausing(now + doubled.min(core.limits.connect_retry));
         }
@@ -298,7 +300,8 @@ impl Learning {
             info.encode(data);
             core.put_identity(data);
         });
-        // The promised epoch in this packet must be durable first.
+        // This packet reports the promised epoch, so the promise must be durable before the packet
+        // is sent.
         self.send(frame, core.history.lsn(), out);
     }
 

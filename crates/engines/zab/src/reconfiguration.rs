@@ -58,8 +58,9 @@ impl Core {
     /// Discards the next configuration if its entry is not in this leader's history.
     ///
     /// A quorum of both configurations has just promised this leader's epoch, and none of those
-    /// members has a longer history. The entry was therefore never committed, and never will be.
-    /// Deviation: ZooKeeper activates the configuration even without its entry.
+    /// members has a longer history than this leader. If the entry were committed, one of them
+    /// would have it. So the entry was never committed, and never will be. Deviation: ZooKeeper
+    /// activates the configuration even without its entry.
     pub(crate) fn forget_void(&mut self, out: &mut Vec<Output>) {
         let last = self.history.last();
         if self.ensemble.next().is_some_and(|next| next.version() > last.0) {
@@ -69,9 +70,10 @@ impl Core {
 
     /// Reconciles the next configuration with a history that was loaded or replaced as a whole.
     ///
-    /// A snapshot and the next configuration are separate files, so a crash can occur between the
-    /// two writes. The mismatch must be repaired here, because [`Core::forget_void`] cannot
-    /// determine later whether the snapshot includes the reconfiguration entry.
+    /// A snapshot and the next configuration are separate files, so a crash between the two writes
+    /// can leave them inconsistent. The inconsistency must be repaired here. [`Core::forget_void`]
+    /// cannot do it later, because it cannot determine whether the snapshot includes the
+    /// reconfiguration entry.
     pub(crate) fn align_next(&mut self, out: &mut Vec<Output>) {
         let Shown::Known(shown) = &self.shown else { return };
         if !self.reconfig {
@@ -95,8 +97,8 @@ impl Core {
     }
 
     /// The latest configuration whose version is at most `upto`, the end of the committed history.
-    /// The candidates are `named`, the configuration in the service's state, and those in log
-    /// entries that this member has not committed yet.
+    /// There are three sources: the argument `named`, the service's state, and the log entries that
+    /// this member has not committed yet.
     pub(crate) fn latest_decided(
         &self,
         named: Option<Membership>,
@@ -140,7 +142,7 @@ impl Core {
 
     /// The member that leads once this entry's configuration takes effect. The current leader keeps
     /// its role if it is still a voter at the same addresses. Otherwise the new leader is the first
-    /// voter in `candidates`, which are sorted by history, longest first.
+    /// voter in `candidates`. That list has the members with the longest history first.
     pub(crate) fn designated(&self, item: &[u8], candidates: &[NodeId]) -> NodeId {
         let next = self.configuration_of(item);
         next.map_or(self.me, |next| self.designated_by(&next, candidates))
@@ -159,7 +161,7 @@ impl Core {
     }
 
     /// The parts of the configuration that this member's current role depends on. If a new
-    /// configuration changes them, the member must rejoin.
+    /// configuration changes any of these parts, the member must rejoin.
     pub(crate) fn place(&self, leader: NodeId) -> RoleConfig {
         let server = |of| self.ensemble.committed.server(sid(of));
         RoleConfig {
@@ -186,7 +188,7 @@ pub(crate) enum Shown {
 }
 
 /// This member's role and its leader's addresses in a configuration. If a new configuration changes
-/// them, the member must rejoin.
+/// either, the member must rejoin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RoleConfig {
     is_voter: bool,

@@ -8,7 +8,7 @@ use wire::quorum::Membership;
 #[derive(Clone, Debug, Default)]
 pub struct Safeguards {
     pub(crate) shown: Shown,
-    /// The stored identity, and one to use if the ensemble has none.
+    /// The stored ensemble identity, and a new identity to use if the ensemble has none.
     pub(crate) identity: Option<(Identity, Identity)>,
     pub(crate) guards_empty_vote: bool,
     pub(crate) guards_standalone_data: bool,
@@ -18,9 +18,9 @@ impl Safeguards {
     /// Provides the latest configuration that an entry has written to the service's state, if there
     /// is one. The host must then also call [`Zab::state_replaced`](crate::Zab::state_replaced).
     ///
-    /// Hosts that enable [`Config::reconfig`](crate::Config::reconfig) need this. The engine cannot
-    /// see the entries that a snapshot includes. Without this information it could miss a
-    /// reconfiguration, or complete one that the ensemble has dropped.
+    /// Hosts that enable [`Config::reconfig`](crate::Config::reconfig) must call this, because the
+    /// engine cannot see the entries that a snapshot includes. Without this information the engine
+    /// could miss a reconfiguration, or complete one that the ensemble has dropped.
     #[must_use]
     pub fn with_shown_configuration(mut self, configuration: Option<Membership>) -> Safeguards {
         self.shown = Shown::Known(configuration);
@@ -37,8 +37,8 @@ impl Safeguards {
     }
 
     /// Makes a member without data abstain from elections if the ensemble already has a history,
-    /// unless all voters take part. The member's disk may have been replaced, and
-    /// [`Durable::is_lost`] covers only the replacements that the host can detect.
+    /// unless all voters take part. The member's disk may have been replaced without the host
+    /// noticing, in which case [`Durable::is_lost`] is not set.
     ///
     /// [`Durable::is_lost`]: crate::Durable::is_lost
     #[must_use]

@@ -25,6 +25,6 @@ pub struct Reconfigurable {
     /// is in progress, and the next one must wait.
     pub last_seen: Membership,
     /// The voters that have the leader's history, including the leader. They must be a quorum of
-    /// the new configuration, or it could not commit anything.
+    /// the new configuration, or nothing could be committed under that configuration.
     pub synced: Vec<NodeId>,
 }

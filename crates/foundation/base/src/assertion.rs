@@ -1,8 +1,8 @@
 //! Assertions that are too costly for release builds.
 //!
-//! `debug_assert!` would not run in tests: the test profile disables debug assertions in the other
-//! crates of the workspace, because they also enable the standard library's checks of its own
-//! unsafe code. Those checks slow down the simulators.
+//! `debug_assert!` would not run in tests, because the test profile disables debug assertions in
+//! the workspace's other crates. The profile does so because debug assertions also enable the
+//! standard library's checks of its own unsafe code, and those checks slow down the simulators.
 
 /// Whether [`test_assert!`](crate::test_assert) checks its condition.
 #[doc(hidden)]

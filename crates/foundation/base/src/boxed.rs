@@ -7,8 +7,9 @@ pub type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// Erases the type of a future, to save build time.
 ///
-/// The compiler generates a runtime's task code for each type of future that is spawned, and the
-/// body of an `async fn` in each crate that awaits it. A boxed future avoids both.
+/// The compiler generates a runtime's task code once for each type of future that is spawned. It
+/// also generates the body of an `async fn` again in each crate that awaits the function. A boxed
+/// future avoids both kinds of duplication.
 pub fn boxed<'a, T>(future: impl Future<Output = T> + Send + 'a) -> Boxed<'a, T> {
     Box::pin(future)
 }

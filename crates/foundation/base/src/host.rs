@@ -2,9 +2,9 @@
 
 use std::net::Ipv6Addr;
 
-/// Converts a host to the form that the system resolver accepts: without brackets, and without the
-/// zone of an IPv6 address that is not link-local. Java accepts `::1%lo`, but `getaddrinfo` does
-/// not.
+/// Converts a host to the form that the system resolver accepts. Removes brackets, and removes the
+/// zone from an IPv6 address unless the address is link-local. For example, Java accepts `::1%lo`,
+/// but `getaddrinfo` does not.
 #[must_use]
 pub fn resolvable_host(host: &str) -> &str {
     let host = host.trim_matches(['[', ']']);

@@ -2,9 +2,10 @@
 
 use std::fmt;
 
-/// A position in the total order: for ZAB `epoch << 32 | counter`, elsewhere the plain position.
+/// A position in the total order. With ZAB it is `epoch << 32 | counter`; with the other engines it
+/// is a plain counter.
 ///
-/// Compared as ZooKeeper compares it: signed.
+/// Zxids are compared as signed numbers, as in ZooKeeper.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Zxid(pub i64);
 
@@ -56,7 +57,8 @@ impl fmt::Display for SessionId {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeId(pub u64);
 
-/// Identifies a client connection of this server by a reusable slot and a generation count.
+/// Identifies one of this server's client connections. It consists of a reusable slot and a
+/// generation count.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConnectionId {
     /// Index into the server's table of connections.

@@ -49,7 +49,8 @@ pub fn without(bytes: &[u8], goes: impl Fn(&str) -> bool) -> Vec<u8> {
 /// Terminates the last line, so that an appended line is a separate entry. If the last line ends in
 /// a backslash, adds a blank line to end the continuation.
 pub fn end_last_line(text: &mut Vec<u8>) {
-    // If the text ends in a CR, the added LF forms a CR LF, which still ends only one line.
+    // If the text ends in a CR, the added LF combines with it into a single line terminator, so no
+    // blank line is added.
     if !matches!(text.last(), None | Some(b'\n')) {
         text.push(b'\n');
     }

@@ -1,10 +1,11 @@
 //! Decodes the bytes of a file, and reports whether the encoding is ambiguous.
 //!
 //! Java reads properties files as ISO-8859-1 (one character per byte), while editors write UTF-8.
-//! The two agree for ASCII, and therefore for all syntax. For non-ASCII text, callers can keep both
-//! interpretations. The encoding is considered per entry, not per file, because the bytes in a
-//! comment say nothing about how a path elsewhere in the file is encoded. UTF-16 files, which some
-//! Windows editors write and Java cannot read, are unambiguous.
+//! The two encodings agree for ASCII, and all syntax characters are ASCII. For non-ASCII text,
+//! callers can keep both interpretations. The encoding is considered per entry, not per file,
+//! because the bytes in a comment say nothing about how a path elsewhere in the file is encoded.
+//! Some Windows editors write UTF-16 files. Java cannot read these, and their encoding is
+//! unambiguous.
 
 use crate::{BadEscape, trim, unescape};
 use std::borrow::Cow;
@@ -49,7 +50,8 @@ impl DecodedText {
         }
     }
 
-    /// The whole text of a file that only Quorate reads: as UTF-8 if it is valid UTF-8.
+    /// The whole text, for files that only Quorate reads. Bytes that are valid UTF-8 are decoded as
+    /// UTF-8.
     #[must_use]
     pub fn into_plain(self) -> String {
         match self {
@@ -114,7 +116,8 @@ fn escaped(text: &str) -> String {
 type ByteOrder = fn([u8; 2]) -> u16;
 
 /// The byte order and content of a UTF-16 file; `None` for any other file. UTF-16 is detected by
-/// its byte order mark, or by a zero byte in the first character, which no other text contains.
+/// its byte order mark, or by a zero byte in the first character. Text in other encodings contains
+/// no zero bytes.
 fn utf_16(bytes: &[u8]) -> Option<(ByteOrder, &[u8])> {
     let (little, big): (ByteOrder, ByteOrder) = (u16::from_le_bytes, u16::from_be_bytes);
     match bytes {

@@ -37,7 +37,7 @@ pub fn unescape(text: &str) -> Result<String, BadEscape> {
     Ok(out)
 }
 
-/// Parses the digits after `\u`, and also the next escape if they are a high surrogate.
+/// Parses the digits after `\u`. If they denote a high surrogate, also parses the next escape.
 fn unicode_escape(rest: &mut &str) -> Result<char, BadEscape> {
     let first = hex_unit(rest)?;
     let mut units = vec![first];

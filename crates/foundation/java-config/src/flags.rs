@@ -2,8 +2,9 @@
 //! `-Dzookeeper.snapCount=5 -Xmx1g`.
 //!
 //! Words end at whitespace, as in ZooKeeper's scripts. As in those scripts, a quote in the middle
-//! of a word is part of the value: `-Dzookeeper.skipACL="yes"` is not `yes`. Deviation: whitespace
-//! between a pair of quotes is preserved, whereas ZooKeeper would fail to start.
+//! of a word is part of the value: `-Dzookeeper.skipACL="yes"` sets the value `"yes"`, not `yes`.
+//! Deviation: whitespace between a pair of quotes is preserved, whereas ZooKeeper would fail to
+//! start.
 
 /// A word, and where it begins.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,12 +24,12 @@ pub fn flags(text: &str) -> impl Iterator<Item = String> {
     words(&letters).into_iter().map(|word| word.text)
 }
 
-/// The environment variables that a JVM reads itself, however it is started. The first two apply
-/// before the command line, and the last one after it.
+/// The environment variables that every JVM reads by itself, regardless of how it is started. The
+/// first two apply before the command line, and the last one after it.
 pub const OPTION_VARIABLES: [&str; 3] = ["JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "_JAVA_OPTIONS"];
 
-/// Rewrites the value of one of the [`OPTION_VARIABLES`] for [`flags`]. The JVM removes quotes at
-/// any position in a word.
+/// Converts the value of one of the [`OPTION_VARIABLES`] to the form that [`flags`] expects. In
+/// these variables, the JVM removes quotes at any position in a word.
 #[must_use]
 pub fn options_as_flags(text: &str) -> String {
     let (mut words, mut quote) = (vec![String::new()], None);
@@ -86,8 +87,8 @@ impl<P> Word<P> {
     }
 }
 
-/// The text between a quote and its closing quote, if the quote begins a word or the text contains
-/// whitespace.
+/// The text between a quote and its closing quote. `None` unless the quote begins a word or the
+/// quoted text contains whitespace.
 fn held_by_quotes<P>(
     quote: Option<char>,
     after: &[(Option<char>, P)],

@@ -2,9 +2,8 @@
 //! ZooKeeper's TLS settings as types.
 //!
 //! Operators share these files and variables between ZooKeeper and Quorate, so both must interpret
-//! them identically. The rules are those of `java.util.Properties.load` (JDK 17), and those by
-//! which ZooKeeper's start scripts split their variables into words. A file is parsed in these
-//! steps:
+//! them identically. Files follow the rules of `java.util.Properties.load` (JDK 17). Variables are
+//! split into words as ZooKeeper's start scripts split them. A file is parsed in these steps:
 //!
 //! 1. [`decode`] turns its bytes into text.
 //! 2. [`entries()`] joins continuation lines, and skips blank lines and comments.

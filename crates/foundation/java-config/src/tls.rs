@@ -83,8 +83,7 @@ impl Store {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
     /// Java's own format, extension `jks`. Since Java 9, `keytool` also writes PKCS#12 files with
-    /// this extension. As in Java, both file formats are accepted whether `Jks` or `Pkcs12` is
-    /// configured.
+    /// this extension. As in Java, the settings `Jks` and `Pkcs12` each accept both file formats.
     Jks,
     /// Certificates and a private key as text, extension `pem`.
     Pem,
@@ -152,8 +151,8 @@ impl Version {
     }
 }
 
-/// Whether certificates below the trust anchor are checked for revocation at the URLs that they
-/// contain. A certificate whose status cannot be determined is rejected.
+/// Whether certificates below the trust anchor are checked for revocation online, at the URLs in
+/// the certificates. A certificate whose status cannot be determined is rejected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Online {
     /// No online checks.
@@ -167,8 +166,8 @@ pub enum Online {
 }
 
 impl Online {
-    /// The mode that ZooKeeper's settings `ssl.ocsp` and `ssl.crl` select. CRLs in a file need no
-    /// online check. As in ZooKeeper 3.9, `ocsp` does not require `crl`.
+    /// The mode that ZooKeeper's settings `ssl.ocsp` and `ssl.crl` select. If there is a CRL file,
+    /// CRLs are not fetched online. As in ZooKeeper 3.9, `ocsp` does not require `crl`.
     #[must_use]
     pub const fn asked(ocsp: bool, crl: bool, has_file: bool) -> Online {
         match (ocsp, crl && !has_file) {

@@ -42,9 +42,9 @@ impl<'a> Reader<'a> {
         Reader { rest: input, length_max, skims: false }
     }
 
-    /// A reader that only checks the structure of a record. Strings read as empty, which avoids
-    /// scanning their bytes. Any bytes are a valid string, so this accepts the same input as a
-    /// normal reader.
+    /// A reader that only checks the structure of a record. It returns every string as empty, to
+    /// avoid scanning the string's bytes. Any bytes are a valid string, so this reader accepts the
+    /// same input as a normal one.
     #[must_use]
     pub fn skimming(input: &'a [u8]) -> Reader<'a> {
         Reader { skims: true, ..Reader::new(input) }
@@ -139,8 +139,9 @@ impl<'a> Reader<'a> {
         Ok(if self.skims { bytes.map(|_| Cow::Borrowed("")) } else { bytes.map(text) })
     }
 
-    /// The element count of a vector; `None` for null. Other negative counts read as empty. Rejects
-    /// a count that the remaining input cannot hold at `element_size_min` bytes per element.
+    /// The element count of a vector; `None` for null. Any other negative count is treated as an
+    /// empty vector. A count is rejected if the remaining input is too short for it, assuming
+    /// `element_size_min` bytes per element.
     ///
     /// # Errors
     /// [`Error::Truncated`].

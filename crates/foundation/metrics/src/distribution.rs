@@ -93,7 +93,7 @@ impl Distribution {
     }
 }
 
-/// Values that fit in this many bits have a bucket each.
+/// Each value that fits in this many bits has its own bucket.
 const EXACT_BITS: u32 = 7;
 const EXACT: usize = 1 << EXACT_BITS;
 /// Buckets per power of two for larger values.

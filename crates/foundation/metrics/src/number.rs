@@ -1,6 +1,7 @@
 //! Formats decimal numbers as Java does, because monitoring tools compare and parse that text.
 
-/// The text of `Double.toString`: at least one decimal, and an exponent outside 0.001 to 10^7.
+/// Formats a number as `Double.toString` does: with at least one decimal, and with an exponent if
+/// the value is outside 0.001 to 10^7.
 #[must_use]
 pub fn java_double(value: f64) -> String {
     if !value.is_finite() {

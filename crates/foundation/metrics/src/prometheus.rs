@@ -5,7 +5,7 @@
 //! versions, so each counter is exported under both names. The quantiles of both versions are
 //! exported too.
 //!
-//! Deviation: a quantile with no values is 0, whereas ZooKeeper reports NaN, which breaks sums.
+//! Deviation: a quantile with no values is reported as 0. ZooKeeper reports NaN, which breaks sums.
 
 use crate::gauges::OTHER_GAUGES;
 use crate::view::each_of_traffic;
@@ -36,9 +36,10 @@ pub fn prometheus(view: &View<'_>, earlier: &Metrics) -> String {
 
 /// The single quantile of basic summaries.
 const BASIC: [f64; 1] = [0.5];
-/// The quantiles of advanced summaries. ZooKeeper 3.9 has 0.9, and 3.10 has 0.95.
+/// The quantiles of advanced summaries. ZooKeeper 3.9 reports the quantile 0.9, and ZooKeeper 3.10
+/// reports the quantile 0.95.
 const ADVANCED: [f64; 4] = [0.5, 0.9, 0.95, 0.99];
-/// About 1100 lines of 60 bytes.
+/// The initial capacity of the output: about 1100 lines of 60 bytes.
 const PAGE_SIZE: usize = 80 << 10;
 
 /// The help text of each gauge, by name.
@@ -132,8 +133,8 @@ impl Page {
         }
     }
 
-    /// Writes the keyed summaries. Per-namespace summaries store no values, so they have no
-    /// quantiles.
+    /// Writes the keyed summaries. Per-namespace summaries do not store individual values, so they
+    /// have no quantiles.
     fn sets(&mut self, metrics: &Metrics, earlier: &Metrics) {
         let (sets, before) = (&metrics.sets, &earlier.sets);
         for (name, help, set) in [
@@ -174,7 +175,7 @@ impl Page {
     }
 }
 
-/// Escapes a label value, which is necessary because clients choose the namespace names.
+/// Escapes a label value. Namespace names appear in labels, and clients can choose any name.
 fn escaped(key: &str) -> String {
     key.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }

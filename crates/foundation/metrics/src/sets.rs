@@ -2,8 +2,8 @@
 
 use crate::{Distribution, Summary};
 
-/// The maximum number of keys in a set. Clients choose the namespace names, so keys beyond this
-/// limit are not reported.
+/// The maximum number of keys in a set. A limit is needed because clients choose the namespace
+/// names. Keys beyond the limit are not reported.
 pub const KEYS_MAX: usize = 1000;
 
 /// A value per key.

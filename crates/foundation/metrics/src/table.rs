@@ -1,5 +1,5 @@
-//! The table of all counters and summaries. It generates their fields, the merge code and the list
-//! for the documentation.
+//! The table of all counters and summaries. Their fields, the merge code and the list for the
+//! documentation are generated from this table.
 //!
 //! A metric in an `absent` block belongs to a component that only the Java server has. It has no
 //! field here, costs nothing, and is reported as zero.
@@ -196,7 +196,8 @@ metrics! {
 }
 
 metrics! {
-    /// Averages and extremes, and for Prometheus the median. Times are in milliseconds.
+    /// Summaries, which report averages and extremes. Prometheus also gets the median. Times are in
+    /// milliseconds.
     Summaries of Distribution as Summary
     disk {
         fsynctime "Time to fsync the transaction log.",

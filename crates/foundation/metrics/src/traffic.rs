@@ -1,5 +1,5 @@
-//! Packet counts, latencies and reply sizes, as reported by `srvr` and by about a third of `mntr`'s
-//! gauges.
+//! Packet counts, latencies and reply sizes. `srvr` reports them, and they account for about a
+//! third of the gauges in `mntr`.
 
 use crate::Summary;
 

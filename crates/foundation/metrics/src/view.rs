@@ -118,7 +118,7 @@ pub fn mntr(view: &View<'_>) -> String {
     text
 }
 
-/// About 500 lines of 40 bytes.
+/// The initial capacity of the output: about 500 lines of 40 bytes.
 const LINES_SIZE: usize = 20 << 10;
 
 pub(crate) fn each_of_traffic(traffic: &Traffic, visit: &mut dyn FnMut(&str, Value<'_>)) {

@@ -13,9 +13,9 @@ pub(crate) struct Position {
     pub(crate) index: usize,
 }
 
-/// A chunk is empty only if it is the only one, which saves allocations in a collection that is
-/// often empty. Two adjacent chunks together are more than half full, which limits the memory and
-/// the number of chunks.
+/// Invariants: a chunk may be empty only if it is the only chunk. Keeping that chunk saves
+/// allocations in a collection that is often empty. Any two adjacent chunks together hold more than
+/// `CHUNK_MAX / 2` elements, which limits the memory use and the number of chunks.
 #[derive(Clone)]
 pub(crate) struct Chunks<T> {
     pub(crate) list: Vec<Vec<T>>,
@@ -66,7 +66,8 @@ impl<T> Chunks<T> {
         at
     }
 
-    /// Makes room for an element before `at`, and returns where that is now.
+    /// Adds a chunk to make room for an element before `at`. Returns the position at which to
+    /// insert the element.
     #[cold]
     fn add_chunk(&mut self, at: Position) -> Position {
         if self.list.is_empty() {
@@ -74,7 +75,8 @@ impl<T> Chunks<T> {
             self.list.insert(0, Vec::new());
             return at;
         }
-        // Keys often arrive in ascending order, and then leave full chunks behind.
+        // Keys often arrive in ascending order. So when appending at the end, leave the last chunk
+        // full instead of splitting it in half.
         let kept = if at == self.end() { CHUNK_MAX } else { CHUNK_MAX / 2 };
         let rest = self.list[at.chunk].split_off(kept);
         self.list.insert(at.chunk + 1, rest);
@@ -91,7 +93,7 @@ impl<T> Chunks<T> {
         element
     }
 
-    /// Appends a chunk to the previous one, if both exist and would violate an invariant otherwise.
+    /// Appends a chunk to the previous one, if one of them is empty or both together are too small.
     fn merge(&mut self, chunk: usize) {
         if chunk == 0 || chunk >= self.list.len() {
             return;
@@ -103,7 +105,7 @@ impl<T> Chunks<T> {
         }
     }
 
-    /// Calls `change` for each chunk, which may remove elements from it.
+    /// Calls `change` for each chunk. The closure may remove elements from the chunk.
     pub(crate) fn filter(&mut self, change: &mut dyn FnMut(&mut Vec<T>)) {
         if let [only] = &mut *self.list {
             change(only);
@@ -136,7 +138,7 @@ impl<T> Chunks<T> {
         rest
     }
 
-    /// The elements from `start` to before `end`.
+    /// The elements from `start` up to, but not including, `end`.
     pub(crate) fn between(&self, start: Position, end: Position) -> Refs<'_, T> {
         let chunks = if start < end { &self.list[start.chunk..=end.chunk] } else { &[] };
         match chunks {

@@ -9,11 +9,12 @@ use std::hash::{Hash, Hasher};
 use std::ops::{Bound, Index, RangeBounds};
 use std::{fmt, mem};
 
-/// Lookups scan a map of up to this length, which is faster than a binary search. Most maps on the
-/// request path have an entry for each member of an ensemble. Only the scan is inlined.
+/// In a map of up to this length, lookups use a linear scan, which is faster than a binary search.
+/// Most maps on the request path are this small, with one entry per ensemble member. Only the scan
+/// is inlined.
 const SCAN_MAX: usize = 8;
 
-// Such a map has only one chunk.
+// A map that is small enough to be scanned has only one chunk.
 const _: () = assert!(SCAN_MAX <= CHUNK_MAX / 2);
 
 /// A map that is sorted by key.
@@ -44,12 +45,14 @@ impl<K, V> SortedMap<K, V> {
         *self = SortedMap::new();
     }
 
-    /// Keeps the entries for which `keep` returns true. It is called in the order of the keys.
+    /// Keeps the entries for which `keep` returns true. The entries are visited in the order of the
+    /// keys.
     pub fn retain(&mut self, mut keep: impl FnMut(&K, &mut V) -> bool) {
         self.retain_dyn(&mut keep);
     }
 
-    /// Compiled once for each type of map, and not for each closure.
+    /// Takes a trait object, so that it is compiled once for each type of map and not for each
+    /// closure.
     fn retain_dyn(&mut self, keep: &mut dyn FnMut(&K, &mut V) -> bool) {
         self.0.filter(&mut |chunk| chunk.retain_mut(|(key, value)| keep(key, value)));
     }
@@ -138,7 +141,7 @@ impl<K: Ord, V> SortedMap<K, V> {
         if list.is_empty() {
             return Err(Position::default());
         }
-        // The first chunk whose last key is not lower, or else the last chunk.
+        // Find the first chunk whose last key is at least `key`, or else the last chunk.
         let (mut chunk, mut high) = (0, list.len() - 1);
         while chunk < high {
             let middle = chunk + (high - chunk) / 2;

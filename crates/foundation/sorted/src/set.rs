@@ -34,7 +34,8 @@ impl<T> SortedSet<T> {
         self.0.clear();
     }
 
-    /// Keeps the elements for which `keep` returns true. It is called in ascending order.
+    /// Keeps the elements for which `keep` returns true. The elements are visited in ascending
+    /// order.
     pub fn retain(&mut self, mut keep: impl FnMut(&T) -> bool) {
         self.0.retain(|element, ()| keep(element));
     }

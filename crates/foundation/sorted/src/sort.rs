@@ -2,11 +2,11 @@
 
 use std::cmp::Ordering;
 
-/// Stable sorts with the same results as those of slices.
+/// Stable sorts that give the same results as the standard library's slice sorts.
 ///
 /// The compiler generates several kilobytes of code for each call of a standard sort. These methods
-/// share one sort of indexes instead. They allocate, and call the comparison through a pointer, so
-/// use the standard sorts on the path of a request.
+/// instead share a single function that sorts indexes. They are slower, because they allocate and
+/// call the comparison through a pointer, so use the standard sorts on the request path.
 pub trait StableSort<T> {
     /// Like [`slice::sort_by`].
     fn stable_sort_by(&mut self, compare: impl FnMut(&T, &T) -> Ordering);

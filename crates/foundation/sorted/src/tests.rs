@@ -28,7 +28,8 @@ enum Operation {
         at: u8,
         keeps_low: bool,
     },
-    /// Increments the values in a range, from the ends that the flags select in turn.
+    /// Increments the values in a range. The flags select, step by step, whether to iterate from
+    /// the front or the back.
     Range(Bound<u8>, Bound<u8>, Vec<bool>),
 }
 
@@ -50,7 +51,8 @@ fn operation() -> impl Strategy<Value = Operation> {
     ]
 }
 
-/// Consumes an iterator from the ends that the flags select in turn, and checks its length.
+/// Consumes an iterator and checks its length. The flags select, step by step, whether to take an
+/// item from the front or the back.
 fn consume<T>(mut iter: impl DoubleEndedIterator<Item = T>, ends: &[bool]) -> Vec<T> {
     let (len, _) = iter.size_hint();
     let next = |is_back: &bool| if *is_back { iter.next_back() } else { iter.next() };

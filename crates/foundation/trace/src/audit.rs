@@ -1,9 +1,8 @@
 //! Records of the audit log: who changed what, and whether the change succeeded.
 //!
-//! A record is one line in ZooKeeper's format: tab-separated `name=value` fields. User-supplied
-//! text cannot forge another field, line or entry in the user list, because tabs, line breaks,
-//! other control characters and the backslash are escaped.
-//! Source: ZooKeeper's package `audit`.
+//! A record is one line in ZooKeeper's format: tab-separated `name=value` fields. Tabs, line
+//! breaks, other control characters and the backslash are escaped. User-supplied text therefore
+//! cannot forge a field, a line, or an entry in the user list. Source: ZooKeeper's package `audit`.
 
 use base::SessionId;
 use std::fmt::{self, Write};
@@ -39,7 +38,7 @@ pub enum Actor {
     },
     /// The server.
     Server {
-        /// The session that has ended, if that is the cause.
+        /// The session whose end caused the operation, if any.
         session: Option<SessionId>,
     },
 }
@@ -92,7 +91,8 @@ pub enum Outcome {
     Success,
     /// The operation failed or was rejected.
     Failure,
-    /// The operation has started, and the log ends before it completes.
+    /// The operation has started, but the audit log ends before it completes, as when the server
+    /// stops.
     Invoked,
 }
 
@@ -158,7 +158,8 @@ impl Audit {
     }
 }
 
-/// Appends a value, escaping the characters that could terminate it and those in `more`.
+/// Appends a value. Escapes the characters that could terminate the value, and also the characters
+/// in `more`.
 fn escape(value: &str, more: &str, to: &mut String) -> fmt::Result {
     for c in value.chars() {
         match c {

@@ -9,8 +9,8 @@ use std::fmt;
 pub enum SyncMethod {
     /// The leader sends the transactions that the learner is missing.
     Diff,
-    /// The learner truncates the tail of its log that the leader does not have, and then receives
-    /// the missing transactions.
+    /// The learner removes the entries at the end of its log that the leader does not have, and
+    /// then receives the missing transactions.
     Trunc,
     /// The leader sends a full snapshot.
     Snap,
@@ -105,12 +105,12 @@ pub enum Ensemble {
         /// The new epoch.
         epoch: i64,
     },
-    /// This leader sends a learner the history that it is missing.
+    /// This leader sends a learner the part of the history that the learner lacks.
     LearnerSynced {
         /// The member being synchronized.
         learner: NodeId,
-        /// The synchronization method. Snapshots (`SNAP`) are expensive; if they are frequent, the
-        /// leader retains too little of its log for restarting members.
+        /// The synchronization method. Snapshots (`SNAP`) are expensive. Frequent snapshots mean
+        /// that the leader retains too little of its log for members that restart.
         method: SyncMethod,
         /// The learner's last zxid before synchronization.
         from: Zxid,

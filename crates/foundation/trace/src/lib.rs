@@ -98,7 +98,7 @@ pub enum Event {
         /// A human-readable cause.
         reason: String,
     },
-    /// A snapshot was due while another one was being written, or too soon after it.
+    /// A snapshot was due, but the previous one was still being written or was too recent.
     SnapshotSkipped,
     /// The journal could not be written. This member rejects writes from now on.
     DiskFailed {

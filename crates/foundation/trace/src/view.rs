@@ -1,4 +1,5 @@
-//! Messages and roles as data, for traces and the laboratory. Each protocol decodes its own.
+//! Messages and roles as data, for traces and the laboratory. Each protocol converts its own
+//! messages and roles to these types.
 
 use std::fmt::{Display, Write};
 
@@ -12,7 +13,7 @@ pub struct MessageView {
     pub name: &'static str,
     /// One sentence about its purpose.
     pub about: &'static str,
-    /// Whether members also send it when nothing happens, as they do heartbeats.
+    /// Whether members also send the message when they are idle, like a heartbeat.
     pub is_routine: bool,
     /// Its fields.
     pub fields: Fields,
@@ -53,7 +54,7 @@ pub struct RoleView {
     pub name: &'static str,
     /// One sentence about it.
     pub about: &'static str,
-    /// What it has in common with roles of other protocols.
+    /// The role's class, which is comparable across protocols.
     pub class: RoleClass,
     /// The member's state.
     pub fields: Fields,

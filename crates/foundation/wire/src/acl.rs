@@ -1,4 +1,5 @@
-//! ACLs: owned types for stored lists, and borrowed types for lists that only pass through.
+//! ACLs: owned types for ACLs that are stored, and borrowed types for ACLs that are only read from
+//! a record.
 
 use jute::{Decode, Encode, Error, Reader, put_int, put_string};
 use std::borrow::Cow;

@@ -1,18 +1,20 @@
 //! Excerpts of a lock queue, a Quorate extension of `getChildren`.
 //!
-//! A waiter needs only the front of the queue and its own predecessor, but a listing has every
-//! waiter. So a client may append an [`Excerpt`] to its request. The response then has only the
-//! selected sequential children, in ascending order, and after them an int: the number of children
-//! that were omitted between the first name and the second.
+//! A client that waits for a lock needs only the front of the queue and its own predecessor, but
+//! `getChildren` lists every waiter. So a client may append an [`Excerpt`] to its request. The
+//! response then has only the selected sequential children, in ascending order. After the names
+//! comes an integer: the number of children that were omitted between the first name and the
+//! second.
 //!
-//! ZooKeeper ignores bytes after a request, and responds with all children and no int. A client
-//! therefore needs no negotiation and no extra round trip.
+//! ZooKeeper ignores bytes after a request, and responds with all children and without the integer.
+//! A client can therefore send an excerpt to any server, without negotiation or an extra round
+//! trip.
 
 use jute::{Encode, Reader, put_int};
 use std::ops::Range;
 
-/// Selects the child with the lowest sequence number, and the last `count` children whose numbers
-/// are at most `upto`.
+/// Selects the child with the lowest sequence number. Of the children whose numbers are at most
+/// `upto`, it also selects the `count` highest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Excerpt {
     /// The highest sequence number to select.
@@ -30,7 +32,8 @@ impl Excerpt {
         Some(Excerpt { upto: reader.int().ok()?, count: reader.int().ok()?.try_into().ok()? })
     }
 
-    /// The positions to omit, among the `eligible` children whose numbers are at most `upto`.
+    /// The positions of the children to omit. `eligible` is the number of children whose sequence
+    /// numbers are at most `upto`.
     #[must_use]
     pub fn omitted(self, eligible: usize) -> Range<usize> {
         let start = eligible.min(1);
@@ -46,8 +49,8 @@ impl Encode for Excerpt {
     }
 }
 
-/// Splits the name of a sequential znode into its prefix and its sequence number. `None` for other
-/// names, and for numbers after the server's counter has overflowed.
+/// Splits the name of a sequential znode into its prefix and its sequence number. `None` if the
+/// name is not sequential, or was generated after the server's counter overflowed.
 #[must_use]
 pub fn split_sequential(name: &str) -> Option<(&str, i32)> {
     let (prefix, digits) = name.split_at_checked(name.len().checked_sub(DIGITS)?)?;

@@ -6,8 +6,8 @@
 //! # Invariants
 //!
 //! - A decoded record is always well-formed.
-//! - This crate never decides whether a request is legal. The `keeper` crate does, and defines the
-//!   order of those checks.
+//! - This crate never decides whether a request is legal. The `keeper` crate makes those checks,
+//!   and defines their order.
 
 mod acl;
 mod connect;

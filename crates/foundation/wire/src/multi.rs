@@ -32,8 +32,9 @@ impl Encode for MultiHeader {
     }
 }
 
-/// Iterates over the operations of a request. It returns each opcode and leaves the reader at the
-/// operation's record, which the caller must read before requesting the next opcode.
+/// Iterates over the operations of a request. After returning an opcode, it leaves the reader at
+/// the start of that operation's record. The caller must read the record before requesting the next
+/// opcode.
 #[derive(Clone, Debug)]
 pub struct MultiIter<'a> {
     /// Positioned at the record of the most recently returned operation.

@@ -1,9 +1,10 @@
 //! Paged listings, a Quorate extension that any client can use.
 //!
-//! A `getChildren` without a watch for the missing znode `PARENT/.quorate-page:COUNT:AFTER` returns
-//! up to `COUNT` children of `PARENT` that follow the child `AFTER`, which is empty for the first
-//! page. The order is the server's own, and new children come first. If `AFTER` has been deleted,
-//! the error is `BadArguments`. ZooKeeper responds with `NoNode`.
+//! To request a page, a client calls `getChildren` without a watch on the nonexistent znode
+//! `PARENT/.quorate-page:COUNT:AFTER`. The response has up to `COUNT` children of `PARENT`,
+//! starting after the child `AFTER`. `AFTER` is empty for the first page. The order is the server's
+//! own, and new children come first. If `AFTER` has been deleted, the error is `BadArguments`.
+//! ZooKeeper responds to any page request with `NoNode`.
 
 use std::fmt;
 
@@ -19,10 +20,10 @@ pub struct Page<'a> {
 }
 
 impl<'a> Page<'a> {
-    /// Writes wait while a server copies a page.
+    /// The largest page size. It is limited because writes wait while a server copies a page.
     pub const COUNT_MAX: usize = 10_000;
 
-    /// The request in a path, if it is one.
+    /// Parses a path as a page request; `None` for any other path.
     #[must_use]
     pub fn parse(path: &'a str) -> Option<Page<'a>> {
         let (parent, name) = path.rsplit_once('/')?;

@@ -1,8 +1,8 @@
 //! Validation of znode paths.
 //!
 //! Source: ZooKeeper, which checks UTF-16 code units and rejects surrogates and the private-use
-//! range. That includes U+F000..U+F8FF. It also includes every character above U+FFFF, because
-//! UTF-16 encodes such a character as a surrogate pair.
+//! range. The rejected characters include U+F000..U+F8FF. They also include every character above
+//! U+FFFF, because UTF-16 encodes such a character as a surrogate pair.
 
 /// Why a path is not valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -16,7 +16,7 @@ fn path_or_empty<'a>(r: &mut Reader<'a>) -> Result<Cow<'a, str>, Error> {
     Ok(r.string()?.unwrap_or_default())
 }
 
-/// create, create2, createContainer, and createTTL with its TTL.
+/// The body of create, create2, createContainer and createTTL.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CreateRequest<'a> {
     /// The znode's path, before a sequence number is appended.
@@ -83,7 +83,7 @@ pub struct DeleteRequest<'a> {
     pub version: i32,
 }
 
-/// check, inside a multi.
+/// The body of a check inside a multi.
 pub type CheckVersionRequest<'a> = DeleteRequest<'a>;
 
 impl<'a> Decode<'a> for DeleteRequest<'a> {
@@ -140,7 +140,7 @@ impl<'a> Decode<'a> for SetAclRequest<'a> {
     }
 }
 
-/// exists, getData, getChildren and getChildren2.
+/// The body of exists, getData, getChildren and getChildren2.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PathWatchRequest<'a> {
     /// The path of the znode.
@@ -162,7 +162,7 @@ impl Encode for PathWatchRequest<'_> {
     }
 }
 
-/// sync, getACL, getAllChildrenNumber and getEphemerals: a path that may be null.
+/// The body of sync, getACL, getAllChildrenNumber and getEphemerals: a path that may be null.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PathRequest<'a> {
     /// The path.
@@ -306,8 +306,8 @@ impl Encode for Strings<'_> {
     }
 }
 
-/// The body of setWatches and setWatches2. A null vector is malformed, but decoding accepts it: the
-/// server rejects the request only when it processes that vector.
+/// The body of setWatches and setWatches2. A null vector is malformed, but the decoder accepts it.
+/// The server rejects the request later, when it reaches that vector.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SetWatchesRequest<'a> {
     /// The highest zxid that the client has seen.

@@ -6,7 +6,8 @@ use jute::{Decode, Encode, Reader, Writer, put_buffer, put_int};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-/// Decodes `$bytes` with trailing bytes appended, and truncated at every position.
+/// Decodes `$bytes` once with trailing bytes appended, and once for each position at which the
+/// bytes can be truncated.
 macro_rules! reads_back {
     ($bytes:expr, $decode:path, $expected:expr) => {{
         let (bytes, expected) = (&$bytes[..], $expected);
@@ -335,9 +336,9 @@ impl Parts {
     }
 }
 
-/// Whether the first `end` bytes of a body are themselves a valid body in an older format. This
-/// applies to a create, and to a closeSession that is either empty or followed by 12 bytes that
-/// look like a digest.
+/// Whether the first `end` bytes of a body are themselves a valid body in an older format. That can
+/// happen with a create. It can also happen with a closeSession, if the prefix is empty or consists
+/// of 12 bytes that look like a digest.
 fn is_older_form(txn: &Txn<'_>, body: &[u8], end: usize) -> bool {
     if let Txn::CloseSession { .. } = txn {
         return end == 0 || (end == 12 && body[..4] == [0, 0, 0, 2]);

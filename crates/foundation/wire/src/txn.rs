@@ -1,8 +1,8 @@
 //! Transactions: the records that a leader proposes, the log stores and every replica applies.
 //!
-//! A log record's payload is a header, a body whose format depends on the header's type, and a
-//! digest if the proposer computes digests. Everything in a body is final: sequence numbers are
-//! assigned, ACLs are expanded and versions are computed.
+//! A log record's payload consists of a header, a body and, if the proposer computes digests, a
+//! digest. The format of the body depends on the type in the header. Everything in a body is final:
+//! sequence numbers are assigned, ACLs are expanded and versions are computed.
 
 use crate::{Acls, ErrorCode, OpCode, Strings};
 use jute::{Decode, Encode, Error, Reader, Writer, put_buffer, put_int, put_long, put_string};
@@ -83,7 +83,7 @@ impl<'a> Decode<'a> for TxnDigest {
     }
 }
 
-/// The type of a create record, which follows the request's opcode.
+/// The type of a create record, which depends on the request's opcode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CreateKind {
     /// A persistent or ephemeral znode.
@@ -373,8 +373,9 @@ fn decode_create<'a>(kind: CreateKind, r: &mut Reader<'a>) -> Result<CreateTxn<'
     match kind {
         CreateKind::Create | CreateKind::Create2 => {
             create.ephemeral = r.bool()?;
-            // A record in the old format ends here. Any remaining bytes cannot be a digest (12
-            // bytes), because the old format predates digests.
+            // A record in the old format ends here. No digest (12 bytes) can follow it, because
+            // that format predates digests. So if any bytes remain, the record is in the new format
+            // and continues with the parent's cversion.
             if !r.is_empty() {
                 create.parent_cversion = r.int()?;
             }
@@ -394,8 +395,8 @@ fn decode_set_data<'a>(r: &mut Reader<'a>, reconfig: bool) -> Result<Txn<'a>, Er
 }
 
 /// Decodes the body of a closeSession. The old form has no body, so the remaining input is either
-/// empty or a 12-byte digest. A digest cannot be confused with a list of paths: its first four
-/// bytes read as the count 2, but the other eight cannot hold two paths.
+/// empty or a 12-byte digest. A digest cannot be mistaken for a list of paths. Its first four bytes
+/// would be read as a count of 2, but its other eight bytes cannot hold two paths.
 fn decode_close_session<'a>(r: &mut Reader<'a>) -> Result<Option<Strings<'a>>, Error> {
     if r.is_empty() || (r.rest().len() == DIGEST_SIZE && r.rest()[..4] == [0, 0, 0, 2]) {
         let mut probe = r.clone();

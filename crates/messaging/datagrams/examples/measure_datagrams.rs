@@ -2,10 +2,10 @@
 //! --example measure_datagrams`.
 //!
 //! Members on loopback, one thread each, pass a token around a ring. In the throughput test, the
-//! token holder sends a burst of datagrams to all other members before it passes the token on. In
-//! the latency test only the token circulates; a single message has to wait for such a rotation.
-//! "Work" is the CPU time of all members together, as reported by Linux, so other load on the
-//! machine does not affect it.
+//! token holder sends a burst of datagrams to all other members before it passes the token on. The
+//! latency test circulates only the token, because a single message has to wait for one such
+//! rotation. "Work" is the CPU time of all members together, as reported by Linux, so other load on
+//! the machine does not affect it.
 
 #![allow(clippy::unwrap_used, reason = "what is missing ends it")]
 

@@ -1,7 +1,7 @@
 //! The receive path.
 //!
-//! The kernel writes every datagram into the same buffer, which therefore stays in the CPU cache,
-//! and the datagram is verified and decrypted in place. The payload is then copied once, into an
+//! The kernel writes every datagram into the same buffer, so the buffer stays in the CPU cache.
+//! Each datagram is verified and decrypted in place. The payload is then copied once, into an
 //! allocation of the exact size.
 
 use crate::port::{Event, PortCounters};

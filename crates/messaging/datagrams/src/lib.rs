@@ -1,4 +1,5 @@
-//! UDP transport for one member of a group: sends messages to all members and the token to one.
+//! UDP transport for one member of a group. It sends messages to all members, and passes the token
+//! to a single member.
 //!
 //! A [`Port`] owns the sockets, and a guard (crate `keyring`) that drops foreign and replayed
 //! datagrams. The host drives the port in a loop:
@@ -12,8 +13,8 @@
 //! ```
 //! Another thread can interrupt the wait with a [`Waker`]. A host with its own event loop polls the
 //! port's descriptor ([`AsFd`](std::os::fd::AsFd)) instead of blocking in `wait`. Such a host must
-//! still call `wait`, with an expired deadline, whenever the descriptor is readable and once every
-//! [`Options::probe_every`].
+//! still call `wait` whenever the descriptor is readable, and once every [`Options::probe_every`].
+//! It passes an expired deadline, so that the call does not block.
 //!
 //! Datagrams may be lost, for example when a buffer is full or a member is down. The protocol that
 //! uses the port must retransmit them. Each datagram is delivered at most once, and in the sender's
@@ -21,8 +22,8 @@
 //!
 //! **Crashes are detected immediately.** When a process has been killed, its machine responds to
 //! datagrams with ICMP "port unreachable". The kernel reports this only on connected sockets, so
-//! the port keeps one socket per member, and sends an empty datagram to a member when there is no
-//! other traffic for it.
+//! the port keeps one socket per member. If there is no other traffic for a member, the port probes
+//! it with an empty datagram.
 //!
 //! # Invariants
 //! - A port needs no thread or async runtime of its own.

@@ -142,7 +142,8 @@ impl Link {
         }
     }
 
-    /// Records that a datagram was received from the member, so the next error is reported again.
+    /// Records that a datagram was received from the member. After that, the next error is reported
+    /// even if an earlier one already was.
     pub(crate) fn mark_reachable(&mut self) {
         self.is_told = false;
     }

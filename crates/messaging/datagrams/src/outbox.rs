@@ -93,9 +93,10 @@ impl Run {
     }
 }
 
-/// Most datagrams that Linux sends in one call (`UDP_MAX_SEGMENTS`).
+/// The maximum number of datagrams that Linux sends in one call (`UDP_MAX_SEGMENTS`).
 const RUN_MAX: usize = 64;
-/// Before segmentation a run is a single datagram, so the UDP size limit applies to it.
+/// The maximum size of a run. Before segmentation, the kernel treats a run as a single datagram, so
+/// the UDP size limit applies.
 pub(crate) const RUN_MAX_BYTES: usize = 65_000;
 
 #[cfg(test)]

@@ -39,7 +39,8 @@ pub struct Port {
 struct Group {
     link: Link,
     inlet: Inlet,
-    /// Unicast events, held back until the group datagrams sent before them have been read.
+    /// Unicast events. They are held back until all earlier multicast or broadcast datagrams have
+    /// been read.
     held: Vec<Event>,
 }
 
@@ -47,7 +48,7 @@ struct Group {
 #[derive(Debug)]
 pub enum Event {
     /// A message from a member. It shares an allocation with messages received at about the same
-    /// time, so copy it if you keep it for long.
+    /// time. Copy it if you keep it for a long time, so that the allocation can be freed.
     Received {
         /// The sender.
         from: NodeId,
@@ -66,7 +67,7 @@ pub enum Event {
 /// A port's counters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PortCounters {
-    /// Datagrams sent. With unicast, each copy of a datagram for all members counts.
+    /// Datagrams sent. With unicast, a datagram for all members counts once per copy.
     pub sent: u64,
     /// Datagrams that the kernel did not accept.
     pub unsent: u64,
@@ -191,8 +192,8 @@ impl Port {
             }
         }
         // Send to the token's recipient last, because that member forwards the token immediately.
-        // The other members should have the earlier messages by the time the token reaches them, or
-        // they would request retransmission.
+        // The other members should receive the earlier messages before the token reaches them.
+        // Otherwise they would request retransmission.
         for is_last in [false, true] {
             for (member, link) in &mut *links {
                 if outbox.has_own(*member) != is_last {
@@ -273,8 +274,9 @@ impl Port {
         let is_all = match group {
             None => inlet.read(guard, figures, events),
             Some(group) => {
-                // A token can overtake earlier group messages, because they arrive on a different
-                // socket. So the group socket is read last, and its messages are reported first.
+                // A token can overtake earlier group messages, because those messages arrive on a
+                // different socket. To restore the order, read the group socket last, but report
+                // its messages first.
                 let is_all = group.held.is_empty() && inlet.read(guard, figures, &mut group.held);
                 let is_all_of_group = group.inlet.read(guard, figures, events);
                 if events.len() > begin {
@@ -316,14 +318,16 @@ impl Port {
         }
     }
 
-    /// Re-arms [`Event::Closed`] and [`Event::Unreachable`] for the next error, as if every member
-    /// had just sent a message. A host needs this if the IDs in its member list differ from the
-    /// sender IDs in the members' datagrams.
+    /// Allows [`Event::Closed`] and [`Event::Unreachable`] to be reported again on the next error,
+    /// as if every member had just sent a message. A host must call this if the IDs in its member
+    /// list differ from the sender IDs in the datagrams. In that case the port cannot match a
+    /// received message to a member, so it would never repeat these events.
     pub fn forget_troubles(&mut self) {
         self.links.values_mut().for_each(Link::mark_reachable);
     }
 
-    /// Makes the next `wait` return immediately if events are pending that no socket would signal.
+    /// Makes the next `wait` return immediately if there are pending events, because no socket
+    /// would signal them.
     fn announce(&self) {
         let group = self.group.as_ref();
         if group.is_some_and(|group| !group.held.is_empty() || group.link.is_in_trouble())

@@ -61,7 +61,8 @@ pub(crate) fn group(from: SocketAddr, reach: &Reach) -> io::Result<Option<(UdpSo
 
 /// Joins `inlet` to a multicast group on an interface, and makes `outlet` send through that
 /// interface. `inlet` does not receive traffic for groups that other programs have joined on other
-/// interfaces. Multicast loopback is on, so members on the same host reach each other.
+/// interfaces. Multicast loopback is enabled, so that members on the same host can reach each
+/// other.
 fn join(inlet: &Socket, outlet: &Socket, group: IpAddr, index: u32, hops: u32) -> io::Result<()> {
     match group {
         IpAddr::V4(group) => {

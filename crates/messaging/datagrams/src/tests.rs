@@ -99,7 +99,7 @@ fn closed_port_is_detected_on_an_idle_link() {
     let events = receive_until(&mut one, is_closed(2));
     assert!(is("last words")(&events[0]), "{events:?}");
     assert_eq!(events.len(), 2);
-    // The event is reported only once until the member is back.
+    // The event is not reported again until the member has come back.
     let mut events = Vec::new();
     for _ in 0..3 {
         one.send_all(&[b"hello?"]).unwrap();

@@ -35,8 +35,8 @@ impl Waker {
     /// Consumes a pending wakeup.
     pub(crate) fn hear(&self) {
         let _ = rustix::io::read(&self.0.descriptor, &mut [0; 8]);
-        // Clear the flag only after the read. A `wake` between the two steps is not lost, because
-        // this thread is already awake and will see its changes.
+        // Clear the flag only after the read. A `wake` call between the two steps is not lost,
+        // because this thread is already awake and will see the caller's changes.
         self.0.is_rung.swap(false, Ordering::AcqRel);
     }
 }

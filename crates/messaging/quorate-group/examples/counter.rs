@@ -19,9 +19,9 @@ type Sum = (u64, i64);
 /// The counter of one process.
 ///
 /// All members receive the same messages in the same order, so they compute the same sum without
-/// further coordination. Only a process that was absent needs state transfer. In each new ring,
-/// every member therefore first sends its sum, and all members adopt the sum that includes the most
-/// additions. New additions are buffered until this exchange is complete.
+/// further coordination. Only a process that was absent needs state transfer. To provide it, every
+/// member starts each new ring by sending its sum, and all members adopt the sum that includes the
+/// most additions. New additions are buffered until this exchange is complete.
 #[derive(Default)]
 struct Counter {
     sum: Sum,

@@ -1,8 +1,9 @@
 //! The group's thread: drives the ring and its port, and passes the resulting events to the
 //! application.
 //!
-//! Each iteration collects the application's outgoing messages before it reads the port, because
-//! the token may be waiting there.
+//! Each iteration collects the application's outgoing messages before it reads the port. If the
+//! token is already waiting in the port, the messages can then be sent as soon as the token is
+//! read.
 
 use crate::events::{End, Event};
 use crate::group::JoinError;
@@ -145,8 +146,8 @@ impl Driver {
         }
         let now = Instant::now();
         self.shared.sent(self.ring.backlog());
-        // Update the status before delivering events, so that an application that receives a new
-        // ring's event also finds that ring in the status.
+        // Update the status before delivering events. When the application receives the event for a
+        // new ring, the status then already shows that ring.
         if self.reporter.is_due(now) {
             self.report(now);
         }
@@ -199,7 +200,7 @@ impl Driver {
     fn perform(&mut self, output: Output) -> Option<Input> {
         let Driver { hold_back, events, port, .. } = self;
         match output {
-            // Listed members that are not in the ring drop the datagram.
+            // The datagram goes to all configured members. Those that are not in the ring drop it.
             Output::Cast { datagram } | Output::Announce { datagram } => {
                 port.send_all(&[&datagram]).expect(FITS);
             }
@@ -263,7 +264,7 @@ impl Driver {
         }
         let rotations = self.ring.figures().rotations;
         if std::mem::replace(rotation, rotations) != rotations {
-            // Short enough that the token is not retransmitted or considered lost.
+            // Keep the wait short enough that the token is not retransmitted or considered lost.
             let until = now + self.token / 10;
             let has_read =
                 |queue: &mut crate::events::Incoming| (queue.unread() <= *unread_max).then_some(());

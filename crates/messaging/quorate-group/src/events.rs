@@ -18,7 +18,8 @@ pub enum Event {
         /// The sender.
         from: NodeId,
         /// The payload. Small messages share an allocation with others received at about the same
-        /// time, so copy any that you keep for long.
+        /// time. Copy any message that you keep for a long time, so that the allocation can be
+        /// freed.
         message: Bytes,
     },
     /// The ring is ending because members were lost or are joining. The listed members move to the
@@ -48,8 +49,8 @@ pub enum End {
     /// last messages.
     #[error("this member has left the group, and other members may lack its last messages")]
     LeftInHaste,
-    /// The application did not read its events for too long, and was removed from the group so that
-    /// it would not stall the other members.
+    /// The application went too long without reading its events. It was removed from the group so
+    /// that it would not stall the other members.
     #[error("events were not read in time, so the group continues without this member")]
     TooSlow,
     /// This member failed and cannot continue.
@@ -59,10 +60,10 @@ pub enum End {
 
 /// The events of a group, in order. As an iterator it blocks, and ends when the membership ends.
 ///
-/// The application must keep reading. With more than [`Options::unread`](crate::Options::unread)
-/// unread bytes it slows down the whole group, and after
-/// [`Options::patience`](crate::Options::patience) it is removed from the group. An application
-/// that only sends can drop this value.
+/// The application must keep reading. If its unread events exceed
+/// [`Options::unread`](crate::Options::unread) bytes, it slows down the whole group. If that lasts
+/// longer than [`Options::patience`](crate::Options::patience), it is removed from the group. An
+/// application that only sends can drop this value.
 #[derive(Debug)]
 pub struct Events {
     pub(crate) shared: Arc<Shared>,

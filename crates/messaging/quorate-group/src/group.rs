@@ -20,8 +20,7 @@ use totem::Guarantee;
 #[derive(Clone, Debug)]
 pub struct Group(Arc<Membership>);
 
-/// Leaves the group when the application drops its last handle. The group's thread does not hold
-/// one.
+/// Leaves the group when the application drops its last handle. The group's thread holds no handle.
 #[derive(Debug)]
 struct Membership(Arc<Shared>);
 
@@ -64,7 +63,7 @@ pub enum SendError {
 
 impl Group {
     /// Joins a group and returns immediately. The first event announces the first ring, in which
-    /// this member may be alone. Messages are queued until then.
+    /// this member may be alone. Outgoing messages are queued until that ring has formed.
     ///
     /// # Errors
     /// If a setting is invalid, or the port or the data directory cannot be used.

@@ -2,10 +2,11 @@
 //!
 //! The ring delivers each message as soon as its position in the total order is known, and later
 //! reports the sequence number up to which all members have every packet. A safe message waits for
-//! that report. So do all messages after it, because agreed and safe messages share one order. When
+//! that report. All later messages wait too, because agreed and safe messages share one order. When
 //! the ring breaks, it is unknown which messages the lost members have. The application therefore
 //! first gets the messages known to be safe, then the transitional configuration, and then the
-//! remaining messages, which are safe only among the members of that configuration.
+//! remaining messages. These remaining messages are safe only among the members of the transitional
+//! configuration.
 
 use crate::events::Event;
 use std::collections::VecDeque;
@@ -90,8 +91,8 @@ mod tests {
     }
     use Step::{Agreed, All, Begins, Breaks, Safe};
 
-    /// The events that the application sees after each step: message numbers, and T and R for
-    /// transitional and regular configurations.
+    /// The events that the application sees after each step. A message is shown as its number, a
+    /// transitional configuration as T, and a regular configuration as R.
     fn seen(steps: &[Step]) -> Vec<String> {
         let mut hold_back = HoldBack::default();
         let deliver = |hold_back: &mut HoldBack, seq: u64, guarantee, events: &mut Vec<Event>| {

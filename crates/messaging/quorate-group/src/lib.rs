@@ -27,12 +27,14 @@
 //! # Guarantees
 //! - **Total order.** All members deliver the same messages in the same order, their own included.
 //! - **[`Guarantee::Agreed`]**: a message is delivered as soon as its position in that order is
-//!   known. **[`Guarantee::Safe`]**: a message is delivered once the group's thread at every member
-//!   has it, so the survivors have it even if some members crash. Later messages wait for it too.
+//!   known. **[`Guarantee::Safe`]**: a message is delivered once the group's thread on every member
+//!   has received it. Even if some members crash, the survivors then have the message. Later
+//!   messages are held back until it is delivered.
 //! - **Membership changes are part of the same order.** Members that move together from one ring to
 //!   the next have delivered the same messages in between.
 //! - After a network partition, each side continues on its own. To let only one side proceed, check
-//!   that the ring contains more than half of the configured members; at most one ring can.
+//!   that the ring contains more than half of the configured members. At most one ring can have
+//!   such a majority.
 //!
 //! Messages are not persisted, and a joining member does not receive earlier messages.
 //!

@@ -4,8 +4,8 @@
 //! before it uses a ring number. It reserves many numbers at once, so that a membership change
 //! rarely waits for the disk.
 //!
-//! A ring rejects numbers far above its own. Ring numbers derived from the clock therefore count
-//! milliseconds since 2020 rather than since 1970.
+//! A ring number that is derived from the clock is the number of milliseconds since 2020. Counting
+//! from 1970 would give too large a number, because a ring rejects numbers far above its own.
 
 use crate::group::JoinError;
 use std::fs;
@@ -17,11 +17,11 @@ use std::time::SystemTime;
 #[derive(Debug)]
 pub(crate) struct Numbers {
     file: Option<PathBuf>,
-    /// This incarnation may use ring numbers above this one.
+    /// This incarnation may use the ring numbers above this value.
     pub(crate) first_ring: u64,
     /// The highest reserved ring number.
     last_ring: u64,
-    /// Greater than at any earlier start.
+    /// The incarnation, which is greater than at any earlier start.
     pub(crate) incarnation: u64,
 }
 
@@ -74,7 +74,7 @@ fn read(text: &str) -> Option<(u64, u64)> {
     Some((ring.parse().ok()?, start.parse().ok()?))
 }
 
-/// How many numbers are reserved at once. Each ring uses four.
+/// How many ring numbers are reserved at once. Each ring uses up four numbers.
 const AT_ONCE: u64 = 1 << 14;
 /// The beginning of 2020, in milliseconds since 1970.
 const ORIGIN: u64 = 1_577_836_800_000;

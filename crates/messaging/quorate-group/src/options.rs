@@ -33,10 +33,10 @@ pub struct Options {
     pub keys: Keyring,
     /// How a message is sent to all members: unicast, multicast or broadcast.
     pub reach: Reach,
-    /// This member's data directory, which must not be shared. It stores the ring and incarnation
-    /// numbers, which must never be reused, and holds the socket that `quorate ring status`
-    /// queries. Without a directory, the numbers are derived from the wall clock. The clock must
-    /// then never be set back between two starts.
+    /// This member's data directory, which must not be shared. The directory stores the ring and
+    /// incarnation numbers, so that they are never reused. It also holds the socket that
+    /// `quorate ring status` queries. Without a directory, the member derives the numbers from the
+    /// wall clock, so the clock must never be set back between two starts.
     pub folder: Option<PathBuf>,
     /// Token timeout: the ring is considered broken after this long without the token. It must
     /// exceed the longest pause of a healthy member. Process crashes are detected immediately.
@@ -51,9 +51,11 @@ pub struct Options {
     ///
     /// [`Group::send`]: crate::Group::send
     pub unsent: usize,
-    /// Limit on unread events, in bytes. Above it, this member slows the group down.
+    /// Limit on the events that the application has not read yet, in bytes. Above the limit, this
+    /// member slows the group down.
     pub unread: usize,
-    /// How long `unread` may be exceeded before this member is removed from the group.
+    /// How long the unread events may exceed the `unread` limit before this member is removed from
+    /// the group.
     pub patience: Duration,
 }
 

@@ -83,8 +83,8 @@ impl Status {
         serde_json::from_slice(&answer).map_err(io::Error::other)
     }
 
-    /// Whether the ring contains more than half of the configured members. This holds for at most
-    /// one ring.
+    /// Whether the ring contains more than half of the configured members. At most one ring can
+    /// have such a majority.
     #[must_use]
     pub fn has_majority(&self) -> bool {
         let there = self.members.iter().filter(|member| member.is_there).count();
@@ -140,8 +140,9 @@ pub(crate) struct StatusSocket {
 impl StatusSocket {
     pub(crate) fn open(folder: &Path) -> io::Result<StatusSocket> {
         let path = folder.join(SOCKET);
-        // Remove a stale socket from an earlier start. Two processes cannot share the directory,
-        // because they would also share a port.
+        // Remove a stale socket from an earlier start. No running process can be using the socket:
+        // a process with the same directory would need the same port, and this member has already
+        // bound that port.
         match fs::remove_file(&path) {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
             Ok(()) | Err(_) => {}

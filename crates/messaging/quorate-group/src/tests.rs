@@ -15,8 +15,8 @@ use test_env::free_port;
 /// A test fails if it has to wait this long.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// A new child process holds copies of all our sockets until its `exec`. So no test may start one
-/// while another test closes a port and binds it again.
+/// Keeps a test from spawning a process while another test closes a port and binds it again. A new
+/// child process holds copies of all our sockets until its `exec`, so the bind would fail.
 static SPAWN_OR_REBIND: Mutex<()> = Mutex::new(());
 
 type Members = BTreeMap<NodeId, SocketAddr>;
@@ -284,7 +284,7 @@ fn status_is_served_in_the_data_directory() {
         let text = status.to_string();
         assert!(text.contains("members          2 of 2"), "{text}");
         assert!(status.rotations > 0 && status.rings > 0, "{text}");
-        // Their ports are free once they have left.
+        // The members' ports are free once the members have left.
         programs.iter().for_each(|program| assert_eq!(program.group.leave(), End::Left));
         assert!(Status::ask(&path).is_err());
     }

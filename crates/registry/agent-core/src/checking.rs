@@ -13,16 +13,18 @@ use std::time::Duration;
 #[derive(Clone, Debug)]
 pub(crate) struct Checking {
     checks: Checks,
-    /// The checks that API clients have defined, by id. The files define the others at each start.
+    /// The checks that API clients have defined, by id. All other checks come from the
+    /// configuration files, which are read again at each start.
     pub(crate) by_clients: SortedMap<String, Definition>,
     pub(crate) local: Local,
     /// Counts the changes of `by_clients` and `local`.
     pub(crate) versions: Versions,
-    /// The results from before the restart, of the checks that have not been defined again yet.
+    /// The check results saved before the restart. Each is kept until its check is defined again.
     earlier: SortedMap<String, Finding>,
-    /// The targets of alias checks, each with the health that was last mirrored.
+    /// The targets of alias checks. Each target has the health that was last passed on to its
+    /// aliases.
     aliases: SortedMap<Subject, Option<Option<Finding>>>,
-    /// Whether the health of such a target may have changed.
+    /// Whether the health of any target in `aliases` may have changed.
     is_stale: bool,
     pub(crate) runs_programs: bool,
 }
@@ -34,7 +36,8 @@ impl Checking {
         local: Local,
         rng: Rng,
     ) -> Checking {
-        // Maintenance mode and checks from `/v1/catalog/register` have nothing to run.
+        // Skip maintenance checks and checks from `/v1/catalog/register`: the agent never runs
+        // them.
         let earlier = registry.all_own().filter_map(|record| match record {
             (Key::Check(node, id), Value::Check(check)) => {
                 let runs =
@@ -101,7 +104,8 @@ impl AgentCore {
         if let Some(mut finding) = self.checking.earlier.remove(&id) {
             let lease = self.checking.local.leases.get(&id).cloned();
             let remaining = lease.map(|(until_ms, output)| {
-                // The saved record gets a new output only every few minutes.
+                // Prefer the output saved with the lease, because the output in the saved record is
+                // updated only every few minutes.
                 if finding.status != Status::Critical {
                     finding.output = output;
                 }
@@ -170,7 +174,8 @@ impl AgentCore {
         }
     }
 
-    /// Notes when a TTL check expires, so that a restart neither extends nor shortens its TTL.
+    /// Records the time at which a TTL check expires, so that a restart neither extends nor
+    /// shortens the TTL.
     pub(crate) fn renew_lease(&mut self, now: Time, id: &str, out: &mut Vec<Output>) {
         let checks = &self.checking.checks;
         let Some((accepted, finding)) = checks.definition(id).zip(checks.finding(id)) else {
@@ -250,7 +255,7 @@ impl AgentCore {
         out.extend((self.registry.own_version() != before).then_some(Output::Save));
     }
 
-    /// Reports the changed health of the targets of alias checks.
+    /// Tells the alias checks about each target whose health has changed.
     pub(crate) fn mirror_aliases(
         &mut self,
         now: Time,

@@ -18,18 +18,19 @@ pub struct Configuration {
     pub meta: SortedMap<String, String>,
     /// The host's addresses by tag, which override the default ones.
     pub tagged_addresses: SortedMap<String, String>,
-    /// The services, and then the separate checks.
+    /// The service definitions, followed by the definitions of standalone checks.
     pub definitions: Vec<Registration>,
-    /// Whether these may run programs. The checks of API clients never may.
+    /// Whether checks in `definitions` may run programs. Checks that API clients define may never
+    /// run programs.
     pub runs_programs: bool,
-    /// The rules for which instances are offered.
+    /// The rules that decide which instances are offered to clients.
     pub health: Health,
     /// The tokens of clients.
     pub acl: Arc<Acl>,
 }
 
-/// A definition from a file, as the request that a client would send. Files and the API therefore
-/// accept the same fields.
+/// A definition from a file, in the form of the request that a client would send. Because of this
+/// form, files and the API accept the same fields.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Registration {
     /// The file and line, for error messages.
@@ -41,7 +42,7 @@ pub struct Registration {
 }
 
 impl Configuration {
-    /// Tries the configuration on an empty agent with this name.
+    /// Validates the configuration by applying it to an empty agent with this name.
     ///
     /// # Errors
     /// The first definition that is rejected, with its origin and the reason.
@@ -49,8 +50,8 @@ impl Configuration {
         self.keys(name, &[]).map(drop)
     }
 
-    /// The keys of the services and checks that the configuration defines. Its checks may refer to
-    /// the `given` instances.
+    /// The keys of the services and checks that the configuration defines. The configured checks
+    /// may also refer to the instances in `given`.
     fn keys(&self, name: &str, given: &[(Key, Value)]) -> Result<SortedSet<Key>, String> {
         let setup = Setup {
             swim: swim::Config::lan(""),
@@ -79,7 +80,7 @@ impl AgentCore {
     /// status, and records that clients have registered are not affected.
     ///
     /// # Errors
-    /// As [`Configuration::validate`]. Nothing has changed then.
+    /// The same errors as [`Configuration::validate`]. After an error, nothing has changed.
     pub fn configure(
         &mut self,
         now: Time,
@@ -111,7 +112,8 @@ impl AgentCore {
         defined
     }
 
-    /// Registers the host itself, the `given` records, and the selected definitions.
+    /// Registers the host itself, the records in `given`, and the definitions for which
+    /// `is_selected` returns true.
     fn define(
         &mut self,
         now: Time,
@@ -150,7 +152,7 @@ impl AgentCore {
 
     fn node(&self, configuration: &Configuration) -> Node {
         let address = &self.site.address;
-        // Clients of Consul look for any of these tags.
+        // Consul clients may look up the address under any of these tags, so set them all.
         let family = if matches!(address.parse(), Ok(IpAddr::V6(_))) { "ipv6" } else { "ipv4" };
         let tags = ["lan", "wan"].map(|area| [area.to_owned(), format!("{area}_{family}")]);
         let tagged = tags.into_iter().flatten().map(|tag| (tag, address.clone()));

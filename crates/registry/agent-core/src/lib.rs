@@ -9,13 +9,15 @@
 //! 1. Create the core from a [`Setup`] and the [`Saved`] files, and call [`AgentCore::configure`].
 //! 2. Feed it gossip inputs, timer expiries, the results of check runs and HTTP requests. Perform
 //!    the [`Output`]s in order.
-//! 3. Write [`AgentCore::unsaved`] to disk before the response to a write, and soon after
-//!    [`Output::Save`].
+//! 3. Write [`AgentCore::unsaved`] to disk before you respond to a client's write, and also soon
+//!    after each [`Output::Save`].
 //!
 //! # Invariants
 //!
-//! - A change of the configuration is atomic: a client sees the old or the new definitions.
-//! - A check keeps its status when it is redefined, and across a restart with the saved files.
+//! - A change of the configuration is atomic: a client sees either the old definitions or the new
+//!   ones.
+//! - A check keeps its status when it is redefined. It also keeps its status across a restart,
+//!   provided that the saved files are loaded.
 
 mod checking;
 mod configuration;

@@ -1,4 +1,5 @@
-//! An agent as a single state machine: health checks on top of the registry, on top of gossip.
+//! An agent as a single state machine with three layers. From the bottom up, they are gossip, the
+//! registry and the health checks.
 //!
 //! The outputs of each layer are inputs to its neighbours. The remaining outputs are commands for
 //! the host.
@@ -23,7 +24,8 @@ pub struct AgentCore {
     pub(crate) checking: Checking,
     pub(crate) site: Site,
     pub(crate) cache: Cache,
-    /// When `site` last got the list of members. `None` after a change of the membership.
+    /// When the member list in `site` was last refreshed. A membership change resets this to
+    /// `None`.
     pub(crate) listed: Option<Time>,
     /// The wall-clock time at [`Time::ZERO`].
     origin: WallTime,
@@ -62,7 +64,7 @@ pub enum Output {
     Answer(CallId, Bytes),
     /// The membership has changed.
     Event(Event),
-    /// The results of client queries on these topics may have changed.
+    /// The results of clients' queries about these topics may have changed.
     Changed(Vec<Topic>),
     /// Runs a check, and reports the result with [`AgentCore::end_run`].
     Run(RunId, Accepted),
@@ -187,7 +189,8 @@ impl AgentCore {
                     let to = member.record.address;
                     swim::Input::Ask(Call { id: call, to, bytes, within: ANSWER_MAX })
                 }
-                // Gossip has removed this member since the registry received the member's hash.
+                // The registry wants to contact a member whose hash it has seen, but gossip has
+                // since removed that member.
                 None => {
                     let answer = Err(swim::Silence::Unreachable);
                     return gossip.push(swim::Output::Answered { call, answer });
@@ -266,5 +269,5 @@ pub fn tags(seen: &swim::Seen) -> SortedMap<String, String> {
     minicbor::decode(&seen.record.meta).unwrap_or_default()
 }
 
-/// How long the registry waits for a response, which may be large and use a slow link.
+/// How long the registry waits for a response, which may be large and may cross a slow link.
 const ANSWER_MAX: Duration = Duration::from_secs(10);

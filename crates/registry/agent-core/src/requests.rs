@@ -1,4 +1,5 @@
-//! Answers requests to Consul's API, and performs their effects on checks and gossip.
+//! Answers requests to Consul's API, and applies their side effects to the health checks and to
+//! gossip.
 
 use crate::machine::{AgentCore, Output, tags};
 use base::{Machine, Time};
@@ -10,9 +11,9 @@ use std::time::Duration;
 use swim::{Seen, State};
 
 impl AgentCore {
-    /// Answers a request, or names the topics that a blocking query waits for. `acts` receives the
-    /// actions that only the host can perform: those that concern neither checks nor gossip, and
-    /// [`Act::ForceLeave`] for its effect on sessions.
+    /// Answers a request, or returns the topics that a blocking query waits for. This method
+    /// performs the actions that concern checks or gossip, and appends all other actions to `acts`
+    /// for the host. It also appends [`Act::ForceLeave`], because that action affects sessions too.
     pub fn answer(
         &mut self,
         now: Time,
@@ -20,7 +21,8 @@ impl AgentCore {
         acts: &mut Vec<Act>,
         out: &mut Vec<Output>,
     ) -> Reply {
-        // Round-trip times change without a membership event.
+        // Refresh the member list periodically too, because round-trip times change without a
+        // membership event.
         if self.listed.is_none_or(|listed| listed + LISTED_MAX <= now) {
             self.listed = Some(now);
             let (members, distances) = self.members();

@@ -25,8 +25,9 @@ pub struct Local {
     /// For each TTL check, when it expires in milliseconds since 1970, and its last output.
     #[n(0)]
     pub(crate) leases: SortedMap<String, (i64, String)>,
-    /// The services and checks that the configuration defines. They are deregistered when it no
-    /// longer does, even if it was edited while the agent was down.
+    /// The services and checks that the configuration defines. This list lets the agent deregister
+    /// a service or check that is removed from the configuration, even if the files were edited
+    /// while the agent was down.
     #[n(1)]
     pub(crate) configured: SortedSet<Key>,
 }
@@ -34,12 +35,13 @@ pub struct Local {
 /// Counts the changes to each part of [`Saved`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Versions {
-    /// Of the agent's own records.
+    /// The version of the agent's own records.
     pub own: u64,
     /// Of [`Saved::checks`].
     pub checks: u64,
-    /// Of [`Saved::local`]. Each report of a TTL check changes it, so a response need not wait for
-    /// this part unless another part has changed too.
+    /// The version of [`Saved::local`]. It changes with every report of a TTL check, which is too
+    /// often to save before each response. A response waits for this part to be saved only if
+    /// another part has changed too.
     pub local: u64,
 }
 
@@ -50,8 +52,10 @@ impl AgentCore {
         Versions { own: self.registry.own_version(), ..self.checking.versions }
     }
 
-    /// The state that only this agent has: of the registry, just its own records. Write `local`
-    /// and `checks` before `state`, because a start ignores what they say about unknown checks.
+    /// The state that only this agent has. The field `state` contains only the agent's own records.
+    /// Write `local` and `checks` to disk before `state`. A crash between these writes is harmless:
+    /// if a check is missing from `state`, the next start ignores that check's entries in `local`
+    /// and `checks`.
     #[must_use]
     pub fn unsaved(&self, now: Time) -> Saved {
         Saved {

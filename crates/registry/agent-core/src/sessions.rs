@@ -1,14 +1,15 @@
 //! Decides when Consul's sessions end.
 //!
 //! A session is a persistent znode, so it outlives the process of its agent. While that agent is
-//! connected to the ensemble, the agent ends the session when its TTL expires or one of its checks
-//! fails. The sessions of absent agents are left to one elected agent, the reaper. It ends those
-//! that depend on `serfHealth` at once, and the others when their TTL expires.
+//! connected to the ensemble, the agent ends the session when the TTL expires or one of the
+//! session's checks fails. One elected agent, the reaper, handles the sessions of disconnected
+//! agents. The reaper ends such a session at once if the session depends on `serfHealth`, and
+//! otherwise when its TTL expires.
 //!
-//! A renewal through any agent writes the session's znode. The keeper polls the znode's version, and
-//! ends a session only on the condition that the version is still the same.
+//! A client can renew a session through any agent, which then writes the session's znode. The
+//! keeper polls the znode's version, and ends a session only if that version is still the same.
 //!
-//! Invariant: a session with a TTL never expires within twice its TTL after a renewal.
+//! Invariant: after a renewal, a session does not expire until twice its TTL has passed.
 
 use base::Time;
 use consul::kv::Session;
@@ -29,10 +30,11 @@ pub struct SessionKeeper {
 #[derive(Clone, Debug)]
 struct Kept {
     session: Session,
-    /// The version of its znode, once that has been read, and when that version was first seen.
+    /// The version of the session's znode, and when the keeper first saw that version. `None` until
+    /// the znode has been read.
     version: Option<(i32, Time)>,
     next_look: Time,
-    /// Since when this agent has been responsible.
+    /// When this agent became responsible for the session.
     since: Time,
 }
 
@@ -41,8 +43,9 @@ struct Kept {
 pub enum Step {
     /// Reads the version of this session's znode, and reports it with [`SessionKeeper::seen`].
     Look(String),
-    /// Deletes a session's znode and releases its locks. The host reports with
-    /// [`SessionKeeper::seen`] that the znode is gone, or which version it has instead.
+    /// Deletes a session's znode and releases the session's locks. The host then calls
+    /// [`SessionKeeper::seen`] to report that the znode is gone. If the version did not match, the
+    /// host reports the current version instead.
     End {
         /// The session's id.
         id: String,
@@ -60,7 +63,8 @@ impl SessionKeeper {
         SessionKeeper { me, kept: SortedMap::new() }
     }
 
-    /// Adds a session if it belongs to this agent: a new one, or one from before a restart.
+    /// Adds a session if it belongs to this agent. The session may be new, or may have been created
+    /// before a restart.
     pub fn keep(&mut self, now: Time, id: &str, session: &Session) {
         if session.agent == self.me {
             self.insert(now, id, session);
@@ -72,9 +76,10 @@ impl SessionKeeper {
         self.kept.entry(id.to_owned()).or_insert_with(new);
     }
 
-    /// Takes over the sessions of the agents that are not `present`. The reaper must read the
-    /// sessions first and the agents afterwards; otherwise the new session of an agent that has just
-    /// returned would appear abandoned. An agent that is no longer the reaper passes no sessions.
+    /// Takes over the sessions of the agents that are not in `present`. The reaper must read the
+    /// list of sessions before the list of connected agents. In the opposite order, an agent could
+    /// reconnect and create a session between the two reads, and that session would appear
+    /// abandoned. An agent that is no longer the reaper passes an empty `sessions`.
     pub fn survey(
         &mut self,
         now: Time,
@@ -148,14 +153,16 @@ impl Kept {
         Some(self.version?.1 + self.session.patience()?)
     }
 
-    /// Why the session of an absent agent ends now, apart from its TTL.
+    /// The reason why a disconnected agent's session must end now, if any. The expiry of the TTL is
+    /// not considered here.
     fn abandonment(&self, now: Time) -> Option<String> {
         let needs_agent = self.session.node_checks.iter().any(|check| check == MEMBER_CHECK);
         (needs_agent || self.since + ABSENCE_MAX <= now).then(|| "its agent is gone".to_owned())
     }
 }
 
-/// Consul's error message if a check that a session of this agent depends on is missing or critical.
+/// Consul's error message if the session depends on a local check that is missing or critical. The
+/// session must belong to this agent.
 #[must_use]
 pub fn complaint(registry: &Registry, session: &Session) -> Option<String> {
     let complaint =
@@ -168,7 +175,8 @@ pub fn complaint(registry: &Registry, session: &Session) -> Option<String> {
     all.filter(|check| *check != MEMBER_CHECK).find_map(complaint)
 }
 
-/// How often a session's version is read before it expires. It thus expires at most 5 % late.
+/// How many times the keeper reads a session's version within one expiry period. With this many
+/// reads, a session expires at most 5 % late.
 const LOOKS: u32 = 20;
 /// How often the keeper verifies that a session without a TTL still exists.
 const LOOK_MAX: Duration = Duration::from_secs(60);

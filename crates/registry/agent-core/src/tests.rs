@@ -166,7 +166,7 @@ fn reaper_ends_the_sessions_of_an_absent_agent_as_consul_does() {
     while let Some(now) = keeper.deadline() {
         for step in keeper.due(now, &registry) {
             match step {
-                // The last renewal is after 30 seconds.
+                // Simulate a renewal every 10 seconds, with the last one at 30 seconds.
                 Step::Look(id) => {
                     keeper.seen(now, &id, Some((now.as_millis() / 10_000).min(3) as i32))
                 }

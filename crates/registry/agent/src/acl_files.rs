@@ -32,7 +32,8 @@ pub(crate) fn read(config: &Config, node: &str) -> Result<Acl, String> {
     acl.guards_key_lists = settings.enable_key_list_policy == Some(true);
     acl.default_secret = settings.default_token.as_ref().map(|secret| secret.0.clone());
     let management = Policy::everything(Access::Write);
-    // Operators often use one secret for both of these tokens, so the stronger one comes last.
+    // Operators often use one secret for both of these tokens. The management token is added last,
+    // so that it replaces the weaker recovery token in that case.
     if let Some(secret) = &settings.agent_recovery_token {
         acl.add(Some(&secret.0), "agent_recovery", &[("agent", &Policy::of_agent(node))]);
     }
@@ -66,7 +67,7 @@ pub(crate) fn read(config: &Config, node: &str) -> Result<Acl, String> {
 
 type Policies = SortedMap<String, Policy>;
 
-/// The named files, and the JSON and HCL files in the named directories.
+/// The paths of the files in `named`, and of the JSON and HCL files in each directory in `named`.
 fn paths(named: &[PathBuf]) -> Result<Vec<PathBuf>, String> {
     let mut paths = Vec::new();
     for path in named {
@@ -169,7 +170,7 @@ impl File {
         }
         for (name, rule) in self.members(node)? {
             let fields = self.members(rule)?;
-            // Intentions belong to the service mesh.
+            // Ignore intentions, which apply only to Consul's service mesh.
             let mut fields = fields.into_iter().filter(|(key, _)| *key != "intentions");
             let (Some(("policy", access)), None) = (fields.next(), fields.next()) else {
                 return Err(self.at(rule, format!("expected {word} \"NAME\" {{ policy = … }}")));

@@ -51,8 +51,8 @@ pub enum Wish {
     Leave,
     /// A client has asked for a reload: call [`Agent::reload`], and send the result.
     Reload(oneshot::Sender<Result<(), String>>),
-    /// The agent at this address keeps this agent's name, so gossip has stopped: call
-    /// [`Agent::stop`].
+    /// Another agent, at this address, uses the same name as this agent and has won the name
+    /// conflict. Gossip has stopped, so call [`Agent::stop`].
     Refused(SocketAddr),
 }
 
@@ -142,8 +142,9 @@ impl Agent {
         Ok(())
     }
 
-    /// Applies the services, checks, watches, metadata, tokens and DNS settings of new options,
-    /// without a gap in answers or check statuses. The other options need a restart.
+    /// Applies the services, checks, watches, metadata, tokens and DNS settings from new options.
+    /// The agent keeps serving requests and keeps its check statuses during the reload. Changes to
+    /// other options need a restart.
     ///
     /// # Errors
     /// If the options are invalid. The agent then keeps all of its old settings.
@@ -218,8 +219,8 @@ impl Agent {
     }
 }
 
-/// In the previous release, an external record belonged to the agent at which it was registered. Turns
-/// such records from the saved state into records that outlive this agent.
+/// Converts the external records that the previous release saved, so that they outlive this agent.
+/// In that release, an external record belonged to the agent at which it was registered.
 fn release_external_records(host: &Host) {
     host.with_registry(|registry, now, out| {
         let own: Vec<(Key, Value)> = registry.all_own().collect();

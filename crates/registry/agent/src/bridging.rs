@@ -1,4 +1,4 @@
-//! Runs the bridges between the registry and service discovery in an ensemble.
+//! Runs the bridges that connect the registry to the service discovery znodes in an ensemble.
 //!
 //! Among the agents that are configured with the same bridge, one holds a lock and keeps both sides
 //! in sync. The znodes that it writes are persistent, so the next lock holder simply continues.
@@ -57,8 +57,8 @@ struct Bridge {
     lock: String,
     /// This agent's name.
     name: String,
-    /// The last error that paused the bridge. It is kept so that it is logged only once. `told`
-    /// does the same for the problems of the last pass.
+    /// The last error that paused the bridge, kept so that the error is logged only once. `told`
+    /// keeps the problems of the last pass for the same reason.
     trouble: Option<Error>,
     told: SortedSet<String>,
 }
@@ -105,8 +105,8 @@ impl Bridge {
         }
     }
 
-    /// While another agent runs the bridge, withdraws the imports that this agent registered
-    /// earlier.
+    /// Runs while another agent holds the bridge's lock. During that time, it deregisters the
+    /// instances that this agent imported earlier.
     async fn stand_by(&self) -> Infallible {
         loop {
             self.host.with_registry(|registry, now, out| {
@@ -124,8 +124,8 @@ impl Bridge {
             let registered = self.host.with_registry(|registry, _, _| registered(registry));
             let mut plan = self.plan(changes.nodes(), &registered);
             if registered.is_partial {
-                // An agent with a partial view must not delete the znodes of instances that it does
-                // not know.
+                // An agent with a partial view of the registry must not delete znodes, because they
+                // may represent instances that the agent does not know yet.
                 plan.writes.retain(|write| !matches!(write, Write::Delete(_)));
             }
             let mut wrong = self.import(&plan);
@@ -249,7 +249,7 @@ const PAUSE: Duration = Duration::from_secs(5);
 /// The minimum time between two passes. Changes in the meantime are handled together.
 const PACE: Duration = Duration::from_millis(100);
 /// The interval between passes when nothing changes. These passes deregister instances whose znodes
-/// have been missing for long enough.
+/// have been missing for too long.
 const LOOK_AGAIN: Duration = Duration::from_secs(10);
 /// Writes per transaction, far below the servers' limit.
 const TOGETHER_MAX: usize = 100;

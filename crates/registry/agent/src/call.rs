@@ -34,7 +34,7 @@ impl Kind {
 /// Sends a request to another agent and waits for the response.
 ///
 /// # Errors
-/// How the request failed, which indicates the state of the other agent.
+/// How the request failed. The kind of failure indicates the state of the other agent.
 pub(crate) async fn ask(
     to: SocketAddr,
     kind: Kind,
@@ -117,7 +117,7 @@ async fn read(stream: &mut TcpStream) -> io::Result<(Kind, Vec<u8>)> {
 
 /// The maximum frame length, in bytes: several times the largest response of an agent.
 const FRAME_MAX: u32 = (1 << 24) - 1;
-/// The connect timeout. It allows for a second attempt by the operating system.
+/// The connect timeout. It is long enough for the operating system to retry the connection once.
 const CONNECT_MAX: Duration = Duration::from_secs(3);
 /// The timeout for reading a request, and for writing its response.
 const PATIENCE: Duration = Duration::from_secs(10);

@@ -58,8 +58,8 @@ impl Datacenters {
         names
     }
 
-    /// Whether this agent depends on a gateway. True if this agent is not in the WAN pool but
-    /// another agent of its datacenter is, even if that gateway is currently down.
+    /// Whether this agent depends on a gateway. That is the case if this agent is not in the WAN
+    /// pool but another agent of its datacenter is. A gateway that is currently down counts too.
     pub(crate) fn depends_on_gateway(&self) -> bool {
         let leads = |seen: Seen| seen.state != State::Left && tags(&seen).contains_key(WIDE);
         self.wide.is_none() && self.site.with_members(|swim| swim.members().any(leads))
@@ -99,8 +99,8 @@ impl Datacenters {
         self.ask(Some(datacenter), PeerRequest::Query(query), PATIENCE).await
     }
 
-    /// The addresses of the live agents that are the next hop to a datacenter, in round-robin
-    /// order.
+    /// The addresses of the live agents that can serve as the next hop towards a datacenter, in
+    /// round-robin order.
     fn ways(&self, datacenter: Option<&str>) -> Vec<SocketAddr> {
         let leads = |seen: &Seen| match (&self.wide, datacenter) {
             (Some(_), Some(datacenter)) => {
@@ -144,7 +144,7 @@ impl ForwardedResponse {
 
 /// The tag that holds the datacenter of a WAN pool member.
 pub(crate) const DATACENTER: &str = "dc";
-/// The tag by which a gateway announces to its own datacenter that it is in the WAN pool.
+/// The tag with which a gateway tells its LAN pool that it is also a member of the WAN pool.
 pub(crate) const WIDE: &str = "wan";
 /// The response headers that are preserved between datacenters.
 const HEADERS: [&str; 15] = [
@@ -167,7 +167,8 @@ const HEADERS: [&str; 15] = [
 /// How many agents are tried before a datacenter counts as unreachable.
 const WAYS_MAX: usize = 3;
 /// The longest wait of a blocking query that was forwarded from another datacenter. After this time
-/// the client repeats the query, so a broken WAN link is detected quickly.
+/// the client repeats the query. Keeping the wait short means that a broken WAN link is detected
+/// quickly.
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(55);
 /// The time allowed for the round trip.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(5);

@@ -5,7 +5,8 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 use tokio::sync::Notify;
 
-/// A clock on which one task sleeps, while other tasks can move its wake-up earlier.
+/// A clock with an alarm. One task sleeps until the alarm, and other tasks can move the alarm to an
+/// earlier time.
 #[derive(Debug)]
 pub(crate) struct Clock {
     origin: Instant,
@@ -23,8 +24,8 @@ impl Clock {
         Time(u64::try_from(self.origin.elapsed().as_nanos()).unwrap_or(u64::MAX))
     }
 
-    /// Reports the state machine's current deadline, and wakes the task if that is earlier than its
-    /// alarm.
+    /// Reports the state machine's current deadline. Wakes the task if the deadline is earlier than
+    /// `alarm`.
     pub(crate) fn wants(&self, deadline: Option<Time>) {
         let alarm = *self.alarm.lock().unwrap_or_else(PoisonError::into_inner);
         if deadline.is_some_and(|deadline| alarm.is_none_or(|alarm| deadline < alarm)) {
@@ -35,8 +36,8 @@ impl Clock {
     /// Sleeps until the time that `deadline` returns, or until an earlier deadline is reported.
     pub(crate) async fn sleep(&self, deadline: impl FnOnce() -> Option<Time>) {
         let set = |alarm| *self.alarm.lock().unwrap_or_else(PoisonError::into_inner) = alarm;
-        // From here on every reported deadline wakes the task, even one reported while `deadline`
-        // runs.
+        // From here on, every deadline that is reported wakes the task, even if it is reported
+        // while the `deadline` closure runs.
         set(None);
         let deadline = deadline();
         set(deadline);
@@ -53,8 +54,8 @@ impl Clock {
 
 /// Formats a time as Go does, such as `2026-12-24 08:15:50 +0000 UTC`.
 ///
-/// Source: Hinnant, "chrono-compatible low-level date algorithms", 2013. Years begin in March, so
-/// that the leap day is the last.
+/// Source: Hinnant, "chrono-compatible low-level date algorithms", 2013. In that algorithm a year
+/// begins in March, so that the leap day is the last day of the year.
 pub(crate) fn go_date(time: WallTime) -> String {
     let seconds = time.0.max(0) / 1000;
     let (days, second) = (seconds / 86_400 + 719_468, seconds % 86_400);

@@ -1,10 +1,11 @@
 //! The bridge to a running Consul: copies the instances of each side into the other side's catalog.
 //!
-//! Of the agents that are configured with the bridge, the live one with the first name runs it. The
-//! copies are external records on both sides, so they stay while no agent runs the bridge, and the
-//! next agent continues with them.
+//! Several agents may be configured with the bridge. Among the live ones, the agent whose name
+//! sorts first runs the bridge. On both sides, the copies are external records, which belong to no
+//! agent. The copies therefore remain while no agent runs the bridge, and the next agent to run it
+//! takes them over.
 //!
-//! Invariant: the bridge removes a copy only after it has read the whole other side.
+//! Invariant: the bridge removes a copy only after it has read all instances of the other side.
 
 mod copies;
 
@@ -51,7 +52,8 @@ pub(crate) async fn run(host: Host, client: Client) {
             marks.map_err(|why| problems.insert(format!("paused, with all copies kept: {why}")));
         problems.difference(&reported).for_each(|it| tracing::warn!("bridge to Consul: {it}"));
         reported = problems;
-        // A large pass must leave most of the time to other work, on both sides.
+        // Pause longer after a slow pass, so that both sides have most of their time for other
+        // work.
         tokio::time::sleep(PACE.max(begin.elapsed() * 4).min(LOOK_AGAIN)).await;
         match marks {
             Ok(marks) => bridge.wait(&marks).await,
@@ -65,7 +67,8 @@ struct Bridge {
     client: Client,
 }
 
-/// The indexes before a pass: those of [`WATCHED`], and a digest of the registry's.
+/// The state of both sides before a pass: Consul's index for each endpoint in [`WATCHED`], and a
+/// digest of the registry.
 struct Marks([String; 3], u64);
 
 impl Bridge {
@@ -78,7 +81,8 @@ impl Bridge {
         is_first && !self.host.with_registry(|registry, _, _| registry.is_partial())
     }
 
-    /// Updates the copies on both sides. `problems` receives the instances that a side rejects.
+    /// Updates the copies on both sides. The instances that either side rejects are reported in
+    /// `problems`.
     async fn pass(&self, problems: &mut SortedSet<String>) -> Result<Marks, String> {
         let (of_services, names): (_, SortedMap<String, Option<Vec<String>>>) =
             self.get(WATCHED[0]).await?;
@@ -172,7 +176,8 @@ fn digest(registry: &mut Registry) -> u64 {
     names.keys().fold(index, |digest, name| base::mix(digest ^ registry.service(name).index))
 }
 
-/// The endpoints whose indexes together cover every change of an instance in Consul.
+/// The Consul endpoints that the bridge watches. Every change of an instance changes the index of
+/// at least one of them.
 const WATCHED: [&str; 3] = ["/v1/catalog/services", "/v1/catalog/nodes", "/v1/health/state/any"];
 /// The minimum time between two passes.
 const PACE: Duration = Duration::from_millis(100);

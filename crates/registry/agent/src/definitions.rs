@@ -1,4 +1,5 @@
-//! Services and checks in the files of `--service`, which have Consul's JSON format:
+//! Reads services and checks from the files that `--service` names. The files use Consul's JSON
+//! format:
 //!
 //! ```json
 //! {"service": {"name": "shop", "port": 8080, "check": {"http": "http://localhost:8080/ok", "interval": "10s"}}}

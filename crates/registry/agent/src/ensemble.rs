@@ -1,8 +1,9 @@
 //! Stores Consul's keys, sessions and locks in an ensemble. [`consul::kv`] defines how they map to
 //! znodes.
 //!
-//! The agent has one ZooKeeper session with the ensemble, which shows that the agent is present.
-//! The Consul sessions of its clients outlive that session: see [`agent_core::SessionKeeper`].
+//! The agent has one ZooKeeper session with the ensemble. That session shows other agents that this
+//! agent is connected. The Consul sessions of the agent's clients outlive the ZooKeeper session:
+//! see [`agent_core::SessionKeeper`].
 
 mod janitor;
 mod keeping;
@@ -54,8 +55,9 @@ enum Link {
 }
 
 impl Ensemble {
-    /// Connects to the ensemble with the connect string `HOST:PORT,…/PATH`, for as long as the
-    /// agent runs. Call it inside the runtime that will drive the connection.
+    /// Connects to the ensemble, and keeps a connection for as long as the agent runs. The connect
+    /// string has the form `HOST:PORT,…/PATH`. Call this method inside the runtime that will drive
+    /// the connection.
     pub(crate) fn start(name: &str, options: &Options, host: Host) -> Ensemble {
         let (servers, root) = servers_and_root(name, FOLDER);
         let grace = options.config.quorate.session_grace.unwrap_or(SESSION_TIMEOUT);
@@ -171,8 +173,8 @@ impl Ensemble {
     }
 }
 
-/// Splits a connect string into its servers and its path, which is `default` if there is none. As in
-/// ZooKeeper, the path `/` is the same as no path.
+/// Splits a connect string into its servers and its path. If the string has no path, the path is
+/// `default`. As in ZooKeeper, the path `/` is the same as no path.
 pub(crate) fn servers_and_root<'a>(connect: &'a str, default: &'a str) -> (&'a str, &'a str) {
     let (servers, root) = connect.split_at(connect.find('/').unwrap_or(connect.len()));
     (servers, if root.trim_end().len() > 1 { root } else { default })
@@ -180,8 +182,8 @@ pub(crate) fn servers_and_root<'a>(connect: &'a str, default: &'a str) -> (&'a s
 
 /// The parent of all znodes if the connect string has no path.
 const FOLDER: &str = "/consul";
-/// The default ZooKeeper session timeout: how long sessions that depend on `serfHealth` survive while
-/// the agent is down or disconnected. It is longer than a restart or a leader election takes.
+/// The default ZooKeeper session timeout. Consul sessions that depend on `serfHealth` survive this
+/// long while the agent is down or disconnected. A restart or a leader election takes less time.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(20);
 /// The delay before a failed background operation is retried.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -189,7 +191,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 const CONNECT_MAX: Duration = Duration::from_secs(2);
 /// How long a request waits for one response from a server.
 const REQUEST_MAX: Duration = Duration::from_secs(5);
-/// The maximum size of a server's response, which limits the list of a znode's children.
+/// The maximum size of a server's response. In practice this limits how many children of a znode
+/// can be listed.
 const ANSWER_MAX_BYTES: usize = 64 << 20;
 /// How many requests may list keys with their values concurrently. Further requests wait.
 const LARGE_ANSWERS_MAX: usize = 4;

@@ -63,7 +63,7 @@ struct Shared {
     store: Option<Store>,
     /// The versions up to which this agent's own state has been saved.
     own_saved: tokio::sync::Mutex<Versions>,
-    /// Signals that this state has changed.
+    /// Signals that this agent's own state has changed and needs to be saved.
     unsaved: Notify,
 }
 
@@ -157,9 +157,9 @@ impl Host {
         })
     }
 
-    /// Queries the agent once. If there is no result yet, `act` returns the topics to wait for and a
-    /// deadline, and the caller is registered as a waiter. The query and the registration happen
-    /// under one lock, so no change is missed.
+    /// Queries the agent once by calling `act`. If there is no result yet, `act` returns a deadline
+    /// and the topics to wait for, and this method registers the caller as a waiter. The query and
+    /// the registration happen under one lock, so no change is missed.
     pub(crate) fn ask_once<T>(
         &self,
         act: impl FnOnce(&mut AgentCore, Time, &mut Vec<Output>) -> Result<T, (Vec<Topic>, Time)>,
@@ -175,9 +175,9 @@ impl Host {
         drop(tokio::time::timeout(time, place.changed()).await);
     }
 
-    /// Queries the registry until `act` returns a result, retrying whenever one of the topics that
-    /// `act` returned changes. After the timeout, `act` is called with `true` and must return a
-    /// result.
+    /// Queries the registry by calling `act` until it returns a result. If there is no result yet,
+    /// `act` returns topics, and is called again when one of those topics changes. After the
+    /// timeout, `act` is called with `true` and must return a result.
     pub async fn ask<T>(
         &self,
         within: Duration,
@@ -229,15 +229,16 @@ impl Host {
 
     /// Leaves the cluster gracefully. Completes when the other agents have been notified.
     pub async fn leave(&self) {
-        // External records must reach another agent first, because they are to outlive this one.
+        // External records must outlive this agent, so hand them over to another agent before
+        // leaving.
         self.with_registry(|registry, now, out| registry.begin_handover(now, out));
         while self.with_registry(|registry, now, _| registry.has_unreplicated_writes(now)) {
             tokio::time::sleep(ports::PAUSE).await;
         }
         self.stop().await;
         self.tell(Input::Leave);
-        // The state machine stops waiting for the other agents after a second. This outer timeout
-        // applies only if the host itself is stalled.
+        // The state machine itself stops waiting for the other agents after one second. The timeout
+        // here takes effect only if the host is stalled.
         drop(tokio::time::timeout(FAREWELL_MAX, self.gone()).await);
     }
 

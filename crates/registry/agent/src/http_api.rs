@@ -30,8 +30,9 @@ struct Shared {
     ensemble: Option<Ensemble>,
     /// The operator's rules for the HTTP ports.
     config: RwLock<Arc<consul_config::Http>>,
-    /// When the WAN members were last listed: that pool's change counter, and the time in periods of
-    /// [`MEASURED_EVERY`]. Round-trip times change without a membership event.
+    /// When the WAN member list was last refreshed: the WAN pool's change counter, and the time in
+    /// units of [`MEASURED_EVERY`]. The time is needed because round-trip times change without a
+    /// membership event.
     listed: Mutex<Option<(u64, u64)>>,
     wishes: mpsc::UnboundedSender<Wish>,
     /// Whether the console is served at `/ui`.
@@ -70,7 +71,9 @@ impl HttpApi {
             Err(answer) => return answer,
         };
         if let Some(datacenter) = self.elsewhere(&request) {
-            // The agent in the other datacenter checks the token, except for this agent's keys.
+            // The agent in the other datacenter checks the token of a forwarded request. For a
+            // keyring request this agent checks the token too, because the request also affects
+            // this agent's keys.
             if let Err(answer) = self.allow_keyring(&request) {
                 return answer;
             }
@@ -118,7 +121,8 @@ impl HttpApi {
 
     /// Handles a request in the local datacenter. `within` caps the wait of a blocking query.
     ///
-    /// The rare paths are boxed, because each waiting client holds this future.
+    /// The futures of rarely used code paths are boxed to keep this future small, because each
+    /// waiting client holds one.
     async fn answer_here(&self, mut request: Request<'_>, within: Option<Duration>) -> Answer {
         if let Some(answer) = Box::pin(self.answer_specially(&request, within)).await {
             return answer;
@@ -147,7 +151,8 @@ impl HttpApi {
         if let Some(answer) = self.answer_own(request).await {
             return Some(answer.unwrap_or_else(|refusal| refusal));
         }
-        // A `seen` token makes the request wait for the notes that its client has already seen.
+        // If the request has a `seen` token, wait until this agent has the notes that the client
+        // has already seen.
         let caught_up = match noting::seen(request) {
             Ok(Some(seen)) => noting::catch_up(&self.0.host, &seen).await,
             other => other.map(drop),

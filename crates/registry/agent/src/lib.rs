@@ -1,15 +1,16 @@
 //! An agent of the service registry. Run one on each host, or a few for all hosts.
 //!
 //! [`agent_core`] is the agent as a single state machine, which the simulator also runs. [`Host`]
-//! gives it sockets, a clock and files, and runs its health checks. [`Agent`] adds the client
-//! interfaces, Consul's HTTP API and DNS, and everything that uses an ensemble or a running Consul.
-//! [`Options`] are its settings, and `settings` reads the files that they name.
+//! provides sockets, a clock and files to that state machine, and runs its health checks. [`Agent`]
+//! adds the client interfaces (Consul's HTTP API and DNS) and everything that uses an ensemble or a
+//! running Consul. [`Options`] are the agent's settings, and the module `settings` reads the files
+//! that the options name.
 //!
 //! # Invariants
 //!
 //! - The agent never holds the lock of a state machine while it waits.
-//! - The runtime code makes no protocol decisions. It feeds inputs to the gossip, registry, health
-//!   check, API and DNS cores, and performs their commands.
+//! - The runtime code makes no protocol decisions. It feeds inputs to the cores (gossip, registry,
+//!   health checks, API and DNS), and performs their commands.
 //!
 //! The [`bridge`] module lists its own invariants.
 

@@ -30,7 +30,7 @@ struct Shared {
     away: Arc<Semaphore>,
 }
 
-/// The other servers that a query needs.
+/// Why a query needs the help of other servers.
 enum Help {
     /// The query names this other datacenter.
     Datacenter(String),
@@ -136,8 +136,8 @@ impl DnsServer {
         }
     }
 
-    /// Which other servers a local response needs, if any. Also marks the response if recursion is
-    /// available.
+    /// The other servers that are needed to complete a local response, if any. Also sets the RA
+    /// flag in the response if recursion is available.
     fn help(&self, answer: &mut [u8], query: &[u8]) -> Option<Help> {
         let (recursors, code) = (self.recursors(), answer.get(3)? & RCODE);
         recursors.mark(answer);
@@ -172,7 +172,8 @@ impl DnsServer {
     }
 }
 
-/// The mask of the response code in the fourth byte of a header, followed by the code REFUSED.
+/// `RCODE` masks the response code in the fourth byte of a header. The next constant is the
+/// response code REFUSED.
 const RCODE: u8 = 15;
 const REFUSED: u8 = 5;
 /// The largest UDP query that is read, in bytes.

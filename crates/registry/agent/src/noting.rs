@@ -75,7 +75,8 @@ pub(crate) async fn answer(
     }
 }
 
-/// Requires access to the service that a note on this subject affects.
+/// Checks that the token has access to the service of `subject`. For an unknown instance, the token
+/// needs access to the node instead.
 fn allow(host: &Host, rules: &Rules, access: Access, subject: &Subject) -> Result<(), Refusal> {
     let (resource, name) = match subject {
         Subject::Service(name) => (Resource::Service, name.clone()),
@@ -161,7 +162,8 @@ fn tell(host: &Host, subject: &Subject, mut seen: Session) -> NotesResponse {
     NotesResponse { notes, context: context.to_string(), seen: seen.to_string() }
 }
 
-/// Sends a request to other agents until `agents` of them, counting this one, have responded.
+/// Sends a request to other agents until enough have responded. `agents` is the required number,
+/// and includes this agent.
 async fn ask_others(
     host: &Host,
     agents: usize,

@@ -19,8 +19,8 @@ pub struct Options {
     pub datacenter: String,
     /// The gossip pool that the agent joins.
     pub pool: Pool,
-    /// If set, the agent also joins the WAN pool, and is a gateway to other datacenters for the
-    /// local agents.
+    /// If set, the agent also joins the WAN pool. The agents of this datacenter can then use it as
+    /// a gateway to other datacenters.
     pub wide: Option<Wide>,
     /// The gossip address to bind, for both UDP and TCP.
     pub bind: SocketAddr,
@@ -48,18 +48,18 @@ pub struct Options {
     pub domain: String,
     /// Files that define services and checks of this host.
     pub services: Vec<PathBuf>,
-    /// Whether these files may define script checks. API clients never may.
+    /// Whether the files in `services` may define script checks. API clients may never define them.
     pub runs_programs: bool,
-    /// The service discovery paths in the ensemble that are bridged to the registry, in both
-    /// directions.
+    /// The base paths in the ensemble whose service discovery znodes are bridged to and from the
+    /// registry.
     pub bridges: Vec<crate::bridge::Target>,
     /// The ensemble for features that need a quorum, as a ZooKeeper connect string:
     /// `HOST:PORT,…/PATH`.
     pub ensemble: Option<String>,
     /// How the agent authenticates to the ensemble.
     pub login: Login,
-    /// The settings from Consul's configuration files and flags. Where one of the other fields has
-    /// the same meaning, only that field counts: see [`Options::from_consul`].
+    /// The settings from Consul's configuration files and flags. If a setting also has its own
+    /// field in `Options`, the agent uses only that field: see [`Options::from_consul`].
     pub config: Config,
 }
 
@@ -73,7 +73,7 @@ pub struct Login {
 }
 
 impl Login {
-    /// The builder of a client of these servers.
+    /// A builder for a client that connects to these servers.
     pub(crate) fn builder(&self, servers: &str) -> Builder {
         let builder = self.properties.iter().fold(Client::builder(servers), Builder::properties);
         let identities = self.identities.iter();

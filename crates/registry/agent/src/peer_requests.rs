@@ -1,4 +1,4 @@
-//! Requests between the components of agents above the gossip layer, each on its own connection.
+//! Requests that agents send to each other above the gossip layer. Each uses its own connection.
 
 use keyring::Order;
 use minicbor::bytes::ByteVec;

@@ -23,8 +23,8 @@ pub(crate) async fn open(address: SocketAddr) -> io::Result<(UdpSocket, TcpListe
     }
 }
 
-/// Accepts connections indefinitely, and serves up to `at_once` concurrently. Further connections
-/// wait.
+/// Accepts connections indefinitely, and serves several concurrently, up to the limit `at_once`.
+/// Further connections wait.
 pub(crate) async fn accept<F: Future<Output = ()> + Send + 'static>(
     streams: TcpListener,
     at_once: usize,
@@ -49,7 +49,8 @@ pub(crate) async fn accept<F: Future<Output = ()> + Send + 'static>(
     }
 }
 
-/// Appends the default port to `HOST`, unless it has a port: `host:1`, `1.2.3.4:1` or `[::1]:1`.
+/// Appends the default port to a host name or address, unless it already has a port, as in
+/// `host:1`, `1.2.3.4:1` or `[::1]:1`.
 pub(crate) fn with_port(name: &str, port: u16) -> String {
     match name.rsplit_once(':') {
         Some((host, _)) if host.contains(':') && !name.starts_with('[') => {

@@ -35,14 +35,16 @@ impl Recursors {
         self.servers.is_empty()
     }
 
-    /// Sets the RA flag of a response if there are recursors. Some resolvers ignore a server without.
+    /// Sets the RA (recursion available) flag of a response if there are recursors. Some resolvers
+    /// ignore a server that does not set the flag.
     pub(crate) fn mark(&self, response: &mut [u8]) {
         if let Some(flags) = response.get_mut(3).filter(|_| !self.is_empty()) {
             *flags |= RECURSION_AVAILABLE;
         }
     }
 
-    /// The first usable response of a recursor. If there is none, `local` with the code SERVFAIL.
+    /// Returns the first usable response from a recursor. If there is none, returns `local` with
+    /// the code SERVFAIL.
     pub(crate) async fn resolve(&self, by: Transport, query: &[u8], mut local: Vec<u8>) -> Vec<u8> {
         self.ask(by, query).await.unwrap_or_else(|| {
             local[3] = local[3] & !0xf | RCODE::ServerFailure as u8;
@@ -56,7 +58,8 @@ impl Recursors {
         Packet::parse(response).is_ok_and(|packet| !open_names(&packet).is_empty())
     }
 
-    /// Appends the addresses of [such names](Recursors::has_open_alias) to a response, as many as fit.
+    /// Looks up [the host names that lack addresses](Recursors::has_open_alias), and appends as
+    /// many of the addresses to the response as fit.
     pub(crate) async fn follow_alias(
         &self,
         by: Transport,
@@ -87,7 +90,8 @@ impl Recursors {
             lookup.set_flags(PacketFlag::RECURSION_DESIRED);
             let kind = if is_srv { TYPE::A.into() } else { asked };
             lookup.questions.push(Question::new(name, kind, CLASS::IN.into(), false));
-            // If the recursors fail, the remaining names would only delay the response.
+            // If the recursors fail, stop: looking up the remaining names would only delay the
+            // response.
             let Some(found) = self.ask(by, &lookup.build_bytes_vec().ok()?).await else { break };
             for record in Packet::parse(&found).ok()?.answers {
                 let section = if is_srv { &mut ours.additional_records } else { &mut ours.answers };
@@ -105,7 +109,8 @@ impl Recursors {
     async fn ask(&self, by: Transport, query: &[u8]) -> Option<Vec<u8>> {
         let mut rng = rng();
         let first = if self.is_random { rng.next_u64() as usize } else { 0 };
-        // A new ID and a new source port make forged responses hard, whatever ID the client chose.
+        // Use a new ID and a new source port, so that responses are hard to forge even if the
+        // client's ID is predictable.
         let id = (rng.next_u64() as u16).to_be_bytes();
         let forwarded = [&id, query.get(2..)?].concat();
         let count = self.servers.len();
@@ -130,14 +135,15 @@ impl Recursors {
     }
 }
 
-/// The names in other domains that a response refers to: the target of a final CNAME if the client
-/// wants addresses, or the first targets of SRV records.
+/// The names in other domains that a response refers to. These are SRV targets, at most `NAMES_MAX`
+/// of them. If the client asked for addresses and the last answer record is a CNAME, the name is
+/// that record's target.
 fn open_names(packet: &Packet<'_>) -> Vec<Name<'static>> {
     let Some(question) = packet.questions.first() else { return Vec::new() };
     let mut names: Vec<&Name<'_>> = Vec::new();
     if matches!(question.qtype, QTYPE::TYPE(TYPE::A | TYPE::AAAA))
         && let Some(RData::CNAME(target)) = packet.answers.last().map(|record| &record.rdata)
-        // A response with an SOA record ends at a name of the agent's own domain.
+        // If the response has an SOA record, the CNAME's target is in the agent's own domain.
         && packet.name_servers.is_empty()
     {
         names.push(&target.0);
@@ -153,7 +159,7 @@ fn open_names(packet: &Packet<'_>) -> Vec<Name<'static>> {
     names.into_iter().take(NAMES_MAX).map(|name| name.clone().into_owned()).collect()
 }
 
-/// Sends a query, and returns a response that has its ID and a complete header.
+/// Sends a query, and returns a response that has the query's ID and a complete header.
 async fn exchange(server: &str, by: Transport, query: &[u8]) -> io::Result<Vec<u8>> {
     let is_response =
         |it: &[u8]| it.len() >= 12 && it[..2] == query[..2] && it[2] & IS_RESPONSE != 0;

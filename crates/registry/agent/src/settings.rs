@@ -1,7 +1,7 @@
 //! Reads and validates the files that an agent's options name.
 //!
-//! The start, a reload and `quorate agent validate` all use this code. A reload applies the result
-//! only if all of it is valid.
+//! The agent uses this code at startup and for a reload, and so does `quorate agent validate`. A
+//! reload applies the result only if all of it is valid.
 
 use crate::options::Options;
 use crate::recursors::Recursors;
@@ -119,7 +119,8 @@ impl Options {
         }
     }
 
-    /// The TLS side of the HTTPS port, if that port is enabled. It reloads its files when they change.
+    /// The TLS server for the HTTPS port, if that port is enabled. The server reloads its files
+    /// when they change.
     pub(crate) fn https_server(&self) -> Result<Option<tls::Server>, StartError> {
         if self.https.is_empty() {
             return Ok(None);
@@ -153,7 +154,7 @@ fn pem<'p>(files: impl Iterator<Item = &'p PathBuf>) -> Option<Store> {
     (!files.is_empty()).then(|| Store { format: Some(Format::Pem), ..Store::at(files.join(",")) })
 }
 
-/// Lets DNS queries find what a token may read.
+/// Restricts DNS responses to the records that a token may read.
 #[derive(Debug)]
 struct Readable(Arc<Rules>);
 

@@ -1,4 +1,4 @@
-//! Agent startup: its identity, its advertised address, and its saved state.
+//! Prepares the start of an agent: its identity, its advertised address, and its saved state.
 
 use crate::clock::wall_time;
 use crate::options::{Options, Pool};
@@ -110,7 +110,7 @@ pub(crate) fn new_id() -> String {
     uuid(&mut rng())
 }
 
-/// An id in UUID format that is derived from a name, and therefore stable.
+/// An id in UUID format. It is derived from the name, so the same name always gives the same id.
 fn node_id(name: &str) -> String {
     uuid(&mut Rng::new(name.bytes().fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)

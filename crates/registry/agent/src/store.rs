@@ -37,7 +37,7 @@ impl Store {
         Ok(next)
     }
 
-    /// What the previous run has saved, as far as it can be read. `name` is this agent's name.
+    /// Loads as much of the previous run's saved state as is readable. `name` is this agent's name.
     pub(crate) fn saved(&self, name: &str) -> Saved {
         Saved {
             state: self.state(name),
@@ -57,8 +57,8 @@ impl Store {
         }
     }
 
-    /// Saves the state that no other agent may have yet. The parts whose versions are the same in
-    /// `old` and `new` are skipped.
+    /// Saves this agent's own state, of which other agents may have no copy yet. A part is skipped
+    /// if its version is the same in `old` and `new`.
     pub(crate) fn save_own(&self, own: &Saved, old: Versions, new: Versions) -> io::Result<()> {
         if old.local != new.local {
             self.replace(LOCAL, &minicbor::to_vec(&own.local).expect("memory never fails"))?;
@@ -101,9 +101,9 @@ impl Store {
     }
 }
 
-/// The agent's directory within Consul's data directory. Consul's files must stay usable for a move
-/// back, and some have the same names as the agent's. So the agent uses a subdirectory, unless the
-/// directory is already an agent's.
+/// The directory that the agent uses inside Consul's data directory. This is a subdirectory,
+/// because some of the agent's files have the same names as Consul's, and Consul's files must stay
+/// usable for a rollback. If `data_dir` already belongs to a Quorate agent, it is used directly.
 pub(crate) fn beside_consul(data_dir: &Path) -> PathBuf {
     let is_ours = data_dir.join(GENERATION).exists();
     if is_ours { data_dir.to_owned() } else { data_dir.join("quorate") }

@@ -1,7 +1,8 @@
 //! Runs the watches in the configuration: each is a blocking query whose results go to a handler.
 //!
 //! As in Consul, the handler gets the first result, and then each result that differs from the one
-//! before. The query waits while its handler runs, so a slow handler skips results.
+//! before. The watch does not query while its handler runs, so a slow handler misses intermediate
+//! results.
 
 use crate::host::Host;
 use crate::http_api::HttpApi;
@@ -23,10 +24,10 @@ use web::encoded;
 pub(crate) struct Watches {
     face: HttpApi,
     host: Host,
-    /// Whether a watch waits until the agent has the state of a peer. Otherwise its handler could
-    /// write a load balancer's configuration without any backends.
+    /// Whether watches wait until the agent has synchronized with a peer. Without the wait, a
+    /// handler could write a load balancer configuration that has no backends.
     expects_peers: bool,
-    /// The watches, without their origins.
+    /// The running watches, without the file positions (`origin`) of their definitions.
     running: Vec<(Watch, AbortHandle)>,
     tasks: JoinSet<()>,
 }
@@ -37,7 +38,8 @@ impl Watches {
         Watches { face, host, expects_peers, running: Vec::new(), tasks: JoinSet::new() }
     }
 
-    /// Starts and stops watches so that exactly these run. An unchanged watch keeps running.
+    /// Starts and stops watches, so that only the given ones are running. An unchanged watch is not
+    /// restarted.
     pub(crate) fn set(&mut self, watches: &[Watch]) {
         let mut old = std::mem::take(&mut self.running);
         for watch in watches {
@@ -124,7 +126,8 @@ fn target(watch: &Watch) -> String {
     target + if watch.stale { "&stale" } else { "" }
 }
 
-/// The JSON for the handler. A key is passed as an object, and missing keys as `null`.
+/// The JSON for the handler. A key watch passes one object instead of a list. If no key is found,
+/// the result is `null`.
 fn result(kind: &WatchKind, body: &str) -> String {
     let entry = body.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
     let json = entry.filter(|_| matches!(kind, WatchKind::Key(_))).unwrap_or(body);
@@ -150,7 +153,8 @@ async fn handle(handler: &Handler, index: &str, json: &str, host: &Host) -> Resu
     }
 }
 
-/// Runs a program with the JSON on its standard input. Its errors go to the agent's standard error.
+/// Runs a program with the JSON on its standard input. The program's error output goes to the
+/// agent's standard error.
 fn execute(mut command: Command, json: &str) -> std::io::Result<()> {
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn()?;
     // A handler need not read its input.
@@ -159,7 +163,8 @@ fn execute(mut command: Command, json: &str) -> std::io::Result<()> {
     if status.success() { Ok(()) } else { Err(std::io::Error::other(status.to_string())) }
 }
 
-/// The request to an HTTP handler, as an HTTP check, which has the same settings.
+/// Builds the request to an HTTP handler. The request is expressed as an HTTP check, because such a
+/// check has the same settings as a handler.
 fn request(handler: &HttpHandler, index: &str, json: &str) -> Result<Accepted, health::Refused> {
     let own = [("Content-Type", "application/json"), ("X-Consul-Index", index)];
     let own = own.map(|(name, value)| (name.to_owned(), value.to_owned()));

@@ -30,7 +30,7 @@ pub struct Explained {
     pub notes: usize,
 }
 
-/// The numbers of a service's instances.
+/// The instance counts of one service.
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct Summary {
@@ -140,8 +140,8 @@ fn because(reason: Reason, now: Time, wall_ms: u64) -> Because {
     let mut for_seconds = since.map(|since| now.since(since).as_secs());
     let says = match says {
         Says::Check(view) => {
-            // A check's timestamp is from its owner's clock, which may differ slightly from this
-            // host's.
+            // A check's timestamp comes from the clock of the agent that owns the check. That clock
+            // may differ slightly from this host's.
             for_seconds = Some(wall_ms.saturating_sub(view.check.since_ms) / 1000);
             let (id, status) = (view.id, view.check.status);
             format!("check {id} is {status}: {}", view.check.output.trim_end())

@@ -1,4 +1,5 @@
-//! Tests of fleets that migrate between an ensemble and the registry, while agents join and leave.
+//! Tests of fleets that migrate between an ensemble and the registry. Agents join and leave during
+//! the migration.
 
 use agent::{Agent, Options};
 use quorate_client::{Client, Instance, Mode};
@@ -128,7 +129,8 @@ async fn providers_of_dubbo_are_bridged_both_ways() {
     client.create(&provider, "10.0.0.7").mode(Mode::Ephemeral).await.expect("it is new");
 
     let agent = start("a", &[], &server, "dubbo:/dubbo").await;
-    // An agent deletes znodes only after anti-entropy with a peer, so a second agent is needed.
+    // An agent deletes znodes only after it has completed anti-entropy with a peer, so the test
+    // needs a second agent.
     let other = start("b", &[&agent], &server, "dubbo:/dubbo").await;
     let found = offered(&agent, "com.acme.Shop", 1).await;
     assert_eq!((found[0].port, &*found[0].meta["dubbo-version"]), (20880, "1"));

@@ -19,7 +19,7 @@ async fn start(http: &str, join: Vec<String>) -> (Agent, String) {
     (agent, address)
 }
 
-/// Waits until the instances satisfy `holds`, and returns their ports.
+/// Waits until the predicate `holds` is true for the instances, and returns their ports.
 async fn ports(service: &mut Service, holds: impl Fn(&Instances) -> bool) -> Vec<u16> {
     let settled = async {
         while !holds(&service.instances()) {

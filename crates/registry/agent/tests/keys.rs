@@ -45,7 +45,8 @@ async fn two_agents_share_keys_and_blocking_queries_see_changes() {
         });
         assert!(begin.elapsed() >= Duration::from_millis(200), "{target} did not wait");
         assert!(begin.elapsed() < Duration::from_secs(10), "{target} did not hear of it");
-        // A newly created parent znode may be observed before its key exists.
+        // The query may already return when the key's parent znode is created, before the key
+        // itself exists.
         assert!(answer.1.contains(key) || index(&answer.0) > index(&head), "{answer:?}");
     }
     assert_eq!(good(&b, "DELETE", "/v1/kv/d/?recurse", "").await, "true");

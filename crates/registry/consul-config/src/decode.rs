@@ -1,11 +1,12 @@
-//! Converts the values of a document to Rust types, weakly: a number or boolean may be in quotes,
-//! one value may stand for a list, and a list of objects may stand for one object.
+//! Converts the values of a document to Rust types. The conversion is lenient: a number or boolean
+//! may be in quotes, a single value may stand for a list, and a list of objects may stand for one
+//! object.
 
 use crate::document::{Node, Value};
 use crate::message::{Message, Origin};
 use std::time::Duration;
 
-/// A value with its source and key, so that it can describe its own errors.
+/// A value with its source and key, which error messages about the value need.
 #[derive(Clone)]
 pub(crate) struct Field<'a> {
     pub(crate) file: &'a str,
@@ -111,7 +112,8 @@ impl<'a> Field<'a> {
     }
 }
 
-/// Whether two names are equal apart from case and underscores, as `ServiceID` and `service_id`.
+/// Whether two names are equal apart from case and underscores, such as `ServiceID` and
+/// `service_id`.
 pub(crate) fn is_same_name(a: &str, b: &str) -> bool {
     let plain = |name| str::bytes(name).filter(|b| *b != b'_').map(|b| b.to_ascii_lowercase());
     plain(a).eq(plain(b))
@@ -128,7 +130,8 @@ pub(crate) fn parse_integer(text: &str) -> Option<i64> {
     }
 }
 
-/// Parses a duration in Go's format. It must not be negative, or too long for Go.
+/// Parses a duration in Go's format. The duration must be neither negative nor too long for Go to
+/// represent.
 pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
     let is_number = |c: char| c.is_ascii_digit() || c == '.';
     let mut rest = if text == "0" { "0s" } else { text.strip_prefix('+').unwrap_or(text) };
@@ -156,5 +159,6 @@ const UNITS: [(&str, f64); 8] = [
     ("h", 3600e9),
 ];
 
-/// The number of characters of a name that messages show. Each nested field copies the name.
+/// How many characters of a name are shown in messages. The limit is needed because each nested
+/// field copies the name.
 const KEY_LENGTH_MAX: usize = 128;

@@ -1,9 +1,9 @@
 //! Converts service and check definitions to the JSON that the agent's HTTP API accepts.
 //!
-//! Field names match regardless of case and underscores, and come out in snake case. A service's
-//! checks all come out in `checks`.
-//! Invariant: a check that the agent cannot run is an error, because its service would otherwise
-//! look healthy.
+//! Field names are matched regardless of case and underscores, and are written in snake case. All
+//! checks of a service are written to its `checks` field. Invariant: it is an error to define a
+//! check that the agent cannot run. If the check were skipped instead, its service would look
+//! healthy.
 
 use crate::decode::{Field, is_same_name};
 use crate::message::{Message, Origin, Warning, unknown};
@@ -173,7 +173,8 @@ fn convert(
     }))
 }
 
-/// The fields of an object: names, separated by spaces, and their kind.
+/// The fields of an object. Each entry lists field names, separated by spaces, and the kind of
+/// value that those fields have.
 pub(crate) type Schema = &'static [(&'static str, Kind)];
 
 /// The kind of a field's value.
@@ -181,18 +182,18 @@ pub(crate) enum Kind {
     Text,
     Texts,
     Bool,
-    /// With its minimum and maximum.
+    /// An integer, with its minimum and maximum.
     Number(i64, i64),
     Duration,
     Choice(&'static [&'static str]),
     Meta,
     Object(Schema),
-    /// An object with any names, whose values have this kind.
+    /// An object with arbitrary member names. All of its values have this kind.
     Map(&'static Kind),
     Checks,
-    /// A warning with this reason.
+    /// The field is ignored, and causes a warning with this reason.
     Ignored(&'static str),
-    /// An error with this reason.
+    /// The field is rejected with an error that gives this reason.
     Refused(&'static str),
 }
 

@@ -1,8 +1,8 @@
 //! Reads JSON and HCL 1 into one kind of tree, in which every value has a position.
 //!
-//! The tree keeps the order of keys, and repeated keys. `key { }` is the same as `key = { }`, and
-//! `key "label" { }` is the same as `key = { label = { } }`.
-//! Invariant: a tree is at most [`DEPTH_MAX`] levels deep, so recursion over it is safe.
+//! The tree preserves both the order of keys and any repeated keys. `key { }` is the same as
+//! `key = { }`, and `key "label" { }` is the same as `key = { label = { } }`. Invariant: a tree is
+//! at most [`DEPTH_MAX`] levels deep, so recursion over it is safe.
 
 mod hcl;
 mod json;
@@ -10,7 +10,7 @@ mod json;
 use std::fmt;
 use std::path::Path;
 
-/// The size of the largest document.
+/// The maximum size of a document.
 pub const DOCUMENT_SIZE_MAX_BYTES: usize = 4 << 20;
 /// The deepest nesting of objects, lists and labels, including the document itself.
 pub const DEPTH_MAX: usize = 24;

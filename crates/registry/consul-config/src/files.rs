@@ -66,7 +66,8 @@ fn try_list(
     paths.stable_sort();
     let mut files = Vec::new();
     for path in paths {
-        // Consul takes the format from a link's target; the link's own name is accepted too.
+        // For a symbolic link, Consul derives the format from the file name of the link's target.
+        // This crate also accepts the name of the link itself.
         let of_target = || Format::of_path(&fs::canonicalize(&path).ok()?);
         match forced.or_else(of_target).or_else(|| Format::of_path(&path)) {
             Some(format) if metadata(&path)?.is_file() => files.push((path, format)),

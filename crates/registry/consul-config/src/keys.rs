@@ -1,5 +1,5 @@
-//! The table of keys, from which the parser, the flags, the reload rules and the reference page are
-//! derived. The rows are in `working` and `inactive`.
+//! The table of configuration keys. The parser, the flags, the reload rules and the reference page
+//! are all derived from it. The rows are in the modules `working` and `inactive`.
 
 mod inactive;
 mod working;
@@ -9,29 +9,32 @@ use crate::slot::{Draft, Slot};
 
 /// A row of the table.
 pub(crate) struct Key {
-    /// Dotted names, separated by spaces. If the key works, the names after the first are older
-    /// spellings. Otherwise they are separate keys with the same effect.
+    /// Dotted names, separated by spaces. For a supported key, the names after the first are older
+    /// spellings. For an unsupported key, the names are separate keys that are all treated alike.
     names: &'static str,
-    /// The flags that set the first name, separated by spaces.
+    /// The flags that set this key, separated by spaces. If `names` lists several keys, the flags
+    /// set the first.
     flags: &'static str,
     /// Whether the flags are booleans, which take no separate value.
     pub(crate) is_switch: bool,
     reloads: bool,
-    /// Values that ask for nothing, separated by spaces. They give no message.
+    /// The values that match what the agent does anyway, separated by spaces. They cause no warning
+    /// or error.
     pub(crate) quiet_values: &'static str,
     pub(crate) effect: Effect,
-    /// What the key does, or why it does not work.
+    /// What the key does, or why it is not supported.
     pub(crate) text: &'static str,
 }
 
-/// What giving a key does.
+/// What happens when a key is set.
 #[derive(Clone, Copy)]
 pub(crate) enum Effect {
     /// The value is stored in this slot.
     Works(for<'a> fn(&'a mut Draft) -> Slot<'a>),
     /// A warning.
     Ignored,
-    /// The key protects traffic between hosts: a warning with a gossip key, and an error without.
+    /// In Consul, this setting protects traffic between hosts. Here it causes a warning if the
+    /// agent has a gossip encryption key, and otherwise an error.
     NeedsGossipKey,
     /// An error.
     Refused,

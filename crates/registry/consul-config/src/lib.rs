@@ -1,13 +1,14 @@
 //! Turns Consul's command line, environment and configuration files into one typed [`Config`].
 //!
-//! 1. [`Sources::parse`] takes the arguments and the environment, once.
+//! 1. [`Sources::parse`] reads the arguments and the environment. Call it once.
 //! 2. [`Sources::load`] reads the files and merges all settings in Consul's order. Call it again
 //!    for a reload.
 //! 3. The caller logs the warnings, and supplies a default for each field that is `None`.
 //!
-//! Each key of Consul works, or gives one warning that says why it has no effect. An unknown key is
-//! an error, and so is a key that promises security which the agent cannot provide. The table in
-//! `keys` decides this, and also yields the reference page.
+//! Each of Consul's keys either works, or causes one warning that says why it has no effect. An
+//! unknown key is an error. A key is also an error if it requests a protection that the agent
+//! cannot provide. The table in `keys` defines the effect of each key, and the reference page is
+//! generated from that table.
 //!
 //! [`parse_document`] reads any JSON or HCL 1 text, such as an ACL policy.
 

@@ -1,8 +1,8 @@
 //! Merges documents and flags into one configuration.
 //!
 //! All sources become one list of entries in Consul's order. Only the last value of a scalar key is
-//! evaluated, so a template or a refused value that a later source overrides is harmless.
-//! Source: `agent/config/builder.go` and `deprecated.go` in Consul.
+//! evaluated. An earlier value is therefore harmless, even if it is a template or a value that
+//! would be rejected. Source: `agent/config/builder.go` and `deprecated.go` in Consul.
 
 use crate::decode::Field;
 use crate::keys::{self, Effect, Key};
@@ -16,7 +16,7 @@ use sorted::{SortedSet, StableSort};
 /// One occurrence of a key.
 pub(crate) struct Entry<'a> {
     pub(crate) key: &'static Key,
-    /// The name in the table; for a key that works, its current spelling.
+    /// The key's name in the table. For a supported key, this is the current spelling.
     pub(crate) name: &'static str,
     pub(crate) field: Field<'a>,
 }
@@ -31,7 +31,8 @@ impl Entry<'_> {
         }
     }
 
-    /// Whether the value asks for nothing. The key `enabled` decides this for a block.
+    /// Whether the value needs no message, because it is empty or matches what the agent does
+    /// anyway. For a block, the value of its `enabled` key is compared.
     fn is_quiet(&self) -> bool {
         let members = self.field.members().unwrap_or_default();
         let enabled = members.iter().rfind(|(name, _)| *name == "enabled");
@@ -109,7 +110,8 @@ pub(crate) fn merge(
             report.errors.extend(slot(&mut draft).store(field, host, &mut report.warnings).err());
         }
     }
-    // An invalid gossip key has its own error.
+    // Count an invalid gossip key as present here, because a separate error already reports that it
+    // is invalid.
     let has_gossip_key = host.has_gossip_key
         || draft.config.quorate.keys_file.is_some()
         || entries.iter().any(|entry| entry.name == "encrypt" && !entry.field.is_empty());
@@ -127,7 +129,7 @@ pub(crate) fn merge(
     Ok(Loaded { config: draft.config, warnings: report.warnings })
 }
 
-/// Reports each key that does not work, once per source.
+/// Reports each unsupported key, once per source.
 fn report_inactive(entries: &[Entry<'_>], has_gossip_key: bool, report: &mut Report) {
     let mut seen = SortedSet::new();
     for entry @ Entry { key, name, field } in entries {
@@ -154,5 +156,6 @@ fn report_inactive(entries: &[Entry<'_>], has_gossip_key: bool, report: &mut Rep
     }
 }
 
-/// The number of errors that one load reports. More would hide the first ones.
+/// The maximum number of errors that one load reports. More errors would make the first ones hard
+/// to find.
 const ERRORS_MAX: usize = 50;

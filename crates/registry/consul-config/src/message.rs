@@ -56,7 +56,7 @@ impl fmt::Display for Message {
     }
 }
 
-/// A message about a setting that does not stop the agent.
+/// A message about a setting. Unlike an error, it does not stop the agent.
 pub type Warning = Message;
 
 /// The reasons why a configuration cannot be used. Displays one per line.
@@ -103,5 +103,6 @@ pub(crate) fn unknown(what: &str, name: &str, known: &mut dyn Iterator<Item = &s
     }
 }
 
-/// The number of characters that a suggestion compares, which bounds its cost.
+/// How many characters of a name are compared to find a suggestion. The limit bounds the cost of
+/// the search.
 const NAME_LENGTH_MAX: usize = 64;

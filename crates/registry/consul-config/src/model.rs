@@ -12,7 +12,8 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The settings of an agent. A field has the name of its key, unless its comment names the key.
+/// The settings of an agent. Each field is named after its configuration key, unless the field's
+/// comment names a different key.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Config {
     /// Whether `-dev` was given. Such an agent keeps no state on disk.
@@ -33,7 +34,7 @@ pub struct Config {
     pub serf_wan: Option<IpAddr>,
     /// The address at which other agents reach this agent. Never a wildcard.
     pub advertise_addr: Option<IpAddr>,
-    /// The same for agents in other datacenters.
+    /// The address at which agents in other datacenters reach this agent. Never a wildcard.
     pub advertise_addr_wan: Option<IpAddr>,
     /// The addresses for HTTP, HTTPS and DNS. An empty list means that nothing listens.
     pub client_addr: Option<Vec<IpAddr>>,
@@ -81,7 +82,7 @@ pub struct Config {
     pub skip_leave_on_interrupt: Option<bool>,
     /// How long a failed node is remembered.
     pub reconnect_timeout: Option<Duration>,
-    /// How long a change of only a check's output may be held back.
+    /// How long an update may be delayed if only a check's output has changed.
     pub check_update_interval: Option<Duration>,
     /// `http_config`.
     pub http: Http,
@@ -91,7 +92,7 @@ pub struct Config {
     pub acl: Acl,
     /// Whether a web interface was requested.
     pub ui: bool,
-    /// All services, then all separate checks, each in the order of their sources.
+    /// All services, followed by all standalone checks. Both are in the order of their sources.
     pub definitions: Vec<Definition>,
     /// The watches, in the order of their sources.
     pub watches: Vec<Watch>,
@@ -200,7 +201,8 @@ pub struct Http {
     pub response_headers: SortedMap<String, String>,
     /// The agent must refuse requests whose path starts with one of these.
     pub block_endpoints: Vec<String>,
-    /// If there are any, the agent must refuse writes from other networks.
+    /// The networks that may send writes. If the list is not empty, the agent must refuse writes
+    /// from all other networks.
     pub allow_write_http_from: Vec<Network>,
 }
 
@@ -213,9 +215,10 @@ pub struct Https {
     pub key_file: Option<PathBuf>,
     /// The CAs of client certificates, as PEM.
     pub ca_file: Option<PathBuf>,
-    /// A directory of such files.
+    /// A directory of files with the CAs of client certificates.
     pub ca_path: Option<PathBuf>,
-    /// Whether clients must present a certificate. If so, an enabled port has a CA.
+    /// Whether clients must present a certificate. If this is true and the port is enabled, the
+    /// configuration is guaranteed to have a CA.
     pub verify_incoming: Option<bool>,
     /// `tls_min_version`: the agent must refuse older versions.
     pub min_version: Option<TlsVersion>,
@@ -289,7 +292,7 @@ pub struct Quorate {
     pub allow_hosts: Vec<String>,
 }
 
-/// The block `quorate.consul_bridge`. If any field is given, so is `url`.
+/// The block `quorate.consul_bridge`. If any field is set, `url` is set too.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ConsulBridge {
     /// The URL of Consul's HTTP API, without credentials.
@@ -309,9 +312,10 @@ pub struct ConsulBridge {
 pub struct Guard {
     /// Whether the guard is on.
     pub enabled: Option<bool>,
-    /// The share of a service's instances that must be lost, from 0 to 100.
+    /// The percentage of a service's instances that must be lost to trigger the guard, from 0 to
+    /// 100.
     pub percent: Option<u32>,
-    /// The number of instances that must be lost.
+    /// The minimum number of instances that must be lost to trigger the guard.
     pub min_instances: Option<u32>,
     /// The period within which the losses count.
     pub window: Option<Duration>,

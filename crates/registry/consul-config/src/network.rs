@@ -1,11 +1,12 @@
-//! IP networks, and the facts about the host that loading depends on.
+//! IP networks, and the information about the host that is needed to load a configuration.
 
 use std::net::IpAddr;
 
 /// What the caller knows about the host.
 #[derive(Clone, Debug, Default)]
 pub struct Host {
-    /// The network interfaces in the order of the operating system, for address templates.
+    /// The network interfaces, in the order in which the operating system lists them. Address
+    /// templates use them.
     pub interfaces: Vec<Interface>,
     /// Whether the agent has a gossip key from a source that this crate does not read.
     pub has_gossip_key: bool,
@@ -18,7 +19,8 @@ pub struct Interface {
     pub name: String,
     /// Its addresses, each with the prefix length of its network.
     pub addresses: Vec<Network>,
-    /// Those of `up`, `broadcast`, `loopback`, `point-to-point` and `multicast` that apply.
+    /// The interface's flags: any of `up`, `broadcast`, `loopback`, `point-to-point` and
+    /// `multicast`.
     pub flags: Vec<String>,
     /// Whether the default route uses this interface.
     pub has_default_route: bool,

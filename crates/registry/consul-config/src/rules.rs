@@ -1,6 +1,7 @@
 //! The rules that involve several keys. They run after all sources are merged.
 //!
-//! Invariant: a configuration that passes never serves with less protection than its keys promise.
+//! Invariant: if a configuration passes these rules, the agent provides at least the protection
+//! that its keys request.
 
 use crate::decode::Field;
 use crate::definitions::DefinitionKind;
@@ -98,13 +99,15 @@ impl<'a> Rules<'a> {
 
     fn acl(&mut self, config: &Config) {
         if config.acl.enabled.is_none() && config.acl.default_policy == Some(DefaultPolicy::Deny) {
-            // Consul's servers would still have denied the requests of such a client.
+            // With this configuration, Consul's servers would still deny requests made through the
+            // agent. Quorate has no such servers.
             let reason = "would deny nothing, because no server enforces ACLs: set acl.enabled";
             self.error("acl.default_policy", reason);
         } else if config.acl.enabled != Some(true) {
             self.unused(&["acl.", "quorate.acl_"], "acl.enabled is not true on this agent");
         } else if config.acl.default_policy.is_none() {
-            // The files of Consul's clients often omit the policy, because the servers apply it.
+            // The configuration of a Consul client agent often omits the default policy, because
+            // the servers apply it.
             let name =
                 if self.field("acl.enabled").is_some() { "acl.enabled" } else { "acl_datacenter" };
             let reason = "requests without a token are allowed: no server supplies a default \
@@ -139,7 +142,8 @@ impl<'a> Rules<'a> {
         }
     }
 
-    /// Warns about each working key with one of the `prefixes` that asks for something.
+    /// Warns that keys have no effect. The warning is given for each supported key that starts with
+    /// one of the `prefixes`, unless the key's value is empty, `false` or `allow`.
     fn unused(&mut self, prefixes: &[&str], reason: &str) {
         for Entry { key, name, field } in self.entries {
             let is_concerned = matches!(key.effect, Effect::Works(_))
@@ -167,7 +171,8 @@ impl<'a> Rules<'a> {
     }
 }
 
-/// The suites that rustls offers for TLS 1.2. As in Consul, those of TLS 1.3 are not configurable.
+/// The cipher suites that rustls offers for TLS 1.2. As in Consul, the suites of TLS 1.3 are not
+/// configurable.
 const CIPHER_SUITES: [&str; 6] = [
     "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256",
     "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384",

@@ -1,6 +1,7 @@
 //! The kinds of values that keys have, and how each is checked and stored.
 //!
-//! Storing replaces a scalar, appends to a list, and adds to a map, which are Consul's merge rules.
+//! Storing a value follows Consul's merge rules: a scalar is replaced, a list is appended to, and a
+//! map is extended.
 
 use crate::decode::Field;
 use crate::definitions::{self, Definition};
@@ -39,9 +40,9 @@ pub(crate) enum Slot<'a> {
     Path(&'a mut Option<PathBuf>),
     Bool(&'a mut Option<bool>),
     Switch(&'a mut bool),
-    /// Any name sets the field to true.
+    /// Any non-empty string sets the field to true.
     Enables(&'a mut Option<bool>),
-    /// With its minimum and maximum.
+    /// An integer, with its minimum and maximum.
     Count(&'a mut Option<u32>, u32, u32),
     /// With its minimum.
     Integer(&'a mut Option<i64>, i64),
@@ -71,7 +72,7 @@ pub(crate) enum Slot<'a> {
 }
 
 impl Slot<'_> {
-    /// Whether values add up, so that a later value does not replace an earlier one.
+    /// Whether a later value is added to the earlier ones instead of replacing them.
     pub(crate) fn accumulates(&self) -> bool {
         matches!(self, Slot::Texts(_) | Slot::Hosts(_) | Slot::Paths(_) | Slot::Networks(_))
             || matches!(self, Slot::Map(_) | Slot::Meta(_) | Slot::Headers(_) | Slot::Durations(_))
@@ -156,7 +157,8 @@ fn url(field: &Field<'_>) -> Result<String, Message> {
 }
 
 fn gossip_key(field: &Field<'_>) -> Result<Secret, Message> {
-    // Go's decoder ignores line breaks and unused bits. The result is in the canonical form.
+    // Be as lenient as Go's decoder, which ignores line breaks and unused bits. The result is in
+    // the canonical form.
     let settings = GeneralPurposeConfig::new()
         .with_decode_allow_trailing_bits(true)
         .with_decode_padding_mode(DecodePaddingMode::RequireCanonical);
@@ -213,7 +215,8 @@ fn listeners(
         }
     }
     match (words.iter().any(is_socket), addresses.is_empty()) {
-        // A TCP port in its place would admit users whom the socket's permissions exclude.
+        // Do not fall back to a TCP port instead of the Unix socket. A port would admit users whom
+        // the socket's permissions exclude.
         (true, true) => {
             return Err(
                 field.message("the agent cannot listen on a Unix socket; give an IP address")

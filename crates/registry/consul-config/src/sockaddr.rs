@@ -185,7 +185,8 @@ fn has(address: &Address<'_>, by: &str, wanted: &str) -> Result<bool, String> {
     })
 }
 
-/// Sorts by keys that are separated by commas. A minus sign reverses a key.
+/// Sorts by a comma-separated list of sort keys. A minus sign before a key reverses the order for
+/// that key.
 fn sort(all: &mut [Address<'_>], keys: &str) -> Result<(), String> {
     for key in keys.rsplit(',').map(str::trim) {
         let compare: fn(&Address<'_>, &Address<'_>) -> Ordering =
@@ -226,5 +227,5 @@ const PRIVATE: &str = "10.0.0.0/8 100.64.0.0/10 172.16.0.0/12 192.88.99.0/24 192
 const NOT_FORWARDABLE: &str = "0.0.0.0/8 127.0.0.0/8 169.254.0.0/16 192.0.0.0/24 192.0.2.0/24 \
     198.51.100.0/24 203.0.113.0/24 240.0.0.0/4 ::/127 2001::/23 2001:db8::/32 fe80::/10";
 const LINK_LOCAL: &str = "169.254.0.0/16 fe80::/10";
-/// The memory of one compiled pattern. Patterns for interface names are tiny.
+/// The memory limit for one compiled pattern. Patterns for interface names are tiny.
 const PATTERN_SIZE_MAX_BYTES: usize = 64 << 10;

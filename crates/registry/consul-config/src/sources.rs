@@ -1,8 +1,9 @@
 //! The command line and the environment, and the order in which all sources are merged.
 //!
-//! The order is Consul's: the defaults of `-dev`, flags that add to lists and maps, files, other
-//! flags, and `-hcl`. The variables are those of Consul's container image, which passes them as
-//! flags before the operator's own.
+//! Sources are merged in Consul's order: first the defaults of `-dev`, then the flags that add to
+//! lists and maps, then the files, then the other flags, and finally `-hcl`. The supported
+//! environment variables are those of Consul's container image. The image turns them into flags,
+//! which precede the operator's own flags.
 
 use crate::decode::Field;
 use crate::document::{Format, Node, Position, Value};
@@ -71,7 +72,8 @@ impl Sources {
     /// Reads the files and merges all sources. Each call reads the files again.
     ///
     /// # Errors
-    /// If a file is unreadable or invalid, or a key promises security that cannot be provided.
+    /// If a file is unreadable or invalid, or if a key requests a protection that the agent cannot
+    /// provide.
     pub fn load(&self, host: &Host) -> Result<Loaded, Error> {
         let mut report = Report { warnings: self.warnings.clone(), errors: Vec::new() };
         let dev = self.is_dev.then(|| Document::parse("-dev", DEV, Format::Hcl));
@@ -107,7 +109,9 @@ impl Sources {
             image.flat_map(|dir| files::list(dir, self.format, report)).collect();
         let mut documents = Vec::new();
         if let Some(text) = &self.local_config {
-            // The image writes the variable to `local.json` in its directory.
+            // Consul's container image writes this variable to `local.json` in its configuration
+            // directory. So merge the variable's text at the position that `local.json` would have
+            // among the sorted files.
             let local = Some(OsStr::new("local.json"));
             let before = image.extract_if(.., |(path, _)| path.file_name() < local);
             documents.extend(before.map(|file| read(&file)));
@@ -154,7 +158,7 @@ impl Sources {
         let mut args = args.iter().enumerate();
         while let Some((at, arg)) = args.next() {
             let Some((name, inline)) = split(arg) else {
-                // The argument is not repeated, because it may be a misplaced secret.
+                // The error does not quote the argument, because it may be a misplaced secret.
                 let reason = "expected a flag in UTF-8; a boolean flag takes its value after `=`";
                 return Err(Message::about(&format!("argument {}", at + 1), reason));
             };
@@ -209,7 +213,8 @@ impl fmt::Debug for Sources {
     }
 }
 
-/// Loads a configuration that consists of one text, without I/O. Messages call the text `name`.
+/// Loads a configuration from a single text, without I/O. Warnings and errors refer to the text as
+/// `name`.
 ///
 /// # Errors
 /// As [`Sources::load`].
@@ -258,5 +263,5 @@ fn entries_of<'a>(documents: &'a [Document], report: &mut Report) -> Vec<Entry<'
 
 /// The flags that set no key.
 const OWN_FLAGS: [&str; 5] = ["config-dir", "config-file", "config-format", "hcl", "dev"];
-/// Those of Consul's defaults for `-dev` that have an effect.
+/// The defaults that Consul's `-dev` sets, limited to those that have an effect here.
 const DEV: &str = r#"bind_addr = "127.0.0.1" log_level = "debug""#;

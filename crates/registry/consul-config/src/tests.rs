@@ -40,7 +40,8 @@ fn config(text: &str) -> Config {
     load(text).unwrap().config
 }
 
-/// The keys of the warnings, or `error` and the keys of the errors.
+/// Returns the keys that cause warnings. If loading fails, returns the word `error` and the keys
+/// that cause errors.
 fn outcome(text: &str) -> String {
     let keys = |all: Vec<Message>| all.into_iter().map(|m| m.key).collect::<Vec<_>>().join(" ");
     load(text).map_or_else(|e| format!("error {}", keys(e.messages)), |l| keys(l.warnings))

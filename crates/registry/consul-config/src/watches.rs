@@ -14,7 +14,7 @@ use std::time::Duration;
 /// A watch from a configuration file.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Watch {
-    /// Where the watch starts.
+    /// Where the watch's definition starts.
     pub origin: Origin,
     /// What is queried.
     pub kind: WatchKind,
@@ -111,7 +111,7 @@ pub(crate) fn read(field: &Field<'_>, warnings: &mut Vec<Warning>) -> Result<Vec
     Ok(watches)
 }
 
-/// The query, or `None` for a type that has no effect.
+/// The watch's query, or `None` for a watch type that has no effect on this agent.
 fn kind(body: &Value) -> Result<Option<WatchKind>, String> {
     let need = |name: &str| text(&body[name]).ok_or_else(|| format!("the watch needs a {name}"));
     let name = need("type")?;

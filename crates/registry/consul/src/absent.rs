@@ -1,4 +1,5 @@
-//! The Consul endpoints that a Quorate agent does not support, each with an alternative.
+//! The Consul endpoints that a Quorate agent does not support. The error for each endpoint suggests
+//! an alternative.
 //!
 //! These endpoints return an HTTP status that clients treat as an error. They never return 404,
 //! because clients treat that as a missing key.
@@ -14,7 +15,8 @@ pub(crate) fn why(path: &str, acl: &Acl) -> Option<Refusal> {
     };
     let (_, status, what) =
         ABSENT.iter().find(|(paths, ..)| paths.iter().any(|start| is_below(start)))?;
-    // Clients conclude from the status 401 and its text that they need no token.
+    // Status 401 with this text tells clients that they need no token. That is untrue if access
+    // control is on, so respond with 501 in that case.
     Some(match what.strip_prefix("ACL support disabled: ").filter(|_| acl.is_on()) {
         Some(what) => Refusal::new(501, what),
         None => Refusal::new(*status, *what),

@@ -21,7 +21,8 @@ use std::sync::Arc;
 /// The tokens that an agent accepts. By default access control is off, and everything is allowed.
 #[derive(Clone, Default)]
 pub struct Acl {
-    /// By the SHA-256 of the secret, so that the time of a lookup reveals nothing about secrets.
+    /// The tokens, indexed by the SHA-256 hash of their secret. With hashes as keys, the duration
+    /// of a lookup reveals nothing about the secrets.
     tokens: SortedMap<[u8; 32], Token>,
     /// The token of requests without a secret. `None` if access control is off.
     anonymous: Option<Token>,
@@ -48,8 +49,8 @@ impl Acl {
         acl
     }
 
-    /// Adds a token with these named policies. Without a secret it is the anonymous token. Returns
-    /// `false` if the token replaces another one with the same secret.
+    /// Adds a token with these named policies. If `secret` is `None`, the token is the anonymous
+    /// token. Returns `false` if the token replaces another one with the same secret.
     pub fn add(&mut self, secret: Option<&str>, name: &str, policies: &[(&str, &Policy)]) -> bool {
         let all = policies.iter().map(|(_, policy)| *policy);
         let rules = Arc::new(Rules::new(name, all, self.allows_by_default));
@@ -88,7 +89,7 @@ impl Acl {
             return Ok(Some(anonymous));
         };
         let digest: [u8; 32] = Sha256::digest(secret).into();
-        // Clients match on Consul's text.
+        // Use Consul's error text, because clients match on it.
         self.tokens.get(&digest).map(Some).ok_or_else(|| Refusal::new(403, "ACL not found"))
     }
 }

@@ -84,8 +84,8 @@ pub(crate) fn health_by_id(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, 
     Ok(by_health(call, status, &format!("ServiceId {id} not found"), &shape))
 }
 
-/// Returns the health of all instances of a service on this host. The worst one determines the
-/// status.
+/// Returns the health of all instances of a service on this host. The least healthy instance
+/// determines the HTTP status.
 pub(crate) fn health_by_name(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     let name = call.name("service name")?;
     call.rules.require(Resource::Service, Access::Read, name)?;
@@ -153,12 +153,12 @@ fn by_health<T: Serialize>(
     Reply::Now(answer)
 }
 
-/// This host's view, with its index.
+/// The registry's view of this host, with the index of that view.
 pub(crate) fn own(api: &mut Api<'_>) -> (u64, Option<HostView>) {
     api.registry.node(&api.site.name)
 }
 
-/// The instances on this host that its own agent owns.
+/// The instances on this host that the host's agent owns.
 pub(crate) fn own_instances<'a>(
     host: &'a Option<HostView>,
     agent: &'a str,

@@ -20,8 +20,8 @@ use std::borrow::Cow;
 use std::cell::Cell;
 use std::time::Duration;
 
-/// The API context for one request. It never blocks, so a single lock around all of its state is
-/// enough.
+/// The API context for one request. The API never blocks, so a single lock around all of its state
+/// is enough.
 ///
 /// # Duties of the host
 ///
@@ -57,7 +57,7 @@ pub(crate) struct Call<'r> {
     pub(crate) effort: Effort,
     /// What the request's token may do.
     pub(crate) rules: &'r Rules,
-    /// Whether the token's rules have removed something from the result.
+    /// Whether anything was removed from the result because the token may not read it.
     is_filtered: Cell<bool>,
 }
 
@@ -104,7 +104,8 @@ impl Api<'_> {
         topics: impl FnOnce() -> Vec<Topic>,
     ) -> Option<Reply> {
         let has = call.options.index;
-        // An index that this agent has not reached yet was issued by another agent.
+        // Do not block on an index that this agent has not reached yet: the client got that index
+        // from another agent.
         if has == 0 || has < index || has > self.registry.index() {
             return None;
         }
@@ -122,7 +123,8 @@ impl Api<'_> {
         (until > self.now).then(|| Reply::Wait { topics: topics(), until })
     }
 
-    /// Responds with a cached body that all clients with the same query, rules and index share.
+    /// Responds with a cached body. Clients share the body if they have the same query, the same
+    /// ACL rules and the same index.
     pub(crate) fn shared(
         &mut self,
         call: &Call<'_>,
@@ -150,7 +152,7 @@ impl Api<'_> {
     /// queries.
     pub(crate) fn indexed(&self, call: &Call<'_>, index: u64, body: Bytes) -> Answer {
         let mut answer = Answer::json(200, body);
-        // A client that received index 0 would never block.
+        // Report at least 1: a client that passed index 0 back in its next query would never block.
         let index = Cow::Owned(index.max(1).to_string());
         let mut set = |name, value| answer.headers.push((name, value));
         set("X-Consul-Index", index);
@@ -159,7 +161,7 @@ impl Api<'_> {
         set("X-Consul-Effective-Consistency", Cow::Borrowed("stale"));
         set("X-Consul-Default-ACL-Policy", Cow::Borrowed(self.site.acl.default_policy()));
         set("X-Consul-Query-Backend", Cow::Borrowed("blocking-query"));
-        // As in Consul, an anonymous client does not learn that there is more.
+        // As in Consul, an anonymous client is not told that ACLs have filtered the result.
         if call.is_filtered.get() && call.request.secret().is_some() {
             set("X-Consul-Results-Filtered-By-ACLs", Cow::Borrowed("true"));
         }
@@ -186,7 +188,8 @@ impl Call<'_> {
         is_allowed
     }
 
-    /// Whether a list may include an instance, or a check of the instance or of its host.
+    /// Whether the token may see an instance in a list. The same test applies to the checks of the
+    /// instance and of its host.
     pub(crate) fn sees(&self, node: &NodeView, instance: Option<&Instance>) -> bool {
         self.reads(Resource::Node, &node.name)
             && instance.is_none_or(|it| self.reads(Resource::Service, &it.service.name))

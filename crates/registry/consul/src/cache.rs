@@ -1,9 +1,9 @@
 //! A cache of rendered response bodies, so that clients with the same query share one body.
 //!
 //! A body is valid for one index, and is rendered again when the registry's result has a different
-//! index. The cache has two generations. A body that is used moves to the young generation. When
-//! the young generation is full, the old generation is dropped and the young one takes its place.
-//! Unused bodies are thus evicted without bookkeeping on each hit.
+//! index. The cache has a young and an old generation. When a body is used, it moves to the young
+//! generation. When the young generation is full, the old generation is dropped and the young one
+//! takes its place. This evicts unused bodies without bookkeeping on each hit.
 
 use bytes::Bytes;
 use sorted::SortedMap;
@@ -24,12 +24,12 @@ struct Half {
     bytes: usize,
 }
 
-/// A body, and whether the token's rules have removed something from it.
+/// A body, and whether anything was removed from it because the token may not read it.
 type Body = (Bytes, bool);
 
 impl Cache {
-    /// Looks up the body for a query at this index. The key is the hash of the token's rules, the
-    /// path, and the parameters that affect the body.
+    /// Looks up the body for a query at this index. The cache key consists of the request's path,
+    /// the parameters that affect the body, and the hash of the token's rules.
     pub(crate) fn find<'q>(
         &mut self,
         (view, path): (u64, &str),
@@ -83,8 +83,8 @@ fn size(question: &str, (body, _): &Body) -> usize {
     question.len() + body.len() + 128
 }
 
-/// The size limit of one generation, which fits a service of 50,000 instances. The whole cache
-/// holds at most twice this.
+/// The size limit of one generation. It is large enough for a service with 50,000 instances. The
+/// whole cache holds at most twice this size.
 const HALF_MAX_BYTES: usize = 64 << 20;
 
 #[cfg(test)]

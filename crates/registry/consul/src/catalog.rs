@@ -53,9 +53,8 @@ pub(crate) fn services(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refu
     Ok(Reply::Now(answer))
 }
 
-/// Lists the services of the selected instances, with those instances' tags. Any instance can be
-/// added, removed or changed in a way that affects the result, so the query reads and watches all
-/// services.
+/// Lists the services of the selected instances, with those instances' tags. Adding, removing or
+/// changing any instance can affect the result, so the query reads and watches all services.
 fn selected_services(api: &mut Api<'_>, call: &Call<'_>, filter: Option<&Filter>) -> Reply {
     let (mut index, names) = api.registry.services();
     let mut selected = Names::new();

@@ -72,9 +72,10 @@ impl<'a> Request<'a> {
 pub enum Reply {
     /// The response is ready.
     Now(Answer),
-    /// The request is a blocking query that must wait. The host keeps the request and submits it
-    /// again, with this `until`, when [`Output::Changed`](registry::Output::Changed) names one of
-    /// the topics or when the deadline has passed.
+    /// The request is a blocking query that must wait. The host keeps the request until
+    /// [`Output::Changed`](registry::Output::Changed) names one of the topics, or until the
+    /// deadline has passed. The host then submits the request again, with the request's `until`
+    /// field set to this deadline.
     Wait {
         /// The topics that the query waits for.
         topics: Vec<Topic>,

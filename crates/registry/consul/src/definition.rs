@@ -88,8 +88,8 @@ fn kind(fields: &mut Fields, ttl: Duration) -> Result<Kind, Refusal> {
         return Err(Refusal::bad("Invalid check: H2PING is not supported; use HTTP or TCP"));
     }
     let is_http = matches!(&http, Kind::Http { url, .. } if !url.is_empty());
-    // A script takes precedence, so a client that may not run scripts is rejected whatever else the
-    // check specifies.
+    // A script takes precedence over all other kinds. If the client may not run scripts, the check
+    // is therefore rejected even if it also specifies another kind.
     let args = if args.is_empty() { old } else { args };
     Ok(if !args.is_empty() {
         Kind::Script { args }

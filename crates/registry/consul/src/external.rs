@@ -1,7 +1,7 @@
 //! `/v1/catalog/register` and `deregister`: external hosts without an agent, and their services.
 //!
-//! Such records stay until a client deregisters them, through any agent. Only records on this
-//! agent's own node become its own records.
+//! An external record stays until a client deregisters it. The client can do that through any
+//! agent. This agent owns a record only if the record is on the agent's own node.
 
 use crate::acl::Resource;
 use crate::api::{Api, Call};
@@ -44,8 +44,10 @@ pub(crate) fn register(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refu
     }
     if !keeps_node && !has_agent {
         let (key, node) = (Key::Node(name.clone()), Value::Node(node));
-        // Clients repeat the node with each of its services, which needs no access to the node. Such
-        // a client must not write the record again, because that could undo a concurrent change.
+        // Clients repeat the node's description with each service that they register. If the
+        // description is unchanged, the client needs no write access to the node. For a client
+        // without that access, the node's record is not written again, because that could undo a
+        // concurrent change.
         match call.writes(Resource::Node, &name) {
             Ok(()) => records.push((key, node)),
             Err(_) if api.registry.record(&key) == Some(node) => {}
@@ -78,7 +80,8 @@ pub(crate) fn register(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refu
     call.plain(&true)
 }
 
-/// The spelling under which a node is already registered, because node names are case-insensitive.
+/// The spelling under which a node is already registered. It may differ from `name`, because node
+/// names are case-insensitive.
 fn known_name(api: &mut Api<'_>, name: String) -> String {
     api.registry.node_name(&name).map_or(name, str::to_owned)
 }
@@ -179,7 +182,8 @@ fn owned_elsewhere(key: &Key) -> Refusal {
     Refusal::new(500, format!("{key} belongs to another agent: {advice}"))
 }
 
-/// Consumes the fields that both requests share, and rejects unknown fields.
+/// Consumes the fields that registration and deregistration have in common, and rejects unknown
+/// fields.
 fn end(api: &Api<'_>, mut fields: Fields) -> Result<(), Refusal> {
     check_datacenter(&fields.text("Datacenter")?, api.site)?;
     fields.ignore(&["WriteRequest", "Token", "Namespace", "Partition", "PeerName", "Locality"]);

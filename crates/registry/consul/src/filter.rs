@@ -98,8 +98,8 @@ impl Effort {
     }
 }
 
-/// The scan limit, enough for the names of 50,000 instances. The worst patterns take about a second
-/// for this much.
+/// The maximum number of bytes to scan, enough for the names of 50,000 instances. The slowest
+/// patterns take about a second to scan this many bytes.
 const EFFORT_MAX_BYTES: usize = 1 << 20;
 
 /// The items that match the filter, or all items if there is no filter.

@@ -42,7 +42,8 @@ pub(crate) fn service(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refus
 }
 
 /// Whether `?passing` includes an instance. As in Consul, instances with a warning are excluded. If
-/// the guard offers an instance on a silent host, only its other checks count.
+/// the mass-failure guard offers an instance on an unreachable host, the host's `serfHealth` check
+/// is ignored.
 fn is_passing(Listed { instance, standing }: &Listed) -> bool {
     standing.is_offered() && instance.passes_own_checks()
 }
@@ -108,7 +109,8 @@ pub(crate) fn state(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal
         return Ok(wait);
     }
     let judgements = judgements.iter().filter(|judgement| call.options.takes(&judgement.node));
-    // The service of a check is unknown until its instance has arrived.
+    // A check may reach this agent before its instance does, and the check's service is then
+    // unknown. Show such a check only to tokens that may read everything.
     let judgements = judgements.filter(|Judgement { node, instance, check }| {
         let is_known = instance.is_some() || check.check.service.is_none();
         call.sees(node, instance.as_deref()) && (is_known || call.rules.view() == 0)

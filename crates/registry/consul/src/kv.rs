@@ -10,9 +10,9 @@
 //!   the versions of everything that was read, so a plan never overwrites a concurrent change.
 //! - A session acquires a lock only while the session's znode exists, and only if the key has no
 //!   holder. A session that has ended never gets a lock.
-//! - Each write of a key also updates all directory znodes above it. A directory's version
-//!   therefore shows whether anything below it has changed, and the zxid of its last change serves
-//!   as the Consul index of the keys below it.
+//! - Each write of a key also updates all directory znodes above the key. A directory's version
+//!   therefore shows whether anything below the directory has changed. The zxid of a directory's
+//!   last change serves as the Consul index of the keys in that directory.
 //!
 //! Modules: `layout` defines the paths, `record` the data of a key's znode, and `session` the data
 //! of a session's znode. `view` holds the results of reads, and `operation` defines the client

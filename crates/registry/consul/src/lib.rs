@@ -1,16 +1,16 @@
 //! Consul's HTTP API, served from this agent's registry. The crate maps requests to responses and
 //! does no I/O.
 //!
-//! Existing Consul clients can discover services, register their own and report their health.
-//! Features that also need a quorum in Consul, such as the key-value store, are [`Stored`] in an
-//! ensemble if one is configured. The host owns the connections. It passes each [`Request`] to an
-//! [`Api`], and performs the resulting [`Act`]s.
+//! Existing Consul clients can discover services, register their own services and report their
+//! health. Some features, such as the key-value store, need a quorum, as they do in Consul. Their
+//! data is [`Stored`] in an ensemble if one is configured. The host owns the connections. It passes
+//! each [`Request`] to an [`Api`], and performs the resulting [`Act`]s.
 //!
 //! # Invariants
 //!
 //! - The API never blocks. For a blocking query it returns [`Reply::Wait`], and the host waits.
-//! - A cached response is not rendered again while its index is unchanged. The [`Cache`] covers the
-//!   health of a service and the catalog's lists of instances, services and hosts.
+//! - A cached response is not rendered again while its index is unchanged. The [`Cache`] holds the
+//!   responses about a service's health, and the catalog's lists of instances, services and hosts.
 //! - An unknown field in a request body is an error, never silently ignored. The one exception is
 //!   the creation of a session, where Consul accepts unknown fields too.
 //! - Every endpoint checks the request's token, as Consul does: see [`acl`].

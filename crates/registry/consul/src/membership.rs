@@ -67,7 +67,8 @@ pub(crate) fn peers(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal
         matches!(member.presence, Presence::Alive | Presence::Suspect { .. })
     };
     let alive = api.site.members.iter().filter(alive);
-    // In Consul these are only the servers. Here they are all nodes, so the node rules apply.
+    // Consul lists only its servers here. This agent lists all nodes, so it must leave out the
+    // nodes that the token may not read.
     let is_visible = |member: &&GossipMember| {
         member.name == api.site.name || call.reads(Resource::Node, &member.name)
     };
@@ -169,6 +170,6 @@ impl<'a> MemberShape<'a> {
     }
 }
 
-/// The Consul version that the agent reports. The client features of this version work with this
-/// agent. Some clients, such as Nomad, reject older versions.
+/// The Consul version that the agent reports. The features that clients use with this Consul
+/// version work with this agent. Some clients, such as Nomad, reject older versions.
 const CONSUL: &str = "1.20.0";

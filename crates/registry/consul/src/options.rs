@@ -11,8 +11,8 @@ use std::time::Duration;
 /// The parameters of a read request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Options<'r> {
-    /// The index that the client already has. The query blocks until there is a later one. 0 does
-    /// not block.
+    /// The index that the client already has. The query blocks until the result has a higher index.
+    /// If this is 0, the query does not block.
     pub(crate) index: u64,
     /// How long the query may block.
     pub(crate) wait: Duration,
@@ -64,8 +64,8 @@ impl<'r> Options<'r> {
                 "cached" => options.cached = true,
                 "stale" => options.stale = true,
                 "consistent" => is_consistent = true,
-                // These requests refer to this agent, whichever datacenter the client uses for
-                // discovery.
+                // Ignore the datacenter: these requests always refer to this agent, even if the
+                // client uses another datacenter for discovery.
                 "dc" if request.path.starts_with("/v1/agent/") => {}
                 "dc" => check_datacenter(value, site)?,
                 "ns" => check_default("ns", "namespaces", value)?,

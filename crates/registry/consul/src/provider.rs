@@ -130,8 +130,8 @@ fn read_service(mut fields: Fields) -> Result<(String, Service, Vec<Definition>)
     Ok((id, service, checks.collect::<Result<_, _>>()?))
 }
 
-/// Parses the fields of an instance that the agent and catalog endpoints share. The name is left
-/// empty.
+/// Parses the fields of an instance that are common to the `/v1/agent` and `/v1/catalog` endpoints.
+/// The name is left empty.
 pub(crate) fn service_fields(fields: &mut Fields) -> Result<Service, Refusal> {
     for name in ["Proxy", "Connect"] {
         if fields.is_set(name) {
@@ -190,8 +190,8 @@ pub(crate) fn check_meta(meta: &SortedMap<String, String>) -> Result<(), Refusal
     }
 }
 
-/// Requires write access to the service of an instance, or to the node if `id` is `None` or there
-/// is no such instance.
+/// Requires write access to the service of the instance with this `id`. If `id` is `None` or there
+/// is no such instance, requires write access to the node instead.
 pub(crate) fn allow(
     api: &mut Api<'_>,
     call: &Call<'_>,
@@ -206,7 +206,9 @@ pub(crate) fn allow(
 
 /// If a record with this key exists, requires the access that is needed to change it.
 pub(crate) fn allow_change(api: &mut Api<'_>, call: &Call<'_>, key: &Key) -> Result<(), Refusal> {
-    // A check with the ID of a maintenance mode would keep an operator from enabling that mode.
+    // If the check has an ID that maintenance mode uses, require the same access as for enabling
+    // that mode. Otherwise a client could register such a check and keep an operator from enabling
+    // the mode.
     if let Key::Check(node, id) = key
         && is_maintenance(id)
     {

@@ -37,8 +37,8 @@ impl From<Refused> for Refusal {
             | Refused::Large { .. }
             | Refused::Mismatch => 400,
             Refused::Unknown(_) => 404,
-            // Consul has no such limits, so use 503, which its clients treat as an overloaded
-            // server.
+            // Consul has no such limits, and so no status for them. Use 503, which Consul's clients
+            // take to mean that the server is overloaded.
             Refused::Instances { .. } | Refused::Records | Refused::Behind(_) => 503,
         };
         Refusal::new(status, refused.to_string())

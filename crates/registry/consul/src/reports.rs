@@ -48,7 +48,7 @@ pub(crate) fn fail(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal>
     noted(api, call, Status::Critical)
 }
 
-/// Handles a status report for a TTL check that is sent in the request body. This form allows a
+/// Updates a TTL check with the status report in the request body. This form of report allows a
 /// longer check output.
 pub(crate) fn update(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     let mut fields = Fields::parse(call.request.body)?;
@@ -80,8 +80,8 @@ fn report(
             let text = format!("CheckID {id:?} does not have associated TTL");
             return Err(Refusal::new(500, text));
         }
-        // Clients written for older Consul versions match on this wording to detect that they must
-        // register again.
+        // Keep this wording: clients written for older Consul versions match on it to detect that
+        // they must register again.
         None => {
             let Refusal { status, text } = unknown("check", id);
             let text = format!("{text} CheckID {id:?} does not have associated TTL");

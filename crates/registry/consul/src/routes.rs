@@ -58,8 +58,8 @@ const fn put(path: &'static str, endpoint: Endpoint) -> Route {
     Route { method: "PUT", path, endpoint }
 }
 
-/// The routes. The most frequently used are first, and a path precedes any shorter path that is its
-/// prefix.
+/// The routes, with the most frequently used ones first. If one path is a prefix of another, the
+/// longer path must come first.
 pub(crate) const ROUTES: &[Route] = &[
     get("/v1/health/service/", health::service),
     get("/v1/catalog/service/", catalog::service),

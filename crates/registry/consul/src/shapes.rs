@@ -162,9 +162,10 @@ pub(crate) struct EntryShape<'a> {
 }
 
 impl<'a> EntryShape<'a> {
-    /// Builds the entry. If the guard still offers an instance on a silent host, the host's
-    /// `serfHealth` check is reported as `passing`, with an explanation in its output.
-    /// Many clients inspect each check and would otherwise skip the instance.
+    /// Builds the entry. The mass-failure guard may still offer an instance whose host is
+    /// unreachable. The host's `serfHealth` check is then reported as `passing`, with an
+    /// explanation in its output, because many clients inspect each check and would otherwise skip
+    /// the instance.
     pub(crate) fn new(listed: &'a Listed, datacenter: &'a str) -> EntryShape<'a> {
         let instance = &*listed.instance;
         let mut checks = checks_of(instance);
@@ -266,8 +267,9 @@ impl WeightsShape {
 #[derive(Clone, Copy, Debug)]
 struct Endpoints<'a> {
     tagged: &'a SortedMap<String, Endpoint>,
-    /// The instance's own address, if it is an IP address, and the LAN and WAN tags under which
-    /// Consul's agents list it. An entry in `tagged` with the same tag takes precedence.
+    /// The instance's own address, with the LAN and WAN tags under which Consul's agents list it.
+    /// Set only if the address is an IP address. An entry in `tagged` with the same tag takes
+    /// precedence.
     own: Option<([&'static str; 2], EndpointShape<'a>)>,
 }
 

@@ -26,7 +26,8 @@ pub(crate) fn parse(text: &str) -> Option<i64> {
     Some(sign * sum)
 }
 
-/// Converts a decimal number of units, each `size` nanoseconds long, into nanoseconds.
+/// Converts a decimal number to nanoseconds. `size` is the length of the number's unit in
+/// nanoseconds.
 fn part(number: &str, size: i64) -> Option<i64> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     if whole.is_empty() && fraction.is_empty() || fraction.contains('.') {

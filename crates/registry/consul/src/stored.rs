@@ -82,8 +82,8 @@ enum Form {
     Entries,
     /// The raw value.
     Value,
-    /// Key names in JSON. Each name is truncated after the first separator that occurs beyond its
-    /// first `start` bytes.
+    /// Key names in JSON. Each name is truncated after its first separator. The search for the
+    /// separator begins at the byte offset `start`.
     Names {
         start: usize,
         separator: String,
@@ -142,7 +142,8 @@ fn read(
     let rules = Arc::clone(site.acl.rules(request.secret())?);
     match &task {
         Task::Operations(operations) => {
-            // As in Consul, a transaction omits the result of a `get` without access.
+            // As in Consul, a `get` of a key that the token may not read does not fail the
+            // transaction. The result of that `get` is omitted instead.
             let is_filtered =
                 |it: &Operation| form == Form::Transaction && matches!(it, Operation::Get(_));
             for (at, operation) in operations.iter().enumerate().filter(|(_, it)| !is_filtered(it))
@@ -168,7 +169,8 @@ fn read(
     Ok(Stored { task, wait, is_stale, rules, form, is_pretty: options.pretty })
 }
 
-/// Requires the access that an operation needs. Lists are filtered afterwards.
+/// Requires the access that an operation needs. The results of list operations are filtered by
+/// access later.
 fn allow(operation: &Operation, rules: &Rules, site: &Site) -> Result<(), Refusal> {
     match operation {
         Operation::Set { key, .. }

@@ -62,7 +62,7 @@ impl Agent {
         Agent { registry, cache: Cache::default(), site, now, out, acts: Vec::new() }
     }
 
-    /// An agent with two instances of the service `web`, one of which has a check.
+    /// An agent with two instances of the service `web`. One instance has a check.
     fn with_services() -> Agent {
         let mut agent = Agent::new();
         let first = r#"{"ID":"web-1","Name":"web","Tags":["blue","v2"],"Port":8080,

@@ -16,10 +16,11 @@ use std::sync::Arc;
 pub(crate) struct Index {
     /// The registry data from which the index was built.
     nodes: Arc<Nodes>,
-    /// The positions in `nodes` of the hosts whose names contain capitals, by their lowercase
-    /// names.
+    /// The hosts whose names contain capitals: maps each name in lowercase to the host's position
+    /// in `nodes`.
     hosts: SortedMap<String, usize>,
-    /// The parent domains of host names that contain dots: `b` for the host `a.b`.
+    /// The parent domains of the host names that contain dots. For example, the host `a.b` adds
+    /// `b`.
     above: SortedSet<String>,
     addresses: SortedMap<IpAddr, Vec<usize>>,
 }
@@ -70,8 +71,8 @@ impl Index {
     }
 }
 
-/// Maps the lowercase form of each name that contains capitals to its value. On a collision the
-/// first name wins.
+/// Builds a map from lowercase names to values. Only names that contain capitals are included. If
+/// two names have the same lowercase form, the first wins.
 fn folded<'a, T>(names: impl Iterator<Item = (&'a String, T)>) -> SortedMap<String, T> {
     let mut folded = SortedMap::new();
     for (name, value) in names.filter(|(name, _)| name.bytes().any(|b| b.is_ascii_uppercase())) {

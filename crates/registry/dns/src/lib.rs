@@ -1,8 +1,8 @@
 //! The registry's DNS interface. It maps the bytes of a query to the bytes of its response, and
 //! does no I/O.
 //!
-//! [`NameServer`] is authoritative for one domain, `consul` by default, and serves the same names
-//! in it as Consul.
+//! [`NameServer`] is authoritative for one domain, `consul` by default. Within that domain it
+//! serves the same names as Consul does.
 //!
 //! # Invariants
 //!

@@ -1,11 +1,11 @@
-//! Parses queries without copying, and without trusting their lengths and counts.
+//! Parses queries without copying them. The length and count fields in a query are not trusted.
 
 /// The result of parsing a message.
 #[derive(Debug)]
 pub(crate) enum Received<'a> {
-    /// A response, or a message that is shorter than a header. It gets no reply: no client is
-    /// waiting for one, and two servers that replied to each other's responses would loop
-    /// indefinitely.
+    /// A response, or a message that is shorter than a header. The server does not reply, because
+    /// no client is waiting for a reply. Also, two servers that replied to each other's responses
+    /// would loop indefinitely.
     Noise,
     /// A query that cannot be answered, with the response code.
     Rejected(Header, Rcode),
@@ -26,8 +26,8 @@ pub(crate) struct Header {
 #[derive(Debug)]
 pub(crate) struct Query<'a> {
     pub header: Header,
-    /// The bytes of the question section. The response repeats them exactly, since clients compare
-    /// even the case.
+    /// The bytes of the question section. The response repeats them exactly, because clients
+    /// compare them case-sensitively.
     pub question: &'a [u8],
     /// The labels of the name, without the empty root label.
     pub labels: Vec<&'a [u8]>,

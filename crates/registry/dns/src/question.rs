@@ -1,9 +1,9 @@
 //! Interprets the name in a query.
 //!
-//! The last keyword (`service`, `node` or `addr`) splits a name: the labels before it identify the
-//! service, host or address, and the labels after it are the datacenter and the domain. Labels can
-//! contain any bytes, and registered names and tags any text. A name or tag with dots may span
-//! several labels where that is unambiguous.
+//! A name is split at its last keyword (`service`, `node` or `addr`). The labels before the keyword
+//! identify the service, host or address, and the labels after it are the datacenter and the
+//! domain. A label can contain any bytes, and a registered name or tag can contain any text. A name
+//! or tag with dots may span several labels where that is unambiguous.
 
 use crate::zone::{KEYWORDS, Zone};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -15,7 +15,7 @@ pub(crate) enum Asked {
     Domain,
     /// The name server of the domain: this agent.
     NameServer,
-    /// An empty non-terminal: a name without records that has names below it.
+    /// An empty non-terminal: a name that has no records itself, but has other names below it.
     Above,
     /// The instances of a service, optionally only those with a tag. Both are in lowercase.
     Service { name: String, tag: Option<String> },
@@ -101,7 +101,8 @@ fn elsewhere(labels: &[&[u8]]) -> Asked {
     text(&labels[..1]).map_or(Asked::Nothing, Asked::Elsewhere)
 }
 
-/// Interprets names that omit `service`, and empty non-terminals.
+/// Interprets a name that has no keyword. Such a name either omits `service` or is an empty
+/// non-terminal.
 fn without_keyword(labels: &[&[u8]], datacenter: &str) -> Asked {
     match labels {
         [] => Asked::Domain,

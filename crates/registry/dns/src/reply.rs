@@ -1,9 +1,9 @@
 //! Writes responses. A record that does not fit is omitted entirely.
 //!
-//! Repeated names are compressed into pointers to their first occurrence. The owner names of
-//! records therefore have the same letter case as the question. Clients that randomize the case to
-//! detect forged responses rely on this. The targets of SRV records are not compressed, as RFC 2782
-//! requires.
+//! Repeated names are compressed into pointers to their first occurrence, which is usually in the
+//! question. The owner names of records therefore have the same letter case as the question. Some
+//! clients rely on this, because they randomize the case to detect forged responses. RFC 2782
+//! forbids compressing the targets of SRV records, so those are written in full.
 
 use crate::query::{Edns, HEADER_SIZE, Header, IS_ANSWER, OPT, Rcode};
 use std::net::IpAddr;

@@ -55,7 +55,8 @@ pub(crate) struct Call<'a> {
     pub kind: u16,
     /// The maximum number of answer records for a service.
     pub answers_max: usize,
-    /// The owner and data of a TXT record that says how the guard has changed the result.
+    /// A TXT record that tells clients how the mass-failure guard has changed the result. The pair
+    /// holds the record's owner name and its data.
     pub caveat: Option<(At, Vec<u8>)>,
 }
 
@@ -140,7 +141,7 @@ impl NameServer {
         Some(call.reply.finish(rcode))
     }
 
-    /// The lowercase name of the other datacenter that a query refers to.
+    /// If a query refers to another datacenter, returns that datacenter's name in lowercase.
     /// [`answer`](NameServer::answer) refuses such a query, but that datacenter's agents can answer
     /// it.
     #[must_use]
@@ -155,7 +156,8 @@ impl NameServer {
     fn look_up(&mut self, call: &mut Call<'_>, labels: &[&[u8]], owner: At, links: u8) -> Rcode {
         let question = question::read(labels, &self.zones, &self.settings.datacenter);
         let Some(question) = question else {
-            // The client's resolver follows an alias that leads outside this server's domains.
+            // If an alias leads outside this server's domains, leave it to the client's resolver to
+            // follow the alias.
             return if links == 0 { Rcode::Refused } else { Rcode::NoError };
         };
         let (zone, start) = question.zone.unwrap_or_default();
@@ -174,8 +176,7 @@ impl NameServer {
         let rcode = match found {
             Found::There => Rcode::NoError,
             // An agent that has just started may not know all records yet, so it returns SERVFAIL.
-            // Clients might cache an NXDOMAIN instead of getting the right answer from another
-            // agent.
+            // If it returned NXDOMAIN, clients might cache that instead of asking another agent.
             Found::Missing if may_exist && call.registry.is_partial() => return Rcode::Failed,
             Found::Missing => Rcode::NoSuchName,
             Found::Refused if links == 0 => return Rcode::Refused,

@@ -1,4 +1,5 @@
-//! The records of services: the instances that clients should use, shuffled for each response.
+//! Writes the DNS records of services. A response lists the instances that clients should use, in a
+//! new random order each time.
 
 use crate::index::Index;
 use crate::location::Location;
@@ -13,7 +14,8 @@ use sorted::{SortedMap, SortedSet};
 use std::iter;
 
 impl NameServer {
-    /// Writes the records of a service's instances, optionally only of those with a tag.
+    /// Writes the records of a service's instances. If a tag is given, only the instances with that
+    /// tag are included.
     pub(crate) fn service(
         &mut self,
         call: &mut Call<'_>,
@@ -48,8 +50,8 @@ impl NameServer {
     }
 
     /// Writes the address records of the instances, without duplicates. If the instances have only
-    /// host names, writes a single CNAME to one of those names, because a CNAME cannot coexist with
-    /// an address or with another CNAME.
+    /// host names, writes a CNAME to just one of those names. DNS does not allow a CNAME next to an
+    /// address or another CNAME.
     fn addresses(
         &mut self,
         call: &mut Call<'_>,
@@ -125,8 +127,8 @@ impl NameServer {
 }
 
 /// The SRV target of an instance, and the addresses of that target. An instance without its own
-/// address uses its host's name, provided that the name resolves back to that host. Some host names
-/// do not, because DNS ignores case and cannot express every name.
+/// address uses its host's name, provided that a query for that name finds the same host. That is
+/// not true of every host name, because DNS ignores case and cannot express every name.
 fn target<'a>(
     zone: &Zone,
     index: &mut Index,
@@ -149,8 +151,8 @@ fn target<'a>(
 }
 
 /// Whether the queried name is a suffix of a longer valid name. This happens because tags may
-/// contain dots, and because `_web._tcp` ends with `_tcp`. Such a name must exist: some resolvers
-/// query each suffix in turn, and stop at the first that does not exist.
+/// contain dots, and because `_web._tcp` ends with `_tcp`. The server must report that such a name
+/// exists: some resolvers query each suffix in turn, and stop at the first that does not exist.
 fn is_above(service: &ServiceView, tag: Option<&str>) -> bool {
     let Some(tag) = tag else { return service.name.starts_with('_') };
     let tags = service.instances.iter().flat_map(|listed| &listed.instance.service.tags);

@@ -18,8 +18,8 @@ pub struct Settings {
     /// The TTL of a host's records.
     pub node_ttl: Duration,
     /// The TTLs of services, by name. A name that ends with `*` matches by prefix, and the longest
-    /// match wins. Without a match the TTL is 0, so clients query each time and never get an
-    /// instance that is known to fail.
+    /// match wins. Without a match the TTL is 0. Clients then cache nothing, so they never use an
+    /// instance that the agent already knows to be failing.
     pub service_ttl: SortedMap<String, Duration>,
     /// How long clients may cache that a name or record does not exist.
     pub negative_ttl: Duration,
@@ -30,8 +30,9 @@ pub struct Settings {
     pub addresses_max: usize,
     /// Whether instances with a warning are left out.
     pub only_passing: bool,
-    /// Whether a response that [`Settings::udp_answers_max`] has shortened is marked as truncated,
-    /// so that clients retry over TCP. A response that did not fit is always marked.
+    /// Whether a response is marked as truncated when [`Settings::udp_answers_max`] has shortened
+    /// it. The mark makes clients retry over TCP. A response that was too large for the datagram is
+    /// always marked.
     pub marks_shortened: bool,
     /// The maximum size of a UDP response, even if the client advertises more with EDNS. Large
     /// datagrams are fragmented, and some networks drop fragments.

@@ -25,7 +25,8 @@ impl Zone {
             _ => return Err(Unusable::Datacenter(datacenter.to_owned())),
         };
         let below = |word| [&label(word), &dc[..dc.len() - 1], &wire[..]].concat();
-        // The longest name generated from the zone contains an IPv6 address.
+        // Leave room for the longest name that the server generates, which contains an IPv6
+        // address.
         if wire.len() + dc.len() > ZONE_MAX {
             return Err(Unusable::Domain(domain.to_owned()));
         }
@@ -77,7 +78,8 @@ fn label(text: &str) -> Vec<u8> {
     [&[length], text.as_bytes()].concat()
 }
 
-/// The keywords that identify what the preceding labels name.
+/// The keywords in a DNS name. A keyword says whether the labels before it identify a service, a
+/// host or an address.
 pub(crate) const KEYWORDS: [&str; 3] = ["service", "node", "addr"];
 /// The maximum length of a name in bytes, including the length prefixes and the final zero.
 const NAME_MAX: usize = 255;

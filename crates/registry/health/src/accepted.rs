@@ -64,7 +64,8 @@ impl Accepted {
         Ok(Accepted(Arc::new(definition)))
     }
 
-    /// Whether a check with this definition can keep the schedule and state of `old`.
+    /// Whether a check that is redefined from `old` to this definition can keep its schedule and
+    /// state.
     pub(crate) fn continues(&self, old: &Accepted) -> bool {
         self.kind == old.kind && self.interval == old.interval && self.service == old.service
     }

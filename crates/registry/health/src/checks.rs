@@ -18,9 +18,9 @@ use std::time::Duration;
 ///    not briefly lose its status.
 /// 2. Perform all [`Output`]s in order. Every run must end with [`Input::Ended`], even on failure.
 /// 3. Pass [`Input::TimerExpired`] when the [`deadline`](Machine::deadline) is reached.
-/// 4. Report the health of the hosts and instances that alias checks mirror (the
-///    [`subjects`](Checks::subjects)) with [`Input::Seen`]. Do so when an alias check is defined,
-///    and whenever that health changes.
+/// 4. Use [`Input::Seen`] to report the health of the hosts and instances that alias checks mirror
+///    (the [`subjects`](Checks::subjects)). Do so when an alias check is defined, and whenever that
+///    health changes.
 #[derive(Clone, Debug)]
 pub struct Checks {
     config: Config,
@@ -45,7 +45,8 @@ pub struct Config {
 }
 
 impl Default for Config {
-    /// A quarter of the usual limit of 1,024 open files per process.
+    /// Limits the concurrent runs to a quarter of 1,024, which is the usual limit on a process's
+    /// open files.
     fn default() -> Config {
         Config { runs_max: 256 }
     }
@@ -56,7 +57,7 @@ struct Check {
     accepted: Accepted,
     streak: Streak,
     finding: Finding,
-    /// When a run or report first found the check critical, if it is still critical. An initial
+    /// If the check is critical, the time at which a run or report first found it so. An initial
     /// status of critical does not count.
     critical_since: Option<Time>,
     /// Whether the deadline of the run or TTL has already been extended because this agent stalled.
@@ -322,8 +323,8 @@ impl Check {
 }
 
 /// When a check runs next. The check's offset within its interval is derived from a hash of its ID,
-/// so a host's checks are spread evenly regardless of when they were defined. Random jitter keeps
-/// two checks from always coinciding.
+/// so a host's checks are spread evenly regardless of when they were defined. Random jitter
+/// prevents two checks from always running at the same moment.
 fn next_slot(rng: &mut Rng, salt: u64, now: Time, check: &Accepted) -> Time {
     let interval = u64::try_from(check.interval.as_nanos()).unwrap_or(u64::MAX);
     let hash = check.id.bytes().fold(salt, |hash, b| (hash ^ u64::from(b)).wrapping_mul(FNV));
@@ -349,7 +350,8 @@ fn expired(last: &str) -> Finding {
         return critical("TTL expired");
     }
     if last.starts_with("TTL expired") {
-        // The check was redefined after it expired, and there has been no report since.
+        // The output already has this prefix: the check was redefined after it expired, and there
+        // has been no report since.
         return critical(last);
     }
     critical(&format!("TTL expired (last output before timeout follows): {last}"))
@@ -368,12 +370,14 @@ fn cancel(turn: Option<Turn>, out: &mut Vec<Output>) {
 /// Interval between sweeps for instances that have been critical for too long.
 pub const SWEEP: Duration = Duration::from_secs(30);
 
-/// Grace period after a run's timeout. After it, the host is assumed to have lost the run.
+/// Grace period after a run's timeout. If no result arrives within this period, the scheduler
+/// assumes that the host has lost the run.
 const GRACE: Duration = Duration::from_secs(5);
 
-/// If the timer fires more than this late, the agent itself has stalled. Reports and results may
-/// still be waiting in the agent's sockets, so no check is failed yet. Instead, the deadlines of
-/// runs and TTLs are extended once, and deregistration waits for the next sweep.
+/// If the timer is late by more than this, the agent itself has stalled. Reports and results may
+/// still be waiting in the agent's sockets, so the scheduler does not mark any check as failed yet.
+/// Instead, it extends the deadlines of runs and TTLs once, and postpones deregistration until the
+/// next sweep.
 const LATENESS: Duration = Duration::from_secs(2);
 
 /// The divisor for jitter: each run is delayed by a random time of up to `interval / JITTER`.

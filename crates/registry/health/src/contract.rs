@@ -13,14 +13,14 @@ pub enum Input {
     /// its type, target, instance and interval are unchanged, it also keeps its schedule and any
     /// run in progress.
     Defined(Accepted),
-    /// A check that was just defined continues from before a restart of the agent. It keeps its
-    /// last result, and a periodic check runs within a second to confirm that result.
+    /// Restores the state that a newly defined check had before the agent restarted. The check
+    /// keeps its last result, and a periodic check runs within a second to confirm that result.
     Restored {
         /// The check's id.
         check: String,
         /// Its last result.
         finding: Finding,
-        /// The rest of its TTL, if that is known.
+        /// The remaining time of the check's TTL, if that is known.
         remaining: Option<Duration>,
     },
     /// The check with this ID is removed.

@@ -36,7 +36,7 @@ pub struct Definition {
     #[n(8)]
     pub successes: u32,
     /// Consecutive failures needed before the status becomes warning. There is no warning stage if
-    /// this is 0 or at least `failures`.
+    /// this value is 0, or is not less than `failures`.
     #[n(9)]
     pub failures_before_warning: u32,
     /// Consecutive failures needed before the status becomes critical; 0 means 1.
@@ -146,7 +146,8 @@ impl Kind {
 /// How a server's certificate is verified.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Tls {
-    /// The name that the certificate must match; if empty, the host from the address.
+    /// The name that the certificate must match. If it is empty, the certificate must match the
+    /// host in the check's address.
     #[n(0)]
     pub server_name: String,
     /// Whether any certificate is accepted.

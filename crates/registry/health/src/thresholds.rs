@@ -1,8 +1,8 @@
 //! Thresholds: how many consecutive runs it takes to change a status.
 //!
-//! Thresholds do not apply at first: every run sets the status directly until a run's outcome
-//! (success or failure) differs from that of the first run. A warning counts as a success, because
-//! the service works. Deviation from Consul: a failed run never improves the status.
+//! Thresholds do not apply to a check's first runs. As long as all runs so far have succeeded, or
+//! all have failed, each run sets the status directly. A warning counts as a success, because the
+//! service works. Deviation from Consul: a failed run never improves the status.
 
 use crate::Definition;
 use registry::model::Status;

@@ -112,8 +112,8 @@ impl Drop for End<'_> {
 
 const METHOD: &str = "/grpc.health.v1.Health/Check";
 
-/// Maximum response size. A normal response has two bytes after its frame header; the rest allows
-/// for future fields.
+/// Maximum response size. A normal response has only two bytes after its frame header. The limit is
+/// higher to allow for future fields.
 const MESSAGE_MAX: usize = 1024;
 
 /// Maximum size of the response headers, in bytes.

@@ -1,5 +1,5 @@
-//! HTTP/1.1 checks. The status code decides: 200 to 299 passes, 429 is a warning, and all others
-//! are critical.
+//! HTTP/1.1 checks. The status code determines the result: 200 to 299 passes, 429 is a warning, and
+//! all others are critical.
 //!
 //! Once the status code has arrived, a stalled or endless body does not change the result. The part
 //! of the body received so far is kept.
@@ -131,7 +131,7 @@ pub(crate) fn request(
     request
 }
 
-/// An open connection. It sends requests only while it is polled.
+/// An open connection. It transmits requests only while the caller polls it.
 type Opened = (http1::SendRequest<String>, http1::Connection<TokioIo<Box<dyn Stream>>, String>);
 
 pub(crate) async fn open(target: &Target, secure: Secure<'_>) -> Result<Opened, String> {
@@ -198,6 +198,6 @@ const REDIRECTIONS_MAX: usize = 10;
 /// Maximum size of the response head, in bytes.
 const HEAD_MAX: usize = 64 * 1024;
 
-/// The `User-Agent` header. It contains Consul's user agent, which operators use to recognize
-/// health checks in their logs.
+/// The `User-Agent` header. It contains Consul's user agent string, because operators use that
+/// string to recognize health checks in their logs.
 const AGENT: &str = "Quorate (like Consul Health Check)";

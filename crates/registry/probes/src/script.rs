@@ -4,9 +4,9 @@
 //! when it times out, and when the run is cancelled. A run therefore leaves no processes behind,
 //! except those that left the group themselves.
 //!
-//! A blocking thread waits for the command to exit. This avoids tokio's `process` feature, with
-//! which every runtime would check shared global state each time it parks, even in a server that
-//! has no checks.
+//! A blocking thread waits for the command to exit, which avoids the need for tokio's `process`
+//! feature. With that feature, every runtime polls shared global state each time it parks, even in
+//! a server that has no health checks.
 
 use crate::critical;
 use health::Finding;
@@ -95,7 +95,8 @@ impl Script {
                 }
                 ended = &mut *end, if exit.is_none() => {
                     ended.map_err(io::Error::other)?;
-                    // Kill the rest of the group, which might keep the pipes open.
+                    // Kill the other processes of the group, because they might keep the pipes
+                    // open.
                     exit = Some(group.end()?);
                     rest = Instant::now() + REST;
                 }
@@ -193,8 +194,8 @@ const TAIL_MAX: usize = OUTPUT_MAX - 96;
 /// Read buffer size.
 const CHUNK: usize = 4096;
 
-/// How long to keep reading after the script has exited, if processes that left its group hold the
-/// pipes open.
+/// How long to keep reading after the script has exited. This matters only if the pipes are held
+/// open by processes that left the script's process group.
 const REST: Duration = Duration::from_millis(100);
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
-//! Redacts a definition's credentials from check output, which the whole cluster can read.
+//! Redacts a definition's credentials from check output, because the whole cluster can read that
+//! output.
 //!
 //! Many services echo the request in their response, credentials included.
 
@@ -40,8 +41,8 @@ impl Secrets {
         self
     }
 
-    /// Redacts the secrets from `text`. A prefix of a secret at the very end is redacted too,
-    /// because the text may have been truncated.
+    /// Redacts the secrets from `text`. The text may have been truncated in the middle of a secret,
+    /// so the beginning of a secret at the very end of the text is redacted too.
     pub(crate) fn hide(&self, mut text: String) -> String {
         for secret in &self.0 {
             if text.contains(secret) {
@@ -67,8 +68,8 @@ fn is_secret(header: &str) -> bool {
 
 const HIDDEN: &str = "[hidden]";
 
-/// Minimum length of a secret. Shorter values, such as `yes`, also occur in ordinary text, where a
-/// reader could guess the redacted word and so learn the value.
+/// Minimum length of a secret. Shorter values, such as `yes`, also occur in ordinary text.
+/// Redacting them there would reveal them, because a reader could guess the missing word.
 const LENGTH_MIN: usize = 4;
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! The URL of an HTTP check, and how redirects are resolved against it.
 //!
-//! Invariant: a printed URL contains neither the user name and password nor the query string, which
-//! often holds a token.
+//! Invariant: a printed URL never contains the user name, the password or the query string. The
+//! query string is omitted because it often holds a token.
 
 use crate::address::Address;
 use base64::Engine;

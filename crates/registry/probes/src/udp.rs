@@ -1,6 +1,7 @@
 //! UDP checks: whether an empty datagram gets any response.
 //!
-//! No response is a failure, because nothing else distinguishes a hung server from a working one.
+//! The check fails if there is no response, because nothing else distinguishes a hung server from a
+//! working one.
 
 use crate::address::Address;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -20,8 +21,8 @@ pub(crate) async fn run(address: &str) -> Result<(), String> {
     Err(error)
 }
 
-/// Sends the probe on a connected socket, which receives only this address's datagrams and ICMP
-/// errors.
+/// Sends the probe on a connected socket. Such a socket receives datagrams and ICMP errors only for
+/// the address that it is connected to.
 async fn ask(to: SocketAddr) -> std::io::Result<()> {
     let any =
         if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };

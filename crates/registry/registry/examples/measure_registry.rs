@@ -1,5 +1,5 @@
-//! Measures what 200,000 instances cost one agent: `cargo run --release -p registry --example
-//! measure_registry`.
+//! Measures the memory and CPU time that one agent needs for 200,000 instances: `cargo run
+//! --release -p registry --example measure_registry`.
 //!
 //! There are 10,000 agents and 10,000 services. Each agent has 20 instances, with one check per
 //! instance. Memory and CPU time are those of this process as reported by Linux, so other load on

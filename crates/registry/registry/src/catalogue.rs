@@ -1,5 +1,5 @@
-//! The replicated state of all agents: an [`Owner`] with the records of each agent, and hashes that
-//! show whether two agents have the same state.
+//! The replicated state of all agents. For each agent, an [`Owner`] holds that agent's records.
+//! Hashes show whether two agents have the same state.
 //!
 //! Owners are grouped into buckets by the hash of their name. During anti-entropy, two agents first
 //! compare bucket hashes, and then examine only the buckets that differ. Buckets and owners are
@@ -70,7 +70,7 @@ impl Catalogue {
         owners.map(|(name, owner)| (name, &**owner))
     }
 
-    /// All live records, expressed as changes that set them.
+    /// All live records, each expressed as a change that sets the record.
     pub(crate) fn all(&self) -> Vec<Change> {
         let owners = self.owners();
         let records = owners.flat_map(|(name, owner)| owner.records().map(move |r| (name, r)));
@@ -153,8 +153,8 @@ impl Catalogue {
         }
     }
 
-    /// Edits an owner's state, unless a later generation is known. The state of an earlier
-    /// generation is replaced.
+    /// Edits an owner's state for the given generation. Does nothing if a later generation is
+    /// already known. If the stored state is from an earlier generation, it is replaced.
     fn update(
         &mut self,
         name: &str,

@@ -1,8 +1,8 @@
 //! Multi-value registers that any agent may write, even on both sides of a partition.
 //!
-//! Each write has a dot: the writer's ID and its write counter. A write removes only the values
-//! that its writer had seen. Concurrent values are kept side by side, as siblings.
-//! Source: Preguiça, Baquero, Almeida, Fonte, Gonçalves, "Dotted version vectors", 2010.
+//! Each write is identified by a *dot*, which is the writer's ID and its write counter. A write
+//! removes only the values that its writer had seen. Concurrent values are kept side by side, as
+//! siblings. Source: Preguiça, Baquero, Almeida, Fonte, Gonçalves, "Dotted version vectors", 2010.
 //! Invariants: no two values share a dot; the context contains every value's dot.
 
 use minicbor::{Decode, Encode};
@@ -76,9 +76,9 @@ impl<V: Clone> Siblings<V> {
         self.context.join(&Context([(actor, dot.count)].into()));
     }
 
-    /// Merges another replica. A value is kept if both replicas have it. A value that only one
-    /// replica has is kept unless the other replica has seen its write, which means that the value
-    /// was superseded.
+    /// Merges another replica. A value that both replicas have is kept. If only one replica has a
+    /// value, and the other replica has seen the write of that value, then a later write has
+    /// superseded the value, and it is dropped. Any other value is kept.
     pub(crate) fn merge(&mut self, other: &Siblings<V>) {
         let Siblings { values, context } = self;
         values.retain(|dot, _| other.values.contains_key(dot) || !other.context.has(*dot));

@@ -19,8 +19,8 @@ pub struct Config {
     /// How long a peer's state hash must differ from this agent's before anti-entropy starts.
     /// Rumours normally resolve the difference sooner.
     pub settle: Duration,
-    /// How long after startup the agent treats its state as complete, even if it could not
-    /// synchronize with any peer.
+    /// The maximum startup time. After this time the agent treats its state as complete, even if it
+    /// could not synchronize with any peer.
     pub start_max: Duration,
     /// Minimum time that tombstones are kept. A peer that missed a deletion can catch up
     /// incrementally within this time.
@@ -28,12 +28,12 @@ pub struct Config {
     /// How long a failed agent and its records are kept. Must be longer than any partition that
     /// should heal automatically.
     pub dead_max: Duration,
-    /// How long an agent that left gracefully and its records are kept. Its last writes spread in
-    /// this time.
+    /// How long to keep an agent that left gracefully, and its records. This gives the agent's last
+    /// writes time to spread.
     pub left_max: Duration,
     /// How long the agent may delay gossiping a check's new output if the check's status is
-    /// unchanged. Many checks print something different on every run, which is not worth gossiping
-    /// immediately.
+    /// unchanged. Many checks print something different on every run, and such changes are not
+    /// worth gossiping immediately.
     pub output_max: Duration,
     /// Rules for which instances are offered to callers.
     pub health: Health,
@@ -42,8 +42,8 @@ pub struct Config {
 /// Rules for when query results stop offering an instance to callers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Health {
-    /// Whether the mass-failure guard is on. It offers instances on silent hosts if many are lost at
-    /// once, or if no other instance of the service is healthy.
+    /// Whether the mass-failure guard is on. The guard keeps offering instances on unreachable
+    /// hosts if many instances are lost at once, or if no other instance of the service is healthy.
     pub has_guard: bool,
     /// Threshold of the guard, in percent. If more than this share of a service's instances is lost
     /// within `guard_window`, the registry assumes that its own view is wrong and keeps offering the
@@ -56,10 +56,10 @@ pub struct Health {
     /// Maximum time that the guard keeps offering lost instances. It limits the damage if they
     /// really have failed.
     pub guard_max: Duration,
-    /// Grace period for a vanished instance: one whose record disappeared from its agent without
-    /// being deregistered. The period gives an agent that restarts without its disk time to
-    /// register the instance again. After one period the instance counts as lost, and after a
-    /// second period it is removed.
+    /// Grace period for a vanished instance. An instance has vanished if its record disappeared
+    /// from its agent without being deregistered. If an agent restarts without its saved state, the
+    /// period gives it time to register the instance again. After one period the instance counts as
+    /// lost, and after a second period it is removed.
     pub vanished_max: Duration,
     /// How long the last instance of a service is kept after it has vanished.
     pub last_max: Duration,

@@ -1,7 +1,8 @@
 //! The inputs and outputs of a registry.
 //!
 //! All messages travel over the gossip layer. Crate `swim` has a matching input or output for each
-//! message, but identifies peers by address where this crate uses member names.
+//! message. However, `swim` identifies peers by address, whereas this crate identifies them by
+//! member name.
 
 use crate::notes::Subject;
 use bytes::Bytes;

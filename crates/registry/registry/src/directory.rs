@@ -43,8 +43,8 @@ pub(crate) struct Directory {
     rivals: Rivals,
     /// Vanished records: they disappeared from their owner's state without being deleted.
     vanished: SortedMap<Key, Vanished>,
-    /// The effect of operators' notes on services and instances.
-    /// A service is listed under its lowercase name, with a mark for each spelling that has notes.
+    /// The effect (`Mark`) of operators' notes on services and instances. A service is listed under
+    /// its lowercase name, with one mark for each spelling of the name that has notes.
     marks: SortedMap<Subject, SortedMap<Subject, Mark>>,
     /// Checks that are not passing: status, host and ID.
     failing: SortedSet<(Status, EntryId)>,
@@ -116,7 +116,7 @@ impl Directory {
     pub(crate) fn update(&mut self, now: Time, changes: Vec<Change>) -> Vec<Topic> {
         self.index += 1;
         for change in changes {
-            // Newer agents may have records of kinds that this one does not know.
+            // Skip a record of an unknown kind, which a newer agent may have written.
             let Ok(key) = minicbor::decode::<Key>(&change.key) else { continue };
             match change.what {
                 ChangeKind::Set { version, value } => {
@@ -281,7 +281,8 @@ fn folded(name: &str) -> Cow<'_, str> {
     if name.chars().any(char::is_uppercase) { name.to_lowercase().into() } else { name.into() }
 }
 
-/// How often cached results that were not queried are evicted. They are rebuilt on demand.
+/// How often the directory evicts the cached results that have not been queried recently. Evicted
+/// results are rebuilt on demand.
 const SWEEP: Duration = Duration::from_secs(600);
 /// Minimum interval between scans of vanished records, regardless of the settings.
 const VANISHED_MIN: Duration = Duration::from_secs(1);

@@ -1,10 +1,10 @@
 //! The service registry: an eventually consistent catalogue of hosts, service instances and their
 //! health, replicated to every agent.
 //!
-//! [`Registry`] is one agent's replica. Providers register hosts, instances and checks with it. It
-//! gossips them to all other agents, and answers queries from its own memory. Each record has a
-//! single writer, the agent that owns it, so agents need no consensus and both sides of a partition
-//! stay available.
+//! [`Registry`] is one agent's replica. Providers (the programs that offer services) register
+//! hosts, instances and checks with the registry. The registry gossips these records to all other
+//! agents, and answers queries from its own memory. Only the agent that owns a record writes it.
+//! Agents therefore need no consensus, and both sides of a partition stay available.
 //!
 //! The modules, from the records up: `owner` and `catalogue` hold the state, `replica` synchronizes
 //! it by gossip and anti-entropy, `directory` answers queries, and `provider` manages this agent's
@@ -13,8 +13,8 @@
 //! # Invariants
 //! - An agent never changes a record that another agent owns.
 //! - No operation needs a quorum.
-//! - The mass-failure guard may offer an instance whose host is silent, but never an instance that
-//!   was deregistered, withdrawn or reported as failing.
+//! - The mass-failure guard may offer an instance whose host is unreachable, but never an instance
+//!   that was deregistered, withdrawn or reported as failing.
 
 mod catalogue;
 mod causality;

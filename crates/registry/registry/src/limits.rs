@@ -137,8 +137,8 @@ fn many(what: &'static str, count: usize, max: usize) -> Result<(), Refused> {
     if count > max { Err(Refused::Many { what, count, max }) } else { Ok(()) }
 }
 
-/// Maximum length of a name, a tag or an address, in bytes. Host names have at most 253, and Unix
-/// socket paths 108.
+/// Maximum length of a name, a tag or an address, in bytes. Host names have at most 253 bytes, and
+/// Unix socket paths at most 108.
 pub const NAME_MAX: usize = 512;
 /// Maximum length of a metadata value, in bytes, as in Consul.
 pub const VALUE_MAX: usize = 512;
@@ -149,8 +149,8 @@ pub const TAGS_MAX: usize = 128;
 /// Maximum size of an encoded record, in bytes. 200,000 instances of this size would exhaust any
 /// agent's memory.
 pub const RECORD_MAX: usize = 16 << 10;
-/// Maximum number of instances of one service that one agent may own. A host has a few; a
-/// synchronizer that imports instances from another system may have thousands.
+/// Maximum number of instances of one service that one agent may own. An ordinary host has a few,
+/// but an agent that imports instances from another system may have thousands.
 pub const INSTANCES_MAX: usize = 20_000;
 /// Maximum number of records per agent: nodes, instances and checks together.
 pub const RECORDS_MAX: usize = 100_000;

@@ -1,7 +1,7 @@
 //! The messages that agents exchange about their records, and their encoding.
 //!
 //! Keys and values stay opaque bytes, as their owner encoded them. An agent can therefore relay
-//! records from newer agents that it cannot decode itself.
+//! records that a newer agent wrote, even if it cannot decode them.
 
 use crate::limits::{NAME_MAX, RECORD_MAX};
 use minicbor::{Decode, Encode};
@@ -27,9 +27,9 @@ impl Item<'_> {
     }
 }
 
-/// An owner's summary of its recent versions, which peers use to detect missing records. It states
-/// that the owner's records above version `floor` have exactly the versions in `live`. Overwritten
-/// and garbage-collected versions are not listed, so peers do not wait for them.
+/// An owner's summary of its recent versions. Peers use the summary to detect missing records.
+/// `live` lists the version of each of the owner's records, if that version is above `floor`.
+/// Overwritten and garbage-collected versions are not listed, so peers do not wait for them.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Statement {
     #[n(0)]
@@ -56,8 +56,9 @@ impl Statement {
         }
     }
 
-    /// Raises the floor after the tombstones up to `collected` were garbage-collected. Otherwise a
-    /// peer that missed those deletions would advance its version past them without applying them.
+    /// Raises the floor after the tombstones up to version `collected` were garbage-collected.
+    /// Otherwise a peer that missed those deletions would advance its version past them, and would
+    /// never apply them.
     pub(crate) fn raise(&mut self, collected: u64) {
         self.floor = self.floor.max(collected);
         self.live.retain(|version| *version > self.floor);
@@ -97,8 +98,9 @@ pub(crate) struct Have<'b> {
     pub(crate) version: u64,
 }
 
-/// All of an owner's records with versions above `since` and up to `upto`, in version order.
-/// Records above `upto` may follow, but there may be gaps among those.
+/// A range of an owner's records, in version order. It contains all records with versions above
+/// `since` and up to `upto`. Records with higher versions may follow, but there may be gaps among
+/// those.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Delta<'b> {
     #[b(0)]
@@ -252,8 +254,8 @@ fn is_name(name: &str) -> bool {
     !name.is_empty() && name.len() <= NAME_MAX
 }
 
-/// The highest valid version. No owner makes this many writes, so a higher version is an error;
-/// accepting it would leave no room for later versions.
+/// The highest valid version. No owner makes this many writes, so a higher version is an error. If
+/// an agent accepted such a version, there would be no room for later versions.
 pub(crate) const VERSION_MAX: u64 = 1 << 60;
 /// How many of its newest versions an owner lists in a rumour. If this many consecutive rumours are
 /// lost, anti-entropy fetches their records.

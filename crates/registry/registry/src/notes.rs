@@ -1,16 +1,17 @@
 //! Notes: annotations that a client can write through any agent. A note applies to a service or an
-//! instance (its subject), and holds weights, a disable switch and a text.
+//! instance, which is called its subject. It can hold weights, a flag that disables the subject,
+//! and a text.
 //!
-//! An agent stores a note among its own records, together with everything it knows about the
-//! subject. Each agent merges the notes from the records of all agents. Notes therefore replicate
-//! like any other record, and both sides of a partition can write them. Notes outlive their
-//! writers: when an agent dies, another agent adopts the notes that only the dead agent held.
+//! An agent stores a note among its own records, together with all other notes that it knows on the
+//! same subject. Each agent merges the notes from the records of all agents. Notes therefore
+//! replicate like any other record, and both sides of a partition can write them. Notes outlive
+//! their writers: when an agent dies, another agent adopts the notes that only the dead agent held.
 //!
-//! Clients carry a [`Session`] from agent to agent, for causal consistency. An agent that has not
-//! yet received a note that the session has seen rejects the request. No agent shows a note until
-//! it can also show the notes that the note's writer had seen.
-//! Source: Terry and others, "Session guarantees for weakly consistent replicated data", 1994;
-//! Lloyd and others, "Don't settle for eventual", 2011.
+//! For causal consistency, clients carry a [`Session`] from agent to agent. An agent rejects a
+//! request if the session has seen a note that the agent has not received yet. An agent also hides
+//! a note until it has received all notes that the note's writer had seen. Source: Terry and
+//! others, "Session guarantees for weakly consistent replicated data", 1994; Lloyd and others,
+//! "Don't settle for eventual", 2011.
 
 use crate::causality::{Actor, Context, Siblings};
 use crate::hash;
@@ -61,8 +62,8 @@ pub struct Notes {
     pub notes: Vec<Note>,
     /// The causal context to pass back with the next write.
     pub context: Context,
-    /// The services and instances whose notes the writer had seen, but this agent did not receive
-    /// before its timeout. Those notes may be lost.
+    /// The services and instances for which notes are missing: the writer had seen those notes, but
+    /// they did not reach this agent in time. They may be lost.
     pub misses: Vec<Subject>,
 }
 
@@ -90,8 +91,8 @@ pub(crate) struct Mark {
     pub(crate) weights: Option<Weights>,
 }
 
-/// Records which notes a client has read and written, so that an agent can detect that it lags
-/// behind the client. The text form fits in a header or a cookie.
+/// Records which notes a client has read and written, so that an agent can detect when its own
+/// state is older than what the client has seen. The text form fits in a header or a cookie.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(transparent)]
 pub struct Session(#[n(0)] SortedMap<Subject, Context>);
@@ -112,7 +113,7 @@ pub struct BadToken;
 struct Record {
     #[n(0)]
     siblings: Siblings<Note>,
-    /// Causal dependencies that must be visible before this note is.
+    /// The notes that the writer had seen. They must be visible before this note becomes visible.
     #[n(1)]
     after: Session,
 }
@@ -235,9 +236,9 @@ impl NoteStore {
         self.waiting.iter().map(|(_, _, since)| *since + DEPENDENCY_MAX).min()
     }
 
-    /// The notes that this agent should adopt because no live agent holds a complete copy.
-    /// Rendezvous hashing picks the adopter: the agent with the highest combined hash of agent name
-    /// and subject.
+    /// The notes that this agent should adopt because no live agent holds a complete copy. The
+    /// adopting agent is picked by rendezvous hashing: each agent's name is hashed together with
+    /// the subject, and the highest hash wins.
     pub(crate) fn orphans(&self, me: &str, living: &SortedSet<Arc<str>>) -> Vec<(Packed, Packed)> {
         let orphans = self.subjects.iter().filter(|(subject, entry)| {
             let context = entry.known.siblings.context();
@@ -334,7 +335,8 @@ fn check(subject: &Subject, note: &Note) -> Result<(), Refused> {
 /// How long a note waits for its dependencies. Anti-entropy delivers them within seconds if any
 /// agent still has them.
 const DEPENDENCY_MAX: Duration = Duration::from_secs(60);
-/// Maximum number of conflicting notes on one subject. Notes are written and resolved by people.
+/// Maximum number of conflicting notes on one subject. It can be small, because people write the
+/// notes and resolve their conflicts.
 const SIBLINGS_MAX: usize = 16;
 /// Maximum number of services and instances with notes. Notes are meant for exceptions, not as a
 /// substitute for registration.

@@ -26,8 +26,8 @@ pub(crate) struct Owner {
     /// this version must discard it and start over.
     collected: u64,
     records: SortedMap<Packed, Record>,
-    /// The owner's newest version summary, kept while this replica lacks some of the records that
-    /// it lists.
+    /// The owner's newest summary of its versions. It is kept until this replica has all records
+    /// that the summary lists.
     statement: Option<Box<Statement>>,
 }
 
@@ -84,8 +84,8 @@ impl Owner {
         Have { owner, generation, collected, version }
     }
 
-    /// Performs a local write by the owner. The new version is greater than `above`. Returns the
-    /// new version, and the version of the overwritten record, if any.
+    /// Performs a local write by the owner. The new version is greater than the parameter `above`.
+    /// Returns the new version, and the version of the overwritten record, if any.
     pub(crate) fn write(
         &mut self,
         key: Packed,
@@ -122,8 +122,8 @@ impl Owner {
             if delta.since > 0 {
                 return; // Starting over needs a delta from version 0.
             }
-            // The sender collected tombstones that this replica never saw, so discard this replica
-            // and start over from the sender's map.
+            // The sender has garbage-collected tombstones that this replica never saw. Discard this
+            // replica and start over from the sender's map.
             let old = std::mem::replace(self, Owner::new(self.generation));
             (self.collected, self.statement) = (delta.collected, old.statement.clone());
             self.take(&delta.items, changes);
@@ -139,9 +139,10 @@ impl Owner {
         }
     }
 
-    /// Builds the delta for a replica whose state is `have`: the records that it lacks, in version
-    /// order, until the byte budget `room` is used up. `room` must not be zero. At least one record
-    /// is included, whatever its size. Returns `None` if there is nothing to send.
+    /// Builds the delta for a replica whose state is `have`. The delta contains the records that
+    /// the replica lacks, in version order, until the byte budget `room` is used up. `room` must
+    /// not be zero. At least one record is included, whatever its size. Returns `None` if there is
+    /// nothing to send.
     pub(crate) fn since<'a>(
         &'a self,
         owner: &'a str,
@@ -179,9 +180,9 @@ impl Owner {
         Some(Delta { owner, generation, collected, since, upto, items, known })
     }
 
-    /// Garbage-collects tombstones up to version `upto`. Returns `false` and does nothing if the
-    /// replica is not complete up to that version, because a record that is still missing might be
-    /// older than one of the tombstones.
+    /// Garbage-collects tombstones up to version `upto`. If the replica is not complete up to that
+    /// version, does nothing and returns `false`. The tombstones are then still needed, because a
+    /// record that arrives later might be one that they have deleted.
     pub(crate) fn collect(&mut self, upto: u64) -> bool {
         if upto > self.version {
             return false;
@@ -202,8 +203,8 @@ impl Owner {
         self.records.values().any(|record| record.value.is_none() && record.version <= upto)
     }
 
-    /// Appends a change for each record that is live in `old` but not in this map: `Deleted` if
-    /// this map has its tombstone, and otherwise `Vanished`.
+    /// Appends a change for each record that is live in `old` but not in this map. The change is
+    /// `Deleted` if this map has a tombstone for the record, and otherwise `Vanished`.
     pub(crate) fn replace(&self, old: &Owner, changes: &mut Vec<Changed>) {
         for (key, _) in old.records.iter().filter(|(_, record)| record.value.is_some()) {
             match self.records.get(key) {

@@ -1,7 +1,8 @@
 //! The records that this agent's providers register, and the limits on them.
 //!
-//! Repeating a registration is free: only changes get a version and are gossiped. If a check's
-//! output changes but its status does not, the update is delayed and gossiped only occasionally.
+//! Repeating a registration costs nothing: a record gets a new version and is gossiped only if it
+//! has changed. If a check's output changes but its status does not, the update is delayed and
+//! gossiped only occasionally.
 
 use crate::limits::{self, INSTANCES_MAX, RECORD_MAX, RECORDS_MAX, Refused};
 use crate::message;
@@ -84,7 +85,7 @@ impl Provider {
         writes
     }
 
-    /// Delays a check's new output, because its status is unchanged.
+    /// Delays gossiping a check's new output. It is used when the check's status is unchanged.
     pub(crate) fn delay(&mut self, key: Key, check: Check, until: Time) {
         self.next_output = Some(self.next_output.map_or(until, |next| next.min(until)));
         let until = self.outputs.get(&key).map_or(until, |(until, _)| *until);

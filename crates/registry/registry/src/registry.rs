@@ -32,7 +32,7 @@ use std::time::Duration;
 ///    registered yet.
 /// 3. Serve callers with [`service`](Registry::service) and the other queries. Queries take less
 ///    than a microsecond if nothing has changed, so a single lock around the registry is enough.
-/// 4. For a blocking query, park the caller under a [`Topic`] and query again when
+/// 4. For a blocking query, register the caller as waiting for a [`Topic`], and query again when
 ///    [`Output::Changed`] names that topic. Each result carries an index for this purpose: see
 ///    [`view`](crate::view).
 #[derive(Clone, Debug)]
@@ -46,12 +46,14 @@ pub struct Registry {
     /// If this registry resumed from a saved state, the time at which that state was saved.
     saved: Option<WallTime>,
     shared: Shared,
-    /// When to next look for shared records without a holder, and whether a change asked for that.
+    /// When to next look for shared records without a live holder. `is_tending_soon` is set if a
+    /// change has triggered that search.
     next_tending: Option<Time>,
     is_tending_soon: bool,
-    /// Until when this agent's last shared write may be missing on all peers.
+    /// Set after a write of a shared record. Until this time, the write may not have reached any
+    /// peer.
     unreplicated: Option<Time>,
-    /// The time and the generation at the start.
+    /// The time at which the registry was created, and this agent's generation at that time.
     started: (Time, u64),
 }
 
@@ -221,8 +223,8 @@ impl Registry {
         Ok(())
     }
 
-    /// Records a check result. A status change is gossiped immediately; a change of only the output
-    /// is gossiped after [`Config::output_max`].
+    /// Records a check result. A status change is gossiped immediately. If only the output has
+    /// changed, it is gossiped after [`Config::output_max`].
     ///
     /// # Errors
     /// If this agent has no such check.
@@ -340,8 +342,8 @@ impl Registry {
         self.board.get(subject)
     }
 
-    /// Writes a note that supersedes the notes the writer has seen on the subject, and records the
-    /// write in the session.
+    /// Writes a note, and records the write in the session. The new note supersedes those notes on
+    /// the subject that the writer has seen.
     ///
     /// # Errors
     /// If the note exceeds a limit, or this agent lags behind the session. In the latter case, try
@@ -395,13 +397,13 @@ impl Registry {
         self.directory.node(name)
     }
 
-    /// The spelling of a known host's name. Case is ignored, unless a host has exactly this name.
+    /// The registered spelling of a host's name. An exact match wins; otherwise case is ignored.
     #[must_use]
     pub fn node_name(&self, name: &str) -> Option<&str> {
         self.directory.node_name(name).map(|name| &**name)
     }
 
-    /// The record with this key that queries use, whichever agent has it.
+    /// The record that queries use for this key, regardless of which agent owns it.
     #[must_use]
     pub fn record(&self, key: &Key) -> Option<Value> {
         self.directory.record(key)
@@ -425,7 +427,7 @@ impl Registry {
     }
 
     /// Whether several agents have a record with this key. If one of them deregisters its record,
-    /// another agent's record, which may be older, becomes visible.
+    /// another agent's record becomes visible, even if it is older.
     #[must_use]
     pub fn is_contested(&self, key: &Key) -> bool {
         self.directory.is_contested(key)
@@ -445,8 +447,8 @@ impl Registry {
         self.replica.is_partial()
     }
 
-    /// When the state was saved, if it was loaded from disk. `None` as soon as the state is known
-    /// to be current.
+    /// If the state was loaded from disk, the time at which it was saved. Returns `None` once the
+    /// state is known to be current.
     #[must_use]
     pub fn saved(&self) -> Option<WallTime> {
         self.saved.filter(|_| self.is_partial())
@@ -474,8 +476,8 @@ pub struct Found<'a> {
     pub at: WallTime,
 }
 
-/// How often an agent looks for orphaned notes. A failed owner is purged only after days, so there
-/// is no hurry.
+/// How often an agent looks for orphaned notes. This is not urgent, because a failed owner's
+/// records are purged only after days.
 const ADOPTION: Duration = Duration::from_secs(60);
 
 /// Truncates a check's output to the limit, at a character boundary.

@@ -2,7 +2,8 @@
 //!
 //! This agent's writes are gossiped immediately. Lost rumours are detected through the state hash
 //! piggybacked on each ping, and the missing records are fetched from a peer ([`comparing`]).
-//! Invariant: only the owner changes a record, so two agents with equal hashes have equal records.
+//! Invariant: two agents with equal hashes have equal records. This holds because the hash covers
+//! each owner's version, and only the owner changes a record.
 
 mod comparing;
 mod dead;
@@ -51,8 +52,8 @@ enum Timer {
     Started,
     /// Tombstones are old enough to be collected.
     Collect,
-    /// An owner whose records this agent has received should have appeared in the membership by
-    /// now.
+    /// An owner's records have arrived, but the owner has not appeared in the membership within the
+    /// time limit.
     Missing,
     /// Some dead agents may be due for purging.
     Bury,
@@ -80,7 +81,8 @@ impl Replica {
     }
 
     /// Creates a replica from saved state. This agent's own records get a new generation, because
-    /// peers may have received writes of the previous generation that were not saved.
+    /// peers may have received writes of the previous generation that are missing from the saved
+    /// state.
     pub(crate) fn with(
         mut config: Config,
         now: Time,
@@ -204,8 +206,8 @@ impl Replica {
         self.catalogue.get(&self.config.name).expect("it is there from the start")
     }
 
-    /// Writes and gossips records of this agent. Each write carries the version of another agent's
-    /// record that it supersedes, and gets a higher version than that.
+    /// Writes and gossips records of this agent. A write that supersedes another agent's record
+    /// carries the version of that record, and is assigned a higher version.
     pub(crate) fn write(&mut self, writes: &[Write], out: &mut Vec<Output>) -> Vec<Change> {
         let name = self.config.name.clone();
         let statement = &mut self.statement;
@@ -302,9 +304,9 @@ impl Replica {
     }
 
     /// Whether to accept a peer's updates about an owner. Updates about this agent itself are never
-    /// accepted. If such an update is newer than anything this agent has written, it stems from an
-    /// earlier run of this agent whose clock was ahead. The agent then moves to a higher
-    /// generation.
+    /// accepted. If such an update is newer than anything this agent has written, it comes from an
+    /// earlier run of this agent, during which the clock was ahead. The agent then switches to a
+    /// higher generation.
     fn accepts(&mut self, now: Time, owner: &str, generation: u64, version: u64) -> bool {
         if owner != self.config.name {
             return self.is_wanted(now, owner, generation);

@@ -1,15 +1,16 @@
 //! Shared records: records that belong to the cluster instead of to one agent. They are the
 //! external nodes with their services and checks, and the list of agents that were forced to leave.
 //!
-//! Any agent may write a shared record. It appends a timestamp to the value, and stores the result
-//! among its own records. The write with the highest timestamp wins, and a removal is a write too.
-//! An agent that has the winning write among its records is a holder. When a write has no live
-//! holder, another agent copies it, with the same timestamp.
+//! Any agent may write a shared record. The agent appends a timestamp to the value, and stores the
+//! result among its own records. The write with the highest timestamp wins, and a removal is a
+//! write too. An agent that has the winning write among its records is called a holder. When a
+//! write has no live holder, another agent copies the write and keeps its timestamp.
 //!
-//! Invariant: a shared record disappears only through a later write, never with its holder.
+//! Invariant: only a later write removes a shared record. Losing the record's holder never does.
 //!
-//! Agents of the previous release ignore the timestamp and the removals. They see a shared record as a record
-//! of its holder, which drops its copy as soon as the write is superseded.
+//! Agents of the previous release ignore timestamps and removals, and treat a shared record as an
+//! ordinary record of its holder. A removed record still disappears on those agents, because the
+//! holder drops its copy as soon as the write is superseded.
 
 use crate::catalogue::Change;
 use crate::model::{Key, Value};
@@ -22,8 +23,8 @@ use std::sync::Arc;
 /// The owner that queries report for external records.
 pub const EXTERNAL: &str = "(catalog)";
 
-/// The key of a shared write that is not an ordinary record. The numbers continue those of
-/// [`Key`] and [`Subject`](crate::Subject).
+/// The key of a shared write that is not an ordinary record. On the wire, its variant numbers
+/// continue after those of [`Key`] and [`Subject`](crate::Subject).
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum Marker {
     /// The external record with this key was deregistered.
@@ -48,7 +49,8 @@ pub(crate) struct Pruned {
 /// The winning write of each shared record.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Shared {
-    /// By the encoded [`Key`] of an external record, or by the encoded [`Marker::Pruned`].
+    /// The winning writes, by the encoded [`Key`] of an external record or by the encoded
+    /// [`Marker::Pruned`].
     slots: SortedMap<Packed, Slot>,
     /// The number of external records that are not removed.
     live: usize,
@@ -58,7 +60,8 @@ pub(crate) struct Shared {
 
 #[derive(Clone, Debug)]
 struct Slot {
-    /// Milliseconds since 1970, raised above the timestamp of the write that this one replaced.
+    /// The write's timestamp in milliseconds since 1970. If necessary, it is raised above the
+    /// timestamp of the previous write of this record.
     stamp: u64,
     /// The key under which holders store the write.
     key: Packed,
@@ -110,7 +113,7 @@ impl Shared {
                 Some(Marker::Removed(_)) | None => effects.records.push(self.change(id)),
             }
         }
-        // The owner may have had an ordinary record with this key.
+        // Remove any ordinary record that the owner had under this key.
         effects.records.push(Change { what: ChangeKind::Deleted, ..change });
     }
 
@@ -206,13 +209,13 @@ impl Shared {
         self.slots.is_empty()
     }
 
-    /// The deletions of this agent's copies that a later write has superseded.
+    /// Takes the writes that delete this agent's superseded copies.
     pub(crate) fn take_surplus(&mut self) -> Vec<Write> {
         std::mem::take(&mut self.surplus).into_iter().map(|key| (key, None, 0)).collect()
     }
 
-    /// The writes that leave each shared record with one live holder. Markers that are older than
-    /// `oldest` expire.
+    /// Returns the writes that this agent must make so that each shared record has exactly one live
+    /// holder. Markers whose timestamp is before `oldest` expire.
     pub(crate) fn tend(
         &mut self,
         me: &str,

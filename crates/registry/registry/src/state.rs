@@ -1,9 +1,9 @@
 //! The registry's state as a file, for the agent's next start.
 //!
-//! With it, a restarted agent can answer queries before it has found any peer, and keeps its local
-//! registrations. The file starts with `QREG`, a version, the time and the length of the rest, and
-//! ends with a CRC-32C of everything before. A damaged file is rejected entirely, because peers
-//! have a better copy.
+//! With this file, a restarted agent can answer queries before it has found any peer, and keeps its
+//! local registrations. The file starts with `QREG`, a version, the time and the length of the
+//! rest. It ends with a CRC-32C of all preceding bytes. A damaged file is rejected entirely,
+//! because peers have a better copy.
 
 use crate::catalogue::Catalogue;
 use crate::message::{self, Delta, Have};
@@ -60,7 +60,7 @@ impl State {
         Duration::from_millis(u64::try_from(now.0.saturating_sub(self.at.0)).unwrap_or(0))
     }
 
-    /// Keeps only one agent's records. An agent's own records are small and quick to write.
+    /// Keeps only one agent's records. The result is small and quick to write.
     #[must_use]
     pub fn only(mut self, name: &str) -> State {
         self.catalogue.keep(name);

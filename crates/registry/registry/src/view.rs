@@ -2,8 +2,8 @@
 //!
 //! A view's `index` never decreases while the agent runs, and stays the same as long as the result
 //! does. This supports blocking queries: the caller passes the index it has, and
-//! [`Output::Changed`](crate::Output::Changed) signals when to query again. If the caller's index
-//! is higher than this agent's, the caller must have received it from another agent, so the query
+//! [`Output::Changed`](crate::Output::Changed) signals when to query again. A caller's index that
+//! is higher than this agent's can only have come from another agent. In that case the query
 //! returns immediately.
 
 use crate::contract::Presence;
@@ -14,7 +14,7 @@ use std::sync::Arc;
 /// All instances of a service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServiceView {
-    /// Its name. The names of its instances may differ from this in case.
+    /// The service's name. Its instances may spell the name with different capitalization.
     pub name: String,
     /// The index of this result's last change.
     pub index: u64,
@@ -22,7 +22,8 @@ pub struct ServiceView {
     pub instances: Vec<Listed>,
     /// Set while the mass-failure guard keeps offering failed instances.
     pub guard: Option<Guard>,
-    /// A sentence for clients, if the guard or flap damping has changed which instances are offered.
+    /// An explanation for clients, set if the guard or flap damping has changed which instances are
+    /// offered.
     pub caveat: Option<String>,
 }
 
@@ -69,7 +70,8 @@ pub enum Standing {
     /// It appears to have failed, but is still offered because too many instances failed at once:
     /// see [`Guard`].
     Guarded,
-    /// No healthy instance is known, and this one's checks do not report a failure. It is offered.
+    /// It is offered, because no healthy instance is known and its own checks do not report a
+    /// failure.
     LastKnown,
     /// It is healthy, but has been flapping. It is not offered.
     Damped,
@@ -148,9 +150,9 @@ pub struct NodeView {
     pub name: String,
     /// Its registration.
     pub node: Node,
-    /// Its membership state; `None` if the host has no agent of its own. A suspicion changes no
-    /// query result, so it does not update this field; [`Registry::why`](crate::Registry::why)
-    /// reports suspicions.
+    /// The host's membership state; `None` if the host has no agent of its own. This field does not
+    /// show suspicions, because they change no query result.
+    /// [`Registry::why`](crate::Registry::why) reports them.
     pub presence: Option<Presence>,
     /// When that membership state began.
     pub since: Time,

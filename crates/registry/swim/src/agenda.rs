@@ -1,7 +1,8 @@
 //! A member's timers.
 //!
 //! This works like `base::Timers`, but keeps the timers sorted instead of scanning them all for the
-//! next one. A member that suspects half of its cluster has hundreds of timers.
+//! next one. Scanning would be slow here, because a member that suspects half of its cluster has
+//! hundreds of timers.
 
 use base::Time;
 use sorted::{SortedMap, SortedSet};

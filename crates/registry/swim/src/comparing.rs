@@ -1,10 +1,11 @@
-//! Anti-entropy: members whose membership tables keep differing compare them.
+//! Anti-entropy: if the membership tables of two members stay different, the members compare their
+//! tables.
 //!
 //! Every ack carries a digest of the sender's table. Updates in flight make digests differ briefly.
-//! If two digests stay different, an update was lost, and the member that sent the ping starts a
-//! comparison over a connection. That member divides the ring of member IDs into equal parts and
-//! sends a hash of each, so that only the parts that differ are transferred. A joining member does
-//! the same, and finds that all parts differ.
+//! If two digests stay different, an update was lost. The member that sent the ping then starts a
+//! comparison over a connection. It divides the ring of member IDs into equal parts and sends a
+//! hash of each part, so that only the parts that differ are transferred. A joining member uses the
+//! same comparison, and finds that all parts differ.
 
 use crate::contract::{Call, CallId, Output, Silence};
 use crate::dissemination::Receiver;
@@ -25,8 +26,9 @@ pub(crate) struct Comparing {
     differences: SortedMap<Id, Difference>,
     /// Whether a comparison is in flight. One at a time is enough.
     is_asking: bool,
-    /// The two digests at the last comparison, and how many consecutive comparisons found the same
-    /// two. A name conflict keeps tables different permanently, so repeated comparisons back off.
+    /// The two digests at the last comparison. `fruitless` counts the consecutive comparisons that
+    /// found this same pair. Repeated comparisons back off, because a name conflict keeps two
+    /// tables different permanently.
     last: (u32, u32),
     fruitless: u32,
     /// The earliest time for the next comparison.
@@ -92,8 +94,8 @@ impl Swim {
         self.ask_to_compare(Receiver { short: id.short(), address }, out);
     }
 
-    /// Pings a peer to check whether its digest still differs. The next regular ping to it may be
-    /// minutes away.
+    /// Pings a peer to check whether its digest still differs. The next regular ping to that peer
+    /// might not be due for minutes.
     pub(crate) fn compare_again(&mut self, out: &mut Vec<Output>) {
         let differences = &self.comparing.differences;
         let last = differences.iter().max_by_key(|(_, difference)| difference.seen);
@@ -128,7 +130,8 @@ impl Swim {
             let rival = self.rival_in(&answer.claims);
             self.contest.is_barred = rival.is_some();
             if let Some(rival) = rival.filter(|_| self.is_name_taken() || answer.from == self.me) {
-                // Keep asking this seed: the name becomes free if its holder turns out to be dead.
+                // Keep asking this seed, because this member's name becomes free if the other
+                // member with that name turns out to be dead.
                 self.seed_answered(address, None);
                 return self.challenge(now, rival, out);
             }
@@ -141,8 +144,9 @@ impl Swim {
         self.learn(now, answer.claims, out);
         let differ: SortedSet<u32> = answer.parts.into_iter().collect();
         let differs = |id| differ.contains(&(part_of(id, parts) as u32));
-        // A privately suspected member that is still considered dead after merging the peer's table
-        // may now be reported to others as dead.
+        // A private suspicion is one that this member has not gossiped. If the suspect still counts
+        // as dead after the peer's table was merged, this member may now report the death to
+        // others.
         for (id, suspicion) in &mut self.suspicions {
             let is_dead = self.members.get(*id).is_some_and(|m| m.state == State::Dead);
             suspicion.is_private &= !(is_dead && differs(*id));
@@ -169,9 +173,9 @@ impl Swim {
 
     /// Merges the newer claims from another member's table.
     ///
-    /// A member that was partitioned considers all others dead. A claim from its table that a live
-    /// member is dead is therefore treated only as a suspicion: the accused member is probed, and
-    /// can refute the claim.
+    /// A member that was partitioned considers all others dead, so its table cannot be trusted
+    /// about deaths. If the other table says that a live member is dead, this member treats the
+    /// claim only as a suspicion. The accused member is then probed, and can refute the claim.
     pub(crate) fn learn(&mut self, now: Time, claims: Vec<Claim>, out: &mut Vec<Output>) {
         // If there are more claims than known members, this member is joining. The other members
         // already have these claims, so do not gossip them.
@@ -248,7 +252,8 @@ impl Swim {
     }
 }
 
-/// Extracts the remote host program's response to a request that the local host program made.
+/// Handles the reply to a request of the local host program, and extracts the response of the
+/// remote host program.
 pub(crate) fn host_answer(answer: Result<Bytes, Silence>) -> Result<Bytes, Silence> {
     let answer = minicbor::decode::<Answer>(&answer?).ok();
     answer.and_then(|answer| answer.host).ok_or(Silence::Refused)
@@ -259,5 +264,5 @@ fn settled((version, state): (Version, State)) -> (Version, State) {
     (version, if state == State::Suspect { State::Alive } else { state })
 }
 
-/// How often the backoff doubles after comparisons that change nothing: up to a factor of 64.
+/// How many times the backoff doubles after comparisons that change nothing: up to a factor of 64.
 const DOUBLINGS_MAX: u32 = 6;

@@ -24,13 +24,14 @@ pub struct Config {
     pub helpers: usize,
     /// Suspicion timeouts, by the outcome of the connection attempt.
     pub patience: Patience,
-    /// How many members, on average, probe a newly suspected member in addition to its predecessors
-    /// on the ring.
+    /// How many randomly chosen members, on average, probe a newly suspected member. The suspect's
+    /// predecessors on the ring probe it in any case.
     pub checkers: usize,
     /// How long to wait before suspecting a process that accepts connections but does not respond.
     /// Brief stalls are common, and each suspicion is gossiped to the whole cluster.
     pub hesitation: Duration,
-    /// How many confirmations reduce a suspicion timeout to its minimum: at most two.
+    /// How many confirmations it takes to reduce a suspicion timeout to its minimum. The value is
+    /// at most two.
     pub confirmations: usize,
     /// How long an update waits to be batched with others.
     pub batch: Duration,
@@ -42,16 +43,16 @@ pub struct Config {
     /// Retransmit multiplier: a member sends each update `transmissions * (digits + 1)` times,
     /// where `digits` is the number of decimal digits of the cluster size.
     pub transmissions: u32,
-    /// If a member's timers fire more than this late, the member assumes that it has stalled
-    /// itself, and does not blame its peers for the silence. The value must be less than five times
-    /// `answer_min`, which is how long peers have to respond.
+    /// If a member's timers are late by more than this, the member assumes that it was itself
+    /// stalled, and does not suspect its peers because of missing responses. The value must be less
+    /// than the time that peers have to respond, which is five times `answer_min`.
     pub lateness: Duration,
     /// How long two members' digests must differ before they start anti-entropy.
     pub settling: Duration,
     /// Interval between attempts to contact seeds that are not live members. Once this member knows
     /// other live members, the interval is ten times as long.
     pub join_interval: Duration,
-    /// Interval in which each dead member is probed once by some live member. The cluster as a
+    /// Within this interval, each dead member is probed once by some live member. The cluster as a
     /// whole makes at least ten attempts per interval, so that a small partitioned group reconnects
     /// as quickly as a large one.
     pub revival_interval: Duration,

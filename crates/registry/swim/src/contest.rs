@@ -1,12 +1,12 @@
 //! Name conflicts: decides which of two live members with the same name must stop.
 //!
-//! A member that learns of a live claim to its name at another address asks that address directly.
-//! If the rival responds, both are alive. A member that has peers then wins against one that is
-//! still alone, and otherwise the member that started first wins. The loser stops without
-//! announcing a leave, because peers would apply that to the winner.
+//! When a member learns that another live member (its rival) uses the same name, it contacts the
+//! rival's address directly. If the rival responds, both are alive. If only one of the two has
+//! peers, that one wins. Otherwise the member that started first wins. The loser stops without
+//! announcing a leave, because peers would conclude that the winner has left.
 //!
-//! Invariant: a joining member learns no peers while its name is taken, so it sends them nothing
-//! that they could attribute to the holder of the name.
+//! Invariant: a joining member learns of no peers while its name is taken. It therefore sends no
+//! messages that peers could mistake for those of the other member with that name.
 
 use crate::comparing::COMPARE_WITHIN;
 use crate::contract::{Output, Silence};
@@ -31,8 +31,8 @@ pub(crate) struct Contest {
 }
 
 impl Swim {
-    /// The address of the member that keeps this member's name, if this member has stopped because
-    /// of a name conflict. It signals that with [`Output::Gone`].
+    /// If this member has stopped because it lost a name conflict, the address of the winner. The
+    /// member signals the stop with [`Output::Gone`].
     #[must_use]
     pub fn refused_by(&self) -> Option<SocketAddr> {
         self.contest.lost_to
@@ -59,13 +59,13 @@ impl Swim {
             return;
         }
         (self.contest.is_asking, self.contest.next) = (true, now + self.config.join_interval / 2);
-        // With a single part, the response lists the rival's whole table.
+        // Compare the ring as a single part, so that the response lists the rival's whole table.
         let what = Asked::Compare(me, self.members.digests(1));
         let to = Receiver { short: 0, address: rival.address };
         self.ask(to, what, COMPARE_WITHIN, Purpose::Rival(rival.address), out);
     }
 
-    /// Handles a rival's response, and stops this member if the rival has the better claim.
+    /// Handles a rival's response, and stops this member if the rival wins the conflict.
     pub(crate) fn rival_answered(
         &mut self,
         address: SocketAddr,

@@ -103,8 +103,9 @@ pub enum Output {
         /// The response, or how the request failed.
         answer: Result<Bytes, Silence>,
     },
-    /// This member has left: enough peers have acknowledged it, or the wait has timed out. A member
-    /// also stops if it loses a name conflict: see [`Swim::refused_by`](crate::Swim::refused_by).
+    /// This member has left: enough peers have acknowledged the leave, or the wait has timed out. A
+    /// member also stops if it loses a name conflict: see
+    /// [`Swim::refused_by`](crate::Swim::refused_by).
     Gone,
 }
 
@@ -126,7 +127,8 @@ pub struct Call {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CallId(pub u64);
 
-/// Why a request got no response. Later variants have longer suspicion timeouts.
+/// Why a request got no response. The variants are ordered from the shortest suspicion timeout to
+/// the longest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Silence {

@@ -23,8 +23,9 @@ impl Swim {
         Some(Receiver { short: id.short(), address: member.record.address })
     }
 
-    /// Sends a datagram, with as many piggybacked updates as fit. A claim that the recipient is not
-    /// alive goes first, so that the recipient can refute the claim (Lifeguard's buddy system).
+    /// Sends a datagram, with as many piggybacked updates as fit. If this member considers the
+    /// recipient not alive, that claim goes first, so that the recipient can refute it (Lifeguard's
+    /// buddy system).
     pub(crate) fn send(
         &mut self,
         to: Receiver,
@@ -88,8 +89,8 @@ impl Swim {
             self.counters.strangers += 1;
             return;
         }
-        // Drop a datagram that is addressed to a previous member at this address, or that this
-        // member sent itself.
+        // Drop a datagram if it is addressed to another member that used this address earlier, or
+        // if this member sent it itself.
         if header.to != self.me.short() || header.from == self.me.short() {
             return;
         }
@@ -157,9 +158,10 @@ impl Swim {
         }
     }
 
-    /// Sends the queued updates to `count` members. Purely random targets would miss one member in
-    /// thousands, so one target is always the ring successor that follows after skipping `after`
-    /// members. Every member is such a successor of some other member, so none is missed.
+    /// Sends the queued updates to `count` members. One target is always the member that is
+    /// `after + 1` places after this one on the ring, and the others are random. Every member is
+    /// that many places after some other member, so none is missed. Purely random targets would
+    /// miss one member in thousands.
     fn send_updates(&mut self, count: usize, after: usize, out: &mut Vec<Output>) {
         let next = self.members.successors(after + 1).last();
         let mut receivers = self.members.some(count - 1, next, &mut self.rng);

@@ -1,4 +1,5 @@
-//! The failure detector: which members are probed when, and what is tried before one is suspected.
+//! The failure detector: decides when to probe which member, and what to try before suspecting a
+//! member.
 //!
 //! An unacknowledged ping is retransmitted four times. From the third attempt on, the member also
 //! tries indirect pings (ping-req) and a request over a connection. The target is suspected only if
@@ -33,8 +34,9 @@ pub(crate) struct Probe {
 /// counting the indirect pings and the connection.
 const ATTEMPTS: u8 = 5;
 
-/// The attempt at which indirect pings and a connection are also tried. They cost ten times as much
-/// as a ping, so a single lost datagram does not trigger them.
+/// The number of the attempt at which indirect pings and a connection are also tried. These cost
+/// ten times as much as a ping, so the number is chosen such that a single lost datagram does not
+/// trigger them.
 const ALL_WAYS: u8 = 3;
 
 /// Grace period for acks that arrived in time but are still in the host's buffers. The host may
@@ -226,8 +228,8 @@ impl Swim {
         }
         let is_deaf = self.last_heard < probe.began && !is_refused;
         let why = probe.silence.unwrap_or(Silence::Unreachable);
-        // Wait before suspecting a stalled member. If the member is already suspected, do not wait:
-        // its accusers must learn right away that it is only stalled.
+        // Wait before suspecting a stalled member. But do not wait if other members already suspect
+        // it: they must learn right away that the member is only stalled.
         let is_alive = self.members.get(probe.subject).is_some_and(|m| m.state == State::Alive);
         if why == Silence::Stalled && is_alive {
             let since = *self.stalled.entry(probe.subject).or_insert(probe.began);
@@ -257,7 +259,8 @@ impl Swim {
         }
         let number = self.next_number();
         self.errands.insert(number, Errand { asker, number: header.number, subject });
-        // The nack must arrive in time: Lifeguard reserves the last fifth of the timeout for it.
+        // Send the nack after four fifths of the requester's timeout, as in Lifeguard, so that it
+        // arrives in time.
         let within = Duration::from_millis(u64::from(relay.within_ms)) * 4 / 5;
         self.agenda.set(Timer::Errand(number), now + within);
         self.send(to, Kind::Ping, number, None, out);
@@ -269,10 +272,10 @@ impl Swim {
         }
     }
 
-    /// Whether this member should probe a member that others suspect. The suspect is probed by its
-    /// predecessors on the ring: one per required confirmation, and one more because the accuser
-    /// may be among them. A few members chosen by hash also probe it, in case the predecessors are
-    /// dead too.
+    /// Whether this member should probe a member that others suspect. The suspect's nearest
+    /// predecessors on the ring probe it. Their number is the number of required confirmations plus
+    /// one, because one of them may be the accuser. A few members chosen by hash also probe the
+    /// suspect, in case the predecessors are dead too.
     pub(crate) fn is_checker(&self, subject: Id) -> bool {
         if self.members.successors(self.config.confirmations + 1).any(|id| id == subject) {
             return true;

@@ -36,7 +36,8 @@ pub(crate) mod text {
     }
 }
 
-/// Records in an `Arc`, which the member table and updates share.
+/// Encodes and decodes an `Arc<Record>`. The `Arc` lets an update share its record with the member
+/// table.
 pub(crate) mod shared {
     use super::{Unreadable, Unwritten, Write};
     use crate::Record;

@@ -1,5 +1,5 @@
-//! Lifeguard's local health: a member's estimate of its own health, based on the responses it
-//! misses.
+//! Lifeguard's local health: a member's estimate of its own health, based on how many expected
+//! responses it fails to receive.
 //!
 //! Source: Dadgar, Phillips, Currey, "Lifeguard", 2017, section III.A.
 //! Deviation: poor health lengthens the ack timeout, but not the protocol period.

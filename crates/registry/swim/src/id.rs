@@ -1,8 +1,9 @@
 //! Member names and their numeric IDs.
 //!
-//! A name's [`Id`] is a hash of the name. It is the member's position on the ring, which determines
-//! which members monitor each other. The ID's upper half identifies the member in datagrams. The
-//! hash must therefore be the same in every build and on every machine.
+//! A name's [`Id`] is a hash of the name. The ID is the member's position on the ring, and the
+//! positions determine which members monitor each other. The ID's upper half identifies the member
+//! in datagrams. Members must agree on both, so the hash must be the same in every build and on
+//! every machine.
 
 pub(crate) use base::mix;
 use std::fmt;
@@ -11,8 +12,8 @@ use std::sync::Arc;
 /// The name of a member, unique in its cluster: 1 to [`NAME_MAX`] bytes.
 pub type Name = Arc<str>;
 
-/// Maximum name length, in bytes. Host names are at most 253 bytes, and their first label 63. A
-/// record with such a name and the largest metadata still fits in a datagram.
+/// Maximum name length, in bytes. A host name has at most 253 bytes, and its first label at
+/// most 63. A record with the longest name and the largest metadata still fits in a datagram.
 pub const NAME_MAX: usize = 253;
 
 /// The hash of a name.

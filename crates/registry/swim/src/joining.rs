@@ -12,8 +12,8 @@ use sorted::{SortedMap, SortedSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-/// The seed addresses through which the member finds its cluster, each with the member that last
-/// responded there.
+/// The seed addresses through which the member finds its cluster. Each address is stored with the
+/// member that last responded there.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Seeds(SortedMap<SocketAddr, Seed>);
 
@@ -207,8 +207,8 @@ impl Swim {
                 self.suspicions.remove(&id);
             }
         }
-        // A partition can delay a rumour for a long time, so keep the duplicate detection windows
-        // of removed members until there are too many.
+        // A partition can delay a rumour for a long time. So keep the windows that detect duplicate
+        // rumours even for removed members, until there are too many windows.
         let members = &self.members;
         if self.rumours.origins() > members.others() + NEWCOMERS_MAX / 2 {
             self.rumours.retain(|id| members.get(id).is_some());

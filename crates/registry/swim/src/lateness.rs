@@ -1,8 +1,10 @@
-//! Local stalls: a member whose own timers fire late must not blame its peers for the silence.
+//! Local stalls: a member whose own timers fire late must not suspect its peers because of missing
+//! responses.
 //!
-//! After a stall the member drops its open probes and restarts its suspicion timers. A member on an
-//! overloaded host is late all the time, and would thus never finish a probe. After several short
-//! stalls in a row it therefore keeps its probes, and only extends its suspicions by the time lost.
+//! After a stall, the member abandons its probes in progress and restarts its suspicion timers. A
+//! member on an overloaded host is late all the time, so under that rule it would never finish a
+//! probe. After several short stalls in a row, the member therefore keeps its probes, and only
+//! extends its suspicion timers by the duration of the stall.
 
 use crate::swim::{Swim, Timer};
 use base::Time;
@@ -59,9 +61,12 @@ impl Swim {
     }
 }
 
-/// How many stalls in a row restart the failure detector.
+/// How many consecutive short stalls restart the failure detector. Further ones only extend the
+/// suspicion timers.
 const EXCUSED_MAX: u32 = 4;
-/// A longer stall always restarts the failure detector. Peers declare such a member dead anyway.
+/// The longest stall that counts as short. A longer stall always restarts the failure detector. If
+/// a member stalls for that long, its peers declare it dead anyway.
 const SHORT: Duration = Duration::from_secs(5);
-/// A member that is on time for this long can finish a probe and a suspicion between two stalls.
+/// Stalls that are this far apart do not count as consecutive, because the member can finish a
+/// probe and a suspicion between them.
 const CALM: Duration = Duration::from_secs(10);

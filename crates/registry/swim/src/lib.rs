@@ -36,8 +36,8 @@
 //!   suspicion timeout. Pass incoming requests as [`Input::Asked`], and send each
 //!   [`Output::Answer`] back.
 //! - **Time.** Pass [`Input::TimerExpired`] at the [`deadline`](base::Machine::deadline). If this
-//!   input is more than [`Config::lateness`] late, the member assumes that it stalled, and discards
-//!   its open probes.
+//!   input is late by more than [`Config::lateness`], the member assumes that it stalled, and
+//!   abandons its probes in progress.
 //! - **Application.** Follow the membership through [`Output::Event`] or [`Swim::members`]. The
 //!   host can also publish metadata ([`Input::Describe`]), gossip its own messages on a best-effort
 //!   basis ([`Input::Spread`]), advertise a hash of its state ([`Input::Knows`]), and send requests

@@ -1,9 +1,9 @@
-//! The member table: a ring ordered by name hash, which also determines which members monitor each
-//! other.
+//! The member table: a ring of members, ordered by the hashes of their names. The order also
+//! determines which members monitor each other.
 //!
-//! It includes this member, and keeps dead and departed members until they expire.
-//! Invariant: [`Members::digest`] is the sum over all current entries, and `turn` contains every
-//! other live member exactly once.
+//! The table includes this member, and keeps dead and departed members until they expire.
+//! Invariant: [`Members::digest`] is the sum over all current entries, and the probe order `turn`
+//! contains every other live member exactly once.
 
 use crate::id::{Id, Short, mix};
 use crate::record::{Record, State};
@@ -15,7 +15,8 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::ops::RangeBounds;
 use std::sync::Arc;
 
-/// The table's entry for one member. A cluster of n members has n² entries in total.
+/// The table's entry for one member. Each member has its own table, so a cluster of n members has
+/// n² entries in total.
 #[derive(Clone, Debug)]
 pub(crate) struct TableEntry {
     pub(crate) record: Arc<Record>,
@@ -26,8 +27,9 @@ pub(crate) struct TableEntry {
 }
 
 impl TableEntry {
-    /// Its contribution to the digest. Suspicions are transient, so they do not count. Members that
-    /// left contribute nothing, because peers remove them at different times.
+    /// The entry's contribution to the digest. Suspicions are transient, so a suspect contributes
+    /// the same as a live member. Members that left contribute nothing, because peers remove them
+    /// at different times.
     fn digest(&self) -> u64 {
         match self.state {
             State::Alive | State::Suspect => self.record.hash(),
@@ -124,7 +126,8 @@ impl Members {
         (self.digest >> 32) as u32
     }
 
-    /// The hashes of `parts` equal parts of the ring. `parts` must be a power of two.
+    /// Divides the ring into equal parts, and returns the hash of each. `parts` is their number,
+    /// and must be a power of two.
     pub(crate) fn digests(&self, parts: usize) -> Vec<u32> {
         let mut digests = vec![0_u64; parts];
         for (id, member) in &self.all {
@@ -215,7 +218,8 @@ pub(crate) fn part_of(id: Id, parts: usize) -> usize {
     ((u128::from(id.0) * parts as u128) >> 64) as usize
 }
 
-/// Average number of members per part, and thus of records transferred per difference.
+/// Average number of members per part. This is also the number of records that are transferred if a
+/// part differs.
 const PART_MEMBERS: usize = 8;
 /// Maximum number of parts. Their hashes take 5 KiB.
 pub(crate) const PARTS_MAX: usize = 1024;

@@ -1,4 +1,5 @@
-//! The queue of updates to gossip. The least-sent update goes first, and among those the newest.
+//! The queue of updates to gossip. The update that has been sent least often goes first. If several
+//! have been sent equally often, the newest goes first.
 //!
 //! Invariant: at most [`QUEUE_MAX`] updates are kept, one per subject, and each is removed when it
 //! reaches the retransmit limit.
@@ -94,8 +95,8 @@ impl Queue {
     }
 }
 
-/// Maximum number of queued updates, which is more than a cluster should have members. On overflow,
-/// the most-sent update is dropped.
+/// Maximum number of queued updates. It exceeds the number of members that a cluster should have.
+/// On overflow, the update that has been sent most often is dropped.
 const QUEUE_MAX: usize = 16_384;
 /// Lower bound on the size of an update, in bytes.
 const UPDATE_MIN: usize = 24;

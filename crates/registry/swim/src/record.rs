@@ -13,7 +13,8 @@ use minicbor::{Decode, Encode};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-/// Maximum size of a member's metadata, in bytes. It shares datagrams with other updates.
+/// Maximum size of a member's metadata, in bytes. The metadata must fit in a datagram together with
+/// other updates.
 pub const META_MAX: usize = 512;
 
 /// A member's description of itself. No other member changes it.
@@ -72,7 +73,8 @@ const GENERATION_MAX: u64 = 1 << 52;
 /// incarnation could not be refuted.
 const INCARNATION_MAX: u32 = 1 << 31;
 
-/// A member's state. At the same version, a later variant overrides an earlier one.
+/// A member's state. If two claims have the same version, the state that is declared later in this
+/// enum wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(index_only)]
 pub enum State {
@@ -101,7 +103,8 @@ impl State {
 /// The members that suspect a given member, and how their probes of it failed.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Accusation {
-    /// Of the failures observed, the one with the longest suspicion timeout.
+    /// How the probes failed. If they failed in several ways, this is the failure with the longest
+    /// suspicion timeout.
     #[n(0)]
     pub(crate) why: Silence,
     /// The accusers: sorted, distinct, and at most [`ACCUSERS_MAX`].

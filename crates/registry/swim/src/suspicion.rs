@@ -1,14 +1,14 @@
 //! The suspicion timeout: how long a member is suspect before it is declared dead.
 //!
-//! Source: Dadgar, Phillips, Currey, "Lifeguard", 2017, section III.B.
-//! Deviation: the timeout depends on how the connection attempt failed, and only members that
-//! probed the suspect themselves shorten it.
+//! Source: Dadgar, Phillips, Currey, "Lifeguard", 2017, section III.B. Deviation: the timeout
+//! depends on how the connection attempt failed. Also, a member shortens its timeout only if it has
+//! probed the suspect itself.
 
 use crate::config::Patience;
 use crate::record::Accusation;
 use base::Time;
 
-/// Why a member is suspect, or was until it was declared dead.
+/// The suspicion of a member. It is kept after the member has been declared dead.
 #[derive(Clone, Debug)]
 pub(crate) struct Suspicion {
     pub(crate) began: Time,
@@ -23,8 +23,9 @@ pub(crate) struct Suspicion {
 }
 
 impl Suspicion {
-    /// When the suspicion expires. The timeout reaches its minimum once `needed` members besides
-    /// the first accuser have confirmed the suspicion.
+    /// When the suspicion expires. The timeout reaches its minimum once enough members have
+    /// confirmed the suspicion. `needed` is the number of confirmations, not counting the first
+    /// accuser.
     pub(crate) fn until(&self, patience: &Patience, needed: usize) -> Time {
         let (shortest, longest) = patience.of(self.accusation.why);
         if !self.is_witness {

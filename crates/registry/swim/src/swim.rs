@@ -147,8 +147,8 @@ pub struct Seen {
     pub since: Time,
     /// If it is suspect or dead: how its probes failed, and which members reported that.
     pub silence: Option<(Silence, Vec<Name>)>,
-    /// Whether this member suspected the other while it was isolated itself, and so has not
-    /// gossiped the suspicion.
+    /// Whether the suspicion is private: this member was isolated when the suspicion began, and so
+    /// has not gossiped it.
     pub is_private: bool,
     /// Its round-trip time, if it has been measured.
     pub round_trip: Option<Duration>,

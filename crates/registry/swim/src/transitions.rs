@@ -70,8 +70,8 @@ impl Swim {
         is_newer
     }
 
-    /// Handles a name conflict. The member that had the name first keeps it while that member is
-    /// alive, so probe that member.
+    /// Handles a name conflict by probing the member that had the name first. That member keeps the
+    /// name for as long as it is alive.
     fn contested(&mut self, now: Time, id: Id, claim: &Claim, out: &mut Vec<Output>) {
         self.conflict(id, &claim.record, out);
         self.probe(now, id, out);

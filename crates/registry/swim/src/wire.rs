@@ -44,7 +44,7 @@ pub(crate) struct Header {
     /// The hash of the state of the sender's host.
     #[n(6)]
     pub(crate) knows: Option<u64>,
-    /// Set in a [`Kind::Relay`], and in the ack that a helper relays back.
+    /// Set in a [`Kind::Relay`] datagram (a ping-req), and in the ack that a helper relays back.
     #[n(7)]
     pub(crate) relay: Option<Relay>,
 }
@@ -69,8 +69,8 @@ pub(crate) enum Kind {
     Ack,
     /// SWIM's ping-req, sent after an unacknowledged ping.
     Relay,
-    /// A helper's response to a ping-req: the target has not responded, but the requester is
-    /// reachable.
+    /// A helper's response to a ping-req if the target has not responded. It shows the requester
+    /// that its own link to the helper works.
     Nack,
     /// Carries only updates.
     Gossip,
@@ -131,9 +131,9 @@ pub(crate) enum Asked {
     /// A liveness probe, after a ping got no ack.
     #[n(0)]
     Alive,
-    /// Starts anti-entropy. Carries the sender's claim about itself, and one hash for each of the
-    /// equal parts into which the ring is divided. The recipient responds with its claims in the
-    /// parts that differ.
+    /// Starts anti-entropy. Carries the sender's claim about itself, and a hash of each part of the
+    /// ring, which is divided into equal parts. The recipient responds with its claims in the parts
+    /// that differ.
     #[n(1)]
     Compare(#[n(0)] Claim, #[n(1)] Vec<u32>),
     /// Claims that are newer than the recipient's.

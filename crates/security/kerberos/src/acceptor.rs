@@ -1,5 +1,5 @@
-//! The server side of GSSAPI authentication: first the Kerberos tokens, then a negotiation in which
-//! both sides agree to use no security layer.
+//! The server side of GSSAPI authentication. The two sides first exchange Kerberos tokens, and then
+//! agree to use no security layer.
 
 use crate::credentials::{keys, text};
 use crate::names::Names;
@@ -21,7 +21,7 @@ pub struct Tickets {
 /// Which principals are accepted, and which user names they get.
 #[derive(Debug)]
 pub enum Guests {
-    /// Any principal is accepted, as the user that it maps to.
+    /// Any principal is accepted, and is mapped to a user name.
     Users(Names),
     /// Only members of the ensemble that runs on these hosts are accepted.
     Members(Hosts),
@@ -126,9 +126,9 @@ impl TicketLogin {
 }
 
 impl Guests {
-    /// Maps a principal to a user. The peer may request a different authorization identity
-    /// (`wanted`). A client's request is ignored; an ensemble member may request only its own
-    /// principal.
+    /// Maps a principal to a user. The peer may request a different authorization identity, which
+    /// is passed as `wanted`. If the peer is a client, that request is ignored. An ensemble member
+    /// may request only its own principal.
     fn admit(&self, principal: &str, wanted: &[u8]) -> Result<String, Refused> {
         match self {
             Guests::Users(names) => Ok(names.user(principal)),

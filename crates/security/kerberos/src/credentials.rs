@@ -1,8 +1,8 @@
 //! Acquires credentials from named files: a server's keys and a client's tickets.
 //!
 //! The safe Rust binding of the GSSAPI library supports only the process-wide default files, but
-//! one process may need several files. A server has keys to authenticate its clients, other keys to
-//! authenticate ensemble members, and tickets of its own.
+//! one process may need several files. For example, a server has one set of keys to authenticate
+//! its clients, another set to authenticate ensemble members, and tickets of its own.
 
 use libgssapi::credential::Cred;
 use libgssapi::error::{Error, MajorFlags};
@@ -141,7 +141,7 @@ fn done(major: u32, minor: u32) -> Result<(), Error> {
     if major.is_empty() { Ok(()) } else { Err(Error { major, minor }) }
 }
 
-/// The error message without the library's generic prefix. Must be called on the thread on which
+/// The error message without the library's generic prefix. Call this function on the thread where
 /// the error occurred, because the library stores the message per thread.
 pub(crate) fn text(error: &Error) -> String {
     let text = error.to_string();

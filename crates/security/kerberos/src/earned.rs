@@ -1,10 +1,11 @@
 //! Tickets that this process obtains with a keytab, and renews shortly before half of their
 //! lifetime has passed.
 //!
-//! The GSSAPI library could renew them itself, but it empties the ticket cache before refilling it,
-//! even while other threads are reading that cache. New tickets therefore go into a second cache,
-//! and authentication exchanges in progress keep using the old tickets. Only one thread at a time
-//! contacts the KDC. While the KDC is unreachable, the old tickets remain in use.
+//! The GSSAPI library could renew the tickets itself, but it empties the ticket cache before
+//! refilling it, even while other threads are reading that cache. This module therefore puts new
+//! tickets into a second cache, and authentication exchanges in progress keep using the old
+//! tickets. Only one thread at a time contacts the KDC. While the KDC is unreachable, the old
+//! tickets remain in use.
 
 use crate::credentials::{cached, obtain_tickets};
 use libgssapi::credential::Cred;
@@ -118,8 +119,9 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// The fraction of the ticket lifetime after which tickets are renewed. The two caches are used
-/// alternately, so each is refilled after twice this fraction. That must be more than half of the
-/// lifetime: until then the library considers the cached tickets fresh and does not replace them.
+/// alternately, so by the time a cache is refilled, its tickets have used twice this fraction of
+/// their lifetime. That must be more than half, because the library does not replace cached tickets
+/// any earlier.
 const PART_USED: f64 = 0.4;
 /// The delay before retrying a failed renewal while the tickets are still valid.
 const RETRY: Duration = Duration::from_secs(30);

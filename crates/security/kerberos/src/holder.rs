@@ -12,8 +12,8 @@ use std::sync::Arc;
 /// A callback that receives ticket renewal errors, for logging.
 pub type Report = Box<dyn Fn(&str) + Send>;
 
-/// A principal with its tickets, which are renewed before they expire for as long as this value
-/// lives.
+/// A principal with its tickets. As long as this value exists, the tickets are renewed before they
+/// expire.
 #[derive(Debug)]
 pub struct Holder {
     krb5: Krb5,

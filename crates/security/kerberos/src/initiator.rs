@@ -1,5 +1,5 @@
-//! The client side of GSSAPI authentication: first the Kerberos tokens, then a negotiation in which
-//! both sides agree to use no security layer.
+//! The client side of GSSAPI authentication. The two sides first exchange Kerberos tokens, and then
+//! agree to use no security layer.
 
 use crate::acceptor::NO_PROTECTION;
 use crate::credentials::text;

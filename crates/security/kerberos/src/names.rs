@@ -31,14 +31,15 @@ struct Format {
     is_repeated: bool,
 }
 
-/// The rules are invalid. Holds the text of `security.auth_to_local` from the first rule that
-/// cannot be parsed.
+/// The rules are invalid. Holds the text of `security.auth_to_local`, starting at the first rule
+/// that cannot be parsed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BadRules(pub String);
 
 impl Names {
-    /// Principals are shortened by the first matching rule in `rules` (`security.auth_to_local`).
-    /// The host and realm are then appended again, unless `removes_host` or `removes_realm` is set.
+    /// Parses `rules`, the value of `security.auth_to_local`. The first matching rule shortens a
+    /// principal. The host and realm are then appended again, unless `removes_host` or
+    /// `removes_realm` is set.
     ///
     /// # Errors
     /// If the rules cannot be parsed.

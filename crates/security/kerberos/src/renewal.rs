@@ -1,8 +1,8 @@
-//! Renews the tickets in a cache before they expire by running `kinit`, as ZooKeeper does.
+//! Runs `kinit` to renew the tickets in a cache before they expire, as ZooKeeper does.
 //!
-//! The library renews only tickets that it obtained itself with a key. Tickets in a cache can be
-//! renewed without a password until their `renew until` time. After that the user must obtain new
-//! tickets, and renewal continues with those.
+//! The GSSAPI library renews only tickets that it obtained itself with a key. Tickets in a cache
+//! can be renewed without a password until their `renew until` time. After that time the user must
+//! obtain new tickets, and this module then renews the new ones.
 
 use crate::credentials::cached;
 use crate::holder::Report;
@@ -12,7 +12,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread;
 use std::time::Duration;
 
-/// A thread that renews a cache until this value is dropped.
+/// A thread that renews the tickets in a cache. It runs until this value is dropped.
 #[derive(Debug)]
 pub(crate) struct Renewal {
     _life: Sender<()>,

@@ -14,8 +14,8 @@ pub struct Target {
     pub principal: String,
     /// Whether to use the canonical host name instead of the name that the client connects to.
     pub is_canonical: bool,
-    /// The realm for a principal that has none. `None` means the client's realm, or the realm that
-    /// `krb5.conf` maps the host to.
+    /// The realm to use if the principal names none. `None` means the client's realm, or the realm
+    /// that `krb5.conf` maps the host to.
     pub realm: Option<String>,
 }
 

@@ -9,8 +9,9 @@ use std::path::Path;
 /// keeps its permissions; a new file is readable only by its owner.
 ///
 /// # Errors
-/// If the file cannot be written or renamed. The old file is then unchanged. Also if the directory
-/// cannot be synced: the file is then replaced, but a power loss could restore the old one.
+/// If the file cannot be written or renamed; the old file is then unchanged. It is also an error if
+/// the directory cannot be synced. In that case the file has been replaced, but a power loss could
+/// restore the old one.
 pub fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
     // If the path is a symbolic link, replace its target.
     let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
@@ -61,7 +62,7 @@ mod tests {
         let directory = tempfile::tempdir().expect("there is room");
         let set_mode = |mode| fs::set_permissions(&directory, fs::Permissions::from_mode(mode));
         set_mode(0o300).expect("it is ours");
-        // Only root can open a directory without read permission.
+        // The directory has no read permission, so only root can open and sync it.
         let can_sync = fs::OpenOptions::new().read(true).open(&directory).is_ok();
         let replaced = replace_file(&directory.path().join("a"), b"1");
         set_mode(0o700).expect("it is ours");

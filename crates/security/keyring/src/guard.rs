@@ -1,13 +1,13 @@
-//! Encrypts the datagrams of a group, and drops those that are foreign, corrupt, stale or
-//! duplicates.
+//! Encrypts the datagrams of a group. Drops received datagrams that come from outside the group, or
+//! that are corrupt, stale or duplicated.
 //!
 //! Each member has one guard. It encrypts a datagram once for any number of recipients, and
 //! decrypts received datagrams in place. Without keys, datagrams are sent in plain text with the
 //! same header and a checksum, which protects against accidents but not against attacks.
 //!
-//! A new guard has no state about other senders, so it accepts replayed old datagrams until it
-//! receives a current datagram from the real sender. The protocol that uses the guard must
-//! therefore tolerate old datagrams, as on any network.
+//! A new guard has no state about other senders. Until it receives a current datagram from a
+//! sender, it therefore accepts replays of that sender's old datagrams. The protocol that uses the
+//! guard must tolerate old datagrams, as it must on any network.
 
 mod header;
 mod keys;
@@ -96,7 +96,8 @@ struct Sender {
     keys: Vec<Key>,
 }
 
-/// A key derived for a range of datagrams of one run of a member.
+/// A derived key. It encrypts a range of the datagrams that a member sends during one run of its
+/// process.
 struct Key {
     mark: [u8; MARK],
     era: u64,
@@ -104,8 +105,8 @@ struct Key {
 }
 
 impl Guard {
-    /// Creates a guard for the member `me` of a group. Groups with different names reject each
-    /// other's datagrams, even if they share keys and addresses.
+    /// Creates a guard for the group member whose id is `me`. Groups with different names reject
+    /// each other's datagrams, even if they share keys and addresses.
     #[must_use]
     pub fn new(group: &str, me: NodeId, start: Start, keys: Keyring) -> Guard {
         Guard {
@@ -247,8 +248,8 @@ impl Key {
         Key { mark: header.mark, era: era(header.counter), cipher }
     }
 
-    /// Whether this key decrypts a datagram with this header. The datagram must be from the same
-    /// run of the same member as the key.
+    /// Whether this key decrypts a datagram with this header. The caller must already know that the
+    /// datagram and the key belong to the same run of the same member.
     fn is_for(&self, header: &Header) -> bool {
         (self.mark, self.era) == (header.mark, era(header.counter))
     }

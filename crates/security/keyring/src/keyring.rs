@@ -26,8 +26,8 @@ struct Ring {
     changes: AtomicU64,
     /// The file from which the keys are loaded at the next start.
     file: Option<PathBuf>,
-    /// Serializes changes. It is held during disk writes; encryption and decryption never wait for
-    /// it.
+    /// Serializes changes of the keys. This lock is held during disk writes, but encryption and
+    /// decryption never wait for it.
     change: Mutex<()>,
 }
 
@@ -103,7 +103,8 @@ impl fmt::Debug for Keyring {
 impl Key {
     fn new(bytes: &[u8; KEY]) -> Key {
         let cipher = XChaCha20Poly1305::new(bytes.into());
-        // The tag of an empty message under a fixed nonce identifies the key without revealing it.
+        // Identify the key by the authentication tag of an empty message, encrypted with a fixed
+        // nonce. The tag does not reveal the key.
         let payload = Payload { msg: b"", aad: b"quorate key" };
         let named = cipher.encrypt(&Default::default(), payload).expect("it is short");
         let mut mark = [0; MARK];
@@ -111,8 +112,8 @@ impl Key {
         Key { mark, cipher, secret: *bytes, text: BASE64_STANDARD.encode(bytes) }
     }
 
-    /// Parses a key. Older versions of Consul generated shorter keys, which are hashed to the
-    /// cipher's size.
+    /// Parses a key. Older versions of Consul generated shorter keys. Such a key is hashed to the
+    /// size that the cipher needs.
     fn read(text: &str) -> Option<Key> {
         let bytes = BASE64_STANDARD.decode(text.trim()).ok()?;
         if let Ok(bytes) = bytes.as_slice().try_into() {
@@ -136,7 +137,7 @@ impl Keyring {
         Keyring(Arc::new(Ring { keys: RwLock::new(keys), file, ..Ring::default() }))
     }
 
-    /// Reads keys from a file, to which later changes are also saved.
+    /// Reads keys from a file. Later changes of the keys are saved to the same file.
     ///
     /// # Errors
     /// If the file cannot be read, or contains something other than keys.

@@ -3,8 +3,8 @@
 //! ```text
 //! | key: 4 bytes of its hash | nonce 24 | cipher text and tag |
 //! ```
-//! The cipher is XChaCha20-Poly1305, whose nonces are so long that all agents can choose them at
-//! random without a collision during the lifetime of a key. A message's `Purpose` is authenticated
+//! The cipher is XChaCha20-Poly1305. Its nonces are long enough that all agents can choose them at
+//! random, and no two collide during the lifetime of a key. A message's `Purpose` is authenticated
 //! together with the message, so one kind of message cannot be passed off as another.
 
 use crate::keyring::{Key, Keyring, MARK};

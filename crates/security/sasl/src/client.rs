@@ -37,8 +37,8 @@ pub trait Initiator: Debug + Send {
     /// If authentication failed. The caller must close the connection.
     fn step(&mut self, token: &[u8]) -> Result<Reply, ClientError>;
 
-    /// The most likely cause if the server rejects the authentication, since the server gives no
-    /// reason.
+    /// The most likely cause of a rejection by the server. The client has to guess, because the
+    /// server gives no reason.
     fn refusal(&self) -> &'static str;
 }
 
@@ -75,7 +75,7 @@ pub struct Client {
 
 #[derive(Debug, PartialEq, Eq)]
 enum State {
-    /// The first token was sent, or will be.
+    /// The exchange has started, and the client has not received the server's challenge yet.
     Begun,
     /// The client has sent its proof. The server must respond with the proof in `expected`.
     Proved { expected: String },

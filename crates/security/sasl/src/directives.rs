@@ -43,7 +43,7 @@ impl<'a> Directives<'a> {
     /// The only value with this name.
     ///
     /// # Errors
-    /// If there are several, because the two sides might then use different ones.
+    /// If the name occurs several times. The two sides might then use different values.
     pub(crate) fn only(&self, name: &str) -> Result<Option<&[u8]>, Malformed> {
         let mut values = self.all(name);
         let value = values.next();

@@ -104,8 +104,9 @@ impl Jaas {
 }
 
 impl Section {
-    /// The section's mechanism. ZooKeeper reads user names and passwords from the options of any
-    /// module.
+    /// The section's mechanism: Kerberos if the section has a `Krb5LoginModule`, and otherwise
+    /// DIGEST-MD5. The class names of other login modules do not matter, because ZooKeeper reads
+    /// user names and passwords from the options of any module.
     #[must_use]
     pub fn mechanism(&self) -> Mechanism {
         let is_kerberos = |module: &Module| module.class.ends_with(".Krb5LoginModule");
@@ -134,8 +135,8 @@ impl Section {
         Some((self.option("username")?.reveal(), self.option("password")?))
     }
 
-    /// An option of any module. All options are treated as secrets, because the file does not mark
-    /// which ones are.
+    /// Looks up an option in all modules of the section. All options are treated as secrets,
+    /// because the file does not mark which ones are secret.
     #[must_use]
     pub fn option(&self, name: &str) -> Option<&Password> {
         self.modules.iter().find_map(|module| module.options.get(name))

@@ -11,9 +11,10 @@
 //! }
 //! ```
 //!
-//! This crate implements DIGEST-MD5 (RFC 2831), with ZooKeeper's service names. It keeps the
-//! password off the wire, but MD5 is weak and the connection remains unencrypted, so use it over
-//! TLS. Other mechanisms implement [`Credentials`] and [`Acceptor`], as the `kerberos` crate does.
+//! This crate implements DIGEST-MD5 (RFC 2831), with ZooKeeper's service names. DIGEST-MD5 never
+//! sends the password itself. However, MD5 is weak and the connection remains unencrypted, so use
+//! the mechanism over TLS. Other mechanisms implement [`Credentials`] and [`Acceptor`], as the
+//! `kerberos` crate does.
 //!
 //! # Invariants
 //!

@@ -1,8 +1,8 @@
-//! SASL authentication between ensemble members: both sides, over a byte stream.
+//! Both sides of the SASL authentication between ensemble members, which runs over a byte stream.
 //!
-//! The connecting side starts. The accepting side inspects the first bytes. If they are not an
-//! authentication packet and authentication is optional, it accepts the connection and leaves those
-//! bytes for the next protocol.
+//! The connecting side starts. The accepting side inspects the first bytes. If those bytes are not
+//! an authentication packet and authentication is optional, the accepting side admits the peer, and
+//! leaves the bytes for the next protocol.
 
 mod hosts;
 
@@ -95,7 +95,7 @@ impl Accepting {
     /// Consumes the next packet from the front of `inbound`, if it is complete.
     ///
     /// # Errors
-    /// If authentication is required and is missing or fails.
+    /// If authentication is required, and the peer does not attempt it or fails it.
     pub fn step(&mut self, inbound: &mut Vec<u8>) -> Result<Next, NoLogin> {
         let known = inbound.len().min(MAGIC.len());
         if self.rounds == 0 && inbound[..known] != MAGIC[..known] {

@@ -7,8 +7,8 @@
 //! token
 //! ```
 //!
-//! No other message between members begins with the magic, so the first bytes show whether the peer
-//! authenticates. Source: ZooKeeper's `QuorumAuth`, 3.9.5.
+//! No other message between members begins with the magic number, so the first bytes show whether
+//! the peer is trying to authenticate. Source: ZooKeeper's `QuorumAuth`, 3.9.5.
 
 /// The state of the exchange after a packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

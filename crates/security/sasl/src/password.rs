@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-/// A password. It has no `Display`, and its `Debug` shows nothing of it.
+/// A password. It does not implement `Display`, and its `Debug` output does not reveal the
+/// password.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Password(String);
 

@@ -39,9 +39,9 @@ struct ServerSide {
     parts: ServerParts,
 }
 
-/// The components of a server configuration. The configuration is rebuilt for each client whose
-/// host name is verified, because that check is part of the handshake and needs the client's
-/// address.
+/// The components of a server configuration. If the host names of clients are verified, the
+/// configuration is rebuilt for each client. The reason is that this check is part of the handshake
+/// and needs the client's address.
 #[derive(Debug)]
 struct ServerParts {
     provider: Arc<CryptoProvider>,
@@ -75,8 +75,9 @@ impl Server {
         self.options.client_auth == ClientAuth::Need
     }
 
-    /// The current configuration for new connections. It does no host name verification of clients
-    /// and no online revocation checks; [`Server::accept`] does both.
+    /// The current configuration for new connections. With this configuration alone, the host names
+    /// of clients are not verified, and revocation is not checked online. [`Server::accept`] does
+    /// both.
     #[must_use]
     pub fn config(&self) -> Arc<ServerConfig> {
         Arc::clone(&self.current.get().config)
@@ -195,8 +196,9 @@ impl Client {
         Ok(Client { current: reload::open(&options, client_side, None)?, options })
     }
 
-    /// The current configuration for new connections. It does no online revocation check of the
-    /// server's certificate; [`Client::connect`] does.
+    /// The current configuration for new connections. With this configuration alone, there is no
+    /// online check whether the server's certificate is revoked. [`Client::connect`] makes that
+    /// check.
     #[must_use]
     pub fn config(&self) -> Arc<ClientConfig> {
         Arc::clone(&self.current.get().config)
@@ -219,9 +221,10 @@ impl Client {
         side.connect(Arc::clone(&side.config), name, stream).await
     }
 
-    /// Like [`Client::connect`], but with the rules of ZooKeeper's `ZKTrustManager` for members:
-    /// the certificate may contain either the name or the `address` of the peer. If `host` is an
-    /// address, the name is found by reverse DNS lookup, if the settings allow that.
+    /// Like [`Client::connect`], but follows the rules that ZooKeeper's `ZKTrustManager` applies to
+    /// ensemble members: the certificate may contain either the peer's name or its `address`. If
+    /// `host` is an IP address, the name is found by reverse DNS lookup, provided that the settings
+    /// allow it.
     ///
     /// # Errors
     /// The same as [`Client::connect`].

@@ -18,9 +18,9 @@ pub struct Expiry {
 }
 
 impl Expiry {
-    /// Finds the earliest expiry among the first certificate of `chain` and its issuers, which may
-    /// be in `chain` or in `trusted`. If a CA has two certificates, the one that expires later is
-    /// used.
+    /// Finds the certificate that expires first. The candidates are the first certificate of
+    /// `chain` and its issuers, which may be in `chain` or in `trusted`. If a CA has two
+    /// certificates, the one that expires later is used.
     pub(crate) fn of(
         chain: &[CertificateDer<'_>],
         trusted: &[CertificateDer<'_>],
@@ -40,9 +40,9 @@ impl Expiry {
         })
     }
 
-    /// The warning for the operator at time `now`, if any. Tools such as cert-manager renew a
-    /// certificate when a third of its lifetime is left, so the warning starts only in the last
-    /// quarter.
+    /// The warning for the operator at time `now`, if any. The warning starts only in the last
+    /// quarter of the certificate's lifetime, because tools such as cert-manager do not renew a
+    /// certificate until a third is left.
     pub(crate) fn warning(&self, now: i64) -> Option<String> {
         let Expiry { subject, not_before, not_after } = self;
         let notice = NOTICE_MAX_SECONDS.min((not_after - not_before) / 4);

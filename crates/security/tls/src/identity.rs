@@ -35,9 +35,9 @@ pub(crate) fn read(
     Err(Error::file(&store.path, cause))
 }
 
-/// Builds the chain to present: the certificate `own`, its issuers in order, and then the remaining
-/// certificates, because a peer may need a cross-signed CA. Other certificates with the same
-/// subject as `own` are left out.
+/// Builds the chain to present to peers. It starts with the certificate `own`, followed by its
+/// issuers in order. The remaining certificates come last; they are included because a peer may
+/// need a cross-signed CA. Other certificates with the same subject as `own` are left out.
 fn chain(
     own: &CertificateDer<'static>,
     all: &[CertificateDer<'static>],

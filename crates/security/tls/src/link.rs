@@ -42,8 +42,8 @@ impl Link {
         self.issuer_public_key().is_ok_and(|key| signed.verify(&key).is_ok())
     }
 
-    /// Whether the holder of the `delegate` certificate made this signature, and the issuer has
-    /// authorized that holder to sign OCSP responses.
+    /// Whether this signature was made with the `delegate` certificate, and the issuer has
+    /// authorized that certificate to sign OCSP responses.
     pub(crate) fn is_by_delegate(
         &self,
         delegate: &CertificateDer<'_>,

@@ -1,9 +1,10 @@
 //! Builds the certification path from a trusted CA to a certificate.
 //!
 //! `webpki` builds the path and checks dates, path lengths and name constraints. It follows the
-//! rules for public web servers, and so rejects much that private CAs issue and Java accepts:
-//! version 1 certificates, a peer with the CA flag, critical policies, and many signature
-//! algorithms. It has no options to allow these.
+//! rules for public web servers, so it rejects many certificates that private CAs issue and Java
+//! accepts. Examples are version 1 certificates, peer certificates with the CA flag, policy
+//! extensions marked as critical, and many signature algorithms. `webpki` has no options to allow
+//! these.
 //!
 //! `webpki` is therefore given an *outline* of each certificate, with only the fields that it has
 //! to check. In an outline, the key and the signature are replaced by indexes. When `webpki`
@@ -46,15 +47,16 @@ pub(crate) fn find(
     Ok(links)
 }
 
-/// The real certificates. `webpki` calls this type as the signature algorithm of the outlines, and
-/// it verifies the real signatures instead.
+/// The real certificates. This type is passed to `webpki` as the signature algorithm of the
+/// outlines. When `webpki` asks this type to verify an outline's signature, the type verifies the
+/// real certificate's signature instead.
 #[derive(Debug)]
 struct Originals<'a> {
     /// The peer's own certificate is first.
     chain: Vec<&'a CertificateDer<'a>>,
     outlines: Vec<CertificateDer<'static>>,
-    /// The possible issuers: first each certificate of the chain, and then the trusted CAs that a
-    /// certificate of the chain names as its issuer.
+    /// The possible issuers. The certificates of the chain come first. They are followed by each
+    /// trusted CA that a certificate of the chain names as its issuer.
     issuers: Vec<TrustAnchor<'a>>,
     /// The first signature that was rejected because of its type.
     refusal: OnceLock<Misuse>,
@@ -234,7 +236,8 @@ struct Fields<'a> {
 
 #[derive(Sequence)]
 struct Extension<'a> {
-    /// Not an `ObjectIdentifier`, which cannot hold the long OIDs that some CAs use.
+    /// The extension's OID. It is not an `ObjectIdentifier`, because that type cannot hold the long
+    /// OIDs that some CAs use.
     name: AnyRef<'a>,
     is_critical: Option<bool>,
     value: &'a OctetStringRef,
@@ -245,6 +248,7 @@ const VERSION_3: u8 = 2;
 const ALTERNATIVE_NAMES: &[u8] = &[0x55, 0x1D, 17];
 const BASIC_CONSTRAINTS: &[u8] = &[0x55, 0x1D, 19];
 const NAME_CONSTRAINTS: &[u8] = &[0x55, 0x1D, 30];
-/// The algorithm of outlines: 2.999, which is reserved for examples. It never leaves this module.
+/// The OID of the outlines' signature algorithm: 2.999, which is reserved for examples. It never
+/// leaves this module.
 const BY_INDEX: &[u8] = &[0x06, 2, 0x88, 0x37];
 const SHA_1_ADVICE: &str = "such signatures can be forged, so have the CA sign with SHA-256";

@@ -61,15 +61,16 @@ pub(crate) fn check_issuer(certificate: &[u8]) -> Result<(), Misuse> {
 /// Checks that an intermediate CA (one that is not in the trust store) may issue certificates for
 /// this purpose.
 ///
-/// Deviation: the JDK ignores the `extendedKeyUsage` of a CA. This check honours it, as OpenSSL and
-/// Go do, because an organization uses it to limit one of its CAs to server certificates.
+/// Deviation: the JDK ignores the `extendedKeyUsage` of a CA. This check honours the extension, as
+/// OpenSSL and Go do, because an organization may use it to restrict one of its CAs to issuing
+/// server certificates.
 pub(crate) fn check_intermediate(certificate: &[u8], purpose: Purpose) -> Result<(), Misuse> {
     check_issuer(certificate)?;
     check(certificate, |parsed| check_extensions(parsed, purpose))
 }
 
-/// Checks that a certificate may be used for this purpose. Every supported cipher suite needs a key
-/// that may sign.
+/// Checks that a certificate may be used for this purpose. The certificate's key must be allowed to
+/// sign, because every supported cipher suite needs a signature.
 pub(crate) fn check_peer(certificate: &[u8], purpose: Purpose) -> Result<(), Misuse> {
     check(certificate, |parsed| {
         let usage = parsed.key_usage();
@@ -160,8 +161,8 @@ pub(crate) fn has_name_constraints(certificate: &[u8]) -> bool {
         .is_ok_and(|(_, parsed)| !matches!(parsed.name_constraints(), Ok(None)))
 }
 
-/// If a handshake error contains a [`Misuse`], replaces the error with that message. `rustls` would
-/// print it in debug format.
+/// If a handshake error contains a [`Misuse`], replaces the error with the message of the `Misuse`.
+/// Otherwise `rustls` would print that message in debug format.
 pub(crate) fn in_plain_words(error: io::Error) -> io::Error {
     match error.get_ref().and_then(|cause| cause.downcast_ref()) {
         Some(rustls::Error::InvalidCertificate(CertificateError::Other(OtherError(cause))))

@@ -114,6 +114,7 @@ fn files(options: &Options) -> Vec<PathBuf> {
     stores.chain(revocation_lists.clone()).collect()
 }
 
-/// The polling interval: short enough for a waiting operator, at negligible cost.
+/// The polling interval. It is short enough that an operator does not wait long for a reload, and
+/// its cost is negligible.
 const INTERVAL: Duration = Duration::from_secs(1);
 const REVIEW_INTERVAL: Duration = Duration::from_hours(24);

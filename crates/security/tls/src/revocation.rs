@@ -1,5 +1,5 @@
-//! Online revocation checks, as Java performs them with `ocsp.enable` and with CRL distribution
-//! points.
+//! Online revocation checks. They work as in Java when `ocsp.enable` is set or CRL distribution
+//! points are used.
 //!
 //! The handshake first verifies that a certificate chains to a trusted CA. Only then does this
 //! module use the URLs in the certificate. Each URL has thus been signed by a trusted CA, so an
@@ -243,7 +243,8 @@ fn refusal(cause: String) -> io::Error {
 }
 
 /// How long a handshake waits for all revocation checks. Ensemble members abandon a connection
-/// after 5 seconds. This timeout is shorter, so that the log shows the actual cause.
+/// after 5 seconds. This timeout is shorter, so that the log names the revocation check as the
+/// cause of the failure.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(4);
 /// The timeout for an OCSP request.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
@@ -263,8 +264,9 @@ const LISTS_MAX: usize = 8;
 const VERDICTS_MAX: usize = 16 << 10;
 /// The maximum number of concurrent DNS lookups, each of which uses a thread.
 const LOOKUPS_MAX: usize = 4;
-/// How long to cache a result that may change at any time, in seconds: a failure, or a response
-/// without an expiry time. A burst of connections still causes only one query.
+/// How long to cache a result that may change at any time, in seconds. Such results are failures,
+/// and responses without an expiry time. Even this short time lets a burst of connections share one
+/// query.
 const SHORT_TTL: u64 = 1;
 /// The allowed clock skew in seconds, as in Java.
 const SKEW: u64 = 15 * 60;

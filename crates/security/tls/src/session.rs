@@ -21,11 +21,11 @@ impl Session {
     }
 
     /// Encrypts as much as the socket is likely to accept, and writes it. Returns the number of
-    /// plaintext bytes accepted. All of them will be sent, the last ones possibly by a later
-    /// [`Session::flush`].
+    /// plaintext bytes accepted. All accepted bytes will be sent, but the last ones may remain
+    /// buffered until a later [`Session::flush`].
     ///
     /// # Errors
-    /// `WouldBlock` if nothing was accepted, and the errors of the socket.
+    /// `WouldBlock` if no bytes were accepted, or any error of the socket.
     pub fn write(&mut self, slices: &[IoSlice<'_>], socket: &mut impl Write) -> io::Result<usize> {
         self.flush(socket)?;
         let taken = self.connection.writer().write_vectored(slices)?;
@@ -44,7 +44,7 @@ impl Session {
     /// Writes the buffered encrypted bytes.
     ///
     /// # Errors
-    /// `WouldBlock` if some bytes remain, and the errors of the socket.
+    /// `WouldBlock` if some bytes remain buffered, or any error of the socket.
     pub fn flush(&mut self, socket: &mut impl Write) -> io::Result<()> {
         while self.connection.wants_write() {
             if self.connection.write_tls(socket)? == 0 {

@@ -1,7 +1,8 @@
-//! Verifies signatures: those of certificates, revocation lists, OCSP responses and handshakes.
+//! Verifies the signatures of certificates, revocation lists, OCSP responses and handshakes.
 //!
-//! `ring` verifies the common kinds. The slower RustCrypto crates verify what `openssl` and
-//! `keytool` also produce: P-521, any hash with any curve, and RSA-PSS with any length of salt.
+//! `ring` verifies the common kinds. The slower RustCrypto crates verify the other kinds that
+//! `openssl` and `keytool` can produce: P-521, any hash with any curve, and RSA-PSS with any salt
+//! length.
 
 use crate::link::PublicKey;
 use der::asn1::{AnyRef, ObjectIdentifier, UintRef};
@@ -225,8 +226,8 @@ fn check_size(key: &RsaKey<'_>) -> Result<(), Refusal> {
     }
 }
 
-/// Assumes that the mask generation function uses the same hash. Otherwise the signature fails to
-/// verify.
+/// Reads the hash and the salt length of an RSA-PSS signature. The mask generation function is
+/// assumed to use the same hash; if it does not, the signature fails to verify.
 fn pss(parameters: PssParameters<'_>) -> Result<Method, Refusal> {
     let name = parameters.hash.map(|hash| identifier(hash.value())).transpose()?;
     let hash = match name.as_ref().map(|(name, _)| name.as_str()) {

@@ -1,4 +1,4 @@
-//! Builds the key that signs handshakes from a private key and its certificate.
+//! Builds the signing key for handshakes from a private key and its certificate.
 
 use crate::signature::{Key, KeyKind, Refusal, SCHEMES};
 use p521::ecdsa::signature::Signer as _;
@@ -11,7 +11,7 @@ use std::sync::Arc;
 use x509_parser::asn1_rs::{Any, OctetString, Sequence};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-/// Loads a private key, and verifies with a test signature that it matches the certificate.
+/// Loads a private key, and makes a test signature to verify that the key matches the certificate.
 ///
 /// # Errors
 /// The cause, worded as the end of a sentence about the key store.

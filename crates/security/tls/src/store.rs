@@ -62,7 +62,7 @@ pub(crate) fn read(store: &Store) -> Result<Contents, Error> {
     contents.map_err(|cause| Error::file(path, cause))
 }
 
-/// The files of a store; never empty. A location that is not an existing file may be a
+/// The files of a store; never empty. If `location` is not an existing file, it may be a
 /// comma-separated list of files.
 pub(crate) fn files(location: &Path) -> Vec<PathBuf> {
     match location.to_str().filter(|_| !location.exists()) {
@@ -71,8 +71,9 @@ pub(crate) fn files(location: &Path) -> Vec<PathBuf> {
     }
 }
 
-/// Parses the body of a JKS file, and returns the number of keys and certificates. For the fuzzer:
-/// the body excludes the trailing digest, which a fuzzer could not produce.
+/// Parses the body of a JKS file, and returns the number of keys and certificates. This function
+/// exists for the fuzzer. The body excludes the file's trailing digest, because a fuzzer could not
+/// produce a valid one.
 ///
 /// # Errors
 /// If the file is corrupt, or the password is wrong.
@@ -115,7 +116,8 @@ fn password(password: &Password) -> Result<String, Error> {
     }
 }
 
-/// The file size limit: a hundred times the size of the CA certificates of all browsers.
+/// The file size limit. It is a hundred times the combined size of all CA certificates that
+/// browsers trust.
 const FILE_SIZE_MAX: u64 = 16 << 20;
 const EXTENSION_UNKNOWN: &str = "cannot determine the format from the extension: name the file \
                                  .jks, .p12 or .pem, or set its type to JKS, PKCS12 or PEM";

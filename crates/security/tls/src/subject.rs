@@ -1,8 +1,9 @@
 //! The name by which ZooKeeper identifies the owner of a certificate: its subject, formatted as in
 //! Java.
 //!
-//! ACLs contain these names and compare them as text, so the format must match exactly. It is that
-//! of RFC 2253, in which only a few attributes have keywords and all others are written in hex.
+//! ACLs contain these names, and the names are compared as text, so the format must match Java's
+//! exactly. Java follows RFC 2253: only a few attributes have keywords, and all others are written
+//! in hex.
 
 use rustls::pki_types::CertificateDer;
 use x509_parser::prelude::{AttributeTypeAndValue, FromDer, X509Certificate, X509Name};

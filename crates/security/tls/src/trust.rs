@@ -102,7 +102,8 @@ impl Trust {
         path?.iter().try_for_each(|link| self.check_lists(link, now))?;
         match host {
             None => Ok(()),
-            // `webpki` applies name constraints only to subject alternative names.
+            // If an issuer has name constraints, match the host only against subject alternative
+            // names, because `webpki` does not apply the constraints to other names.
             Some(host) if issuers().any(purpose::has_name_constraints) => {
                 Ok(host.check_alternative_names(own)?)
             }
@@ -132,9 +133,9 @@ impl Trust {
         }
     }
 
-    /// Checks the peer's certificates for revocation online, if it presented any and online checks
-    /// are enabled. The handshake must be complete, so that the certificates are known to be
-    /// trusted.
+    /// Checks online whether the peer's certificates are revoked. Does nothing if the peer
+    /// presented no certificate or online checks are disabled. The handshake must be complete, so
+    /// that the certificates are known to be trusted.
     ///
     /// # Errors
     /// If a certificate is revoked, or its status cannot be determined.
@@ -182,7 +183,7 @@ fn verify_handshake(
 
 /// The signature schemes offered to the peer. A Java peer presents its certificate only if this
 /// list includes the algorithm with which the CA signed that certificate. The list therefore ends
-/// with the SHA-1 schemes, although a handshake may never be signed with SHA-1.
+/// with the SHA-1 schemes, although SHA-1 is never accepted for the handshake's own signature.
 fn offered_schemes() -> Vec<SignatureScheme> {
     let of_certificates = [SignatureScheme::ECDSA_SHA1_Legacy, SignatureScheme::RSA_PKCS1_SHA1];
     SCHEMES.iter().map(|(scheme, ..)| *scheme).chain(of_certificates).collect()
@@ -277,7 +278,8 @@ pub(crate) struct Servers {
     pub(crate) trust: Arc<Trust>,
     /// Whether the certificate must contain the name that the client connected to.
     pub(crate) checks_name: bool,
-    /// The server's name and address, if more is known than the name that the client connected to.
+    /// The server's name and address, to check against the certificate. With `None`, only the name
+    /// that the client connected to is checked.
     pub(crate) known_as: Option<Host>,
 }
 

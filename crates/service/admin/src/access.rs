@@ -1,4 +1,5 @@
-//! The `Authorization` header of privileged commands, which can expose or replace the whole tree.
+//! The `Authorization` header that privileged commands require. These commands can expose or
+//! replace the whole tree.
 //!
 //! The header has ZooKeeper's format, not an HTTP authentication scheme: `digest user:password`, or
 //! just `ip` or `x509`.

@@ -26,8 +26,8 @@ pub(crate) fn started(subject: &Subject) -> Response {
     }
 }
 
-/// Readiness: whether the server is serving clients. It may do so as part of a quorum, standalone,
-/// or in read-only mode.
+/// Readiness: whether the server is serving clients, be it as part of a quorum, standalone, or in
+/// read-only mode.
 pub(crate) fn ready(subject: &Subject) -> Response {
     match subject.handle().map(server::Handle::health) {
         None => line(StatusCode::SERVICE_UNAVAILABLE, "the server is recovering its data"),

@@ -48,7 +48,8 @@ pub(crate) fn admin(subject: Arc<Subject>, config: Admin) -> Router {
         .layer(axum::middleware::map_request(refuse_trace))
 }
 
-/// Rejects TRACE, which would echo request headers to a script that is not allowed to read them.
+/// Rejects the HTTP method TRACE. It would echo the request headers, even to a script that is not
+/// allowed to read them.
 pub(crate) async fn refuse_trace(request: Request) -> Result<Request, StatusCode> {
     if request.method() == Method::TRACE { Err(StatusCode::FORBIDDEN) } else { Ok(request) }
 }
@@ -177,9 +178,9 @@ fn escaped(text: &str) -> String {
     text.replace('&', "&amp;").replace('"', "&quot;").replace('<', "&lt;").replace('>', "&gt;")
 }
 
-/// How many times as often snapshots are allowed as restores. ZooKeeper interprets the same rate
-/// limit interval as microseconds for snapshots and as milliseconds for restores. Backups depend on
-/// this higher rate.
+/// The ratio of the allowed snapshot rate to the allowed restore rate. ZooKeeper has one rate limit
+/// interval for both, but reads it as microseconds for snapshots and as milliseconds for restores.
+/// Backups depend on the higher rate.
 const SNAPSHOTS_PER_RESTORE: u32 = 1000;
 /// The size limit for the request body of `shed_connections`.
 const SHED_BODY_MAX: usize = 4 << 10;

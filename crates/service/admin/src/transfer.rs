@@ -109,7 +109,8 @@ pub(crate) async fn restore(
 }
 
 impl Site {
-    /// Whether snapshots record their last zxid, which both commands require.
+    /// Whether snapshots record their last zxid. The `snapshot` and `restore` commands both require
+    /// this.
     fn keeps_last_zxid(&self) -> bool {
         let facts = self.subject.facts();
         facts.is_none_or(|facts| facts.config().storage.snapshot_last_zxid)

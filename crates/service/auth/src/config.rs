@@ -26,10 +26,10 @@ pub struct Config {
     /// A client must authenticate with one of these schemes before it may do anything else. `None`
     /// if authentication is not required.
     pub enforce: Option<Vec<String>>,
-    /// Enables the `x509` scheme, with which ACLs name the subjects of client certificates. `None`
+    /// Enables the `x509` scheme, which lets ACLs name the subjects of client certificates. `None`
     /// if the scheme is disabled.
     pub x509: Option<X509>,
-    /// Enables the `sasl` scheme, with which ACLs name SASL users. `None` if the scheme is
+    /// Enables the `sasl` scheme, which lets ACLs name SASL users. `None` if the scheme is
     /// disabled; clients can still authenticate with SASL.
     pub sasl: Option<Sasl>,
     /// The users who become superusers when they authenticate with SASL.
@@ -75,13 +75,13 @@ impl Default for Config {
 pub enum Unproved {
     /// The credentials are not accepted. The client receives `AuthFailed`.
     AuthFailed,
-    /// The client requires a different ensemble. It receives no response, so that it tries its next
-    /// server; an error would end its session.
+    /// The client requires a different ensemble. The server sends no response, so that the client
+    /// tries its next server. An error response would end the client's session.
     OtherEnsemble,
 }
 
-/// `enforce` cannot be satisfied. Holds the listed scheme that the server does not offer, or `None`
-/// if the list is empty.
+/// The error for an `enforce` list that no client can satisfy. It holds the listed scheme that the
+/// server does not offer, or `None` if the list is empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnknownScheme(pub Option<String>);
 
@@ -136,8 +136,8 @@ impl Config {
         vec![Id::new("ip", ip::id_of(remote))]
     }
 
-    /// Handles an auth packet: adds the identities that the credentials prove to `ids`, without
-    /// duplicates.
+    /// Handles an auth packet. Each identity that the credentials prove is added to `ids`, unless
+    /// it is already there.
     ///
     /// `digest` always succeeds, because the id is derived from the password itself. `x509`
     /// succeeds if the client has presented a certificate. `sasl` never succeeds here, because SASL
@@ -214,7 +214,8 @@ impl Config {
         self.enforce.as_ref().is_some_and(|schemes| schemes.iter().any(|named| named == scheme))
     }
 
-    /// Whether the connection satisfies `enforce`. Until it does, it may only authenticate.
+    /// Whether the connection satisfies `enforce`. Until it does, the client may do nothing except
+    /// authenticate.
     #[must_use]
     pub fn is_enforced_satisfied(&self, ids: &[Id]) -> bool {
         match &self.enforce {
@@ -242,8 +243,8 @@ impl Config {
         self.scheme(scheme).is_some()
     }
 
-    /// Whether a client proves ids of this scheme with a secret. An `auth` entry in an ACL expands
-    /// only to such ids.
+    /// Whether a client needs a secret to obtain an id of this scheme. An `auth` entry in an ACL
+    /// expands only to such ids.
     pub(crate) fn is_authenticated(&self, scheme: &str) -> bool {
         matches!(self.scheme(scheme), Some(Scheme::Digest | Scheme::X509(_) | Scheme::Sasl(_)))
     }
@@ -276,8 +277,8 @@ impl Config {
     }
 }
 
-/// The entry as getACL shows it to clients that may not change the ACL: without the password hash,
-/// which would allow offline guessing.
+/// Removes the password hash from an entry, because the hash would allow offline guessing. getACL
+/// shows this form to clients that may not change the ACL.
 #[must_use]
 pub fn mask(acl: &Acl) -> Acl {
     let mut shown = acl.clone();

@@ -35,8 +35,8 @@ pub enum DigestAlg {
 }
 
 impl DigestAlg {
-    /// The algorithm that `zookeeper.DigestAuthenticationProvider.digestAlg` names: Java's names
-    /// and their short forms, in any case. MD2 is not offered.
+    /// Parses the value of `zookeeper.DigestAuthenticationProvider.digestAlg`. Accepts Java's
+    /// algorithm names and their short forms, in upper or lower case. MD2 is not supported.
     #[must_use]
     pub fn parse(name: &str) -> Option<DigestAlg> {
         Some(match name.to_ascii_uppercase().as_str() {
@@ -126,7 +126,8 @@ mod tests {
 
     #[test]
     fn algorithms_give_what_java_gives() {
-        // Printed by ZooKeeper 3.9.5's DigestAuthenticationProvider, a JVM per algorithm.
+        // The expected values were printed by ZooKeeper 3.9.5's DigestAuthenticationProvider, in a
+        // separate JVM for each algorithm.
         for (alg, id) in [
             (DigestAlg::Md5, "ann:XDyCyu7OyeA0xlhm+9mBPw=="),
             (DigestAlg::Sha1, "ann:KDL4VnPXPWJymuO5rMW88E0AM00="),

@@ -50,9 +50,9 @@ impl Fixed<'_> {
     }
 }
 
-/// The scheme of the identity that servers use while they restore znodes. With this identity, ACLs
-/// may contain ids that are not valid in this server's configuration. No client can authenticate
-/// with it.
+/// The scheme of the identity that servers use while they restore znodes. A request with this
+/// identity may set ACLs whose ids are not valid in this server's configuration. No client can
+/// authenticate with this scheme.
 pub const RESTORER: &str = "quorate-restorer";
 
 impl Config {

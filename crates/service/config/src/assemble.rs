@@ -124,8 +124,8 @@ fn ports(
         check_without_port(settings, &from_member, file);
     }
     match secure {
-        // Only a configuration file can leave the TLS port as the sole port. Without a file, the
-        // default plaintext port is always opened.
+        // The TLS port can be the only port, but that requires a configuration file. Without a
+        // file, the default plaintext port is always opened.
         Some(secure) if file.is_some() && !is_in_file && from_member == Clients::Unsaid => {
             (secure, None)
         }
@@ -133,8 +133,8 @@ fn ports(
     }
 }
 
-/// Reports a missing `clientPort`, unless this server's `server.N` line has a client port or a TLS
-/// port is set.
+/// Reports a missing `clientPort`, unless a TLS port is set or this server's `server.N` line has a
+/// client port.
 fn check_without_port(settings: &mut Settings, from_member: &Clients, file: &Arc<str>) {
     if let Some(address) = settings.setting("clientPortAddress").cloned() {
         let wrong = "clientPort is not set".to_owned();
@@ -306,6 +306,6 @@ const RETAIN_COUNT_MIN: u32 = 3;
 /// The minimum `commitLogCount`. With fewer transactions in memory, every learner would need a
 /// snapshot.
 const COMMIT_LOG_COUNT_MIN: u32 = 500;
-/// The minimum `jute.maxbuffer.extrasize`: room for the header and stat by which a stored record is
-/// larger than its request.
+/// The minimum `jute.maxbuffer.extrasize`. A stored record holds a header and a stat in addition to
+/// its request, and this minimum leaves room for both.
 const EXTRA_SIZE_MIN_BYTES: u32 = 1024;

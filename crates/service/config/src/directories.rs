@@ -3,12 +3,13 @@
 //!
 //! ZooKeeper reads `zoo.cfg` as ISO-8859-1 and encodes file names according to its locale. A `ü` in
 //! a UTF-8 file therefore becomes two other characters, and ZooKeeper uses a different directory
-//! than the file appears to name. Earlier versions of Quorate used the name as it appears.
+//! than the file appears to name. Earlier versions of Quorate used the directory that the file
+//! appears to name.
 //!
-//! Among all directories that some encoding could have produced from the name, the one that
-//! contains a database is used. If two contain a database, that is an error, because either could
-//! be meant. If none does, the order of preference is: a directory with `myid`, any existing
-//! directory, and the directory that ZooKeeper would use in a UTF-8 locale.
+//! Depending on the encoding, one name can refer to several directories. The server uses the
+//! candidate that contains a database. If two candidates contain a database, that is an error,
+//! because either could be meant. If none does, the order of preference is: a directory with
+//! `myid`, any existing directory, and the directory that ZooKeeper would use in a UTF-8 locale.
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
@@ -17,7 +18,7 @@ use std::path::{Path, PathBuf};
 use crate::properties;
 use crate::settings::{Entry, Settings};
 
-/// What a directory contains. Later variants hold more valuable data.
+/// What a directory contains. The variants are ordered from the least to the most valuable data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Holds {
     /// The directory does not exist.
@@ -99,8 +100,8 @@ pub(crate) fn readings(entry: &Entry) -> Vec<PathBuf> {
     readings
 }
 
-/// Converts a path to text from which [`readings`] recovers it. If the path is not UTF-8, each byte
-/// becomes one character.
+/// Converts a path to text that [`readings`] can convert back to the same path. If the path is not
+/// UTF-8, each byte becomes one character.
 pub(crate) fn text_of(path: &Path) -> String {
     match path.to_str() {
         Some(text) => text.to_owned(),

@@ -3,14 +3,14 @@
 //! - `zoo.cfg.dynamic.<version>` holds the committed configuration. The static file refers to it.
 //! - `zoo.cfg.dynamic.next` holds a configuration that the server has seen but that is not
 //!   committed yet.
-//! - `zoo.cfg.bak` is a backup of the static file from when it still listed the servers itself.
+//! - `zoo.cfg.bak` is a backup of the original static file, which listed the servers itself.
 //!
 //! `Membership::file_text` and `Membership::next_file_text` produce the first two.
 //!
-//! Deviation: when Quorate updates the static file, the remaining lines keep their comments and
-//! their order. ZooKeeper instead rewrites the whole file, unescaped, in hash table order. The one
-//! exception is a UTF-16 file: ZooKeeper cannot read it, so Quorate converts it to ASCII with
-//! escapes.
+//! Deviation: ZooKeeper rewrites the whole static file, unescaped, in hash table order. Quorate
+//! keeps the comments and the order of the remaining lines. Quorate also keeps the encoding, with
+//! one exception: it converts a UTF-16 file to ASCII with escapes, because ZooKeeper cannot read
+//! UTF-16.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -52,9 +52,9 @@ pub fn names_servers(text: &[u8]) -> bool {
 }
 
 /// Returns the new text of the static file after a configuration is committed. `own` is this
-/// server's entry in that configuration. Entries that the dynamic file replaces are removed, and
-/// the last line refers to the dynamic file by its absolute path, `dynamic_file`. A static file
-/// that already refers to this configuration is returned unchanged.
+/// server's entry in that configuration. The new text omits the entries that now belong in the
+/// dynamic file. Its last line refers to the dynamic file by its absolute path, `dynamic_file`. A
+/// static file that already refers to this configuration is returned unchanged.
 #[must_use]
 pub fn static_text(text: &[u8], own: Option<&Server>, dynamic_file: &str) -> Vec<u8> {
     let (client, secure) =

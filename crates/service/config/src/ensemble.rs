@@ -6,7 +6,8 @@
 //! unless standaloneEnabled is false.
 //!
 //! Docker images and older clients write a single line `server.1=localhost:2888:3888;2181` and no
-//! clientPort. The part after the semicolon is then the client address, as in an ensemble.
+//! clientPort. The part after the semicolon is then the address of the client port, as in an
+//! ensemble.
 
 mod engine;
 mod lines;
@@ -171,7 +172,8 @@ struct Source {
 fn source(settings: &mut Settings, outside: &Environment<'_>) -> Option<Source> {
     let lines = settings.membership_lines();
     let Some(setting) = settings.setting("dynamicConfigFile").cloned() else {
-        // An invalid file name was already reported.
+        // If the key is mentioned but has no setting, its value is invalid and was already
+        // reported.
         let named = settings.mentions("dynamicConfigFile");
         return (!named).then_some(Source { lines, version: 0, dynamic_file: None });
     };
@@ -329,7 +331,7 @@ fn agrees_with_port(
     false
 }
 
-/// Whether observers persist their state. With Raft they always do, because the leader counts on an
+/// Whether observers persist their state. With Raft they always do, because the leader relies on an
 /// observer's log as soon as the observer is promoted to voter.
 fn observers_keep(settings: &mut Settings, own: &Server, engine: EngineKind) -> bool {
     let names = ["observer.syncEnabled", "syncEnabled"];
@@ -401,10 +403,11 @@ fn bad_line(line: &Entry, wrong: String, allowed: String) -> Error {
     Error::BadValue { at, key, value, wrong, allowed }
 }
 
-/// The default `snapshotSizeFactor`: a leader sends a lagging member log from disk only up to this
-/// fraction of the snapshot size.
+/// The default `snapshotSizeFactor`. A leader brings a lagging member up to date from its on-disk
+/// log only if the missing part of the log is at most this fraction of the snapshot size.
 const LOG_PER_SNAPSHOT: f64 = 0.33;
-/// The largest server id whose session ids cannot be confused with the owner field of TTL nodes.
+/// The largest server id that is safe with TTL nodes. With a larger id, the server's session ids
+/// could be mistaken for the owner field of a TTL node.
 const EXTENDED_ID_MAX: i64 = 0xfe;
 /// The bits of a server's id that are included in its session ids.
 const SESSION_ID_MASK: i64 = 0xff;

@@ -1,8 +1,9 @@
 //! Parses JVM flags such as those in `SERVER_JVMFLAGS`: `-Dzookeeper.snapCount=5 -Xmx1g`.
 //!
-//! A known property has the same meaning as in `zoo.cfg`; if both set it, `zoo.cfg` takes
-//! precedence. Unknown properties, Java agents and flags that name a file of further flags cause a
-//! warning. Options that only tune a JVM are accepted without a warning.
+//! A known property has the same meaning as in `zoo.cfg`; if both a flag and `zoo.cfg` set it,
+//! `zoo.cfg` takes precedence. Three things cause a warning: unknown properties, Java agents, and
+//! flags that name a file with further flags. Options that only tune a JVM are accepted without a
+//! warning.
 //!
 //! [`java_config::words`] defines how the text is split into words.
 
@@ -95,8 +96,8 @@ pub(crate) fn mark_used(warnings: &mut Vec<Warning>, used: &[String]) {
 
 const NO_JVM: &str = "no effect, because there is no JVM: ";
 
-/// Returns the warning for an option that does more than tune a JVM. An agent's arguments are
-/// omitted, because they may be secret.
+/// Returns the warning for an option, unless the option only tunes the JVM. The warning omits a
+/// Java agent's arguments, because they may be secret.
 fn warning_about(option: &str) -> Option<String> {
     let begins = |prefixes: &[&str]| prefixes.iter().any(|prefix| option.starts_with(prefix));
     if begins(&["-javaagent:", "-agentlib:", "-agentpath:"]) {

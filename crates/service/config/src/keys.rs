@@ -42,9 +42,9 @@ pub enum Spelling {
     /// The system property `zookeeper.<name>`. In the file it is written without the prefix, which
     /// ZooKeeper adds itself.
     Property,
-    /// A system property without the `zookeeper.` prefix. ZooKeeper reads it only from JVM flags,
-    /// because ZooKeeper adds the prefix to any such key in the file. Quorate also reads it from
-    /// the file.
+    /// A system property without the `zookeeper.` prefix. ZooKeeper reads it only from JVM flags;
+    /// if the key is in the file, ZooKeeper adds the prefix and so no longer recognises it. Quorate
+    /// also reads it from the file.
     Bare,
     /// A system property that ZooKeeper reads with and without prefix.
     Either,
@@ -130,14 +130,14 @@ pub enum Fallback {
 pub enum Disposition {
     /// The key has the same effect as in ZooKeeper.
     Honoured,
-    /// The key is accepted without a warning, because it could not change any behaviour; the text
-    /// says why.
+    /// The key could not change any behaviour, so it is accepted without a warning. The text says
+    /// why it has no effect.
     Inert(&'static str),
     /// The key has no effect, and one warning says why.
     Ignored {
         /// Why the key has no effect.
         reason: &'static str,
-        /// The value that matches Quorate's actual behaviour, and so causes no warning.
+        /// A value that causes no warning, because it describes what Quorate does anyway.
         unless: Option<&'static str>,
     },
     /// Setting the key is an error. This is for keys that an operator relies on, such as those that
@@ -145,7 +145,7 @@ pub enum Disposition {
     Refused {
         /// Why Quorate does not support the key.
         reason: &'static str,
-        /// The value that matches Quorate's actual behaviour, and so is not an error.
+        /// A value that causes no error, because it describes what Quorate does anyway.
         unless: Option<&'static str>,
     },
 }
@@ -282,15 +282,16 @@ impl Key {
     }
 
     /// Whether ZooKeeper refuses to start if this key's value is invalid. That is the case for the
-    /// keys that belong to `zoo.cfg` itself. For an invalid system property ZooKeeper uses the
-    /// default instead, and it leaves the validation of `metricsProvider.*` to the provider.
+    /// keys of `zoo.cfg` itself, except `metricsProvider.*`, which the metrics provider validates.
+    /// If a system property is invalid, ZooKeeper uses the default.
     pub(crate) fn is_checked_by_zookeeper(&self) -> bool {
         let is_own = matches!(self.spelling, Spelling::Own | Spelling::OwnOrProperty);
         is_own && !self.name.starts_with("metricsProvider.") || self.name == "cnxTimeout"
     }
 
-    /// Whether an invalid or unsupported value of this key matters only in an ensemble. Keys that
-    /// belong to `zoo.cfg` itself, unlike system properties, are always validated.
+    /// Whether a bad value of this key (invalid or unsupported) matters only when the server is
+    /// part of an ensemble. Only system properties and keys that Quorate refuses can qualify; all
+    /// other keys are validated on a standalone server too.
     pub(crate) fn is_between_servers(&self) -> bool {
         let groups =
             [quorum::ROWS, quorum::TUNING, authentication::BETWEEN_SERVERS, tls::BETWEEN_SERVERS];
@@ -396,7 +397,8 @@ fn matching(name: &str, allowed: impl Fn(Spelling) -> bool) -> Option<(&'static 
         .map(|key| (key, name))
 }
 
-/// A name that needs more edits than this is considered a different name, not a typo.
+/// The maximum edit distance between a typo and a known key. A name that differs by more is not
+/// considered a typo.
 const NEAR_EDITS_MAX: usize = 3;
 
 /// The maximum value of ZooKeeper's 32-bit settings.

@@ -8,12 +8,12 @@
 //! wrong and what is allowed. Where ZooKeeper silently replaces an invalid value with a default,
 //! this crate uses the same default and warns.
 //!
-//! Deviations from ZooKeeper: properties that it reads only from JVM flags (`jute.maxbuffer`) also
-//! work in the file, and files may be in UTF-8 or UTF-16.
+//! Deviations from ZooKeeper: properties that ZooKeeper reads only from JVM flags
+//! (`jute.maxbuffer`) also work in the file, and files may be in UTF-8 or UTF-16.
 //!
 //! # Invariants
 //!
-//! - No key is ignored silently, unless it could not change the server's behaviour or its value
+//! - A key is ignored silently only if it could not change the server's behaviour, or if its value
 //!   matches what the server does anyway.
 //! - Parsing does not stop at the first error in a file: all errors are reported together.
 

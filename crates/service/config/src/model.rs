@@ -55,8 +55,8 @@ pub struct Config {
 }
 
 impl Default for Config {
-    /// The configuration of `quorate serve` without any source: port 2181, data in
-    /// `./quorate-data`, and otherwise ZooKeeper's defaults.
+    /// The configuration that `quorate serve` uses if it is given no file, flag or option: port
+    /// 2181, data in `./quorate-data`, and otherwise ZooKeeper's defaults.
     fn default() -> Self {
         Sources::new().config().expect("the table's defaults pass every check").config
     }
@@ -71,21 +71,21 @@ pub struct Storage {
     /// on a dedicated disk, an fsync does not wait for snapshot writes.
     pub data_log_dir: PathBuf,
     /// Whether missing directories are created (`datadir.autocreate`). Turn this off if the
-    /// directories are on a mounted volume: if the mount is missing, the server then refuses to
-    /// start instead of creating a new database.
+    /// directories are on a mounted volume. If the mount is ever missing, the server then refuses
+    /// to start instead of creating a new database.
     pub dir_autocreate: bool,
     /// Whether a server without data starts as a new server with an empty tree (`db.autocreate`).
-    /// If false, starting as a new server requires an `initialize` file in the log directory, which
-    /// is valid for one start. A member with neither data nor that file may have lost its disk, so
+    /// If false, a new server needs a file named `initialize` in the log directory; the file is
+    /// valid for one start. A member that has no data and no such file may have lost its disk, so
     /// it does not vote until it has synchronized with a leader.
     pub database_autocreate: bool,
     /// Whether logs are replayed even if there is no snapshot (`snapshot.trust.empty`). Otherwise a
     /// missing snapshot is treated as data loss, and the server refuses to start.
     pub trust_empty_snapshot: bool,
-    /// The maximum number of transactions between snapshots, at least 2 (`snapCount`). Each time,
-    /// the server picks a random number between half of this value and the full value, so that
-    /// members do not take snapshots simultaneously. A larger value means fewer disk writes and a
-    /// longer replay at startup.
+    /// The maximum number of transactions between snapshots, at least 2 (`snapCount`). For each
+    /// snapshot, the server picks a random number between half of this value and the full value, so
+    /// that members do not take snapshots simultaneously. A larger value means fewer disk writes
+    /// and a longer replay at startup.
     pub snapshot_after_txns: u32,
     /// The maximum number of log bytes between snapshots (`snapSizeLimitInKb`). A snapshot is taken
     /// when either this limit or `snapshot_after_txns` is reached.
@@ -107,8 +107,8 @@ pub struct Storage {
     /// if the file length does not change. `None` disables preallocation.
     pub log_preallocate_bytes: Option<u64>,
     /// How many committed transactions are kept in memory for lagging members, at least 500
-    /// (`commitLogCount`). It should cover the writes made while a member restarts. A member that
-    /// lags further receives transactions from the on-disk log, or a full snapshot.
+    /// (`commitLogCount`). The number should cover the writes made while a member restarts. A
+    /// member that lags further receives transactions from the on-disk log, or a full snapshot.
     pub commit_log_txns: u32,
     /// Whether a write is acknowledged only after fsync (`forceSync`). If not, a machine crash
     /// loses acknowledged writes.
@@ -194,8 +194,8 @@ pub struct Limits {
     /// How much larger than a frame a stored record may be, at least 1024
     /// (`jute.maxbuffer.extrasize`). A transaction is larger than the request it was created from.
     pub record_size_extra_bytes: u32,
-    /// The limit on requests in flight (`globalOutstandingLimit`). Above it, the server stops
-    /// reading from every connection that already has a request in flight.
+    /// The limit on requests in flight (`globalOutstandingLimit`). Above the limit, the server
+    /// reads only from connections that have no request in flight.
     pub outstanding_requests_max: u32,
     /// A request above this size counts as large (`largeRequestThreshold`). With `None`, no request
     /// counts as large.
@@ -206,8 +206,8 @@ pub struct Limits {
     /// A write that has waited longer than this is not started, and its client gets an error
     /// (`throttled_op_wait_time`). `None` disables the limit.
     pub throttled_request_wait: Option<Duration>,
-    /// When the server stops reading from all connections, and how it handles requests of
-    /// disconnected clients.
+    /// Backpressure: when the server stops reading from all connections, and how it handles
+    /// requests of disconnected clients.
     pub requests: RequestThrottle,
     /// The rate limit for new sessions.
     pub connection_throttle: ConnectionThrottle,
@@ -219,13 +219,13 @@ pub struct Limits {
 /// in flight.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestThrottle {
-    /// With this many requests in flight, the server reads from no connection
+    /// Once this many requests are in flight, the server stops reading from any connection
     /// (`request_throttle_max_requests`).
     pub requests_max: Option<u32>,
     /// How long a stalled connection waits before checking again (`request_throttle_stall_time`).
     pub stall: Duration,
-    /// Whether a stale request is dropped with its connection (`request_throttle_drop_stale`);
-    /// otherwise it is only counted.
+    /// Whether the server drops a stale request and closes its connection
+    /// (`request_throttle_drop_stale`). Otherwise the server only counts the request.
     pub drop_stale: bool,
     /// Whether a waiting request becomes stale when its client closes the connection
     /// (`request_stale_connection_check`).
@@ -250,7 +250,8 @@ pub struct ConnectionThrottle {
     pub drop_increase: f64,
     /// How much the drop probability falls when there are enough tokens again, 0 to 1.
     pub drop_decrease: f64,
-    /// The drop probability falls while at most this share of the bucket is used, 0 to 1.
+    /// A threshold from 0 to 1. The drop probability falls as long as the used fraction of the
+    /// bucket is at most this threshold.
     pub decrease_ratio: f64,
     /// Whether the next three weights apply. Otherwise each session costs one token.
     pub weights: bool,
@@ -272,7 +273,8 @@ pub struct Auth {
     /// The hash algorithm of the `digest` scheme. It must be the same on all members and clients,
     /// because ACLs contain hashes.
     pub digest_algorithm: DigestAlgorithm,
-    /// `super:hash` of the superuser, who bypasses all ACLs; `None` for no superuser.
+    /// The identity of the superuser, in the form `super:hash`; `None` for no superuser. The
+    /// superuser bypasses all ACLs.
     pub super_digest: Option<Secret>,
     /// A connection must authenticate with one of these schemes before it may do anything else
     /// (`enforce.auth.schemes`). Never empty. With `None` authentication is optional.
@@ -359,7 +361,8 @@ impl Words {
 pub struct Containers {
     /// The interval between checks for empty containers.
     pub check_interval: Duration,
-    /// The maximum number of deletions per minute, so that they do not delay client writes.
+    /// The maximum number of deletions per minute. The limit keeps deletions from delaying client
+    /// writes.
     pub deletions_per_minute_max: u32,
     /// A container that never had a child is deleted after this time; `None` keeps it.
     pub never_used_after: Option<Duration>,

@@ -3,11 +3,11 @@
 //! The [`java_config`] crate implements the file syntax. Non-ASCII text can be decoded as UTF-8 or
 //! the way ZooKeeper decodes it, and an [`Entry`] keeps both results.
 //!
-//! Deviation: it is an error if a trailing backslash joins a line to the next entry. That is never
-//! intended: the backslash is the end of a Windows path.
+//! Deviation: it is an error if a trailing backslash joins a line to the next entry. Operators
+//! never intend such a join; the backslash is just the last character of a Windows path.
 //!
-//! The parser never panics, and its memory use is proportional to its input, which is limited in
-//! size.
+//! The parser never panics. Its memory use is proportional to the size of its input, and that size
+//! is limited.
 
 use std::sync::Arc;
 
@@ -99,8 +99,8 @@ pub fn read(name: &str, bytes: &[u8]) -> Properties {
     Properties { entries, errors }
 }
 
-/// Returns the text of a file for display, without the keys that hold secrets or whose names
-/// suggest that they do.
+/// Returns the text of a file for display. It omits the keys that hold secrets, and the keys whose
+/// names suggest a secret.
 #[must_use]
 pub fn without_secrets(bytes: &[u8]) -> String {
     let is_secret = |key: &str| {
@@ -112,8 +112,9 @@ pub fn without_secrets(bytes: &[u8]) -> String {
     String::from_utf8_lossy(&without(bytes, is_secret)).into_owned()
 }
 
-/// Finds the first line that a trailing backslash has joined to the previous line, probably by
-/// accident: the line sets a known key, or it is a comment that follows a path.
+/// Finds the first line that a trailing backslash has probably joined to the previous line by
+/// accident. A join counts as accidental in two cases: the joined line sets a known key, or it is a
+/// comment that follows a path.
 fn swallowed(entry: &Logical) -> Option<u32> {
     let mut parts = entry.parts();
     let first = parts.next().unwrap_or_default();

@@ -40,7 +40,7 @@ impl Entry {
     }
 }
 
-/// Entries of one source, which override those of the layers before it.
+/// The entries of one source. They override the entries of earlier layers.
 #[derive(Clone)]
 pub(crate) struct Layer {
     pub(crate) entries: Vec<Entry>,
@@ -193,8 +193,8 @@ impl Settings {
         accepted.then(|| Setting { entry: entry.clone(), key, value: parsed.value })
     }
 
-    /// Handles an invalid value. Where ZooKeeper would start with its default, this server does
-    /// too, with a warning. Otherwise the value is an error.
+    /// Handles an invalid value. If ZooKeeper would fall back to its default, this server does the
+    /// same and warns. Otherwise the value is an error.
     fn take_default_or_reject(
         &mut self,
         key: &Key,

@@ -33,10 +33,10 @@ pub struct Loaded {
 
 /// The sources of one configuration.
 ///
-/// A source overrides earlier sources of the same kind. Across kinds, the order of the calls does
-/// not matter: the file overrides flags, and the command line overrides both. Adding a source never
-/// fails; [`Sources::config`] reports all errors. The type does not implement `Debug`, because the
-/// sources hold secrets in plain text.
+/// A source overrides earlier sources of the same kind. For sources of different kinds, the order
+/// in which they are added does not matter: the file overrides flags, and the command line
+/// overrides both. Adding a source never fails; [`Sources::config`] reports all errors. The type
+/// does not implement `Debug`, because the sources hold secrets in plain text.
 #[derive(Clone, Default)]
 pub struct Sources {
     flags: Vec<Layer>,
@@ -76,8 +76,8 @@ impl Sources {
         self
     }
 
-    /// Adds a file. `name` is its path, which errors and warnings refer to. An ensemble stores its
-    /// dynamic configurations next to it.
+    /// Adds a file. `name` is the file's path, which appears in errors and warnings. An ensemble
+    /// stores its dynamic configurations next to this file.
     #[must_use]
     pub fn file(mut self, name: &str, bytes: &[u8]) -> Self {
         let source: Arc<str> = Arc::from(name);
@@ -85,7 +85,7 @@ impl Sources {
         let entry = |entry| Entry::of_file(entry, &source);
         let entries = read.entries.into_iter().map(entry).collect();
         self.files.push(Layer { entries, names: Names::File });
-        // Do not report missing keys after a parse error, because they may be in the part that
+        // Do not report missing keys after a parse error, because the keys may be in the part that
         // could not be parsed.
         self.file_name = Some(source).filter(|_| read.errors.is_empty());
         self.errors.extend(read.errors);
@@ -101,7 +101,7 @@ impl Sources {
         self
     }
 
-    /// Adds one key from the command line, under its name in the file.
+    /// Adds one setting from the command line. `key` is the name that the setting has in `zoo.cfg`.
     #[must_use]
     pub fn option(mut self, key: &str, value: &str) -> Self {
         let entry = command_line_entry(key, value);
@@ -191,7 +191,7 @@ impl Sources {
     }
 }
 
-/// The keys of the positional arguments, each with its value if the argument is omitted.
+/// The keys of the positional arguments, each with the value to use if the argument is omitted.
 const POSITIONS: [(&str, Option<&str>); 4] =
     [("clientPort", None), ("dataDir", None), ("tickTime", None), ("maxClientCnxns", Some("0"))];
 

@@ -34,8 +34,8 @@ pub type Variable<'a> = &'a dyn Fn(&str) -> Option<String>;
 /// The script that would start a ZooKeeper server with this configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Launcher {
-    /// `zkServer.sh`. Kafka's variables may be meant for a broker on the same host, so they only
-    /// cause a warning.
+    /// `zkServer.sh`. If Kafka's variables are set, they only cause a warning, because they may be
+    /// meant for a broker on the same host.
     ZooKeeper,
     /// Kafka's `zookeeper-server-start.sh`.
     Kafka,
@@ -103,8 +103,8 @@ pub fn client_flags(
     (values, shell.into_warnings())
 }
 
-/// Returns a variable's value after evaluating the scripts, which start from the environment. The
-/// result is empty if the variable is unset or only a shell could compute it.
+/// Evaluates the scripts, starting from the current environment, and returns the resulting value of
+/// a variable. The result is empty if the variable is unset or only a shell could compute it.
 #[must_use]
 pub fn variable_after(variable: Variable<'_>, scripts: &[Script], name: &str) -> String {
     text_of(&Shell::after(variable, scripts, &[]).flags_of(name))
@@ -119,7 +119,7 @@ fn at(variable: &str) -> At {
     At { source: Arc::from(variable), line: None }
 }
 
-/// The variables that Kafka's script passes to the JVM, in its order.
+/// The variables that Kafka's script passes to the JVM, in the order in which it passes them.
 const OF_KAFKA: [&str; 5] =
     ["KAFKA_HEAP_OPTS", "KAFKA_JVM_PERFORMANCE_OPTS", "KAFKA_JMX_OPTS", "KAFKA_OPTS", "EXTRA_ARGS"];
 const AUTOCREATE_DISABLE: &str = "ZOO_DATADIR_AUTOCREATE_DISABLE";

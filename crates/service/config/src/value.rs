@@ -1,6 +1,7 @@
 //! Parses the text of a value into its key's type, or reports what is wrong and what is allowed.
 //!
-//! Every text yields either a value or a [`InvalidValue`]. The result does not depend on other keys.
+//! Every text yields either a value or an [`InvalidValue`]. The result does not depend on other
+//! keys.
 
 use std::time::Duration;
 

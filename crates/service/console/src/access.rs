@@ -1,4 +1,4 @@
-//! Users: the access token, and logins with their sessions in the ensemble.
+//! Checks the access token, and keeps each logged-in user's session with the ensemble.
 
 use crate::api::access::{About, Credentials, FailureKind, LogIn, LoggedIn, Nothing, Scheme};
 use crate::failure::{self, Result, invalid};
@@ -21,7 +21,7 @@ pub(crate) struct Logins(Mutex<SortedMap<Option<String>, Login>>);
 
 struct Login {
     user: String,
-    /// Has the password, so that a session can be replaced after it has expired.
+    /// Holds the password, so that the console can open a new session when the old one has expired.
     builder: Builder,
     client: Option<Client>,
     used: Instant,
@@ -37,7 +37,8 @@ impl User<'_> {
         }
     }
 
-    /// The name for the log. A digest user's name is as entered: nothing verifies it.
+    /// The user's name for the log. A digest user's name is whatever the user entered; it is not
+    /// verified.
     pub(crate) fn name(&self) -> String {
         let logins = lock(&self.console.logins.0);
         logins.get(&self.credentials.login).map_or(ANONYMOUS, |login| &login.user).to_owned()
@@ -59,7 +60,7 @@ impl User<'_> {
 }
 
 impl Logins {
-    /// The session of a login, which may still be connecting.
+    /// Returns the client for a login. The client may still be connecting.
     pub(crate) fn client(&self, id: &Option<String>, servers: &Servers) -> Result<Client> {
         let mut logins = lock(&self.0);
         if id.is_none() {
@@ -117,7 +118,8 @@ pub(crate) async fn about(user: &User<'_>, _: Nothing) -> Result<About> {
     })
 }
 
-/// Succeeds without a quorum too. The servers then check a SASL password at the first read.
+/// Logs a user in. This succeeds even if the ensemble has no quorum. In that case the servers check
+/// a SASL password later, at the first read.
 pub(crate) async fn log_in(user: &User<'_>, wanted: LogIn) -> Result<LoggedIn> {
     let LogIn { scheme, user: name, password } = wanted;
     if name.is_empty() || name.len() + password.len() > CREDENTIAL_BYTES_MAX {
@@ -161,7 +163,7 @@ pub(crate) fn random_id() -> Result<String> {
 }
 
 const ANONYMOUS: &str = "anonymous";
-/// Below the 60 connections that a server allows one address by default.
+/// Each login has its own connection, and by default a server allows only 60 from one address.
 const LOGINS_MAX: usize = 48;
 const CREDENTIAL_BYTES_MAX: usize = 4 << 10;
 const LOGIN_IDLE_MAX: Duration = Duration::from_secs(8 * 3_600);

@@ -3,10 +3,11 @@
 //! The page sends `POST api/NAME` with a `Credentials` object as `credentials` and the call's
 //! arguments as `arguments`. The response is `{"ok": RESULT}` or `{"failure": FAILURE}`. Both have
 //! the status 200, because browsers log every other status as an error of the page. Times are
-//! milliseconds since 1970. Zxids and session ids are hexadecimal strings, because they exceed
-//! JavaScript's integers.
+//! milliseconds since 1970. Zxids and session ids are hexadecimal strings, because they are too
+//! large for JavaScript's integers.
 
-/// Declares the types of the JSON, and for tests a function that returns their declarations.
+/// Declares the types of the JSON. In tests, it also declares a function that returns their
+/// TypeScript declarations.
 macro_rules! types {
     ($($(#[$meta:meta])* $kind:ident $name:ident $body:tt)*) => {
         $(types!(@one $(#[$meta])* $kind $name $body);)*
@@ -34,8 +35,8 @@ macro_rules! types {
     };
 }
 
-/// Passes the table of all calls to a macro. A call that `writes` needs `--allow-writes`, and is
-/// logged. An `open` call needs no access token.
+/// Passes the table of all calls to a macro. A call marked `writes` needs `--allow-writes`, and is
+/// logged. A call marked `open` needs no access token.
 macro_rules! with_calls {
     ($then:ident) => {
         $then! {

@@ -23,7 +23,7 @@ pub(crate) struct Monitor(Mutex<State>);
 #[derive(Default)]
 struct State {
     members: Vec<Polled>,
-    /// The text of `/zookeeper/config`, if no member reports its configuration.
+    /// The text of `/zookeeper/config`. It is used if no member reports its configuration.
     configuration: Option<String>,
     /// By epoch.
     elections: SortedMap<i64, Election>,
@@ -96,7 +96,7 @@ impl Polled {
         let (new, serves) = (&report.status, report.status.role.is_some());
         let before = self.last.as_ref().filter(|(at, _)| self.failure.is_none() && *at < now);
         let before = before.filter(|(_, old)| old.status.role.is_some());
-        // A restart or `srst` resets the counters.
+        // There is no rate if the counter has decreased, which happens after a restart or `srst`.
         let requests_per_second = before.and_then(|(at, old)| {
             Some(new.requests.checked_sub(old.status.requests)? as f64 * 1e3 / (now - at) as f64)
         });
@@ -140,7 +140,8 @@ impl State {
         }
     }
 
-    /// ZooKeeper reports no elections, so the console notices that the epoch has changed.
+    /// Detects an election from a change of the leader's epoch, because ZooKeeper servers do not
+    /// report elections.
     fn observe_leader(&mut self, now: u64) {
         let leaders = self.members.iter().enumerate().filter(|(_, it)| it.role() == Role::Leader);
         let epochs = leaders.filter_map(|(index, it)| Some((it.fresh()?.epoch()?, index)));
@@ -160,8 +161,9 @@ impl State {
         }
     }
 
-    /// Each member reports when it resumed serving. The best witness of an election is the first
-    /// of those that had served before; later ones may only have reconnected.
+    /// Merges the members' election reports. Each report says when one member resumed serving. For
+    /// each epoch the earliest report is kept, because a later one may be from a member that merely
+    /// reconnected. Reports from members that were serving before the election take precedence.
     fn merge_reported_elections(&mut self) {
         for member in &self.members {
             for reported in member.fresh().iter().flat_map(|it| &it.status.elections) {

@@ -21,7 +21,7 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 use web::encoded;
 
-/// The host of each agent, and when the console last asked for it.
+/// The host name of each agent, and when the console last asked the agent for that name.
 #[derive(Default)]
 pub(crate) struct AgentNames(Mutex<SortedMap<usize, (Instant, Option<String>)>>);
 
@@ -130,7 +130,8 @@ pub(crate) async fn set_override(user: &User<'_>, wanted: SetOverride) -> Result
         None => notes_of_service(&wanted.service),
     };
     let (caller, mut context) = (agent(user, wanted.agent)?, wanted.context);
-    // `service` does not fetch the context of an instance without overrides.
+    // The `service` call does not fetch the context of an instance that has no overrides, so fetch
+    // it now.
     if context.is_empty() {
         let current = shapes::overrides(&caller.get(&target).await?);
         if !current.all.is_empty() {
@@ -174,8 +175,9 @@ async fn states(caller: Caller<'_>) -> Result<SortedMap<String, &'static str>> {
     Ok(list(&members).map(|member| (text(&member["Name"]), state(member))).collect())
 }
 
-/// The index of the agent on each host. An agent that is down keeps its last name, and delays only
-/// one call in [`NAME_AGE_MAX`].
+/// Maps each host to the index of its agent. An agent that is down keeps its last known host name.
+/// The console queries such an agent only once per [`NAME_AGE_MAX`], so that few calls have to wait
+/// for it.
 async fn own_agents(user: &User<'_>) -> SortedMap<String, usize> {
     let names = &user.console.agent_names.0;
     for index in 0..user.console.options.agents.len() {
@@ -186,7 +188,7 @@ async fn own_agents(user: &User<'_>) -> SortedMap<String, usize> {
         }
         let name = match tokio::time::timeout(NAME_TIME_MAX, caller.get("/v1/agent/self")).await {
             Ok(Ok::<Value, _>(own)) => Some(text(&own["Config"]["NodeName"])),
-            // The next user may have the right token.
+            // Do not cache a denial, because the next user may have the right token.
             Ok(Err(failure)) if failure.kind == FailureKind::Denied => continue,
             Ok(Err(_)) | Err(_) => known.and_then(|(_, name)| name),
         };

@@ -32,8 +32,8 @@ impl Console {
         Router::new().fallback(async move |request: Request| self.respond(request).await)
     }
 
-    /// Responds to a request below any path prefix. The request must have passed the checks of a
-    /// [`web::Web`] port, which reject other sites' pages.
+    /// Responds to a request under any path prefix. The request must already have passed the checks
+    /// of a [`web::Web`] port. Those checks reject requests from other sites' pages.
     pub async fn respond(self: Arc<Self>, request: Request) -> Response {
         let (parts, body) = request.into_parts();
         let name = match (&parts.method, parts.uri.path().rsplit_once("/api/")) {
@@ -119,7 +119,7 @@ fn without_secrets(value: &Value) -> Value {
     Value::Object(fields.iter().map(shown).collect())
 }
 
-/// JSON and `Debug` escape line breaks, so a user cannot forge a line.
+/// Logs a change. JSON and `Debug` escape line breaks, so a user cannot forge a log line.
 fn log(
     user: &User<'_>,
     peer: Option<SocketAddr>,
@@ -145,9 +145,11 @@ fn malformed(error: serde_json::Error) -> api::access::Failure {
     invalid(format!("the request is malformed: {error}"))
 }
 
-/// The credentials are in the body, so this bounds the memory that any client can occupy.
+/// The limit on concurrent large requests. It bounds the memory that unauthenticated clients can
+/// occupy: the credentials are in the body, so the body is read before they are checked.
 pub(crate) const LARGE_REQUESTS_MAX: usize = 2;
 const SMALL_REQUEST_BYTES: u64 = 64 << 10;
-/// Fits the largest export, which is escaped once more in the request.
+/// The size limit for a request. It is large enough to import the largest export, even though the
+/// export's JSON is escaped a second time in the request.
 const REQUEST_BYTES_MAX: usize = 64 << 20;
 const SILENCE_MAX: Duration = Duration::from_secs(10);

@@ -1,4 +1,4 @@
-//! The ensemble's addresses, and four-letter words to them.
+//! Holds the ensemble's addresses, and sends four-letter words to them.
 
 use client_core::{ConnectString, FRAME_SIZE_MAX_DEFAULT, Host};
 use four_letter_words::{NOT_SERVING, Word};
@@ -16,7 +16,8 @@ use tokio::net::TcpStream;
 pub struct Servers {
     pub(crate) text: String,
     pub(crate) connect: ConnectString,
-    /// The servers' `jute.maxbuffer`. They close the connection after a larger request.
+    /// The servers' `jute.maxbuffer`. A server closes the connection if it receives a larger
+    /// request.
     pub(crate) request_bytes_max: usize,
     builder: Builder,
     tls: Option<Arc<tls::Client>>,
@@ -57,7 +58,7 @@ impl Servers {
         self.builder.clone()
     }
 
-    /// Runs `work` for all servers at once, so that a dead one delays no other.
+    /// Runs `work` for all servers concurrently, so that a dead server does not delay the others.
     pub(crate) async fn each<F>(&self, work: impl Fn(Server) -> F) -> Vec<F::Output>
     where
         F: Future<Output: Send + 'static> + Send + 'static,
@@ -119,5 +120,5 @@ async fn exchange(
 
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(10);
-/// Below the interval of the polls.
+/// The timeout for one word. It is shorter than the poll interval.
 const WORD_TIME_MAX: Duration = Duration::from_millis(1_500);

@@ -1,7 +1,7 @@
 //! Shows sessions with their ephemeral znodes and watches.
 //!
-//! Four-letter words ignore ACLs. So the console shows a path from them only after the user's own
-//! session has read the path's parent.
+//! Four-letter words ignore ACLs, so they can report paths that the user may not see. The console
+//! therefore shows such a path only after the user's own session has read the path's parent.
 
 mod census;
 mod locks;
@@ -65,7 +65,8 @@ pub(crate) async fn one(user: &User<'_>, OfSession { id }: OfSession) -> Result<
     Ok(SessionDetail { hints, ..detail })
 }
 
-/// Only the member that the client is connected to knows its watches.
+/// Fetches a session's watches from the member that its client is connected to. No other member
+/// knows them.
 async fn watches(
     user: &User<'_>,
     session: &Session,

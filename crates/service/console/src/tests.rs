@@ -1,4 +1,5 @@
-//! Keeps the page's types equal to the JSON, and feeds the parsers with garbage.
+//! Checks that the page's TypeScript types match the JSON, and tests the parsers with malformed
+//! input.
 
 use crate::api;
 use ts_rs::TS;

@@ -19,7 +19,8 @@ fn server<'a>(user: &'a User<'_>) -> Result<Caller<'a>> {
 }
 
 pub(crate) async fn in_doubt(user: &User<'_>, _: Nothing) -> Result<InDoubt> {
-    // The server waits for databases that are down, which is when this view matters.
+    // Do not use `get`, whose timeout is short. The server responds slowly while a database is
+    // down, and operators need this view exactly then.
     let server = server(user)?;
     Ok(group(&server.parse(&server.send("GET", "/v1/in-doubt", String::new()).await?)?))
 }
@@ -58,7 +59,8 @@ fn group(doubts: &Value) -> InDoubt {
     }
     for branch in list(&doubts["branches"]) {
         let transaction = entry(&mut all, text(&branch["transaction"]), &branch["age_seconds"]);
-        // All steps of a transaction are one branch, which the stuck steps describe better.
+        // The server lists all steps of a transaction as one branch. Skip that branch if stuck
+        // steps are listed, because they give more detail.
         if branch["database"] == STEPS && !transaction.steps.is_empty() {
             continue;
         }
@@ -101,7 +103,8 @@ fn entry<'a>(
     entry
 }
 
-/// What will happen to a branch. Where the system will finish it, no commit by hand is offered,
+/// Describes what will happen to a branch, and returns the resolutions to offer. If the system will
+/// finish the branch by itself, a manual commit is not offered. Such a commit would be unsafe,
 /// because another branch may never have been prepared.
 fn state(branch: &Value) -> (String, Vec<Resolution>) {
     use Resolution::{Abort, Commit, Discard};

@@ -59,7 +59,7 @@ pub(crate) async fn set_acl(user: &User<'_>, wanted: SetAcl) -> Result<Stat> {
     Ok(stat.map_err(at(&path))?.into())
 }
 
-/// The version -1 would match any version.
+/// Rejects the version -1, which would match any version.
 fn checked(version: i32) -> Result<i32> {
     Some(version).filter(|version| *version != -1).ok_or_else(|| invalid("a version is required"))
 }
@@ -68,7 +68,8 @@ async fn existing(client: &Client, path: &str) -> Result<quorate_client::Stat> {
     client.exists(path).await.and_then(|stat| stat.ok_or(Error::NoNode)).map_err(at(path))
 }
 
-/// An upper bound for the size of a write. Fails if the servers would close the connection.
+/// Returns an upper bound for the size of a write. Fails if the bound exceeds the servers' request
+/// size limit, because a server would close the connection on such a request.
 fn request_bytes(
     user: &User<'_>,
     path: &str,
@@ -96,7 +97,8 @@ fn shown_acl(acl: Vec<quorate_client::Acl>) -> Vec<Acl> {
 
 fn stored_acl(path: &str, acl: Vec<Acl>) -> Result<Vec<quorate_client::Acl>> {
     let stored = |Acl { scheme, id, permissions }| {
-        // Servers show `user:x` to clients without the admin permission. No password matches it.
+        // Servers show `user:x` instead of the real digest to clients without the admin permission.
+        // Do not store that placeholder, because no password matches it.
         if scheme == "digest" && id.ends_with(":x") {
             return Err(invalid(format!(
                 "{path}: the digest in {id:?} is hidden; only a user with the admin permission \

@@ -11,7 +11,7 @@ use web::http::{Request, header};
 /// A request in flight. It yields the HTTP status and the body.
 pub type Exchange<'a> = Boxed<'a, io::Result<(u16, Vec<u8>)>>;
 
-/// An HTTP API: a remote one, or that of the agent which serves the console.
+/// An HTTP API: either a remote one, or the API of the agent that serves the console.
 pub trait Upstream: Send + Sync {
     /// The name to show.
     fn name(&self) -> String;
@@ -86,7 +86,8 @@ impl Caller<'_> {
     }
 }
 
-/// Agents explain an error in text, and transaction servers in JSON.
+/// Extracts the reason from an error response. Agents send it as plain text, and transaction
+/// servers as JSON.
 fn reason(status: u16, body: &[u8]) -> String {
     let json: serde_json::Value = serde_json::from_slice(body).unwrap_or_default();
     let explained = json["error"].as_str().or(json["Errors"][0]["What"].as_str());

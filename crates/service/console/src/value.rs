@@ -36,7 +36,7 @@ impl Value {
     }
 }
 
-/// The bytes as text, unless an editor would hide or change some of them.
+/// The bytes as text; `None` if a text editor would hide or change some of them.
 pub(crate) fn text(bytes: &[u8]) -> Option<&str> {
     let is_hidden = |c: char| c.is_control() && !matches!(c, '\n' | '\r' | '\t');
     str::from_utf8(bytes).ok().filter(|text| !text.contains(is_hidden))

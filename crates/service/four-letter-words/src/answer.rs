@@ -41,7 +41,7 @@ pub trait Source {
     fn watches_by_path(&self) -> WatchesByPath;
     /// The data for `qsts`.
     fn member_status(&self) -> MemberStatus;
-    /// The first watches of a session that is connected to this server.
+    /// The watches of a session that is connected to this server. A long list is truncated.
     fn watches_of(&self, session: SessionId) -> Vec<SessionWatch>;
     /// The trace mask.
     fn trace_mask(&self) -> i64;
@@ -53,8 +53,9 @@ pub trait Source {
     fn reset_server(&mut self);
 }
 
-/// The response to a word that the whitelist allows. `argument` is the [`Word::argument_size`]
-/// bytes that followed the word. A shorter argument is padded with leading zeros.
+/// The response to a word that the whitelist allows. `argument` holds the bytes that followed the
+/// word, and its expected length is [`Word::argument_size`]. A shorter argument is padded with
+/// leading zeros.
 pub fn answer(word: Word, argument: &[u8], source: &mut impl Source) -> String {
     if word.needs_serving() && source.mode().is_none() {
         let newline = if word == Word::Hash { "" } else { "\n" };

@@ -43,9 +43,9 @@ pub struct Conf {
 /// The lines of `conf` that only a member of an ensemble has.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberConf {
-    /// Ticks that a follower has to connect and synchronize.
+    /// How many ticks a follower may take to connect and synchronize.
     pub init_limit: i64,
-    /// Ticks that a follower may be behind.
+    /// How many ticks a follower may lag behind.
     pub sync_limit: i64,
     /// The election ports, one for each address of the server.
     pub election_ports: Vec<u16>,

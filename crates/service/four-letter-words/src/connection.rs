@@ -117,8 +117,8 @@ impl fmt::Display for Connection {
     }
 }
 
-/// A peer's address as Java prints it: a slash, then dotted IPv4 (also for a mapped address), or
-/// eight groups in brackets.
+/// A peer's address as Java prints it: a slash, followed by either a dotted IPv4 address or eight
+/// IPv6 groups in brackets. An IPv4-mapped address is printed as IPv4.
 #[must_use]
 pub fn java_address(address: SocketAddr) -> String {
     let port = address.port();

@@ -1,9 +1,9 @@
-//! `qsts` and `qwch`, which ZooKeeper does not have. Their responses are JSON.
+//! The words `qsts` and `qwch`, which are Quorate extensions. Their responses are JSON.
 
 use serde::{Deserialize, Serialize};
 
 /// The response to `qsts`: a server's state, with or without a quorum. Later releases may add
-/// fields. Those that are optional are missing on a standalone server, or if they do not apply.
+/// fields. Optional fields are missing on a standalone server, and wherever else they do not apply.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct MemberStatus {
@@ -23,7 +23,7 @@ pub struct MemberStatus {
     pub is_vote_suspended: bool,
     /// The voters that the current election is waiting for.
     pub missing_voters: Vec<i64>,
-    /// Why the server has stopped serving, if it is not serving.
+    /// If the server is not serving, the reason why it stopped.
     pub cause: Option<String>,
     /// The committed configuration, in the format of `/zookeeper/config`.
     pub membership: Option<String>,
@@ -37,7 +37,7 @@ pub struct MemberStatus {
     pub zxid: String,
     /// The number of requests received.
     pub requests: u64,
-    /// The number of requests whose latency was measured, and the sum of their milliseconds.
+    /// The number of requests whose latency was measured, and their total latency in milliseconds.
     pub latency: (u64, u64),
     /// The number of client connections.
     pub connections: u64,
@@ -53,13 +53,14 @@ pub struct MemberStatus {
     pub disk_used_bytes: Option<u64>,
     /// The free space for snapshots or for logs, whichever is less.
     pub disk_free_bytes: Option<u64>,
-    /// When the first certificate of the client and quorum ports expires, in seconds since 1970.
+    /// The earliest expiry time among the certificates of the client and quorum ports, in seconds
+    /// since 1970.
     pub certificate_expiry: Option<i64>,
     /// The last epochs in which this process has served, oldest first.
     pub elections: Vec<Election>,
 }
 
-/// The start of a member's service in an epoch.
+/// Records that a member started serving in an epoch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Election {
@@ -69,9 +70,11 @@ pub struct Election {
     pub epoch: i64,
     /// The leader's id.
     pub leader: i64,
-    /// Why the member had stopped serving; `None` if it had just started.
+    /// Why the member had stopped serving before this epoch; `None` if the process had just
+    /// started.
     pub cause: Option<String>,
-    /// For how long the member had not served; `None` if it had just started.
+    /// How long the member was not serving before this epoch; `None` if the process had just
+    /// started.
     pub unavailable_ms: Option<u64>,
 }
 

@@ -1,5 +1,5 @@
-//! `wchs`, `wchc` and `wchp`: data watches only, because ZooKeeper omits child watches from these
-//! words.
+//! `wchs`, `wchc` and `wchp`. They report only data watches, because ZooKeeper omits child watches
+//! from these words.
 
 use std::fmt;
 

@@ -67,8 +67,8 @@ impl Word {
         Word::ALL.iter().copied().find(|word| word.name().as_bytes() == bytes)
     }
 
-    /// The number of bytes that follow the word. `stmk` takes the trace mask, and `qwch` a
-    /// session id, as eight big-endian bytes.
+    /// The number of bytes that follow the word. `stmk` is followed by the trace mask, and `qwch`
+    /// by a session id; each is eight bytes, big-endian.
     #[must_use]
     pub const fn argument_size(self) -> usize {
         if matches!(self, Word::Stmk | Word::Qwch) { 8 } else { 0 }

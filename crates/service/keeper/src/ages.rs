@@ -2,8 +2,8 @@
 //!
 //! A znode's `mtime` is taken from the wall clock of the member that accepted the write. If that
 //! clock is behind, the znode looks older than it is and would expire early. Each member of an
-//! ensemble therefore records marks, which pair a zxid with the time at which the member applied
-//! it, and derives ages from these marks. The ages are lower bounds.
+//! ensemble therefore derives ages from its own marks instead. A mark is a zxid together with the
+//! time at which the member applied that zxid. The resulting ages are lower bounds.
 
 use base::{Time, WallTime, Zxid};
 use std::time::Duration;
@@ -32,8 +32,9 @@ impl Ages {
 
     /// Whether the write with this zxid and `mtime` is certainly more than `limit_ms` old.
     ///
-    /// A member has no marks from before its start, so the wall clock is used too, with a margin
-    /// for skew. Otherwise restarts could keep a znode with a long TTL alive indefinitely.
+    /// A member has no marks from before it started. If it relied on marks alone, repeated restarts
+    /// could keep a znode with a long TTL alive indefinitely. This method therefore also checks
+    /// `mtime` against the wall clock, with a margin for skew.
     pub(crate) fn is_older(
         &self,
         (zxid, mtime): (Zxid, WallTime),
@@ -46,8 +47,8 @@ impl Ages {
             || wall.0.saturating_sub(mtime.0) > limit_ms.saturating_add(SKEW_MAX_MS)
     }
 
-    /// Saves memory by dropping each mark whose two neighbours are close together in time, relative
-    /// to their age.
+    /// Drops marks to save memory. A mark is dropped if the time between its two neighbours is
+    /// small compared with their age.
     fn thin(&mut self, now: Time) {
         let mut kept: Vec<(Zxid, Time)> = Vec::new();
         for mark in self.marks.drain(..) {
@@ -64,8 +65,8 @@ impl Ages {
 
 /// No znode expires early as long as the members' wall clocks differ by less than this.
 const SKEW_MAX_MS: i64 = 3_600_000;
-/// Dropping marks makes an age too low by at most `1 / PRECISION` of its true value. With this
-/// value, a year of marks takes less than 100 KiB.
+/// When marks are dropped, a computed age can be too low, by at most `1 / PRECISION` of the true
+/// age. With this precision, a year of marks takes less than 100 KiB.
 const PRECISION: u32 = 128;
 const MARKS_BETWEEN_THINNINGS: usize = 1024;
 

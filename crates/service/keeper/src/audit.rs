@@ -1,13 +1,12 @@
 //! Audit logging of writes. The server that the client is connected to records each write when it
 //! responds.
 //!
-//! The transaction alone is not enough: a failed transaction has no path, and no transaction has
-//! the client's user names. A note is therefore kept for each write that is prepared or forwarded.
-//! A connection's writes are answered in order, so its notes are consumed in order. A write is
-//! recorded even if its connection has closed.
-//! Source: ZooKeeper's `AuditHelper` and `DataTree.deleteNodes`. Deviations: password hashes are
-//! omitted from ACLs, and deletions of ephemeral znodes are not recorded again when a restarted
-//! server replays its log.
+//! An audit record cannot be built from the transaction alone: a failed transaction has no path,
+//! and transactions never contain the client's user names. A note is therefore kept for each write
+//! that is prepared or forwarded. A connection's writes are answered in order, so its notes are
+//! consumed in order. A write is recorded even if its connection has closed. Source: ZooKeeper's
+//! `AuditHelper` and `DataTree.deleteNodes`. Deviations: password hashes are omitted from ACLs, and
+//! deletions of ephemeral znodes are not recorded again when a restarted server replays its log.
 
 use crate::submission::{Ids, Submission};
 use base::{ConnectionId, SessionId};
@@ -257,8 +256,8 @@ fn details(op: OpCode, mut body: Reader<'_>) -> Option<Details> {
     }
 }
 
-/// The paths of a multi's creates, with their types. ZooKeeper records no type for a TTL znode in a
-/// multi.
+/// The path and znode type of each create in a multi. ZooKeeper does not record the type of a TTL
+/// znode in a multi.
 fn creates(body: Reader<'_>) -> Option<Vec<(String, &'static str)>> {
     let mut creates = Vec::new();
     let mut ops = MultiIter::new(body);

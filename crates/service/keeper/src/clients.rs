@@ -3,8 +3,8 @@
 use crate::Connection;
 use base::{ConnectionId, Time};
 
-/// The client connections of this server, as seen by the member's half of the service. Its methods
-/// are called only while the tree cannot change.
+/// This server's client connections, as the keeper sees them. The methods are called only while the
+/// tree cannot change.
 pub trait Clients {
     /// Runs `act` on a connection, if it still exists. The implementation then sends the
     /// connection's output and checks again whether the connection accepts more input.

@@ -7,8 +7,8 @@ use wire::quorum::Rules;
 
 /// The settings of the service. They do not change while it runs.
 ///
-/// Every read request accesses the settings, so the struct is aligned to a pair of cache lines to
-/// avoid false sharing with adjacent data.
+/// Every read request accesses the settings. To avoid false sharing with adjacent data, the struct
+/// is aligned to a pair of cache lines.
 #[derive(Clone, Debug)]
 #[repr(align(128))]
 pub struct Config {
@@ -21,8 +21,8 @@ pub struct Config {
     /// The longest session timeout that a client can negotiate (`maxSessionTimeout`). The ephemeral
     /// znodes of a crashed client can remain for this long.
     pub session_timeout_max: Duration,
-    /// Whether new sessions are local to this member, which saves two writes per session. It makes
-    /// no difference on a standalone server, which knows all sessions anyway.
+    /// Whether new sessions are local to this member. A local session saves two writes. The setting
+    /// makes no difference on a standalone server, which knows all sessions anyway.
     pub local_sessions: LocalSessions,
     /// How long this member must be without a quorum before it serves reads to clients that accept
     /// a read-only server. `None` disables read-only mode.
@@ -88,7 +88,8 @@ pub enum LocalSessions {
 pub struct ReaperConfig {
     /// The time between two scans.
     pub interval: Duration,
-    /// The maximum number of deletions per minute, so that client writes are not delayed.
+    /// The maximum number of deletions per minute. The limit keeps deletions from delaying client
+    /// writes.
     pub per_minute_max: u32,
     /// The age at which a container that never had a child is deleted; `None` keeps it.
     pub never_used: Option<Duration>,

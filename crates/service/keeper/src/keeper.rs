@@ -1,18 +1,19 @@
-//! The member's half of the service: it submits requests for ordering, applies the delivered
-//! transactions, and replies to the clients.
+//! The half of the service that belongs to the member rather than to a connection. It submits
+//! requests for ordering, applies the delivered transactions, and replies to the clients.
 //!
 //! The engine determines the member's role:
 //! - The *primary* turns requests into transactions, whether they are from its own clients or
 //!   forwarded by replicas. It also expires sessions.
 //! - A *replica* forwards its clients' writes, and replies when it applies their transactions.
-//! - An *active* member proposes its own clients' writes, as all other members do; there is no
-//!   primary. Every member executes a write when it is delivered.
+//! - An *active* member belongs to an ensemble without a primary, in which each member proposes its
+//!   own clients' writes. Every member executes a write when it is delivered.
 //! - *Without a quorum* a member serves no clients. After a delay it can serve reads to clients
 //!   that accept a read-only server.
 //!
 //! Invariants: every write that was prepared or forwarded is answered exactly once, in session
-//! order, or its connection is closed. While the journal works, no write is answered before it is
-//! delivered. A member that leaves a role closes the connections that it had in that role.
+//! order, unless its connection is closed. As long as the journal has not failed, no write is
+//! answered before it is delivered. A member that leaves a role closes the connections that it had
+//! in that role.
 
 mod active;
 mod apply;
@@ -294,8 +295,8 @@ impl Keeper {
         }
     }
 
-    /// Sets whether this active member expires sessions and deletes expired znodes. One member does
-    /// this for the whole ensemble.
+    /// Sets whether this active member expires sessions and deletes expired znodes. Only one member
+    /// does this, on behalf of the whole ensemble.
     pub fn keep_time(&mut self, keeps_time: bool, now: Time) {
         if let Serving::Active(active) = &mut self.role {
             active.keep_time(&mut self.service, keeps_time, now);
@@ -392,9 +393,9 @@ impl Keeper {
         self.read_only_if_due(now);
     }
 
-    /// Records that everything in the tree was written by `now`. The ages of TTL znodes are derived
-    /// from these records. [`Keeper::expire`] makes one too, but on a replica the caller must call
-    /// this method on each heartbeat.
+    /// Records that everything in the tree was written no later than `now`. The ages of TTL znodes
+    /// are derived from these records. [`Keeper::expire`] makes such a record too. On a replica,
+    /// the caller must call this method on each heartbeat.
     pub fn note_time(&mut self, tree: &Tree, now: Time) {
         if let Some(ages) = &mut self.service.ages {
             ages.note(tree.last_zxid(), now);

@@ -1,4 +1,5 @@
-//! The ZooKeeper service on top of one total order and one tree: sessions, requests and watches.
+//! The ZooKeeper service: sessions, requests and watches, built on a totally ordered log and a tree
+//! of znodes.
 //!
 //! It has two halves, and neither does I/O:
 //! - A [`Connection`] processes the requests of one client. It serves reads directly from the tree,
@@ -10,7 +11,7 @@
 //! # Invariants
 //!
 //! - Each request gets one reply, in request order.
-//! - A watch event is sent before any reply that shows its change.
+//! - A watch event is sent before any reply that reflects the change that triggered the event.
 //! - A write is not acknowledged before the engine has delivered it.
 //! - A failed request leaves no pending change behind.
 //! - A member closes its client connections when it changes its role. The exception is a standalone

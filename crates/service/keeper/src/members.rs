@@ -18,6 +18,6 @@ pub struct Members {
     pub knows_groups: bool,
 }
 
-/// Returns the membership if this member is the primary of an ensemble. Only called for a
-/// reconfiguration.
+/// A callback that returns the membership if this member is the primary of an ensemble. It is
+/// called only for a reconfiguration.
 pub type AskMembers<'a> = &'a dyn Fn() -> Option<Members>;

@@ -2,8 +2,8 @@
 //! executes requests.
 //!
 //! These settings are replicated state: a log entry sets them, and the tree stores them. A member's
-//! configuration file only states which settings the member wants. Replaying a request therefore
-//! gives its original result, whatever the file contains today.
+//! configuration file only states which settings the member wants. Because the settings come from
+//! the log, replaying a request gives its original result, even if the file has changed since.
 
 use crate::Config;
 use jute::{Reader, put_string};
@@ -94,7 +94,7 @@ impl Config {
         ]
     }
 
-    /// This configuration with these [`Config::rules`] in place of its own.
+    /// Returns a copy of this configuration whose [`Config::rules`] are replaced by `rules`.
     ///
     /// # Errors
     /// The first setting that this release does not know.
@@ -136,13 +136,14 @@ impl Config {
 }
 
 /// The latest version of the request semantics that this release knows. A release that changes what
-/// a request does increments this number, and keeps the old behaviour while a lower version is in
-/// force. Like any setting, the new version takes effect when all running members request it.
+/// a request does must increment this number, and keep the old behaviour while a lower version is
+/// in force. Like any setting, the new version takes effect once all running members ask for it.
 const REQUESTS_VERSION: u32 = 1;
 
 pub(crate) const RECONFIG: &str = "reconfigEnabled";
-/// Each member takes this setting from its own file, because it does not affect the result of any
-/// request. It is listed in `Config::rules` only because older releases compare it.
+/// Each member takes this setting from its own file, because the setting does not affect the result
+/// of any request. It is listed in `Config::rules` only because older releases compare it between
+/// members.
 pub(crate) const DIGEST: &str = "digest.enabled";
 
 const ORIGIN: &str = "origin ";

@@ -15,7 +15,7 @@ pub type Ids = Arc<Vec<Id>>;
 /// A request that a connection cannot answer from the tree, and hands to the keeper.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ask {
-    /// Order a write of the session, with this operation.
+    /// Add a write of the session to the total order. The `OpCode` is the type of the write.
     Write(OpCode),
     /// Open a session.
     Open {

@@ -333,7 +333,7 @@ fn client_that_reads_no_replies_is_paused() {
 
 #[test]
 fn client_that_does_not_read_its_events_is_disconnected() {
-    // With the 32 other bytes of its frame, each event takes 1 MiB.
+    // The rest of an event's frame has 32 bytes, so with this path each event takes exactly 1 MiB.
     let path = "/".repeat((1 << 20) - 32);
     let fitting = OUTBOX_MAX_BYTES >> 20;
     for (sent, is_closed, received) in [(fitting, false, fitting), (fitting + 1, true, 0)] {

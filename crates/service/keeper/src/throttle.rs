@@ -24,7 +24,7 @@ pub struct ThrottleConfig {
     pub drop_increase: f64,
     /// How much the probability falls when the bucket has enough tokens again.
     pub drop_decrease: f64,
-    /// The probability falls while at most this share of the bucket is used.
+    /// The drop probability falls as long as the used fraction of the bucket is at most this value.
     pub decrease_ratio: f64,
 }
 
@@ -59,8 +59,9 @@ impl ConnectThrottle {
             return true;
         }
         self.fill(now);
-        // Adjust the drop probability before the random draw. At a probability of 1 the code after
-        // the draw never runs, so an adjustment there could never lower it again.
+        // Adjust the drop probability before the random draw, not after it. At a probability of 1,
+        // the draw rejects every request. An adjustment placed after the draw would then never run,
+        // and the probability would stay at 1.
         self.adjust(now);
         if self.drop_probability > 0.0 && self.draw() < self.drop_probability {
             return false;

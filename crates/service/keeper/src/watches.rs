@@ -1,10 +1,9 @@
 //! The watch table: which connections are notified of changes at which paths.
 //!
-//! A watch is one bit per (path, connection, mode) in one of two managers: data (getData, exists,
-//! addWatch) and child (getChildren, persistent addWatch). Watches belong to a connection and are
-//! removed with it.
-//! Invariant: a path is in a connection's index if and only if the connection is in the path's
-//! entry.
+//! A watch is one bit per (path, connection, mode). It is stored in one of two managers: the data
+//! manager (getData, exists, addWatch) or the child manager (getChildren, persistent addWatch).
+//! Watches belong to a connection and are removed with it. Invariant: a path is in a connection's
+//! index if and only if the connection is in the path's entry.
 
 use base::ConnectionId;
 use metrics::{Distribution, Metrics};
@@ -53,8 +52,8 @@ struct Manager {
     connections: FxHashMap<ConnectionId, SortedSet<Arc<str>>>,
     /// The number of (path, connection) pairs.
     watches: usize,
-    /// The number of recursive watches. If there are none, an event needs no lookup at the
-    /// ancestors of its path.
+    /// The number of recursive watches. If there are none, an event does not need to look for
+    /// watches on the ancestors of its path.
     recursive: usize,
 }
 
@@ -134,7 +133,8 @@ impl Watches {
         self.child.remove_connection(connection);
     }
 
-    /// The connections that get this event for `path`, each once. One-shot watches are removed.
+    /// Returns the connections that get this event for `path`, without duplicates. One-shot watches
+    /// are removed.
     pub fn triggered(&mut self, event: EventType, path: &str) -> &[ConnectionId] {
         self.hit.clear();
         if self.is_empty() {
@@ -381,8 +381,8 @@ fn count_and_dedup(hit: &mut Vec<ConnectionId>, from: usize, count: &mut Distrib
         hit.sort_unstable();
         hit.dedup();
     }
-    // Only the first manager (data) has recursive watches, so the second (child) adds no connection
-    // twice.
+    // Only the data manager, which runs first, has recursive watches. The child manager therefore
+    // never adds a connection twice.
     let triggered = if from == 0 { hit.len() } else { of_second };
     if triggered > 0 {
         count.record(triggered as u64);

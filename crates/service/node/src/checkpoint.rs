@@ -1,7 +1,8 @@
-//! Decides when a snapshot is due: after a number of transactions or of log bytes. Both limits are
-//! randomized, so that the servers of an ensemble do not all write snapshots at the same time. A
-//! snapshot is skipped if another is in progress, or if the last one ended so recently that the
-//! server would spend more than a fifth of its time writing snapshots.
+//! Decides when a snapshot is due: after a certain number of transactions, or a certain number of
+//! log bytes. Both limits are randomized, so that the servers of an ensemble do not all write
+//! snapshots at the same time. A snapshot is skipped if another is in progress. It is also skipped
+//! if the previous one ended too recently, so that the server spends at most a fifth of its time
+//! writing snapshots.
 
 use base::{Rng, Time};
 
@@ -98,7 +99,7 @@ impl Snapshots {
     }
 }
 
-/// The pause after a snapshot, as a multiple of the time that it took.
+/// The pause after a snapshot, as a multiple of the snapshot's duration.
 const REST: u32 = 4;
 
 #[cfg(test)]

@@ -1,9 +1,9 @@
 //! The inputs and outputs of a member: the events that its host reports, and the commands that the
 //! host must perform.
 //!
-//! Connections, ports and addresses are the engine's concepts, so see the [`broadcast`] contract
-//! for [`LinkId`], [`Channel`] and [`Addresses`]. That contract also describes the inputs and
-//! outputs that have the same names there and here. There is one difference: the member itself
+//! Connections, ports and addresses ([`LinkId`], [`Channel`] and [`Addresses`]) are the engine's
+//! concepts, so they are described in the [`broadcast`] contract. That contract also describes
+//! every input and output that has the same name here. There is one difference: the member itself
 //! holds back frames that must wait for the disk, so the host sends each [`Output::Send`]
 //! immediately.
 
@@ -29,7 +29,7 @@ pub enum Input {
         /// The wall time.
         wall: WallTime,
     },
-    /// Every record up to this one is on the disk.
+    /// Every record up to and including `upto` is on the disk.
     Durable {
         /// The last durable record.
         upto: Lsn,
@@ -95,7 +95,8 @@ pub enum Input {
         /// The last entries before the requested position, without gaps.
         recent: Vec<(Zxid, Item)>,
     },
-    /// The files on disk cannot reproduce the position that [`Output::Reload`] asked for.
+    /// The tree at the position that [`Output::Reload`] asked for cannot be rebuilt from the files
+    /// on disk.
     ReloadFailed {
         /// The reason, for the log.
         reason: String,
@@ -170,7 +171,7 @@ pub enum Output {
         from: u64,
     },
     /// The engine's own log now begins after this slot. A durable snapshot covers everything up to
-    /// it, so the host may remove earlier slots.
+    /// the slot, so the host may remove earlier slots.
     Base {
         /// The record's number.
         lsn: Lsn,
@@ -232,13 +233,14 @@ pub enum Output {
         link: LinkId,
     },
     /// A tree from another member has replaced this member's tree, and a snapshot of the new tree
-    /// is about to be taken. From now on, the host must write nothing more from the old tree.
+    /// is about to be taken. From now on, the host must not write anything that belongs to the old
+    /// tree.
     BeginInstall {
         /// The zxid of the new tree.
         at: Zxid,
     },
-    /// The snapshot of the new tree is complete. Remove log entries and snapshots at later
-    /// positions, which belong to the old history.
+    /// The snapshot of the new tree is complete. Remove the log entries and snapshots at positions
+    /// after `at`, because they belong to the old history.
     Install {
         /// The zxid of the new tree.
         at: Zxid,

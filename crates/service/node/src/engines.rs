@@ -74,7 +74,7 @@ pub trait StartEngine: fmt::Debug + Send + Sync {
     fn start(&self, beginning: Beginning<'_>) -> Result<Box<dyn MemberEngine>, RecoverError>;
 }
 
-/// An engine's startup inputs. The fields that it needs depend on its storage
+/// An engine's startup inputs. Which fields an engine needs depends on its storage
 /// ([`broadcast::Store`]).
 #[allow(missing_debug_implementations)]
 pub struct Beginning<'a> {
@@ -86,8 +86,8 @@ pub struct Beginning<'a> {
     pub current_epoch: i64,
     /// With a transaction log: its last entries, without a gap.
     pub recent: Vec<(Zxid, Item)>,
-    /// With a transaction log: whether the member has lost its log, and so also the record of its
-    /// promises.
+    /// With a transaction log: whether the member has lost its log, and with it the epochs that it
+    /// promised to follow.
     pub is_lost: bool,
     /// With a journal: everything that the engine stored there.
     pub log: Log,
@@ -101,22 +101,23 @@ pub struct Beginning<'a> {
     pub out: &'a mut Vec<Output>,
 }
 
-/// A running engine, with the queries that a member needs beyond the contract. The defaults are
-/// those of a standalone server.
+/// A running engine, with the queries that a member needs in addition to the `broadcast` contract.
+/// The default implementations are those of a standalone server.
 pub trait MemberEngine:
     Machine<Input = broadcast::Input, Output = Output> + fmt::Debug + Send
 {
-    /// Whether the engine orders transactions or requests. [`Order::Requests`] documents what the
-    /// service then needs, and which further methods of this trait apply.
+    /// Whether the engine orders transactions or requests. If it orders requests, see
+    /// [`Order::Requests`] for what the service needs, and for which further methods of this trait
+    /// apply.
     fn order(&self) -> Order {
         Order::Transactions
     }
 
     /// For an engine that orders requests: whether this member expires sessions and TTL nodes for
-    /// the ensemble. One member in each connected group of members does this, for example the one
-    /// with the lowest id. Its engine polls the other members for session activity
-    /// ([`Output::HeartbeatDue`]) several times per tick. If two members briefly both expire
-    /// sessions, the only harm is that a session may expire early.
+    /// the ensemble. In each group of members that can reach each other, one member has this duty,
+    /// for example the one with the lowest id. That member's engine polls the others for session
+    /// activity ([`Output::HeartbeatDue`]) several times per tick. If two members briefly both
+    /// expire sessions, the only harm is that a session may expire early.
     fn keeps_time(&self) -> bool {
         true
     }
@@ -125,7 +126,7 @@ pub trait MemberEngine:
     /// reconfiguration request. Every member gets this call once per reconfiguration, in order. The
     /// engine may already have delivered later entries.
     ///
-    /// After a start or a snapshot, the tree determines the members ([`shown`]).
+    /// After a start or a snapshot, the membership is taken from the tree ([`shown`]).
     fn reconfigured(&mut self, members: &Membership) {
         let _ = members;
     }
@@ -154,8 +155,8 @@ pub trait MemberEngine:
         None
     }
 
-    /// Passes the engine the decision of a two-server ensemble's oracle: whether this server may
-    /// continue alone. Only for engines with an oracle ([`broadcast::Capabilities::has_oracle`]).
+    /// Tells the engine whether the oracle of a two-server ensemble lets this server continue
+    /// alone. Only for engines with an oracle ([`broadcast::Capabilities::has_oracle`]).
     fn oracle_says(&mut self, now: Time, may_go_on: bool, out: &mut Vec<Output>) {
         let _ = (now, may_go_on, out);
     }
@@ -177,7 +178,8 @@ pub trait MemberEngine:
         false
     }
 
-    /// Sets the content of this member's configuration file, for comparison with its peers'.
+    /// Passes the content of this member's configuration file to the engine, for comparison with
+    /// the files of its peers.
     fn set_file(&mut self, members: &Membership, settings: Vec<String>, out: &mut Vec<Output>) {
         let _ = (members, settings, out);
     }
@@ -263,7 +265,7 @@ pub trait StoppedLog {
     }
 
     /// The valid transactions that follow the snapshot. The whole log is treated as decided,
-    /// because an offline tool cannot determine which entries are.
+    /// because an offline tool cannot tell decided entries from undecided ones.
     fn items(
         &self,
         me: NodeId,
@@ -278,8 +280,8 @@ pub trait StoppedLog {
         Ok(entries.filter(|(at, _)| *at > log.applied).collect())
     }
 
-    /// The registers (named values) for a new log that starts from an imported tree in this period.
-    /// Only members with the same `history` accept each other.
+    /// The registers (named values) for a new log that starts from an imported tree. `period` is
+    /// the period in which the log starts. Only members with the same `history` accept each other.
     fn registers(&self, period: u64, history: u64) -> Vec<(&'static str, i64)>;
 }
 

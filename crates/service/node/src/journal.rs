@@ -2,9 +2,9 @@
 //!
 //! The host passes the member's outputs to a [`Recorder`] in order, and reports the progress of
 //! [`Recorder::commit`] back to the member. Guarantee: a record is reported durable only after an
-//! fsync, and nothing is written after the first failure. Where the records go depends on the
-//! engine: to ZooKeeper's transaction log and its companion files, or to a journal of slots
-//! (entries keyed by log index).
+//! fsync, and nothing is written after the first failure. Depending on the engine, the records go
+//! either to ZooKeeper's transaction log and its companion files, or to a journal of slots. A slot
+//! is an entry keyed by its log index.
 
 mod memory;
 mod slots;
@@ -110,7 +110,7 @@ pub enum Chore<D> {
 /// The result of a [`Chore`].
 #[derive(Debug)]
 pub enum ChoreDone<F> {
-    /// The preallocated space, or the error. Without preallocation the log is only slower.
+    /// The preallocated space, or the error. After an error the log still works, but more slowly.
     Ahead(Result<Ahead<F>, Error>),
     /// The number of files removed, or the error.
     Removal(Result<u64, Error>),
@@ -134,8 +134,8 @@ impl<D: Disk> Recorder<D> {
         Recorder::on(Store::Txns(Box::new(Txns::new(log, None))))
     }
 
-    /// A recorder for a member that uses ZooKeeper's files. It writes entries and the member's
-    /// promises to other members.
+    /// Creates a recorder for a member that uses ZooKeeper's files. It stores log entries, and the
+    /// epochs that the member has promised to follow.
     #[must_use]
     pub fn of_member(log: TxnLog<D>, files: JournalFiles<D>) -> Recorder<D> {
         Recorder::on(Store::Txns(Box::new(Txns::new(log, Some(files)))))
@@ -182,9 +182,10 @@ impl<D: Disk> Recorder<D> {
         Ok(None)
     }
 
-    /// Replaces everything on disk with a tree received from another member. The tree's snapshot is
-    /// written first. After that, the durable records at later positions and the log that produced
-    /// the old tree are invalid. Nothing from the old tree may be written afterwards.
+    /// Replaces everything on disk with a tree received from another member. The new tree's
+    /// snapshot is written first. From then on the old tree's log is invalid, and so are all
+    /// durable records at positions after the new tree's zxid. Nothing from the old tree may be
+    /// written afterwards.
     ///
     /// # Errors
     /// If the disk fails. The host must then report [`crate::Input::DiskFailed`], and the journal
@@ -234,7 +235,7 @@ impl<D: Disk> Recorder<D> {
     /// already durable. Another thread performs the job; pass its result to [`Recorder::end_sync`].
     ///
     /// # Errors
-    /// If the records may not all have been written. The write is never retried, with the exception
+    /// If some of the records may not have been written. The write is never retried, except as
     /// described at [`Recorder::commit`].
     ///
     /// # Panics
@@ -263,8 +264,8 @@ impl<D: Disk> Recorder<D> {
             Store::Slots(slots) => drop(slots.journal.end_sync(done)?),
             Store::Memory(_) => {}
         }
-        // Report only the records that the job covers, although an output performed while the job
-        // ran may have made later records durable too.
+        // Report only the records that the job covers. Later records may be durable too, because of
+        // an output that was performed while the job ran, but they are not reported here.
         self.durable = self.syncing.take().unwrap_or(self.durable);
         Ok(Progress::Durable(self.durable))
     }
@@ -272,10 +273,10 @@ impl<D: Disk> Recorder<D> {
     /// Makes all appended records durable, with one write and one fsync.
     ///
     /// # Errors
-    /// If the records may not be durable. The commit is never retried, because after a failed fsync
-    /// the system may have dropped the data and report success the next time. The exception is a
-    /// [transient error](storage::Error::may_pass): then nothing was written, and the next commit
-    /// tries again.
+    /// If the records may not be durable. The commit is never retried: after a failed fsync, the
+    /// operating system may drop the data and still report success for the next fsync. The
+    /// exception is a [transient error](storage::Error::may_pass). It means that nothing was
+    /// written, so the next commit tries again.
     ///
     /// # Panics
     /// If a sync job is in progress.

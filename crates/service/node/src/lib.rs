@@ -17,8 +17,7 @@
 //! # Invariants
 //!
 //! - A member never applies a transaction before it is durable.
-//! - During a [`migration`], either the old data or the migrated data is valid, never both and
-//!   never neither.
+//! - At every point of a [`migration`], exactly one of the old data and the migrated data is valid.
 
 mod checkpoint;
 mod contract;

@@ -55,7 +55,7 @@ pub struct Start {
     pub replayed: bool,
     /// The highest epoch that the member promised to follow; 0 on a standalone server.
     pub accepted_epoch: i64,
-    /// The epoch whose initial history the member has; 0 on a standalone server.
+    /// The epoch of the leader with which the member last synchronized; 0 on a standalone server.
     pub current_epoch: i64,
     /// The last entries of the member's log, without gaps.
     pub recent: Vec<(Zxid, Item)>,
@@ -96,15 +96,15 @@ pub struct Member<S> {
     wall: WallTime,
     /// No session expires before this time.
     expiry_not_before: Time,
-    /// Requests that connections submitted while they received replies. A reply can unblock the
-    /// next request.
+    /// Requests that connections submitted as a result of receiving replies. A reply can unblock
+    /// the connection's next request.
     follow_up: Submissions,
     /// An empty batch, which the host takes to reuse its allocation.
     spare: Submissions,
     /// The service's pending output for the engine and for other members.
     outgoing: Outgoing,
-    /// Messages from replicas that the service has not handled yet, because it is not yet the
-    /// primary.
+    /// Messages from replicas that the service has not handled yet, because this member is not yet
+    /// the primary.
     messages: Vec<Message>,
     engine_out: Vec<broadcast::Output>,
     events: Vec<Event>,
@@ -186,9 +186,9 @@ impl<S: Shared> Member<S> {
         &self.keeper
     }
 
-    /// Prevents sessions from expiring before this time. A host that could not read from its
-    /// clients for a while must call this, or the member would expire sessions whose pings are
-    /// still unread.
+    /// Prevents sessions from expiring before this time. The host must call this after a period in
+    /// which it could not read from its clients. Otherwise the member would expire sessions whose
+    /// pings have arrived but were not read yet.
     pub fn hold_expiry(&mut self, until: Time) {
         self.expiry_not_before = until;
     }
@@ -207,10 +207,10 @@ impl<S: Shared> Member<S> {
         self.take_events(out);
     }
 
-    /// Defers applying committed entries until [`Member::apply_deferred`], so that the host can
-    /// first send the messages and fsync the records that the next inputs produce. This helps when
-    /// members pass a token: while the token holder applies entries, all other members wait. A new
-    /// view also ends the deferral.
+    /// Defers applying committed entries until [`Member::apply_deferred`]. The next inputs may
+    /// produce messages and records; the host can then send those messages and fsync those records
+    /// before any entries are applied. This helps when members pass a token, because all other
+    /// members wait while the token holder applies entries. A new view also ends the deferral.
     pub fn defer_applying(&mut self) {
         self.defers = true;
     }
@@ -319,8 +319,9 @@ impl<S: Shared> Member<S> {
     fn settle(&mut self, now: Time, out: &mut Vec<Output>) {
         loop {
             if self.order == Order::Requests {
-                // Handle the engine's outputs before proposing anything else. They may include a
-                // new view, which voids the proposals made before it but not those made after it.
+                // Handle the engine's outputs before proposing anything else. The outputs may
+                // announce a new view, which voids all earlier proposals. A proposal made after the
+                // view began must not be mistaken for one of those.
                 self.perform_engine(now, out);
                 self.keeper.keep_time(self.engine.keeps_time(), now);
             }

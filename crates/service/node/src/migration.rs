@@ -1,23 +1,26 @@
 //! Migrates a stopped member's data from one engine to another. The tree, its sessions and its ACLs
 //! are unchanged.
 //!
-//! A migration to Raft writes a snapshot of everything in ZooKeeper's files, and a journal whose
-//! log begins after that snapshot. The last zxid becomes both the index and the position of the
-//! log's base, and the zxid's epoch becomes the term. Members with the same state therefore get the
-//! same base and the same history number (`raft::HISTORY`), and accept each other.
+//! A migration to Raft writes two things: a snapshot of everything in ZooKeeper's files, and a
+//! journal whose log begins after that snapshot. The last zxid becomes both the index and the
+//! position of the log's base, and the zxid's epoch becomes the term. Members with the same state
+//! therefore get the same base and the same history number (`raft::HISTORY`), and accept each
+//! other.
 //!
 //! A migration to ZooKeeper's files writes a snapshot of everything in Raft's files, including
 //! uncommitted entries. The new epoch is the last term or the epoch of the last zxid, whichever is
-//! higher, so that an election prefers the same member as Raft would. In both directions, the
-//! stopped member's whole log is migrated, whether or not its entries were committed.
+//! higher. This makes a ZAB election prefer the same member as a Raft election would. In both
+//! directions, the stopped member's whole log is migrated, whether or not its entries were
+//! committed.
 //!
-//! The old data is only read, and is moved aside once the new data is durable. A marker file
-//! (`note`) records the migration's progress for the next start and for a retry.
+//! The migration does not modify the old data. It moves that data aside once the new data is
+//! durable. A marker file (see the `note` module) records the migration's progress for the next
+//! start and for a retry.
 //!
 //! # Invariants
 //!
-//! - After a crash at any point, either the old data or the new data is valid and complete, never
-//!   both and never neither.
+//! - After a crash at any point, exactly one version of the data, the old or the new, is valid and
+//!   complete.
 
 mod frozen;
 mod history;
@@ -77,8 +80,8 @@ pub struct Moved {
     pub set_aside: Vec<PathBuf>,
 }
 
-/// Why the data was not migrated. Either nothing was changed, or a marker file lets the next call
-/// resume.
+/// Why the data was not migrated. Either nothing was changed, or a marker file was left from which
+/// the next call can resume.
 #[derive(Debug, thiserror::Error)]
 pub enum MigrateError {
     /// There is no data to migrate.
@@ -205,9 +208,9 @@ impl Migration {
         Ok(self.source(disk, engine, None, Reading::Whole)?.standing)
     }
 
-    /// Migrates data to the engine `to`. The source is this member's own data or, with `from`, a
-    /// copy of another member's `dataDir`. The source data may belong to any engine other than
-    /// `to`.
+    /// Migrates data to the engine `to`. The source is this member's own data. If `from` is given,
+    /// the source is instead a copy of another member's `dataDir`. The source data may belong to
+    /// any engine other than `to`.
     ///
     /// # Errors
     /// [`MigrateError`] gives the reason. After a disk error, call this again: it resumes from the

@@ -1,4 +1,4 @@
-//! Splits messages between the services of two members into packets.
+//! Splits a message from another member's service into packets.
 //!
 //! A service writes several packets into one message. An engine that carries whole messages
 //! delivers them unsplit; ZAB, which speaks ZooKeeper's protocol, delivers one packet at a time.

@@ -1,5 +1,5 @@
-//! The last log entries, kept in memory. A leader sends them instead of a snapshot to a member that
-//! missed only a few entries.
+//! The last log entries, kept in memory. If a member has missed only a few entries, the leader
+//! sends it these entries instead of a snapshot.
 
 use base::Zxid;
 use broadcast::Item;

@@ -70,7 +70,7 @@ pub enum RecoverError {
     /// The first snapshot of a new server, or an epoch, could not be written.
     #[error(transparent)]
     Storage(#[from] storage::Error),
-    /// The journal is undamaged, but this release cannot have written its contents.
+    /// The journal is undamaged, but it contains data that this release never writes.
     #[error(
         "{}: {what} cannot be read: it was written by another release; migrate the data with that \
          release, or let this member rejoin",
@@ -186,8 +186,8 @@ pub fn recover_member<D: Disk>(
 
 /// The initial state of an observer that keeps no log ([`crate::Recorder::of_memory`]): an empty
 /// tree, regardless of what is on its disk. The observer fetches the whole state from the ensemble
-/// before it serves. It is marked as having lost its data, so it does not vote even if the ensemble
-/// has made it a voter since its last start.
+/// before it serves. The ensemble may have promoted the observer to voter since its last start. To
+/// keep it from voting, it is marked as having lost its data.
 #[must_use]
 pub fn begin_in_memory(tree: tree::Config) -> RecoveredMember {
     let durable =
@@ -212,9 +212,9 @@ pub struct RecoveredSlots<D: Disk> {
 }
 
 /// Recovers a member whose engine keeps slots in a journal next to the snapshots. A member that may
-/// have lost its database or its journal is not treated as new. The loss is recorded in the
-/// journal: the member may have forgotten a vote, so it cannot vote until the other members readmit
-/// it. None of this applies if an operator has marked the ensemble to start from scratch.
+/// have lost its database or its journal is not treated as new. Such a member may have forgotten a
+/// vote, so the loss is recorded in the journal, and the member cannot vote until the other members
+/// readmit it. None of this applies if an operator has marked the ensemble to start from scratch.
 ///
 /// # Errors
 /// As for [`recover`].
@@ -240,9 +240,10 @@ pub fn recover_slots<D: Disk>(
         SnapshotTask::take(disk.clone(), &dirs.snapshots(), &tree, snapshot)?;
     }
     let found = find_slots(disk, dirs.logs(), identity, journal, applied)?;
-    // Do not remove orphans (ephemeral nodes without a session) from Totem's snapshots, which are
-    // exact and have none. An apparent orphan there is a TTL node that this member's configuration
-    // does not recognize, and the other members keep it.
+    // Remove orphans (ephemeral nodes without a session). Skip this for Totem's snapshots, which
+    // are exact and so have no orphans. In such a snapshot, a node that looks like an orphan is
+    // really a TTL node that this member's configuration does not recognize. The other members keep
+    // that node.
     if !found.registers.contains_key(totem::replica::RING) && tree.settings().is_empty() {
         kill_orphans(&mut tree);
     }
@@ -272,8 +273,8 @@ pub fn recover_slots<D: Disk>(
 }
 
 /// Rebuilds the tree as it was at `at`, for a member whose log was truncated to that position. It
-/// starts from the newest snapshot from which the log reaches `at`. Also returns the last replayed
-/// entries up to that position. Nothing on disk changes, and the log may be open for writing.
+/// loads the newest snapshot from which the log can be replayed up to `at`. It also returns the
+/// last entries that it replayed. Nothing on disk changes, and the log may be open for writing.
 ///
 /// # Errors
 /// If the files cannot reproduce that position, or the data is damaged.
@@ -309,11 +310,11 @@ pub fn read_log<D: Disk>(
     let Some(size_max) = log_size_max(disk, dirs, snapshot_factor) else { return Vec::new() };
     let recent_bytes = u64::try_from(recent.bytes).unwrap_or(u64::MAX);
     let read_max = size_max.max(recent_bytes);
-    // On any error in the log, a snapshot works just as well.
+    // Ignore errors in the log: with an empty result, the leader sends a snapshot instead.
     let entries = storage::read_entries(disk, &dirs.logs(), from, read_max, options.read);
     let entries = entries.ok().flatten().unwrap_or_default();
     let size: usize = entries.iter().map(|(_, payload)| payload.len()).sum();
-    // The learner already has the first entry.
+    // The learner already has the first entry, so that entry does not count toward the limit.
     let is_recent = size <= recent.bytes && entries.len() <= recent.entries.saturating_add(1);
     let is_small = u64::try_from(size).is_ok_and(|size| size <= size_max);
     if !(is_recent || is_small) || log_has_gap(disk, dirs, &entries) {
@@ -322,8 +323,9 @@ pub fn read_log<D: Disk>(
     entries.into_iter().map(|(at, payload)| (at, Item::from(payload))).collect()
 }
 
-/// Whether a snapshot shows that the log lacks transactions at the end of an epoch. That happens if
-/// ZooKeeper ran on this data, received a snapshot from its leader, and left its log unchanged.
+/// Whether the log lacks transactions at the end of an epoch. The evidence for such a gap is a
+/// snapshot whose zxid lies between two consecutive log entries. ZooKeeper leaves a gap when it
+/// receives a snapshot from its leader, because it leaves its log unchanged.
 fn log_has_gap<D: Disk>(disk: &D, dirs: &Dirs, entries: &[(Zxid, Vec<u8>)]) -> bool {
     let snapshots = storage::list_snapshots(disk, &dirs.snapshots()).unwrap_or_default();
     let is_between = |after: Zxid, next: Zxid| {
@@ -422,13 +424,13 @@ impl Restore for Target<'_> {
     fn snapshot_done(&mut self, zxid: Zxid, trailer: &SnapshotTrailer) -> Result<(), Self::Error> {
         let builder = self.builder.take().unwrap_or_else(|| TreeBuilder::new(self.config));
         let mut tree = builder.finish(zxid)?;
-        // A snapshot of a tree that was still fuzzy has no valid digest. It stores zxid 0 with the
-        // digest, so ignore such a digest.
+        // A snapshot that was taken while the tree was still fuzzy has no valid digest. Its digest
+        // is stored with zxid 0, so ignore such a digest.
         let digest = trailer.digest.filter(|digest| digest.zxid > Zxid::ZERO);
         match digest.filter(|digest| digest.version == TxnDigest::VERSION) {
             Some(digest) => drop(tree.expect_digest(digest.zxid, digest.tree)),
-            // Like a received tree, this one may contain later changes, so digest checks start only
-            // once a transaction's digest has matched.
+            // Like a tree received from another member, this tree may contain changes later than
+            // its zxid. Digest checks therefore start only once a transaction's digest has matched.
             None => tree.expect_fuzzy(),
         }
         self.tree = Some(tree);

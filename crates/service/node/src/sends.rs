@@ -7,8 +7,8 @@ use bytes::Bytes;
 use sorted::SortedMap;
 use std::collections::VecDeque;
 
-/// Frames that wait for a record to become durable, and the frames queued after them on the same
-/// link.
+/// Frames that wait for a record to become durable. Later frames on the same link are queued here
+/// too.
 #[derive(Debug, Default)]
 pub(crate) struct Sends {
     waiting: SortedMap<LinkId, VecDeque<(Lsn, Sent)>>,

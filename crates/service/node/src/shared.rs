@@ -6,7 +6,7 @@ use std::rc::Rc;
 use tree::Tree;
 
 /// The host's storage for the tree, the watches and the connections. The server guards them with a
-/// lock that readers do not contend for; the simulator simply owns them.
+/// lock on which readers do not contend with each other. The simulator simply owns them.
 pub trait Shared {
     /// Reads the tree, concurrently with other readers.
     fn read<R>(&self, act: impl FnOnce(&Tree) -> R) -> R;

@@ -1,10 +1,10 @@
-//! Writes a snapshot while the member serves, one batch of nodes at a time.
+//! Writes a snapshot one batch of nodes at a time, while the member keeps serving.
 //!
-//! Writes continue between batches. The file is named after the last transaction applied when the
-//! snapshot began, and may also hold later changes (a fuzzy snapshot). Recovery replays the log
-//! from that zxid, which produces the same tree because replay is idempotent. If the engine orders
-//! requests, replay is not idempotent, so the file holds exactly the state at that zxid
-//! ([`Tree::walk_exactly`]).
+//! Writes continue between batches. The file is named after the last transaction that was applied
+//! when the snapshot began, and may also hold later changes (a fuzzy snapshot). Recovery replays
+//! the log from that zxid. Replay is idempotent, so the later changes in the file do not affect the
+//! resulting tree. If the engine orders requests, replay is not idempotent, so the file holds
+//! exactly the state at that zxid ([`Tree::walk_exactly`]).
 
 use base::Zxid;
 use jute::Encode;
@@ -114,7 +114,7 @@ impl<D: Disk> SnapshotTask<D> {
         End { digest: tree.digest_applied(), last_zxid: tree.last_txn() }
     }
 
-    /// Writes a whole snapshot at once, of a tree that does not change meanwhile.
+    /// Writes a whole snapshot in one call. The tree must not change meanwhile.
     ///
     /// # Errors
     /// If the disk fails.

@@ -1,8 +1,8 @@
 //! What the laboratory and the console share: the look, the components, Preact, and the code that
 //! serves embedded files.
 //!
-//! A page has its own files in its crate's directory `pages`. It finds the shared directories `kit`
-//! and `vendor` beside them.
+//! A page's own files are in the directory `pages` of its crate. To the page, the shared
+//! directories `kit` and `vendor` appear to be next to those files.
 //!
 //! # Invariants
 //!
@@ -17,9 +17,9 @@ pub type Files = &'static [(&'static str, &'static str)];
 
 static SHARED: Files = include!(concat!(env!("OUT_DIR"), "/pages.rs"));
 
-/// Serves a page's file, or a shared one, below any path prefix. A path that ends with a slash is
-/// the page itself. A path without an extension redirects there, because the page's links are
-/// relative.
+/// Serves one of the page's own files, or a shared file, under any path prefix. A path that ends
+/// with a slash serves the page itself. A path without an extension is redirected to the same path
+/// with a trailing slash, because the page's links are relative.
 #[must_use]
 pub fn serve(own: Files, path: &str) -> Response {
     let wanted = if path.ends_with('/') { "/index.html" } else { path };
@@ -36,7 +36,8 @@ pub fn serve(own: Files, path: &str) -> Response {
     }
 }
 
-/// A response with the content type of a file name extension, and the security headers.
+/// A response with the security headers, and with the content type that matches the file name
+/// extension.
 pub fn respond(status: StatusCode, extension: &str, body: impl Into<Body>) -> Response {
     let content_type = match extension {
         "html" => "text/html; charset=utf-8",
@@ -50,13 +51,14 @@ pub fn respond(status: StatusCode, extension: &str, body: impl Into<Body>) -> Re
         (header::CONTENT_TYPE, content_type),
         (header::CONTENT_SECURITY_POLICY, POLICY),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-        // The next binary on this port may have other files.
+        // A different release may later serve different files on the same port.
         (header::CACHE_CONTROL, "no-cache"),
     ];
     (status, headers, body.into()).into_response()
 }
 
-/// WebAssembly is allowed for the laboratory's static site, which has the same files.
+/// The policy allows WebAssembly because the laboratory's static site, which has the same files,
+/// needs it.
 const POLICY: &str = "default-src 'self'; script-src 'self' 'wasm-unsafe-eval'; \
     img-src 'self' data: blob:; frame-ancestors 'none'";
 

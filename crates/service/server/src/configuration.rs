@@ -1,10 +1,11 @@
 //! Persists the ensemble's configuration after a reconfiguration.
 //!
-//! A member that was started with a configuration file stores it as ZooKeeper does: the committed
-//! configuration is in a dynamic file next to the static file, and the static file refers to that
-//! dynamic file. A proposed configuration is in a second dynamic file. A member that was started
-//! without a file stores both configurations as text files in the data directory. At startup, these
-//! files take precedence if they are newer than the configuration from the command line.
+//! A member that was started with a configuration file stores the new configuration as ZooKeeper
+//! does. The committed configuration is in a dynamic file next to the static file, and the static
+//! file refers to that dynamic file. A proposed configuration is in a second dynamic file. A member
+//! that was started without a configuration file stores the committed and the proposed
+//! configuration as text files in the data directory. At startup, these files take precedence if
+//! they are newer than the configuration from the command line.
 //!
 //! Invariant: the static file never refers to an incomplete dynamic file, because the member could
 //! then not start.
@@ -87,9 +88,10 @@ impl<D: Disk + Send + Sync> Texts for ConfigurationFiles<D> {
 /// than the one from the command line.
 ///
 /// # Errors
-/// If the configuration cannot be read, or if it is newer than the one from the command line and no
-/// longer lists this server. A removed server could otherwise form an ensemble with other removed
-/// servers. A removed server with a static file does not start either, which matches ZooKeeper.
+/// If the stored configuration cannot be read. Also if the stored configuration is newer than the
+/// one from the command line and no longer lists this server. A removed server must not start,
+/// because it could form an ensemble with other removed servers. A removed server with a static
+/// file does not start either, as in ZooKeeper.
 pub(crate) fn adopt<D: Disk>(
     disk: &D,
     data_dir: &Path,

@@ -56,8 +56,9 @@ impl Counters {
     }
 }
 
-/// Approximates the recorded durations as pairs of milliseconds and count. Only the minimum, the
-/// maximum and the sum were kept, so all other durations are represented by their mean.
+/// Approximates the recorded durations as pairs of a duration in milliseconds and a count. Only the
+/// minimum, the maximum and the sum were kept, so all other durations are represented by their
+/// mean.
 pub(crate) fn spread(latency: &Latency) -> [(u64, u64); 3] {
     let Latency { count, sum, min, max } = *latency;
     let others = count.saturating_sub(2);

@@ -5,10 +5,11 @@
 //! The driving thread is usually a worker. When the disk is slow, the thread of
 //! [`crate::journalist`] drives instead.
 //!
-//! A round takes everything from the inbox, has the member prepare it, makes the records durable
-//! with one commit, and has the member apply them and reply. Requests that arrive in the meantime
-//! form the next round: no timer waits for a batch to fill. After the first failed write or fsync,
-//! the driver stops writing and notifies the member with `Input::DiskFailed`.
+//! In one round, the driver takes all work from the inbox and passes it to the member to prepare.
+//! The driver then makes the records durable with one commit, and tells the member to apply them
+//! and reply. Requests that arrive in the meantime form the next round: no timer waits for a batch
+//! to fill. After the first failed write or fsync, the driver stops writing and notifies the member
+//! with `Input::DiskFailed`.
 //!
 //! Messages to other members are sent in two batches. Messages produced while preparing are sent
 //! before this server waits for its own disk, so that all disks work in parallel. Messages that
@@ -88,11 +89,13 @@ pub(crate) struct Driver {
     reads_due: Vec<Read>,
     failure: Failure,
     journey: RoleTracker,
-    /// When the member's status was last published periodically, rather than because of an event.
+    /// The time of the last periodic publication of the member's status. Publications that an event
+    /// triggered do not count.
     published_at: Time,
     latencies: Latencies,
     samples: Samples,
-    /// The member's role while it serves clients; otherwise `None`, as on a standalone server.
+    /// The member's role while it serves clients. `None` while it does not serve, and on a
+    /// standalone server.
     serves: Option<PeerState>,
     refusals: Refusals,
     /// Whether the member has stopped with `Output::Fatal`. It receives no input after that.
@@ -213,10 +216,10 @@ impl Driver {
         self.journal.as_ref().is_some_and(|journal| journal.is_syncing() || journal.is_dirty())
     }
 
-    /// Passes events from other members to the member. This runs before the requests of local
-    /// clients: acknowledgements complete older requests, the loss of a link determines how new
-    /// ones are handled, and the messages that result from the events and the requests are sent
-    /// together.
+    /// Passes the events of peer connections to the local state machine. This runs before the
+    /// requests of local clients, because acknowledgements complete older requests, and the loss of
+    /// a link determines how new ones are handled. The messages that result from the events and
+    /// from the requests are then sent together.
     fn take_in(&mut self, mut facts: Vec<LinkEvent>) {
         for fact in facts.drain(..) {
             let wall = self.clock.wall();
@@ -237,8 +240,8 @@ impl Driver {
         }
         self.facts = facts;
         if self.member.order() == Order::Requests {
-            // The whole ring waits while this member runs a round, so a state transfer is received
-            // in small chunks.
+            // The whole ring waits while this member runs a round. To keep rounds short, receive a
+            // state transfer in small chunks.
             self.peers.pace(self.member.fetches_on());
         }
     }
@@ -364,8 +367,8 @@ impl Driver {
                 | Output::BeginInstall { .. }
                 | Output::Install { .. }
                 | Output::Roll => {
-                    // If `journal` is `None`, it has failed, and the member already knows this or
-                    // is about to be notified.
+                    // If `journal` is `None`, the journal has failed. The member already knows this
+                    // or is about to be notified.
                     if failure.is_none() {
                         failure = self.log(output).err();
                     }
@@ -400,8 +403,8 @@ impl Driver {
     }
 
     fn send_snapshot(&mut self, link: LinkId) {
-        // While this member is not serving, the ensemble may be waiting for the peer to receive the
-        // snapshot, so the transfer does not pause.
+        // Throttle the transfer with pauses only if this member is serving. If it is not serving,
+        // the ensemble may be unavailable until the peer has received the snapshot.
         let rests = self.member.status().is_some_and(|status| status.serving);
         let source = TreeSource::begin(&self.hub, rests);
         self.peers.send_source(link, Box::new(source));

@@ -32,7 +32,8 @@ impl Elections {
         }
     }
 
-    /// Keeps the first cause, because later ones are failed attempts to recover from it.
+    /// Records why the member stopped serving. Only the first cause is kept, because later causes
+    /// only describe failed attempts to recover from the first.
     fn interrupt(&mut self, cause: String, now: WallTime) {
         if !self.recent.is_empty() {
             self.interruption.get_or_insert((now, cause));
@@ -58,7 +59,8 @@ impl Elections {
     }
 }
 
-/// Enough to show that leadership flaps, and small enough to send with every poll.
+/// How many recent elections are kept: enough to show that leadership flaps, and few enough to send
+/// with every poll.
 const RECENT_MAX: usize = 16;
 
 #[cfg(test)]

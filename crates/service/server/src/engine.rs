@@ -80,8 +80,8 @@ fn configured_dirs(storage: &config::Storage) -> Dirs {
     Dirs { data: storage.data_dir.clone(), log: storage.data_log_dir.clone() }
 }
 
-/// Locks a server's directories for this process. If the log directory is the data directory under
-/// another name, the configuration is changed to use the data directory's path for both.
+/// Locks a server's directories for this process. If the log directory turns out to be the data
+/// directory under another name, both paths in `config` are set to the data directory's path.
 pub(crate) fn take_dirs(
     config: &mut config::Config,
     may_create: bool,

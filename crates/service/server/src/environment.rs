@@ -4,8 +4,9 @@ use four_letter_words::{Environment, java_arch};
 use rustix::process::{Resource, getrlimit, getuid};
 use std::fs;
 
-/// The data for `envi`. Where ZooKeeper reports the Java heap, this reports the memory of the
-/// process, with the machine's memory as the maximum. `version` is the one in [`crate::Options`].
+/// The data for `envi`. ZooKeeper reports the sizes of the Java heap. Quorate reports the memory of
+/// its process instead, and gives the machine's memory as the maximum heap size. `version` comes
+/// from [`crate::Options`].
 #[must_use]
 pub fn environment(version: &str) -> Environment {
     let uname = rustix::system::uname();
@@ -34,8 +35,9 @@ pub fn environment(version: &str) -> Environment {
 #[must_use]
 pub fn file_descriptors() -> (i64, i64) {
     let number = |count: u64| i64::try_from(count).unwrap_or(i64::MAX);
-    // Since Linux 6.2, the directory's size is the number of descriptors. On older kernels it is 0,
-    // and counting the entries takes milliseconds with many connections.
+    // Since Linux 6.2, the directory's size is the number of descriptors. On older kernels the size
+    // is 0, so the entries have to be counted, which takes milliseconds if there are many
+    // connections.
     let size = fs::metadata(DESCRIPTORS).map_or(0, |directory| directory.len());
     let count = || fs::read_dir(DESCRIPTORS).map_or(-1, |dir| number(dir.count() as u64));
     let open = if size > 0 { number(size) } else { count() };

@@ -26,8 +26,8 @@ pub(crate) fn notice((level, text): (Level, impl std::fmt::Display)) {
     }
 }
 
-/// Logs rejected connections on the peer ports, at most one per second. Otherwise any host that can
-/// reach those ports could fill the disk.
+/// Logs rejected connections on the peer ports, at most one per second. Without that limit, any
+/// host that can reach those ports could fill the disk with log messages.
 #[derive(Debug, Default)]
 pub(crate) struct Refusals(LogLimiter);
 

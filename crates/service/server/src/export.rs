@@ -1,9 +1,9 @@
 //! Exports a point-in-time snapshot while writes continue.
 //!
-//! The server's own snapshots are fuzzy: they may contain changes after the zxid in their name,
-//! which is safe because recovery replays the log on top of them. The recipient of an export does
-//! not have that log. So if anything was written during the snapshot, the state at one zxid is
-//! rebuilt from disk and written again.
+//! The server's own snapshots are fuzzy: they may contain changes made after the zxid in their
+//! name. That is safe because recovery replays the log on top of them. The recipient of an export
+//! does not have that log. So if any write happened during the snapshot, this module rebuilds the
+//! state at one exact zxid from disk, and writes it as a second snapshot.
 
 use crate::environment::kib;
 use crate::hub::Hub;
@@ -97,14 +97,15 @@ fn at(service: &Service, zxid: Zxid) -> Result<Snapshot, String> {
     opened(&dir, taken).map_err(|error| error.to_string())
 }
 
-/// Whether the machine has as much free memory as this process uses, most of which is the tree.
+/// Whether there is enough memory for a second tree. The machine must have as much free memory as
+/// this process uses, because the tree accounts for most of that.
 fn has_memory() -> bool {
     let of = |path: &str, key| kib(&fs::read_to_string(path).ok()?, key);
     let free = of("/proc/meminfo", "MemAvailable:");
     free.zip(of("/proc/self/status", "VmRSS:")).is_none_or(|(free, used)| free > used)
 }
 
-/// The number of attempts to take a snapshot during which no write happens. Used with engines whose
-/// log cannot be replayed up to a given zxid.
+/// How many times to try to take a snapshot during which no write happens. This applies to engines
+/// whose log cannot be replayed up to a given zxid.
 const QUIET_TRIALS: usize = 3;
 pub(crate) const STAGING_DIR: &str = "quorate.snapshot";

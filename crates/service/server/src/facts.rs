@@ -1,7 +1,7 @@
 //! Collects the state of the running service for four-letter words, admin commands and metrics.
 //!
 //! Every method copies the data it needs and holds no lock when it returns, so formatting does not
-//! block the server. Data that is polled regularly requires no tree traversal: metrics read only
+//! block the server. Methods that are polled regularly do not traverse the tree: metrics read only
 //! totals.
 
 mod measured;
@@ -32,7 +32,7 @@ use std::time::SystemTime;
 use storage::Disk;
 use wire::OpCode;
 
-/// The response to a word that the whitelist allows.
+/// The response to a four-letter word that the whitelist allows.
 pub(crate) fn answer(service: &Arc<Service>, word: Word, argument: &[u8]) -> String {
     four_letter_words::answer(word, argument, &mut Facts::of(service))
 }
@@ -138,7 +138,7 @@ impl Source for Facts {
     }
 
     fn dump(&self) -> Dump {
-        // Writes wait while the tree is locked, so it is locked for one session at a time.
+        // Locking the tree blocks writes, so lock it for only one session at a time.
         let tree = || self.service.hub.tree();
         let sessions = Vec::from_iter(tree().sessions_with_ephemerals());
         let paths = |session| (session, Vec::from_iter(tree().ephemerals(session)));

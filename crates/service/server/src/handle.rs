@@ -154,8 +154,8 @@ impl Handle {
         let Some(service) = self.0.upgrade() else { return 0 };
         let all = service.hub.table.all();
         let count = (all.len() * usize::from(percent.min(100))).div_ceil(100);
-        // Clients are spread randomly over the connection table, so picking connections at regular
-        // intervals is fair.
+        // Clients are spread randomly over the connection table, so picking evenly spaced entries
+        // is fair.
         let chosen = (0..count).map(|at| &all[at * all.len() / count]);
         for entry in chosen {
             entry.lock().connection.close();

@@ -2,14 +2,16 @@
 //!
 //! To avoid deadlock, every thread takes these locks in the same order: the tree, the table, the
 //! watches, the hub's counters, one connection, its worker's counters, the inbox. There is one
-//! exception. A connection task that holds the tree's read lock, its own connection and its
-//! worker's counters may still lock the watches. This is safe because only a thread with the tree's
-//! write lock locks connections after the watches, and no connection task can hold the read lock at
-//! that time. Connections are woken after the tree is unlocked.
+//! exception. A connection task may lock the watches while it holds the locks of the tree (for
+//! reading), of its own connection and of its worker's counters. This cannot deadlock. A thread
+//! that takes the locks the other way round (the watches, then a connection) always holds the
+//! tree's write lock, so no connection task can hold the read lock at the same time. Connections
+//! are woken after the tree is unlocked.
 //!
-//! The tree's lock is sharded: a reader touches only the cache line of its own thread, and a writer
-//! touches all of them, once per batch. The lock has 8 shards, so with more than 8 workers some
-//! share a shard. The member applies at most 256 transactions before it lets readers in again.
+//! The tree's lock is sharded: a reader touches only the cache line of its own shard, and a writer
+//! touches all shards, once per batch. The lock has 8 shards, so with more than 8 workers some
+//! workers share a shard. The member applies at most 256 transactions before it lets readers in
+//! again.
 
 use crate::counters::Counters;
 use crate::published::Published;
@@ -65,8 +67,8 @@ impl Hub {
                 told.extend(to_tell.map(Arc::clone));
             }
         }
-        // Signal the workers only at the end, so that each worker wakes all of its connections on a
-        // single signal.
+        // Signal the workers only at the end, so that a single signal is enough for a worker to
+        // wake all of its connections.
         told.iter().for_each(|worker| worker.wakes.signal());
         touched.clear();
         *lock(&self.touched) = touched;

@@ -1,10 +1,11 @@
-//! The inbox: work that other threads queue for the member, and that the member's driver takes in
-//! each round.
+//! The inbox: other threads queue work here for the member, and the member's driver takes that work
+//! in each round.
 //!
 //! Requests and events are queued because the submitting thread must not wait for the driver, which
 //! may be waiting for the disk.
 //!
-//! Guarantee: the requests of each connection stay in order, and so do the events of all links.
+//! Guarantee: the requests of each connection stay in order. The events of all links stay in order
+//! too.
 
 use crate::peers::LinkEvent;
 use crate::sync::lock;
@@ -19,8 +20,8 @@ pub(crate) struct Inbox {
     /// Whether `waiting` holds anything, so that threads can check without the lock. It may be
     /// spuriously true, but does not stay false while work is pending.
     is_pending: AtomicBool,
-    /// The number of submitted requests without a reply, whether they are in `waiting` or in the
-    /// member.
+    /// The number of submitted requests that have no reply yet, whether they are still in `waiting`
+    /// or the member has taken them.
     outstanding: AtomicUsize,
 }
 
@@ -32,7 +33,7 @@ pub(crate) struct Waiting {
     pub(crate) facts: Vec<LinkEvent>,
     /// The result of a snapshot.
     pub(crate) snapshot: Option<node::Input>,
-    /// Whether the member's deadline may have passed.
+    /// Whether the member's timer deadline may have passed.
     pub(crate) timer: bool,
 }
 
@@ -69,8 +70,8 @@ impl Inbox {
         self.is_pending.load(Ordering::SeqCst)
     }
 
-    /// Takes all pending work. `spare` and `facts` must be empty; they replace the current lists,
-    /// so that their allocations are reused.
+    /// Takes all pending work. The arguments `spare` and `facts` must be empty. They replace the
+    /// inbox's current lists, so that their allocations are reused.
     pub(crate) fn take(&self, spare: Submissions, facts: Vec<LinkEvent>) -> Waiting {
         let spare = Waiting { submissions: spare, facts, ..Waiting::default() };
         let mut waiting = lock(&self.waiting);

@@ -1,9 +1,9 @@
 //! The thread that drives the member while the disk is slow.
 //!
-//! A worker that drives the member waits for the disk in each round, which also blocks its
-//! connections. So when commits are slow, this thread drives instead. The workers continue to read
-//! sockets, serve reads and answer four-letter words, and the writes that they collect in the
-//! meantime form the next round.
+//! A worker that drives the member waits for the disk in each round, and the worker's connections
+//! are blocked meanwhile. So when commits are slow, this thread drives the member instead. The
+//! workers continue to read sockets, serve reads and answer four-letter words. The writes that they
+//! collect in the meantime form the next round.
 
 use crate::driver::Pace;
 use crate::service::Service;

@@ -4,9 +4,9 @@
 //! Both threads hide disk latency. An fsync is faster on a preallocated log file, and the service
 //! can prepare further requests while an fsync runs.
 //!
-//! Invariant: either a helper thread holds a job, or the job's result is on its way back, never
-//! both. Dropping the ledger joins both threads and closes the journal's files, so nothing writes
-//! to them afterwards.
+//! Invariant: a job is either still with its helper thread, or has finished and its result awaits
+//! collection, never both. Dropping the ledger joins both threads and closes the journal's files,
+//! so nothing writes to those files afterwards.
 
 use node::{Chore, ChoreDone, Output, Progress, Recorder, SnapshotOptions};
 use std::io;
@@ -26,7 +26,7 @@ pub(crate) trait Ledger: Send {
     /// Starts a commit on the `log-sync` thread. If this returns `Idle`, call
     /// [`Ledger::end_commit`] to get the result.
     fn begin_commit(&mut self) -> Result<Progress, Error>;
-    /// Finishes a started commit. `Idle` means that the fsync is still running and `waits` is `No`.
+    /// Finishes a started commit. Returns `Idle` if `waits` is `No` and the fsync is still running.
     fn end_commit(&mut self, waits: Waits) -> Result<Progress, Error>;
     /// Whether a commit is in progress.
     fn is_syncing(&self) -> bool;
@@ -48,10 +48,10 @@ pub(crate) struct DiskLedger<D: Disk> {
     journal: Recorder<D>,
     chores: Helper<Chore<D>, ChoreDone<D::File>>,
     syncs: Helper<SyncJob<D::File>, SyncDone<D::File>>,
-    /// The error of a background job that was fatal for the journal. The next commit returns it.
+    /// A background job's error that was fatal for the journal. The next commit returns this error.
     chore_error: Option<Error>,
     /// Whether commits are waiting because the process or the system is out of file descriptors.
-    /// The flag ensures that the shortage is logged once, not on every attempt.
+    /// This flag ensures that the shortage is logged only once, not on every attempt.
     lacks_files: bool,
 }
 
@@ -142,8 +142,8 @@ impl<D: Disk> DiskLedger<D> {
         }
     }
 
-    /// Waits for a file that is being preallocated, if the log needs it now. Creating another file
-    /// would take just as long, and use twice the space.
+    /// If the log needs a new file now and one is being preallocated, waits for that file. Creating
+    /// another file would take just as long, and use twice the space.
     fn await_space(&mut self) {
         while self.journal.awaits_space() {
             let Ok(done) = self.chores.results.recv() else { return }; // the thread has exited
@@ -151,8 +151,8 @@ impl<D: Disk> DiskLedger<D> {
         }
     }
 
-    /// Maps a shortage of file descriptors to "nothing is durable yet". The disk has not failed:
-    /// the records are kept, and a later commit writes them.
+    /// Treats a shortage of file descriptors as "nothing is durable yet" and not as an error. The
+    /// disk has not failed: the records are kept, and a later commit writes them.
     fn defer_if_out_of_files(
         &mut self,
         result: Result<Progress, Error>,

@@ -11,8 +11,8 @@
 //! - A client sees a change only after it is on this server's disk.
 //! - No client can use more memory, files or connections than the limits allow.
 //! - No thread holds a lock while it waits for a socket.
-//! - This crate makes no protocol or service decisions. The cores make them, and this crate
-//!   performs their outputs.
+//! - This crate makes no protocol or service decisions. The cores make the decisions, and this
+//!   crate executes the commands that they output.
 
 mod audit;
 mod check;

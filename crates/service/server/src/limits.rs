@@ -136,8 +136,9 @@ impl Limits {
     }
 }
 
-/// The configured connection limit, capped by what the open file limit allows. Otherwise a flood of
-/// connections could use up the file descriptors that the journal and snapshots need.
+/// The configured connection limit, lowered if the limit on open files allows fewer connections.
+/// Without this cap, a flood of connections could use up the file descriptors that the journal and
+/// snapshots need.
 fn connections_max(configured: Option<u32>, files: Option<u64>, workers: usize) -> Option<u32> {
     let room = files.map(|files| {
         let left = files.saturating_sub(FILES_PER_WORKER * workers as u64);
@@ -163,7 +164,8 @@ mod tests {
         assert_eq!(connections_max(Some(100), Some(1024), 2), Some(100));
         assert_eq!(connections_max(None, Some(1024), 2), Some(1024 - 8 - 64));
         assert_eq!(connections_max(None, Some(256), 24), Some(256 - 96 - 64));
-        // With few descriptors, half of them go to connections and half to the reserve.
+        // If only a few descriptors remain after the workers have theirs, half of the remainder
+        // goes to connections and half to the reserve.
         assert_eq!(connections_max(None, Some(128), 24), Some(16));
         assert_eq!(connections_max(None, Some(64), 24), Some(0));
     }

@@ -1,9 +1,9 @@
 //! Accepts connections on the worker threads, and distributes them among the workers.
 //!
 //! A connection goes to the worker with the fewest connections. That is usually the accepting
-//! worker, in which case no other thread has to be woken. Two workers accept, so that clients can
-//! connect while one of them waits for the disk. With more acceptors, each new connection would
-//! wake threads needlessly.
+//! worker, in which case no other thread has to be woken. Two workers accept connections, so that
+//! clients can connect while one of these workers waits for the disk. With more acceptors, each new
+//! connection would wake threads needlessly.
 
 use crate::limits::Refusal;
 use crate::service::{Seat, Service};
@@ -26,7 +26,7 @@ pub(crate) struct Handoff {
     pub(crate) stream: net::TcpStream,
     /// The client's address.
     pub(crate) remote: SocketAddr,
-    /// Counts the connection toward the worker that receives it.
+    /// Keeps the connection included in the connection count of the worker that receives it.
     pub(crate) seat: Seat,
     pub(crate) speaks: Speaks,
 }
@@ -80,8 +80,8 @@ pub(crate) fn bind(listen: &Listen) -> io::Result<net::TcpListener> {
     Err(last)
 }
 
-/// Resolves a host name, with IPv4 addresses first as in Java: a host with both families is usually
-/// reached and bound over IPv4. The system resolver blocks the thread.
+/// Resolves a host name. As in Java, IPv4 addresses come first: a host that has both IPv4 and IPv6
+/// addresses is usually reached and bound over IPv4. The system resolver blocks the thread.
 pub(crate) fn look_up(host: impl ToSocketAddrs) -> io::Result<Vec<SocketAddr>> {
     let mut found: Vec<SocketAddr> = host.to_socket_addrs()?.collect();
     found.stable_sort_by_key(SocketAddr::is_ipv6);
@@ -90,8 +90,8 @@ pub(crate) fn look_up(host: impl ToSocketAddrs) -> io::Result<Vec<SocketAddr>> {
 }
 
 /// Listens on one address. As in Java, `0.0.0.0` means every address of this machine, including
-/// IPv6 addresses: an operator who configures it, or no address, wants the server to be reachable
-/// from everywhere.
+/// IPv6 addresses. An operator who configures `0.0.0.0`, or no address at all, wants the server to
+/// be reachable from everywhere.
 pub(crate) fn bind_to(
     address: SocketAddr,
     backlog: i32,
@@ -125,9 +125,9 @@ fn open(address: SocketAddr, backlog: i32, keepalive: bool) -> io::Result<net::T
     Ok(socket.into())
 }
 
-/// The client's address in canonical form. A dual-stack socket reports an IPv4 client with an
-/// IPv4-mapped IPv6 address, but the server identifies such a client, and applies limits to it, by
-/// its IPv4 address.
+/// The client's address in canonical form. A dual-stack socket reports the address of an IPv4
+/// client as an IPv4-mapped IPv6 address. But the server uses the plain IPv4 address to identify
+/// the client and to apply limits.
 pub(crate) fn canonical(remote: SocketAddr) -> SocketAddr {
     SocketAddr::new(remote.ip().to_canonical(), remote.port())
 }

@@ -31,7 +31,7 @@ pub enum MigrationError {
          participant, set standaloneEnabled=false, and run this again"
     )]
     OtherVoters,
-    /// The configuration that the member keeps in its data directory cannot be used.
+    /// The configuration in the member's data directory is unusable.
     #[error(transparent)]
     Configuration(Box<StartError>),
     /// The data does not allow the migration, or the disk failed.
@@ -121,8 +121,8 @@ impl Stopped {
         Ok(self.migration.check(&StdDisk)?)
     }
 
-    /// Migrates data to the engine `to`: this server's own data or, with `from_data`, a copy of
-    /// another server's `dataDir`.
+    /// Migrates data to the format of the engine given in `to`. The source is this server's own
+    /// data or, if `from_data` is set, a copy of another server's `dataDir`.
     ///
     /// # Errors
     /// If the data does not allow the migration, or the disk fails. After a disk error the call can

@@ -23,7 +23,7 @@ pub(crate) fn start(service: &Arc<Service>) -> io::Result<Option<Periodic>> {
         .map(Some)
 }
 
-/// Tells the member if the oracle's answer differs from the `last` one.
+/// Reads the oracle, and notifies the member if the answer differs from the `last` one.
 fn poll(service: &Arc<Service>, path: &Path, last: &mut Option<bool>) {
     let may_go_on = ask(path).unwrap_or_else(|error| {
         if *last != Some(false) {
@@ -46,7 +46,7 @@ fn ask(path: &Path) -> io::Result<bool> {
     Ok(read == 1 && first == *b"1")
 }
 
-/// The polling interval. When the oracle program revokes this server's permission to continue
-/// alone, it must wait longer than this interval before it grants that permission to the other
+/// The polling interval. After the oracle program has revoked this server's permission to continue
+/// alone, it must wait longer than this interval before it grants the permission to the other
 /// server.
 const INTERVAL: Duration = Duration::from_millis(100);

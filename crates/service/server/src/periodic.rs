@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-/// The thread. Dropping this value stops it, after any run of the job in progress.
+/// The thread. Dropping this value stops the thread, after the job's current run (if any) has
+/// finished.
 pub(crate) struct Periodic {
     is_stopped: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,

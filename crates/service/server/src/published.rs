@@ -1,5 +1,5 @@
-//! State that the driver publishes for other threads. They must not wait for the driver itself,
-//! which may be waiting for the disk.
+//! State that the driver publishes for other threads. Those threads must not wait for the driver,
+//! because it may be waiting for the disk.
 
 use crate::counters::Counters;
 use crate::elections::Elections;
@@ -55,7 +55,7 @@ impl Published {
         self.commit.store(average, Ordering::Relaxed);
     }
 
-    /// The current commit latency, from which workers decide whether to wait for a commit.
+    /// The current commit latency. Workers use it to decide whether to wait for a commit.
     pub(crate) fn commit(&self) -> Duration {
         Duration::from_nanos(self.commit.load(Ordering::Relaxed))
     }

@@ -1,5 +1,5 @@
-//! Recovers the data directory, builds the journal on it, and performs the member's later reads of
-//! it.
+//! Recovers the data directory, builds the journal on the recovered data, and performs the disk
+//! reads that the member requests later.
 
 use crate::configuration::ConfigurationFiles;
 use crate::counters::millis;
@@ -71,7 +71,8 @@ pub(crate) fn recover<D: Disk>(disk: &D, settings: &Settings) -> Result<Found<D>
         let mut found = recover()?;
         let Log { is_lost, ref base, applied, .. } = found.log;
         if is_lost && base.is_none() && applied > Zxid::ZERO {
-            // Only the journal records at which log entry a snapshot ends.
+            // The snapshots are unusable without the journal, because only the journal records at
+            // which log entry a snapshot ends.
             drop(found);
             storage::write_text(disk, &dirs.data.join(storage::DIVERGED), Some(""))?;
             for path in storage::set_diverged_aside(disk, &dirs)? {
@@ -111,12 +112,13 @@ pub(crate) fn recover<D: Disk>(disk: &D, settings: &Settings) -> Result<Found<D>
     Ok(Found { tree, slots: None, restored, start, took })
 }
 
-/// The disk state that ZAB's safeguards need, read before recovery changes it.
+/// Reads the on-disk state that ZAB's safeguards need. This must happen before recovery changes
+/// that state.
 fn zab_registers<D: Disk>(disk: &D, dirs: &Dirs) -> Result<BTreeMap<String, i64>, storage::Error> {
     let identity = storage::read_number(disk, &dirs.snapshots().join(zab::ENSEMBLE_ID))?;
     let mut registers = BTreeMap::new();
     registers.insert(zab::ENSEMBLE_ID.to_owned(), identity.unwrap_or(0));
-    // Recovery checks the same file, and reports any error.
+    // An error can be ignored here, because recovery checks the same file and reports it.
     if disk.exists(&dirs.log.join(storage::INITIALIZE)).unwrap_or(false) {
         registers.insert(storage::INITIALIZE.to_owned(), 1);
     }

@@ -1,12 +1,13 @@
 //! The relief thread, which serves a worker's connections while the worker waits for the disk.
 //!
-//! A worker leaves its runtime to drive the member, because most commits take less time than waking
-//! another thread would. But any disk is slow at times, and the worker cannot know that in advance.
-//! So while the member is being driven, this thread checks every 5 ms whether a worker has been
-//! away in the same driver round since the previous check. If so, this thread runs that worker's
-//! connections until the worker returns. Reads and four-letter words are therefore answered however
-//! slow the disk is, even with a single worker. If commits stay slow, [`crate::journalist`] takes
-//! them over.
+//! A worker leaves its async runtime to drive the member itself, because most commits take less
+//! time than waking another thread would. During this absence the worker does not serve its
+//! connections. But any disk is slow at times, and the worker cannot know that in advance. So while
+//! the member is being driven, this thread checks the workers every 5 ms. If a worker is still in
+//! the same driver round as at the previous check, this thread runs that worker's connections until
+//! the worker returns. Reads and four-letter words are therefore answered however slow the disk is,
+//! even with a single worker. If commits stay slow, [`crate::journalist`] takes over driving the
+//! member.
 
 use crate::service::{Service, Worker};
 use std::future::{Future, poll_fn};
@@ -24,30 +25,31 @@ use tokio::sync::Notify;
 #[derive(Debug, Default)]
 pub(crate) struct Relief {
     thread: OnceLock<Thread>,
-    /// Whether the thread is sleeping because no worker has left its runtime for a while. The next
-    /// worker that leaves must wake it.
+    /// Whether the relief thread is sleeping because no worker has left its runtime for a while.
+    /// The next worker that leaves its runtime must wake the thread.
     is_asleep: AtomicBool,
     is_ending: AtomicBool,
 }
 
-/// Shows the relief thread whether a worker is away from its runtime.
+/// Tells the relief thread whether a worker is absent, that is, outside its runtime and not serving
+/// its connections.
 #[derive(Debug, Default)]
 pub(crate) struct Absences {
-    /// Incremented when the worker leaves and when it returns, so it is odd while the worker is
-    /// away.
+    /// Incremented when the worker leaves its runtime and when it returns, so the value is odd
+    /// while the worker is outside.
     changes: AtomicU64,
-    /// Notifies the relief thread, while it runs the worker's connections, that the worker has
-    /// returned.
+    /// Notifies the relief thread that the worker has returned. Used while that thread runs the
+    /// worker's connections.
     back: Notify,
 }
 
 impl Absences {
-    /// The counter value that identifies the current absence, if the worker is away.
+    /// If the worker is outside its runtime, the counter value that identifies this absence.
     fn current(&self) -> Option<u64> {
         Some(self.changes.load(Ordering::SeqCst)).filter(|changes| changes % 2 == 1)
     }
 
-    /// Waits until the worker has returned from that absence.
+    /// Waits until the worker has returned to its runtime from the given absence.
     async fn is_over(&self, absence: u64) {
         while self.current() == Some(absence) {
             self.back.notified().await;
@@ -56,7 +58,7 @@ impl Absences {
 }
 
 impl Relief {
-    /// Runs `act`, which may be slow, and marks the worker as away from its runtime meanwhile.
+    /// Runs `act`, which may be slow. Meanwhile the worker is marked as being outside its runtime.
     pub(crate) fn away<R>(&self, worker: &Worker, act: impl FnOnce() -> R) -> R {
         worker.absences.changes.fetch_add(1, Ordering::SeqCst);
         if self.is_asleep.load(Ordering::SeqCst) {
@@ -80,8 +82,8 @@ impl Relief {
         self.wake();
     }
 
-    /// Waits until a worker has been away for too long. Returns the worker's index and the absence;
-    /// `None` if the thread must stop.
+    /// Waits until a worker has been outside its runtime for too long. Returns the worker's index
+    /// and the counter value that identifies this absence; `None` if the thread must stop.
     fn find(&self, workers: &[Arc<Worker>], seen: &mut Vec<u64>) -> Option<(usize, u64)> {
         let mut quiet = 0;
         while !self.is_ending.load(Ordering::SeqCst) {
@@ -97,8 +99,8 @@ impl Relief {
                 std::thread::park_timeout(CHECK_INTERVAL);
                 continue;
             }
-            // A worker that left before this flag was set is detected below. A worker that leaves
-            // later wakes this thread.
+            // If a worker left its runtime before this flag was set, the check below detects that.
+            // A worker that leaves later sees the flag and wakes this thread.
             self.is_asleep.store(true, Ordering::SeqCst);
             if workers.iter().all(|worker| worker.absences.current().is_none()) {
                 std::thread::park();
@@ -128,8 +130,8 @@ pub(crate) fn start(
     Ok(thread)
 }
 
-/// Serves a worker's connections until the worker returns. Their writes wait in the inbox
-/// meanwhile.
+/// Serves a worker's connections until the worker returns. Meanwhile, write requests from these
+/// connections wait in the inbox.
 async fn stand_in(worker: &Worker, absence: u64) {
     let (mut wakes, mut over) = (pin!(worker.wakes.run()), pin!(worker.absences.is_over(absence)));
     poll_fn(|cx| match wakes.as_mut().poll(cx) {

@@ -1,13 +1,14 @@
 //! Restores an uploaded snapshot while the server is running.
 //!
-//! The snapshot is first written to a temporary directory and loaded from there as at startup, with
-//! all checks, so an invalid snapshot changes nothing.
+//! The snapshot is first written to a temporary directory, and loaded from there with the same
+//! checks as at startup. So an invalid snapshot changes nothing.
 //!
 //! A standalone server replaces its whole tree, and makes the new tree durable before any client
 //! can see it. Its zxid continues from the highest zxid that clients have seen, because clients
 //! would reject a server whose zxid went backward. A member of an ensemble cannot replace its tree,
-//! because the other members would keep theirs. Instead it writes the differences as the super
-//! user, and the ensemble orders them like any other writes.
+//! because the other members would keep theirs. Instead it compares the snapshot with its tree, and
+//! submits the differences as writes of the super user. The ensemble orders them like any other
+//! writes.
 
 mod ensemble;
 mod memory;
@@ -31,8 +32,8 @@ use storage::{Compression, Dirs, Outcome, RecoveryOptions, StdDisk};
 use tree::Tree;
 use wire::{OpCode, Txn, TxnHeader, TxnRecord};
 
-/// Why a snapshot was not restored. Nothing has changed, unless the restore is incomplete or the
-/// disk failed.
+/// Why a snapshot was not restored. Nothing has changed, unless the error reports an incomplete
+/// restore or a disk failure.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
     /// The ensemble has only part of the snapshot. Restoring the same snapshot again completes it.
@@ -129,7 +130,8 @@ pub(crate) fn advance_zxid_past(tree: &mut Tree, last: Zxid, now: WallTime) {
     tree.replay(&record);
 }
 
-/// Removes the temporary directories of a restore or an export that a crash left behind.
+/// Removes the temporary directories that were left behind by a crash during a restore or an
+/// export.
 pub(crate) fn forget(data_dir: &Path) {
     for name in [STAGING_DIR, export::STAGING_DIR] {
         let path = data_dir.join(name);

@@ -1,13 +1,14 @@
 //! The lifecycle of a server.
 //!
-//! On startup the server locks the data directory, binds the port, recovers, and serves. The port
-//! is bound before recovery, so that the start fails early if another server is using it, and so
-//! that clients that connect during a long recovery wait instead of being refused.
+//! On startup the server locks the data directory, binds the port, recovers, and serves. It binds
+//! the port before recovery for two reasons. First, startup fails early if another server is using
+//! the port. Second, clients that connect during a long recovery wait instead of being refused.
 //!
 //! On shutdown the server stops accepting connections and reading requests. It makes the requests
-//! that it has read durable, replies to them, and waits up to 2 s for the clients to receive the
-//! replies. Then a leader transfers leadership to another member if its engine supports that, and
-//! the server stops its threads and closes its files.
+//! that it has already read durable, replies to them, and waits up to 2 s for the clients to
+//! receive the replies. Then, if the server is the leader and its engine supports leadership
+//! transfer, it transfers leadership to another member. Finally it stops its threads and closes its
+//! files.
 
 mod error;
 
@@ -57,7 +58,7 @@ use tokio::sync::Notify;
 /// Server options that are not in the configuration file.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The number of threads that run connections; 0 for one fewer than there are processors, but
+    /// The number of threads that run connections. 0 means the number of processors minus one, but
     /// at least one.
     pub workers: usize,
     /// The version that `srvr` shows, in the form of [`four_letter_words::full_version`].
@@ -88,8 +89,8 @@ impl Server {
         Server::recover(config, options)?.serve()
     }
 
-    /// The first half of [`Server::start`], which is slow if there is a lot of data. No client is
-    /// served before [`Recovered::serve`].
+    /// The first half of [`Server::start`]. This half is slow if there is a lot of data. No client
+    /// is served before [`Recovered::serve`].
     ///
     /// # Errors
     /// As [`Server::start`].
@@ -149,8 +150,8 @@ impl Server {
     }
 
     /// Advances the clock, for tests: all timers that expire in the skipped time fire now.
-    /// Connected clients count as active, and so keep their sessions. The other members of an
-    /// ensemble consider this member dead.
+    /// Connected clients count as active, and so keep their sessions. In an ensemble, the other
+    /// members will consider this member dead.
     pub fn skip_time(&self, time: Duration) {
         self.service.skip(time);
     }
@@ -265,8 +266,8 @@ fn hand_over(service: &Arc<Service>) {
     }
 }
 
-/// The ports and TLS state for clients and other members. They are set up before recovery, so that
-/// errors are reported immediately.
+/// The ports and TLS state for connections with clients and with other members. Both are set up
+/// before recovery, so that errors are reported immediately.
 struct Endpoints {
     /// The address of the main port.
     address: SocketAddr,
@@ -437,8 +438,9 @@ fn worker_count(asked: usize) -> usize {
     if asked > 0 {
         return asked;
     }
-    // One processor is left for the threads that drive the member and sync the log. A worker that
-    // shares a processor waits for whole time slices, and so do all of its connections.
+    // Leave one processor for the threads that drive the member and sync the log. If a worker had
+    // to share a processor, the worker and all of its connections would wait for whole scheduler
+    // time slices.
     std::thread::available_parallelism().map_or(1, |processors| (processors.get() - 1).max(1))
 }
 

@@ -32,8 +32,8 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use wire::quorum::Address;
 
-/// The service. Its alignment gives it its own cache lines: every worker reads it constantly, and
-/// must not be slowed by false sharing.
+/// The service. It is aligned so that it has cache lines to itself: every worker reads it
+/// constantly, and must not be slowed by false sharing.
 #[repr(align(128))]
 pub(crate) struct Service {
     pub(crate) clock: Clock,
@@ -45,8 +45,8 @@ pub(crate) struct Service {
     pub(crate) journalist: Journalist,
     pub(crate) relief: Relief,
     pub(crate) deadline: Deadline,
-    /// Wakes the member's timer task when the deadline has moved earlier, or when the expiry that
-    /// the task reported has been handled.
+    /// Wakes the member's timer task in two cases: when the deadline has moved earlier, and when
+    /// the member has handled the task's latest report of an expired timer.
     pub(crate) earlier: Notify,
     /// The client ports: the main port, and optionally a separate TLS port.
     pub(crate) ports: Vec<Port>,
@@ -77,7 +77,7 @@ pub(crate) struct Worker {
     pub(crate) kick: Notify,
     /// Stops the thread.
     pub(crate) end: Notify,
-    /// Whether the worker has left its connections to drive the member.
+    /// Whether the worker has stopped serving its connections in order to drive the member.
     pub(crate) absences: Absences,
     /// The worker's connections that have new output and have not been woken yet.
     pub(crate) wakes: Wakes,
@@ -88,8 +88,8 @@ pub(crate) struct Worker {
 }
 
 impl Worker {
-    /// The number of the worker's connections. Connections that another worker has accepted for it
-    /// count immediately.
+    /// The number of the worker's connections. If another worker has accepted a connection for this
+    /// worker, that connection counts immediately.
     pub(crate) fn open(&self) -> usize {
         self.open.load(Ordering::Relaxed)
     }
@@ -145,8 +145,8 @@ impl Service {
     }
 
     /// Whether the `journalist` thread should drive the next round instead of a worker. A worker
-    /// serves no connections while it waits for the disk. The threshold is lower with many
-    /// connections, because then at least one of them always needs the worker.
+    /// serves no connections while it waits for the disk. If there are many connections, at least
+    /// one of them would always be kept waiting, so a lower threshold then defines a slow commit.
     pub(crate) fn disk_is_slow(&self) -> bool {
         let commit = self.published.commit();
         commit > SLOW_COMMIT || (commit > MEDIUM_COMMIT && self.limits.open() > CONNECTIONS_FEW)
@@ -178,8 +178,8 @@ impl Service {
 
     /// Advances the clock, and handles everything that becomes due.
     pub(crate) fn skip(self: &Arc<Self>, time: Duration) {
-        // Move the clock while holding the driver's lock. A round that was running during the jump
-        // would mistake it for a stall.
+        // Advance the clock while holding the driver's lock, so that no round is running. A running
+        // round would mistake the clock jump for a stall.
         self.look(|_| {
             self.clock.skip(time);
             self.hub.hear_all(self.clock.now());
@@ -189,8 +189,8 @@ impl Service {
     }
 
     /// Wakes a worker to drive the member if the inbox has pending work, or if the journal has more
-    /// to do (`has_more`). This is needed because a thread that failed to get the driver's lock
-    /// relies on the caller, which held the lock, to get that work done.
+    /// to do (`has_more`). Call this right after releasing the driver's lock: a thread that failed
+    /// to get the lock relies on the holder to get the thread's work done.
     fn leave_to_worker(&self, has_more: bool) {
         if has_more || self.inbox.is_pending() {
             self.workers.iter().take(1).for_each(|worker| worker.kick.notify_one());
@@ -260,8 +260,8 @@ impl Service {
         self.handshakes.as_ref().map_or(0, Handshakes::under_way)
     }
 
-    /// The sum of all threads' counters. Each lock is held only for a copy, because the threads
-    /// need it for every request.
+    /// The sum of all threads' counters. Each thread's lock is held only while its counters are
+    /// copied, because the thread needs that lock for every request.
     pub(crate) fn counters(&self) -> Counters {
         let mut all = self.published.counters(|counters| counters.clone());
         let of_watches = lock(&self.hub.watches).metrics().clone();
@@ -292,6 +292,6 @@ const SLOW_COMMIT: Duration = Duration::from_millis(5);
 /// Replaces `SLOW_COMMIT` on a server with more than `CONNECTIONS_FEW` connections. Waking another
 /// thread takes far less time than this.
 const MEDIUM_COMMIT: Duration = Duration::from_micros(300);
-/// With at most this many connections, all of them are usually waiting for the same commit, so a
-/// worker that also waits for it delays none of them.
+/// With at most this many connections, all of them are usually waiting for the same commit. A
+/// worker can then wait for that commit too, without delaying any connection.
 const CONNECTIONS_FEW: usize = 4;

@@ -131,7 +131,8 @@ impl Settings {
     }
 
     /// How many recent transactions are kept in memory, so that a learner that was briefly
-    /// disconnected gets those instead of a snapshot. `None` on a standalone server.
+    /// disconnected can catch up from them instead of from a snapshot. `None` on a standalone
+    /// server.
     pub(crate) fn recent(&self) -> Option<RecentLimits> {
         self.config.ensemble.as_ref()?;
         Some(RecentLimits {
@@ -140,8 +141,8 @@ impl Settings {
         })
     }
 
-    /// The maximum amount of log that a learner is sent instead of a snapshot, as a multiple of the
-    /// snapshot's size. If it is negative, the log on disk is never sent.
+    /// The maximum amount of log to send to a learner instead of a snapshot, as a multiple of the
+    /// snapshot's size. If the value is negative, the log on disk is never sent.
     pub(crate) fn log_per_snapshot(&self) -> f64 {
         let ensemble = self.config.ensemble.as_ref();
         ensemble.and_then(|ensemble| ensemble.log_per_snapshot).unwrap_or(-1.0)
@@ -308,8 +309,8 @@ pub(crate) fn bytes(count: u32) -> usize {
 
 /// The timeout for connecting to another member, as in ZooKeeper.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// The minimum time without a quorum before a member enters read-only mode, as in ZooKeeper.
-/// Clients should not notice a normal election.
+/// The minimum time without a quorum before a member enters read-only mode, as in ZooKeeper. The
+/// delay keeps a normal election from triggering that mode.
 const READ_ONLY_AFTER_MIN: Duration = Duration::from_secs(2);
 /// The server id that a standalone server uses in its session ids.
 const STANDALONE_ID: u8 = 1;

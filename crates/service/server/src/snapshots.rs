@@ -1,4 +1,5 @@
-//! Takes snapshots of the tree while the service keeps running, each on its own thread.
+//! Takes snapshots of the tree while the service keeps running. Each snapshot is written by its own
+//! thread.
 //!
 //! The tree is read in steps, and locked for one step at a time, so clients never wait for a whole
 //! snapshot.
@@ -21,8 +22,8 @@ type Take = dyn Fn(&Hub) -> Result<Zxid, (Zxid, String)> + Send + Sync;
 
 /// Takes snapshots on some disk, one at a time.
 pub(crate) struct Snapshots {
-    /// The function that writes a snapshot; `None` on an observer that keeps no state on disk. The
-    /// member then continues as if a snapshot had been taken.
+    /// The function that writes a snapshot. It is `None` on an observer that keeps no state on
+    /// disk; such a member continues as if the snapshot had been taken.
     take: Option<Arc<Take>>,
     /// The number of snapshots that have finished.
     ended: Mutex<u64>,
@@ -58,7 +59,8 @@ impl Snapshots {
         }
     }
 
-    /// Takes a snapshot that an operator has requested, after any snapshot in progress.
+    /// Takes a snapshot that an operator has requested. If another snapshot is in progress, waits
+    /// for it first.
     ///
     /// # Errors
     /// If the disk fails, or the member does not yet know how much of its tree is decided.
@@ -118,8 +120,8 @@ impl Snapshots {
     }
 }
 
-/// The pause after a step. A step that wrote to the disk is followed by a pause of half its
-/// duration, so that log syncs get their share of the disk.
+/// The pause after a step. If the step wrote to the disk, the pause lasts half as long as the step
+/// did, so that log syncs get their share of the disk.
 fn rest_after(took: Duration) -> Duration {
     if took < WRITE_TIME_MIN { Duration::ZERO } else { (took / 2).min(REST_MAX) }
 }
@@ -160,8 +162,10 @@ pub(crate) fn take<D: Disk>(
 /// No pause follows a step that is shorter than this. Such a step has only encoded znodes without
 /// writing to the disk, and a pause would take longer than the step did.
 const WRITE_TIME_MIN: Duration = Duration::from_micros(400);
-/// The maximum pause: on a slow disk a snapshot takes long enough already.
+/// The maximum pause after a step. The pause is capped because on a slow disk a snapshot is already
+/// slow.
 const REST_MAX: Duration = Duration::from_millis(2);
-/// How often to recheck whether the member accepts another snapshot. The member may learn that the
-/// last snapshot has finished slightly later than the waiting threads do.
+/// How often to recheck whether the member accepts another snapshot. Polling is needed because a
+/// waiting thread may learn that the previous snapshot has finished slightly before the member
+/// learns it.
 const BUSY_POLL_INTERVAL: Duration = Duration::from_millis(50);

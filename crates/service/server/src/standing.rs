@@ -1,8 +1,8 @@
 //! The member's role and progress in its ensemble, as four-letter words and metrics report them.
 //! This module also updates the metrics that record role changes.
 //!
-//! The driver publishes this status after every ensemble event, and also several times per second
-//! to cover changes without an event, such as a follower that has become unresponsive.
+//! The driver publishes this status after every ensemble event. It also publishes it several times
+//! per second, because some changes cause no event, such as a follower becoming unresponsive.
 
 use crate::counters::{Counters, millis};
 use base::{NodeId, Time, Zxid};
@@ -16,7 +16,8 @@ use trace::{Ensemble as Event, SyncMethod};
 #[derive(Clone, Debug)]
 pub(crate) struct Standing {
     pub(crate) status: Status,
-    /// The member's identity, vote and differing settings; `None` until the driver has added them.
+    /// Holds the ensemble's identity, whether this member's vote counts, and the settings in which
+    /// other members differ from this one. `None` until the driver has filled it in.
     pub(crate) relations: Option<Relations>,
     /// When the member started serving; `None` while it is not serving.
     pub(crate) serving_since: Option<Time>,
@@ -181,7 +182,8 @@ impl RoleTracker {
         }
     }
 
-    /// Counts the transactions decided since the last call, for a member that serves as `role`.
+    /// Counts the transactions decided since the last call. `role` is the role in which the member
+    /// is serving.
     pub(crate) fn decided(&mut self, upto: Zxid, role: Option<PeerState>, counters: &mut Counters) {
         let before = std::mem::replace(&mut self.counted, upto);
         let goes_on = before.epoch() == upto.epoch();

@@ -17,8 +17,8 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// Registers a function to run before a server aborts the process. An abort runs no destructors, so
-/// a program that logs from another thread needs this to flush the reason. Only the first call has
-/// an effect.
+/// a program that writes its log on another thread needs this hook to flush the message that
+/// explains the abort. Only the first call has an effect.
 pub fn before_abort(act: fn()) {
     BEFORE_ABORT.get_or_init(|| act);
 }
@@ -37,7 +37,8 @@ pub(crate) fn stop(reason: &str) -> ! {
 /// A guard that aborts the process if its thread starts to panic while the guard exists.
 pub(crate) struct StopOnPanic {
     reason: &'static str,
-    /// A program may stop its server while it unwinds from an unrelated panic.
+    /// Whether the thread was already panicking when the guard was created. The guard then does not
+    /// abort, because a program may stop its server while it unwinds from an unrelated panic.
     was_panicking: bool,
 }
 

@@ -37,9 +37,10 @@ pub(crate) struct State {
 }
 
 impl Entry {
-    /// Locks the connection, even if the lock is poisoned. If the task panicked, its connection is
-    /// closed and nothing else needs its state. If the thread that drives the member panicked, the
-    /// process aborts anyway ([`crate::sync::StopOnPanic`]).
+    /// Locks the connection, even if the lock is poisoned. That is safe whichever thread panicked.
+    /// If the connection's task panicked, the connection is closed and nothing else needs its
+    /// state. If the thread that drives the member panicked, the process aborts anyway
+    /// ([`crate::sync::StopOnPanic`]).
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -52,9 +53,9 @@ impl Entry {
         }
     }
 
-    /// Finishes the member's update of this connection. If the connection's task is waiting, its
-    /// waker is queued with the task's worker. Returns the connection's `Tally`, and also the
-    /// worker if the caller has to signal it.
+    /// Finishes the member's update of this connection. If the connection's task is waiting, the
+    /// task's waker is added to its worker's queue of wakers. Returns the connection's `Tally` and,
+    /// if the caller has to signal the worker, that worker.
     pub(crate) fn settle(&self) -> (Tally, Option<&Arc<Worker>>) {
         let (waker, tally) = {
             let mut state = self.lock();

@@ -36,8 +36,9 @@ pub(crate) fn config(dir: &Path, options: &[(&str, &str)]) -> Config {
     sources.config().unwrap().config
 }
 
-/// Held while a test starts a child process. Until its `exec`, the child has copies of all our
-/// sockets and locked files, so a server that another test has just stopped could not start again.
+/// Held while a test starts a child process. Until the child calls `exec`, it has copies of all our
+/// sockets and locked files. During that time, another test could not restart a server that it has
+/// just stopped.
 static SPAWNING: std::sync::Mutex<()> = std::sync::Mutex::new(());
 
 /// The options for starting a server. Waits until no child process is being started.
@@ -208,7 +209,7 @@ fn metrics_reflect_client_activity() {
     let mntr = word(running.address, b"mntr");
     for line in [
         "zk_auth_failed_count\t1\n",
-        // The reply to a delete is a bare header; the largest reply is that to getData.
+        // The reply to a delete is a bare header; the largest reply is the one to getData.
         "zk_min_client_response_size\t16\n",
         "zk_max_client_response_size\t93\n",
         "zk_cnt_node_changed_watch_count\t1\n",
@@ -267,7 +268,7 @@ fn words_outside_the_whitelist_are_refused() {
 #[test]
 fn after_a_failed_sync_writes_are_refused_and_reads_continue() {
     let disk = SimulatedDisk::default();
-    // No space is preallocated, so the failing sync is the journal's.
+    // Preallocation is off, so the failing sync belongs to a commit.
     let config = config(Path::new("/data"), &[("preAllocSize", "0")]);
     let server = Server::start_on(disk.clone(), config.clone(), options()).unwrap();
     let mut client = Client::open(server.address());

@@ -1,9 +1,9 @@
-//! The worker threads. Each runs a share of the client connections, and drives the member when they
-//! have submitted work.
+//! The worker threads. Each runs a share of the client connections, and drives the member when
+//! those connections have submitted work.
 //!
 //! Connections are futures in the worker's own runtime. The worker leaves that runtime to drive the
 //! member, so its connections are paused meanwhile. If the disk blocks the worker for long,
-//! [`crate::relief`] runs them.
+//! [`crate::relief`] runs the connections.
 
 use crate::connection::{self, ConnectionTask, Stream};
 use crate::driver::Pace;
@@ -29,7 +29,7 @@ pub(crate) fn runtime() -> io::Result<Runtime> {
     Builder::new_current_thread().enable_io().enable_time().build()
 }
 
-/// Starts the workers on their runtimes, and lets some of them accept connections.
+/// Starts the workers on their runtimes. Some of the workers also accept connections.
 pub(crate) fn start(
     service: &Arc<Service>,
     runtimes: &[Arc<Runtime>],
@@ -78,8 +78,8 @@ enum Turn {
     End,
 }
 
-/// Serves connections until the member has pending work. Before it returns, it polls every ready
-/// connection once more, so that all their requests form one batch.
+/// Serves connections until the member has pending work. Before returning, this function polls
+/// every ready connection once more, so that all their requests form one batch.
 ///
 /// `has_more` means that the last round left work to do. Even then the connections are polled once
 /// first, so that they send the replies that the round produced.
@@ -88,8 +88,8 @@ async fn serve(worker: &Worker, has_more: bool) -> Turn {
     let mut kick = pin!(worker.kick.notified());
     let (mut is_due, mut is_first) = (has_more, true);
     poll_fn(|cx| {
-        // Connections that got replies while this thread drove the member are woken here, on their
-        // own thread, which needs no system call.
+        // Wake the connections that got replies while this thread drove the member. They run on
+        // this same thread, so waking them here needs no system call.
         let _endless: Poll<()> = wakes.as_mut().poll(cx);
         if end.as_mut().poll(cx).is_ready() {
             return Poll::Ready(Turn::End);
@@ -107,8 +107,8 @@ async fn serve(worker: &Worker, has_more: bool) -> Turn {
     .await
 }
 
-/// Drives the member for one round, or hands that to the `journalist` thread if the disk is slow.
-/// Returns whether this worker must drive another round.
+/// Drives the member for one round, or leaves the round to the `journalist` thread if the disk is
+/// slow. Returns whether this worker must drive another round.
 fn drive(service: &Arc<Service>) -> bool {
     if service.disk_is_slow() && service.journalist.wake() {
         return false;

@@ -47,8 +47,8 @@ fn accept(
     Ok(Arc::new(tickets))
 }
 
-/// The Kerberos credentials with which this server authenticates to members that have the principal
-/// `others`.
+/// The Kerberos credentials with which this server authenticates to the other members. `others` is
+/// the principal of those members.
 ///
 /// # Errors
 /// If the server has no key with which to obtain the credentials.

@@ -1,8 +1,9 @@
 //! Wakes many connections of one worker with one signal.
 //!
-//! Waking a task on another thread takes a system call, and a batch of replies would need one per
-//! connection. So the replying thread queues the wakers here and signals once. A task on the
-//! worker's own thread then wakes the connections, which is nearly free on that thread.
+//! Waking a task on another thread takes a system call, and a batch of replies would need one such
+//! call per connection. So the replying thread queues the wakers here and signals once. A task on
+//! the worker's own thread then wakes the connections. Waking a task from its own thread costs
+//! almost nothing.
 //!
 //! Guarantee: every queued waker is woken, even if others are queued concurrently.
 
@@ -27,7 +28,7 @@ impl Wakes {
         waiting.len() == 1
     }
 
-    /// Has the worker's thread wake all queued wakers.
+    /// Tells the worker's thread to wake all queued wakers.
     pub(crate) fn signal(&self) {
         self.signal.notify_one();
     }

@@ -1,6 +1,6 @@
-//! Reads a server's `version-2` directory and rewrites its contents with this crate's writers: the
-//! newest snapshot with the given compression, and the later records in new log files. Use it to
-//! check manually that ZooKeeper starts on files written by this crate.
+//! Reads a server's `version-2` directory and rewrites its contents with this crate's writers. The
+//! newest snapshot is rewritten with the given compression, and the later records go into new log
+//! files. Use this example to check manually that ZooKeeper starts on files written by this crate.
 //!
 //! `cargo run -p storage --example rewrite -- <from> <to> [gz|snappy]`
 

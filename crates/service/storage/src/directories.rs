@@ -33,8 +33,8 @@ pub fn make_dir<D: Disk>(disk: &D, dir: &Path) -> Result<(), Error> {
     Ok(())
 }
 
-/// Makes a directory's entry in its parent durable. Does nothing if the process has no read
-/// permission for the parent, which syncing the parent requires.
+/// Makes a directory's entry durable by syncing the parent directory. Syncing requires read
+/// permission for the parent; without that permission, this function does nothing.
 ///
 /// # Errors
 /// [`Error::Io`].

@@ -83,7 +83,7 @@ pub trait Disk: Clone {
     }
 }
 
-/// An open file. It may move to another thread.
+/// An open file. The handle may be sent to another thread.
 pub trait DiskFile: Send {
     /// Reads at `offset` into `buffer`. A short read happens only at the end of the file.
     ///
@@ -97,19 +97,18 @@ pub trait DiskFile: Send {
     /// If not all bytes were written; how many were written is then unknown.
     fn write_at(&mut self, offset: u64, bytes: &[u8]) -> io::Result<()>;
 
-    /// Extends the file with zeros to `len` bytes and reserves the space (`fallocate`), so that
-    /// later writes in that range need neither a new length nor new blocks. Does nothing if the
-    /// file is already that long. Only the file's writer may call this method, because the method
-    /// may set the file's length. That would cut off data that another handle has appended
-    /// meanwhile.
+    /// Extends the file with zeros to `len` bytes and reserves the space (`fallocate`). Later
+    /// writes in that range then neither change the length nor allocate blocks. Does nothing if the
+    /// file is already that long. Only the file's writer may call this method: it may set the
+    /// file's length, which would cut off any data that another handle has appended meanwhile.
     ///
     /// # Errors
     /// If there is no space; the file is then unchanged.
     fn allocate(&mut self, len: u64) -> io::Result<()>;
 
-    /// Like `allocate` for the bytes from `from` to `to`, but safe to run concurrently with the
-    /// file's writer, which may already have written past them. Existing bytes are preserved, and
-    /// the file never shrinks.
+    /// Like `allocate`, for the byte range `from..to`. Unlike `allocate`, this method is safe to
+    /// run concurrently with the file's writer, even if the writer has already written past the end
+    /// of the range. Existing bytes are preserved, and the file never shrinks.
     ///
     /// # Errors
     /// If there is no space; `Unsupported` if the disk cannot do this in one step.

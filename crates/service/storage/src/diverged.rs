@@ -1,8 +1,8 @@
 //! Handles the files of a member whose tree has diverged from the rest of the ensemble.
 //!
-//! The member writes a marker file when it detects the divergence. The next start moves the data
-//! files aside, where they stay until an operator removes them, and the member rejoins as if it had
-//! lost its disk.
+//! The member writes a marker file when it detects the divergence. At the next start, the data
+//! files are moved aside, and the member rejoins as if it had lost its disk. The moved files stay
+//! until an operator removes them.
 
 use crate::epoch::write_text;
 use crate::error::At;
@@ -35,8 +35,8 @@ pub fn set_diverged_aside<D: Disk>(disk: &D, dirs: &Dirs) -> Result<Vec<PathBuf>
     if !disk.exists(&mark).at(&mark)? {
         return Ok(Vec::new());
     }
-    // Mark that a database existed. Otherwise the member would look like a new member, which is
-    // allowed to vote.
+    // Record that a database existed. Otherwise the member would look like a new member, and new
+    // members are allowed to vote.
     mark_database(disk, dirs)?;
     let mut moved = Vec::new();
     for (parent, dir) in [(&dirs.data, dirs.snapshots()), (&dirs.log, dirs.logs())] {

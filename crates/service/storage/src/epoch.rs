@@ -14,14 +14,14 @@ pub struct Epochs {
     pub current: i64,
 }
 
-/// Reads the epoch files in `dir` (`version-2` of the data directory) for a member whose last
-/// transaction is `last`. Missing files are created with the epoch of that transaction.
+/// Reads the epoch files in `dir` (`version-2` of the data directory). `last` is the member's last
+/// transaction. Missing files are created with the epoch of that transaction.
 ///
 /// A member may crash after it has made a leader's transactions durable but before it has written
-/// `currentEpoch`. The log then has a transaction from a later epoch than the one in the file. The
-/// log has no gaps, so it also holds everything before that epoch, which shows that the member did
-/// synchronize with its leader. This function therefore updates `currentEpoch`. ZooKeeper refuses
-/// to start in this case, unless it finds a half-written copy of that file.
+/// `currentEpoch`. The log then has a transaction from a later epoch than `currentEpoch`. Because
+/// the log has no gaps, it also holds everything before that later epoch. This proves that the
+/// member did synchronize with its leader, so this function updates `currentEpoch`. ZooKeeper
+/// refuses to start in this case, unless it finds a half-written copy of `currentEpoch`.
 ///
 /// # Errors
 /// [`Error::BadFile`] if the files contradict the log or each other; [`Error::Io`].
@@ -39,7 +39,8 @@ pub fn load_epochs<D: Disk>(disk: &D, dir: &Path, last: Zxid) -> Result<Epochs, 
                         another member; move version-2 aside and let the member synchronize";
             return Err(Error::BadFile { path: accepted_path, what });
         }
-        // ZooKeeper uses this temporary file, whose epoch may be ahead of the log.
+        // ZooKeeper writes `currentEpoch` through this temporary file. If such a file was left
+        // behind, the epoch in it may be later than the log's.
         let pending = read_number(disk, &temporary(&current_path)).ok().flatten();
         current = pending.unwrap_or(of_last).clamp(of_last, accepted);
         write_number(disk, &current_path, current)?;
@@ -189,7 +190,8 @@ fn temporary(path: &Path) -> PathBuf {
 
 /// The maximum number of bytes read from a number file.
 const TEXT_SIZE_MAX: usize = 256;
-/// The name of the file with the last epoch whose initial history the member has adopted.
+/// The name of the file that stores the current epoch: the last epoch whose initial history the
+/// member has adopted.
 pub const CURRENT_EPOCH: &str = "currentEpoch";
 const ACCEPTED_EPOCH: &str = "acceptedEpoch";
 

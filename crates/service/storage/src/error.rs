@@ -99,7 +99,7 @@ pub enum Error {
         .0.display()
     )]
     LostLogs(PathBuf),
-    /// There are logs but no snapshot, so the snapshot was lost.
+    /// There are logs but no snapshot, which means that the snapshot was lost.
     #[error(
         "{}: no snapshot found, but there are log entries: restore a snapshot, or set \
          zookeeper.snapshot.trust.empty=true once if this server never took one", .0.display()
@@ -181,7 +181,7 @@ pub enum Damage {
     /// A record that does not end in 'B'.
     #[error("missing end of record")]
     Trailer,
-    /// Zeros or the end of the file where more data must follow.
+    /// The file has zeros, or ends, at a place where more data is required.
     #[error("data is missing")]
     Missing,
     /// The checksum is correct but the bytes are not a valid record, or a field has an impossible
@@ -200,8 +200,8 @@ pub enum Damage {
 pub(crate) trait At<T> {
     fn at(self, path: &Path) -> Result<T, Error>;
 
-    /// Like `at`, for operations that only open the path. Reaching the open file limit is then a
-    /// transient error, because nothing was changed.
+    /// Like `at`, for operations that only open the path. If such an operation hits the open file
+    /// limit, the error is transient, because nothing was changed.
     fn at_opening(self, path: &Path) -> Result<T, Error>;
 }
 

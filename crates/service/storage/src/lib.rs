@@ -9,9 +9,9 @@
 //! - A record is reported as durable only after a sync that covers it ([`TxnLog::sync`]) has
 //!   succeeded. Durable records are recovered in order.
 //! - A failed write or sync is never retried.
-//! - Corruption of durable records is never skipped. It is an error that states the file, the
-//!   offset and what to do. Only the tail of a write torn by a crash is truncated, and that is
-//!   reported.
+//! - Corruption of durable records is never skipped. It causes an error that states the file, the
+//!   offset and what to do. The only data that is truncated is the tail of a write that a crash has
+//!   torn, and each such truncation is reported.
 
 mod directories;
 mod disk;

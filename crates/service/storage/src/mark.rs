@@ -2,12 +2,12 @@
 //!
 //! A member that has lost acknowledged writes must not vote: it could form a quorum with members
 //! that never received those writes. ZooKeeper trusts an empty directory unless
-//! `zookeeper.db.autocreate` is false. Quorate also checks for two signs that a member without a
-//! snapshot is not new: an epoch file, and a marker file. The marker file is outside `version-2`,
-//! so it remains when that directory is lost or moved aside. Such a member stays marked as lost
-//! until it has fully joined an epoch again. Fetching a snapshot is not enough, because the member
-//! also needs the transactions that the leader sends after the snapshot. The `initialize` marker
-//! overrides all of this.
+//! `zookeeper.db.autocreate` is false. Quorate is stricter. If a member has no snapshot but has an
+//! epoch file or a marker file, it is not new, which means that it has lost its data. The marker
+//! file is outside `version-2`, so it remains when that directory is lost or moved aside. The
+//! member's database stays marked as lost until the member has fully joined an epoch again.
+//! Fetching a snapshot is not enough, because the member also needs the transactions that the
+//! leader sends after the snapshot. The `initialize` marker overrides all of this.
 
 use crate::epoch::{highest_epoch, write_text};
 use crate::error::At;

@@ -10,10 +10,10 @@ use std::path::PathBuf;
 /// The minimum number of snapshots to retain (`autopurge.snapRetainCount`).
 pub const RETAIN_MIN: usize = 3;
 
-/// Keeps the `retain` newest snapshots that pass the quick check (at least [`RETAIN_MIN`]), and the
-/// logs needed to replay from the oldest of them. Removes older files and returns their paths. If
-/// no snapshot passes the check, nothing is removed. The log that is being written is never
-/// removed.
+/// Keeps the newest snapshots that pass the quick check, and the logs needed to replay from the
+/// oldest of them. `retain` is the number of snapshots to keep; at least [`RETAIN_MIN`] are kept.
+/// Removes older files and returns their paths. If no snapshot passes the check, nothing is
+/// removed. The log that is being written is never removed.
 ///
 /// # Errors
 /// [`Error::Io`]. Files removed before the error stay removed, which is safe.
@@ -28,7 +28,8 @@ pub fn purge<D: Disk>(disk: &D, dirs: &Dirs, retain: usize) -> Result<Vec<PathBu
         .map(|snapshot| snapshot.path)
         .collect();
     let logs_found = list_logs(disk, &logs)?;
-    // The last log that begins at or before the oldest snapshot holds the transactions after it.
+    // Keep the last log that begins at or before the oldest retained snapshot, because it holds the
+    // first transactions after that snapshot.
     let needed = logs_found.iter().rposition(|log| log.first <= oldest).unwrap_or(0);
     doomed.extend(logs_found.into_iter().take(needed).map(|log| log.path));
 

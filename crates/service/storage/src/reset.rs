@@ -2,15 +2,15 @@
 //! leader.
 //!
 //! A member's history may end in transactions that no leader has. [`TxnLog::truncate`] removes
-//! them. [`TxnLog::begin_install`] and [`TxnLog::installed`] are called before and after writing a
-//! received snapshot, which may belong to an entirely different history. The old files must then
-//! become unusable; otherwise a recovery that finds the new snapshot corrupt would fall back to
-//! them.
+//! them. A member may also receive a snapshot that belongs to an entirely different history. The
+//! member calls [`TxnLog::begin_install`] before writing that snapshot, and [`TxnLog::installed`]
+//! afterwards. The old files then have to be made unusable. Otherwise recovery would fall back to
+//! them if it found the new snapshot corrupt.
 //!
 //! Each step is durable before the next begins. A crash between steps leaves either a prefix of the
 //! old history or the new state, never a mixture or a new gap. The order of the steps ensures this:
 //! first read the data that stays, then remove snapshots, and finally remove records, newest first.
-//! An install keeps a marker file until it is complete, and recovery completes an interrupted
+//! A marker file exists as long as an install is incomplete, and recovery completes an interrupted
 //! install. The caller must not start a new snapshot during a truncation or an install. The file of
 //! any half-written snapshot is removed.
 
@@ -40,9 +40,9 @@ pub enum Truncated {
 }
 
 impl<D: Disk> TxnLog<D> {
-    /// Removes every record after `to`, and every snapshot that may include the effects of those
-    /// records. The next record starts a new file. The history up to `to` is read first, and
-    /// nothing is changed if it does not reach `to`.
+    /// Removes every record after the zxid `to`, and every snapshot that may include the effects of
+    /// those records. The next record starts a new file. The history is read first, and nothing is
+    /// changed if it does not reach that zxid.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::Poisoned`], or an error for invalid data at the point of truncation.
@@ -81,7 +81,7 @@ impl<D: Disk> TxnLog<D> {
     }
 
     /// Call this once a received snapshot is complete. Removes all other snapshots and all records,
-    /// which belong to a different history.
+    /// because they belong to a different history.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::Poisoned`].
@@ -147,18 +147,20 @@ fn truncate<D: Disk>(
     let base = match restored {
         Ok(restored) => restored.snapshot,
         Err(RestoreError::Storage(error @ Error::Io { .. })) => return Err(error),
-        // Corruption before `to` is reported the next time it is read, so it can be ignored here.
+        // Corruption before `to` need not be reported here, because the next read of that data
+        // reports it.
         Err(RestoreError::Storage(_)) => return Ok(Truncated::NotThere),
     };
     cut(disk, dirs, (base, to), read)?;
-    // `cut` leaves the later snapshots if records after the base are missing or corrupt.
+    // Remove any snapshots after `base` that remain. `cut` leaves them if records after `base` are
+    // missing or corrupt.
     remove_snapshots(disk, dirs, |zxid| Some(zxid) > base)?;
     Ok(Truncated::Done)
 }
 
-/// Removes the records after `to`. If the log is complete from the snapshot `base` on, it first
-/// removes the snapshots after `base`. Each of those is either corrupt or includes effects of the
-/// removed records.
+/// Removes the records after the zxid `to`. `base` is the zxid of a snapshot. If the log is
+/// complete from that snapshot on, this function first removes all later snapshots. Each of them is
+/// either corrupt or includes effects of the removed records.
 fn cut<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -188,9 +190,9 @@ fn is_whole<D: Disk>(disk: &D, dir: &Path, base: Zxid, read: ReadOptions) -> Res
     }
 }
 
-/// Removes all logs, and all snapshots except the one at `at`. Snapshots are removed first.
-/// Otherwise, after a crash, recovery could replay the old history from an older snapshot, or
-/// prefer a later snapshot to the one at `at`.
+/// Removes all logs, and all snapshots except the one whose zxid is `at`. Snapshots are removed
+/// first. Otherwise, after a crash, recovery could replay the old history from an older snapshot,
+/// or prefer a later snapshot to the one that is kept.
 fn forget_all_but<D: Disk>(disk: &D, dirs: &Dirs, at: Zxid) -> Result<(), Error> {
     remove_unfinished_snapshots(disk, &dirs.snapshots())?;
     remove_snapshots(disk, dirs, |zxid| zxid != at)?;
@@ -228,7 +230,7 @@ fn remove_unfinished_snapshots<D: Disk>(disk: &D, dir: &Path) -> Result<(), Erro
     disk.sync_dir(dir).at(dir)
 }
 
-/// Removes a file, which a purge may already have removed.
+/// Removes a file. It is not an error if a purge has already removed it.
 fn remove<D: Disk>(disk: &D, path: &Path) -> Result<(), Error> {
     match disk.remove(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),

@@ -1,17 +1,17 @@
 //! Preallocation of disk space: how much to reserve, and what happens if there is too little.
 //!
 //! Preallocation is only an optimization: without reserved space, a record simply extends its file.
-//! A lack of space for it is therefore not an error. To avoid filling the disk with space that may
-//! never be used, each reservation takes at most a fraction of the free space, which leaves room
-//! for snapshots and epoch files.
+//! So it is not an error if there is too little space to preallocate. Reserved space may never be
+//! used, so it must not fill the disk. Each reservation therefore takes at most a fraction of the
+//! free space, which leaves room for snapshots and epoch files.
 
 use crate::error::At;
 use crate::{Disk, DiskFile, Error};
 use std::io;
 use std::path::Path;
 
-/// Extends a file of `from` bytes to `to`, or as far as free space allows, and returns the new
-/// length. Only the file's writer may call this.
+/// Extends a file from its current length (`from`) to the requested length (`to`), or as far as
+/// free space allows. Returns the new length. Only the file's writer may call this.
 ///
 /// # Errors
 /// [`Error::Io`], except for lack of space.
@@ -32,7 +32,7 @@ pub(crate) fn reserve<D: Disk>(
     }
 }
 
-/// How many of `wanted` bytes may be reserved for the file at `path`.
+/// How many bytes may be reserved for the file at `path`; at most `wanted`.
 pub(crate) fn affordable<D: Disk>(disk: &D, path: &Path, wanted: u64) -> u64 {
     let share = disk.free_space(path.parent().unwrap_or(path)) / SHARE;
     if wanted <= share { wanted } else { share - share % PAGE_SIZE }
@@ -55,8 +55,8 @@ fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), StorageFull | QuotaExceeded | FileTooLarge)
 }
 
-/// A reservation takes at most the free space divided by this. The log's full 64 MiB thus needs 512
-/// MiB free.
+/// A reservation takes at most the free space divided by this number. So the log reserves its full
+/// 64 MiB only if at least 512 MiB are free.
 const SHARE: u64 = 8;
 /// The page size in bytes. A reduced reservation is rounded down to whole pages.
 const PAGE_SIZE: u64 = 4096;

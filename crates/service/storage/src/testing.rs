@@ -25,7 +25,7 @@ pub(crate) fn disk() -> SimulatedDisk {
     disk
 }
 
-/// Small padding, so that images stay small.
+/// Log options with little padding, so that the test files stay small.
 pub(crate) fn options() -> LogOptions {
     LogOptions { preallocation: 8192, ..LogOptions::default() }
 }

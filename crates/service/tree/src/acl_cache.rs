@@ -1,9 +1,9 @@
 //! Interned, reference-counted ACLs.
 //!
-//! Nodes refer to a slot. Slot 0 is the implicit open ACL (id -1). Every ACL that a client supplied
-//! has its own id, even the open one. Ids only increase, and an id denotes the same ACL for the
-//! lifetime of the process. ACLs are equal only if their entries are in the same order.
-//! Source: ZooKeeper's `ReferenceCountedACLCache`.
+//! Each node refers to its ACL by a slot number. Slot 0 is the implicit open ACL (id -1). Every ACL
+//! that a client supplied has its own id, even an explicitly supplied open ACL. Ids only increase,
+//! and an id denotes the same ACL for the lifetime of the process. ACLs are equal only if their
+//! entries are in the same order. Source: ZooKeeper's `ReferenceCountedACLCache`.
 
 use crate::index;
 use hashbrown::HashTable;
@@ -55,7 +55,8 @@ impl AclCache {
         }
         self.scratch.clear();
         acls.encode(&mut self.scratch);
-        // The received encoding equals the stored key, unless it has nulls or invalid UTF-8.
+        // Look the ACL up by the bytes that were received. They equal the stored key unless the ACL
+        // contains nulls or invalid UTF-8.
         let slot = match self.find_scratch() {
             Some(slot) => slot,
             None => self.place(acls.to_vec()),

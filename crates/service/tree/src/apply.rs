@@ -2,9 +2,9 @@
 //! during replay.
 //!
 //! Nothing is validated here, because a transaction is final and replicas must apply it as it is.
-//! An impossible operation is skipped with an error code. Replaying a log onto a fuzzy snapshot
-//! requires this: the tree may already show the effect of the transaction, or of a later one.
-//! Source: ZooKeeper's `DataTree.processTxn`.
+//! An impossible operation is skipped with an error code. This tolerance is needed when a log is
+//! replayed onto a fuzzy snapshot, because the tree may already show the effect of the transaction,
+//! or of a later one. Source: ZooKeeper's `DataTree.processTxn`.
 
 use crate::change::{Applied, Change, DigestMismatch, OpResult, Results};
 use crate::foresight::Foreseen;
@@ -26,8 +26,8 @@ impl Tree {
     /// Applies one committed transaction. Calls `on_change` for each change that watchers may be
     /// notified of, in order.
     ///
-    /// Transactions must be applied in zxid order, each once. A replay onto a fuzzy snapshot may
-    /// apply a transaction a second time.
+    /// Transactions must be applied in zxid order, each once. The exception is a replay onto a
+    /// fuzzy snapshot, which may apply a transaction a second time.
     pub fn apply(
         &mut self,
         record: &TxnRecord<'_>,
@@ -42,8 +42,8 @@ impl Tree {
     }
 
     /// Like [`Tree::apply`], for a caller that has prepared the transaction against this tree.
-    /// `foreseen` yields the nodes that the transaction changes, in order. For a create or a delete
-    /// it yields the parent first, and then the node.
+    /// `foreseen` yields a hint for each node that the transaction changes, in order. For a create
+    /// or a delete it yields the parent first, and then the node.
     pub fn apply_foreseen(
         &mut self,
         record: &TxnRecord<'_>,
@@ -75,14 +75,14 @@ impl Tree {
         Applied { results, digest_mismatch }
     }
 
-    /// Begins a new epoch at this zxid, which belongs to no transaction. Replies to reads carry it
+    /// Begins a new epoch at this zxid. No transaction has this zxid, but replies to reads carry it
     /// from now on.
     pub fn begin_epoch(&mut self, at: Zxid) {
         self.last_zxid = self.last_zxid.max(at);
     }
 
-    /// Removes a session and deletes its ephemeral nodes, such as those that a replay left without
-    /// an owner.
+    /// Removes a session and deletes its ephemeral nodes. This is used, for example, for ephemeral
+    /// nodes that have no owning session after a replay.
     pub fn kill_session(
         &mut self,
         session: SessionId,
@@ -292,8 +292,9 @@ impl Tree {
         Ok(())
     }
 
-    /// Removes all descendants of a node that is being deleted. This happens only during replay:
-    /// they were created by transactions after the delete, and will be created again.
+    /// Removes all descendants of a node that is being deleted. Such a node has descendants only
+    /// during replay onto a fuzzy snapshot. They were created by transactions that come after the
+    /// delete, so the replay will create them again.
     fn remove_below(&mut self, top: u32) {
         while let Some(child) = self.nodes.first_child(top) {
             let mut leaf = child;

@@ -1,16 +1,17 @@
-//! Storage for names and data: short byte strings in a chunked arena with size classes, long ones
-//! in separate allocations.
+//! Storage for names and data. Short byte strings are stored in an arena of chunks, grouped by size
+//! class. Long ones get separate allocations.
 //!
 //! A blob is `name length and owner flag ‖ owner, if any ‖ name ‖ data length + 1 ‖ data`, with
-//! lengths as LEB128 (a stored data length of 0 means null). The name is first and never changes,
-//! so new data of the same class is written in place. There are 16 classes per power of two, so at
-//! most 7% of a slot larger than 128 bytes is unused. An empty chunk is returned to the allocator.
+//! lengths as LEB128 (a stored data length of 0 means null). The name comes before the data and
+//! never changes, so new data is written in place as long as the blob stays in the same size class.
+//! There are 16 classes per power of two, so at most 7% of a slot larger than 128 bytes is unused.
+//! An empty chunk is returned to the allocator.
 
 use crate::slab::NONE;
 
 /// Bytes per chunk.
 const CHUNK_SIZE: usize = 64 * 1024;
-/// Longer blobs have an allocation of their own.
+/// Blobs longer than this many bytes have an allocation of their own.
 const SMALL_MAX: usize = 4096;
 const SLOT_BITS: u32 = 12;
 /// The bit that is set in the handle of a long blob. The remaining bits can address 2^19 chunks (32
@@ -28,7 +29,7 @@ struct Chunk {
     fresh: u16,
     /// Head of the free list. Each freed slot stores the next in its first two bytes.
     free: u16,
-    /// Links in the list of this class's chunks that have free slots.
+    /// Links in the list of chunks that belong to this class and have free slots.
     prev: u32,
     next: u32,
 }
@@ -48,7 +49,7 @@ pub(crate) struct Blobs {
     chunks: Vec<Chunk>,
     /// Numbers of the chunks whose memory was freed.
     spare: Vec<u32>,
-    /// The first chunk with free slots, by class.
+    /// For each class, the first chunk that has free slots.
     roomy: [u32; CLASSES],
     large: Vec<Box<[u8]>>,
     large_spare: Vec<u32>,
@@ -169,8 +170,8 @@ impl Blobs {
             self.link(number);
         }
         let chunk = &self.chunks[number as usize];
-        // Free an empty chunk, unless it is its class's only chunk with free slots. Otherwise
-        // alternating creates and deletes would allocate a chunk every time.
+        // Free an empty chunk, unless no other chunk of its class has free slots. Without that
+        // exception, alternating creates and deletes would allocate a chunk every time.
         if chunk.used == 0 && (chunk.prev != NONE || chunk.next != NONE) {
             self.unlink(number);
             self.chunks[number as usize].bytes = Box::default();
@@ -251,7 +252,8 @@ impl Blobs {
         self.link(number);
     }
 
-    /// Inserts a chunk at the front of its class's list of chunks with free slots.
+    /// Inserts a chunk at the front of the list of chunks that belong to its class and have free
+    /// slots.
     fn link(&mut self, number: u32) {
         let class = usize::from(self.chunks[number as usize].class);
         let next = std::mem::replace(&mut self.roomy[class], number);
@@ -308,7 +310,7 @@ fn head_size(name: &[u8], owner: i64) -> usize {
     varint_size(name.len() << 1) + owner_size + name.len()
 }
 
-/// The size of a blob before its data, in bytes.
+/// The size in bytes of the part of a blob that precedes its data.
 #[inline]
 fn written_head_size(bytes: &[u8]) -> usize {
     let (flagged, at) = read_varint(bytes);

@@ -1,10 +1,9 @@
 //! The tree digest: the sum of the node digests, maintained incrementally.
 //!
-//! A node's digest is the CRC-32 of its path, its data and 60 bytes of stat. It is cached, so a
-//! change can subtract the old digest without recomputing it. The descendants of `/zookeeper`, but
-//! not that node itself, are excluded, because quota usage is updated there outside of
-//! transactions.
-//! Source: ZooKeeper's `DigestCalculator`.
+//! A node's digest is the CRC-32 of its path, its data and 60 bytes of stat. Node digests are
+//! cached, so a change can subtract the old digest without recomputing it. The descendants of
+//! `/zookeeper` are excluded, because quota usage is updated there outside of transactions.
+//! `/zookeeper` itself is included. Source: ZooKeeper's `DigestCalculator`.
 
 use crate::reverse;
 use crate::slab::Column;
@@ -13,17 +12,17 @@ use crc32fast::Hasher;
 use std::collections::VecDeque;
 use wire::{StatPersisted, TxnDigest};
 
-/// A digest is kept at every zxid that is divisible by this.
+/// The digest log records the tree's digest at every zxid that is divisible by this.
 const LOG_INTERVAL: i64 = 128;
 /// The maximum number of digests that are kept.
 const LOG_LENGTH_MAX: usize = 1024;
-/// A tree received by state transfer must match a transaction's digest within this many
-/// transactions, because no server applies that many while it is sending its tree. A tree that does
-/// not match by then has diverged.
+/// The maximum number of transactions during which a tree that was received by state transfer may
+/// stay fuzzy. No server applies this many transactions while it is sending its tree. So if the
+/// received tree has not matched a transaction's digest by then, it has diverged.
 const FUZZY_TXNS_MAX: u32 = 1_000_000;
 /// The size in bytes of a stat as digest input.
 const STAT_SIZE: usize = 60;
-/// A larger node is not copied into one buffer to compute its digest.
+/// A node of at most this many bytes is copied into one buffer to compute its digest.
 const GATHERED_MAX: usize = 256;
 /// Paths with this prefix are excluded from the digest.
 const EXCLUDED: &str = "/zookeeper/";
@@ -48,7 +47,7 @@ pub fn digest_of(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> u32 {
     crc32fast::hash(&bytes[..size])
 }
 
-/// The digest of a node's path and data, to be completed by its stat.
+/// A partial node digest that covers the path and the data. Adding the stat completes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DigestPrefix {
     /// The CRC-32 so far; `None` for an excluded node.
@@ -72,8 +71,8 @@ impl DigestPrefix {
         DigestPrefix { crc: Some(hasher.finalize()) }
     }
 
-    /// Recovers the prefix from the full digest of a node with this stat. This is cheaper than
-    /// storing the prefix if it is seldom needed.
+    /// Recovers the prefix from a node's full digest and its stat. If the prefix is seldom needed,
+    /// this is cheaper than storing it.
     #[must_use]
     pub fn behind(path: &str, digest: u32, stat: &StatPersisted) -> DigestPrefix {
         DigestPrefix { crc: counts(path).then(|| reverse::crc32(digest, &stat_bytes(stat))) }
@@ -134,8 +133,8 @@ pub(crate) enum Expected {
 }
 
 impl Expected {
-    /// For a tree received by state transfer, whose sender applied some transactions while sending
-    /// it.
+    /// The expectation for a tree received by state transfer. The sender applied an unknown number
+    /// of transactions while it was sending the tree.
     pub(crate) const RECEIVED: Expected = Expected::Within(FUZZY_TXNS_MAX);
 }
 
@@ -151,7 +150,8 @@ pub(crate) struct Digests {
     /// When the tree is expected to stop being fuzzy; `None` if it is not fuzzy.
     pub(crate) expected: Option<Expected>,
     pub(crate) mismatches: u64,
-    /// Whether the digest in the last transaction differed from the tree's digest after it.
+    /// Whether the last transaction carried a digest that differs from the tree's digest after that
+    /// transaction.
     pub(crate) is_disputed: bool,
 }
 
@@ -209,7 +209,8 @@ impl Digests {
             None => {}
             Some(Expected::At(until, _)) if zxid < *until => return None,
             Some(Expected::At(until, digest)) => {
-                // If `until` was skipped, the log has no such transaction and nothing is compared.
+                // If the applied zxids have jumped past the zxid in `until`, the log has no
+                // transaction with that zxid. The snapshot's digest is then not compared.
                 if zxid == *until {
                     claimed = Some(TxnDigest { version: TxnDigest::VERSION, tree: *digest });
                 }

@@ -6,10 +6,10 @@ use crate::tree::Tree;
 use base::Zxid;
 
 impl Tree {
-    /// Sets the digest recorded in a snapshot: the tree is fuzzy until `zxid` is applied, and must
-    /// then have this digest. Transaction digests are not compared before that. If the tree is
-    /// already at `zxid`, the digest is compared immediately; if the tree is past it, the digest is
-    /// ignored.
+    /// Sets the digest that a snapshot recorded. The tree is fuzzy until `zxid` is applied, and at
+    /// that point it is required to have this digest. Transaction digests are not compared before
+    /// that point. If the tree is already at `zxid`, the digest is compared immediately; if the
+    /// tree is past `zxid`, the digest is ignored.
     pub fn expect_digest(&mut self, zxid: Zxid, digest: u64) -> Option<DigestMismatch> {
         if zxid <= Zxid::ZERO || zxid < self.last_zxid {
             return None;
@@ -29,16 +29,16 @@ impl Tree {
         self.digests.expected = Some(Expected::RECEIVED);
     }
 
-    /// Declares that the tree has caught up with everything its snapshot may have contained, so the
-    /// next digest must match. Without this call, a tree that has really diverged would still be
-    /// treated as fuzzy.
+    /// Declares that the tree is no longer fuzzy: it has applied every transaction whose effects
+    /// may have been in its snapshot. The next digest is then required to match. Without this call,
+    /// a tree that has really diverged would still be treated as fuzzy.
     pub fn expect_exact(&mut self) {
         self.digests.expected.take_if(|expected| matches!(expected, Expected::Within(_)));
     }
 
-    /// True if the tree is not fuzzy and its digest differs from the one that its last transaction
-    /// carried. A wrong digest in a snapshot does not count, because ZooKeeper records a wrong
-    /// digest if it takes the snapshot during a multi.
+    /// True if the tree is not fuzzy and its digest differs from the digest that its last
+    /// transaction carried. A mismatch with a snapshot's digest does not count, because ZooKeeper
+    /// records a wrong digest if it takes the snapshot during a multi.
     #[must_use]
     #[inline]
     pub fn is_disputed(&self) -> bool {

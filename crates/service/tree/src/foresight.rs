@@ -1,9 +1,9 @@
-//! Hints from the prepare step, so that applying a change does not repeat its work.
+//! Hints from the prepare step, so that the apply step does not repeat work that was already done.
 //!
-//! To prepare a transaction, the primary has already looked up its nodes in this tree and computed
-//! their digests. Reusing these locations and digests is only an optimization: the result is the
-//! same without them. Builds with debug assertions, including the simulator's, still compute
-//! everything and compare.
+//! While preparing a transaction, the primary has already looked up the affected nodes in this tree
+//! and computed their digests. Reusing these locations and digests is only an optimization: the
+//! result is the same without them. Builds with debug assertions, including the simulator's, still
+//! compute everything and compare the results with the hints.
 
 use crate::tree::{NodeIndex, Tree};
 
@@ -25,9 +25,8 @@ pub struct Foreseen {
     pub digest: u32,
 }
 
-/// A cache of the last parent that was looked up, so that finding its other children needs no walk
-/// from the root. The cache holds a `NodeHint`, so it must not be kept for longer than a hint may
-/// be.
+/// Caches the last parent that was looked up, so that its other children can be found without a
+/// walk from the root. The cache holds a `NodeHint`, so like any hint it may be kept only briefly.
 #[derive(Debug, Default)]
 pub struct Neighbourhood {
     path: String,
@@ -41,8 +40,8 @@ impl Neighbourhood {
 }
 
 impl Tree {
-    /// Like [`Tree::find`], but starts from the cached parent if it is the same as in the last
-    /// call.
+    /// Like [`Tree::find`], but starts from the cached parent if `path` has the same parent as in
+    /// the last call.
     pub fn find_near(&self, path: &str, near: &mut Neighbourhood) -> Option<NodeIndex> {
         let (parent_path, name) = match wire::parent_and_name(path) {
             Some((parent, name)) if !parent.is_empty() => (parent, name),
@@ -51,14 +50,14 @@ impl Tree {
         self.child(self.parent_near(parent_path, near)?, name)
     }
 
-    /// Swaps this tree's cached parent with the caller's. A caller that prepares and applies one
-    /// transaction at a time then looks the parent up only once. The cache must be swapped back
-    /// before the tree changes.
+    /// Swaps this tree's cached parent with the caller's. If the caller prepares and applies one
+    /// transaction at a time, the parent then has to be looked up only once. The cache must be
+    /// swapped back before the tree changes.
     pub fn swap_near(&mut self, near: &mut Neighbourhood) {
         std::mem::swap(&mut self.near, near);
     }
 
-    /// The node whose children's paths start with `path` and a slash.
+    /// The parent node at `path`, where `path` is a child's path up to its last slash.
     fn parent_near(&self, path: &str, near: &mut Neighbourhood) -> Option<NodeIndex> {
         let known = near.parent.filter(|hint| hint.removals == self.removals);
         if let Some(hint) = known.filter(|_| near.path == path) {
@@ -83,7 +82,7 @@ impl Tree {
         self.by_hint(path, foreseen).or_else(|| self.with_near(|t, near| t.find_near(path, near)))
     }
 
-    /// Like `find_foreseen`, for the node whose children's paths start with `path` and a slash.
+    /// Like `find_foreseen`, for a parent node. `path` is a child's path up to its last slash.
     pub(crate) fn parent_foreseen(
         &mut self,
         path: &str,
@@ -100,7 +99,7 @@ impl Tree {
     }
 
     /// Runs a lookup with the tree's own cached parent. A member that applies transactions without
-    /// preparing them has no hints, so this is its only shortcut.
+    /// preparing them has no hints, so this cache is its only way to speed up lookups.
     fn with_near(
         &mut self,
         find: impl FnOnce(&Tree, &mut Neighbourhood) -> Option<NodeIndex>,

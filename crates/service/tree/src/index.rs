@@ -1,9 +1,10 @@
 //! The index from (parent, name) to node: hash tables with eight bytes per node.
 //!
-//! The hash selects one of many small tables, so that growing one never stalls the writer: at ten
-//! million nodes, a table of about 2,400 entries is rehashed in well under a millisecond. Half of
-//! the hash is stored in the entry, so growing a table reads no node record, and a lookup rarely
-//! reads the record of a wrong node. Each such read would cost one or two cache misses.
+//! The index consists of many small tables, and the hash selects one of them. So growing a table
+//! never stalls the writer: with ten million nodes, a table has about 2,400 entries and is rehashed
+//! in well under a millisecond. Half of the hash is stored in the entry. So no node record has to
+//! be read to grow a table, and a lookup rarely reads the record of a wrong node. Each such read
+//! would cost one or two cache misses.
 
 use hashbrown::HashTable;
 use rustc_hash::FxHasher;
@@ -31,7 +32,7 @@ impl Index {
         Index { shards: (0..SHARDS).map(|_| HashTable::new()).collect() }
     }
 
-    /// The node with that hash for which `is_it` holds.
+    /// Finds the node that has this hash and satisfies the predicate `is_it`.
     #[inline]
     pub(crate) fn find(&self, hash: u64, mut is_it: impl FnMut(u32) -> bool) -> Option<u32> {
         let half = hash as u32;

@@ -36,7 +36,8 @@ impl Tree {
     }
 
     /// Adds a node at an unused path, and updates the links, the digest, the owner indexes and the
-    /// size. Only a `TreeBuilder` calls this directly, and adds the node to the index later.
+    /// size. The node is not added to the name index. Only a `TreeBuilder` calls this directly; it
+    /// adds the node to that index later.
     pub(crate) fn link(
         &mut self,
         (parent, name): (u32, &str),

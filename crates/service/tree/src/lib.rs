@@ -5,9 +5,9 @@
 //! share the tree between batches of writes. [`Tree::walk_next`] lists the nodes for a snapshot
 //! while writes continue, and [`TreeBuilder`] rebuilds a tree from such a list.
 //!
-//! A node consists of a record of one cache line, its name and data in an arena with size classes,
-//! and an eight-byte entry in a hash table. State that only parents or owned nodes need is stored
-//! separately.
+//! A node is stored in three parts: a record that fills one cache line; its name and data, in an
+//! arena with size classes; and an eight-byte entry in a hash table. State that only parents or
+//! owned nodes need is stored separately.
 //!
 //! # Invariants
 //!

@@ -1,15 +1,18 @@
-//! Listings of large parents: pages, excerpts of lock queues, and a cache.
+//! Lists the children of parents that have many: in pages, as excerpts of lock queues, or from a
+//! cache.
 //!
-//! The cache holds encoded child lists, in reply format, valid until the children change.
+//! The cache holds child lists that are already encoded in reply format. A list is valid until the
+//! children change.
 //!
-//! Listing thousands of children would otherwise touch at least one cache line for each, and
-//! clients that watch a parent list it repeatedly. A list is cached only if the parent has many
-//! children, and only after a client has requested it. So the cache takes at most as much memory as
-//! the children's names. The first reader after a change stores the encoded list, and needs only
-//! shared access to do so.
+//! Clients that watch a parent list its children repeatedly. Without the cache, each listing of
+//! thousands of children would touch at least one CPU cache line per child. A list is cached only
+//! if the parent has many children, and only after a client has requested it. The cache takes at
+//! most as much memory as the children's names. The first reader after a change stores the encoded
+//! list, and needs only shared access to do so.
 //!
-//! Likewise, the first request for an excerpt sorts the parent's sequential children. Writes then
-//! keep that queue sorted, at a cost of eight bytes per child.
+//! An excerpt is a selection from a parent's sequential children, in sequence order. The first
+//! request for an excerpt sorts these children into a queue. Writes then keep that queue sorted.
+//! The queue takes eight bytes per child.
 
 use crate::{NodeIndex, Tree};
 use rustc_hash::FxHashMap;
@@ -19,8 +22,8 @@ use std::sync::OnceLock;
 use wire::{Excerpt, split_sequential};
 
 impl Tree {
-    /// The names that follow the child `after` in [`Tree::children`]; `None` if there is no such
-    /// child. The order of existing children never changes.
+    /// The names that follow the given child (`after`) in [`Tree::children`]; `None` if there is no
+    /// such child. The order of existing children never changes.
     pub fn children_after(
         &self,
         node: NodeIndex,
@@ -77,7 +80,8 @@ pub(crate) struct Listings {
 }
 
 impl Listings {
-    /// Updates the cache of a parent after `child` was added. `children` is their new number.
+    /// Updates the cache of a parent after `child` was added. `children` is the new number of
+    /// children.
     #[inline]
     pub(crate) fn added(&mut self, family: u32, children: u32, child: u32, name: &[u8]) {
         if let Some(queue) = self.invalidate(family, children)
@@ -87,7 +91,8 @@ impl Listings {
         }
     }
 
-    /// Updates the cache of a parent after `child` was removed. `children` is their new number.
+    /// Updates the cache of a parent after `child` was removed. `children` is the new number of
+    /// children.
     #[inline]
     pub(crate) fn removed(&mut self, family: u32, children: u32, child: u32, name: &[u8]) {
         if children == CHILDREN_MIN - 1 {

@@ -2,10 +2,10 @@
 //!
 //! Invariants:
 //! - The root is node 0 and is never removed.
-//! - Every other node is in the index under its parent and name, and in its parent's list of
-//!   children. Only a `TreeBuilder` delays adding nodes to the index.
+//! - Every other node is in the index, keyed by its parent and name. It is also in its parent's
+//!   list of children. Only a `TreeBuilder` delays adding nodes to the index.
 //! - A node has a `Family` record only if it has had children, or if a snapshot or a replayed
-//!   delete shows that it has.
+//!   delete shows that it once had some.
 //! - A node has no children when it is removed.
 
 use crate::blobs::{Blob, Blobs};
@@ -196,12 +196,13 @@ impl Nodes {
         names.try_fold(ROOT, |node, name| self.child_named(node, name))
     }
 
-    /// The node whose children's paths start with `path` and a slash.
+    /// The parent node at `path`, where `path` is a child's path up to its last slash. So the
+    /// root's path is the empty string, and "/" finds nothing.
     pub(crate) fn find_parent(&self, path: &str) -> Option<u32> {
         if path == "/" { None } else { self.find(path) }
     }
 
-    /// Adds a node that does not exist yet, but not to the index. Its parent must have a `Family`
+    /// Adds a new node to the tree, without adding it to the index. Its parent must have a `Family`
     /// record.
     pub(crate) fn link(
         &mut self,
@@ -230,7 +231,8 @@ impl Nodes {
         self.index.insert(hash, node);
     }
 
-    /// Whether the index has another node with the parent and the name of this linked node.
+    /// Whether the index already has another node with the same parent and name as this linked
+    /// node.
     #[inline]
     pub(crate) fn has_twin(&self, hash: u64, node: u32) -> bool {
         let key = |node: u32| (self.records[node].parent, self.blobs.name(self.records[node].blob));
@@ -303,7 +305,8 @@ impl Nodes {
         self.first_child(node).or_else(|| self.after_subtree(node, top))
     }
 
-    /// The next node below `top` in pre-order that is not below `node`.
+    /// The next node in a pre-order traversal of the subtree at `top`, skipping the descendants of
+    /// `node`.
     pub(crate) fn after_subtree(&self, mut node: u32, top: u32) -> Option<u32> {
         while node != top {
             if let Some(next) = some(self.records[node].next) {

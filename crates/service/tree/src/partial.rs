@@ -1,9 +1,9 @@
-//! The marker of a backup that contains only part of a tree.
+//! The marker that identifies a partial backup: one that contains only part of a tree.
 //!
 //! A restore that mistook such a backup for a whole tree would delete all other nodes. Snapshots
-//! use ZooKeeper's format, so the marker is an ACL with a reserved id, to which no node refers. A
-//! server can start from such a backup as from any other snapshot. The snapshots that it then
-//! writes do not have the marker.
+//! use ZooKeeper's format, so the marker is stored as an ACL with a reserved id. No node refers to
+//! this ACL. A server can start from such a backup as from any other snapshot. The snapshots that
+//! the server then writes do not have the marker.
 
 use std::fmt;
 use wire::{Acl, Id};
@@ -11,8 +11,8 @@ use wire::{Acl, Id};
 /// Which part of the ensemble's tree a backup holds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Partial {
-    /// The chroot of the client that made the backup. Paths in the file omit it. Empty if there was
-    /// none.
+    /// The chroot of the client that made the backup; empty if the client had none. Paths in the
+    /// file omit this prefix.
     pub chroot: String,
     /// The path of the subtree's top node, as it appears in the file.
     pub top: String,

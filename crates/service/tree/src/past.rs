@@ -1,8 +1,8 @@
 //! Copy-on-write state for exact walks: nodes as they were when the walk began.
 //!
-//! The tree saves a node here before its first change after the start of the walk, unless the walk
-//! has already listed it. Memory is therefore needed only for nodes that change while the walk is
-//! in progress.
+//! When a node changes for the first time after the walk began, the tree first saves the node's old
+//! state here, unless the walk has already listed the node. Memory is therefore needed only for
+//! nodes that change while the walk is in progress.
 
 use crate::acl_cache::AclCache;
 use crate::nodes::Nodes;
@@ -17,7 +17,8 @@ pub(crate) struct Past {
     /// The last transaction that the walk shows. Nodes that were created later are omitted.
     start: Zxid,
     /// One bit per node slot, set once the walk has listed the node in that slot. If the slot is
-    /// reused, the new node was created after the walk began, so the stale bit is never read.
+    /// reused, its bit is stale. But that bit is never read, because the new node was created after
+    /// the walk began and is omitted anyway.
     listed: Vec<u64>,
     /// Nodes that were changed or deleted and are not listed yet, by path.
     kept: BTreeMap<String, Kept>,
@@ -71,8 +72,8 @@ impl Past {
         }
     }
 
-    /// Lists the deleted nodes, parents first, after all other nodes. Returns whether there are
-    /// more.
+    /// Lists the deleted nodes, parents first. They are listed after all other nodes. Returns
+    /// whether more remain to be listed.
     pub(crate) fn list_gone(
         &mut self,
         nodes_max: usize,

@@ -84,8 +84,8 @@ impl QuotaPaths {
     }
 }
 
-/// For a node `parent` below `/zookeeper/quota`, the path whose limits and usage its children
-/// store; `None` if `parent` cannot hold limits or usage.
+/// The path that a quota applies to. `parent` is the quota's node below `/zookeeper/quota`; its
+/// children store the limits and the usage. Returns `None` if `parent` cannot hold limits or usage.
 pub(crate) fn subject(parent: &str) -> Option<&str> {
     parent.strip_prefix(QUOTA_ROOT).filter(|path| path.starts_with('/') && path.len() > 1)
 }
@@ -138,7 +138,8 @@ impl QuotaText {
     pub(crate) fn format(&self) -> String {
         let mut text = format!("count={},bytes={}", self.count, self.bytes);
         for (at, (name, value)) in self.others.iter().enumerate() {
-            // The first `=` hides the rest from readers that only know the old form.
+            // An extra `=` before the first additional field hides these fields from parsers that
+            // know only the old format.
             let separator = if at == 0 { "=;" } else { ";" };
             write!(text, "{separator}{name}={value}").expect("a string takes all");
         }

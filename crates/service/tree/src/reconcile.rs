@@ -1,7 +1,7 @@
 //! Plans the changes that make one tree match another, as ordinary client requests.
 //!
-//! If no other client changes the nodes, each request of a plan succeeds in plan order. Parents are
-//! created before their children, and deleted after them.
+//! If the requests of a plan are sent in order and no other client changes the nodes, they all
+//! succeed. Parents are created before their children, and deleted after them.
 //!
 //! # Invariants
 //!

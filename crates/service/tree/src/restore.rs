@@ -1,8 +1,8 @@
 //! Builds a tree from the parts of a snapshot, in file order.
 //!
-//! A fuzzy snapshot may refer to an ACL that it does not contain. Replaying the log gives such
-//! nodes their ACLs; until then they grant no permissions.
-//! Source: ZooKeeper's `DataTree`.
+//! A node in a fuzzy snapshot may refer to an ACL that the snapshot does not contain. Replaying the
+//! log gives such nodes their ACLs; until then the nodes grant no permissions. Source: ZooKeeper's
+//! `DataTree`.
 
 use crate::nodes::{Nodes, ROOT};
 use crate::partial::Partial;
@@ -38,8 +38,9 @@ pub struct TreeBuilder {
     acls: FxHashMap<i64, u32>,
     /// The parent of the last node, which is usually also the parent of the next.
     parent: (String, u32),
-    /// The hashes and nodes that are not in the index yet. In a large tree, each addition to the
-    /// index misses the cache, and the processor overlaps these misses only in a short loop.
+    /// The nodes that are not in the index yet, with their hashes. They are added in batches: in a
+    /// large tree each addition misses the CPU cache, and the processor can overlap these misses
+    /// only in a tight loop.
     unindexed: Vec<(u64, u32)>,
 }
 
@@ -109,7 +110,8 @@ impl TreeBuilder {
 
     fn update_index(&mut self) -> Result<(), RestoreError> {
         let nodes = &mut self.tree.nodes;
-        // The first pass loads the index's memory into the cache, and almost never finds a twin.
+        // The first pass almost never finds a duplicate. It serves to load the index entries into
+        // the CPU cache for the second pass.
         let twin = self.unindexed.iter().position(|&(hash, node)| nodes.has_twin(hash, node));
         let twin = twin.or_else(|| {
             self.unindexed.iter().position(|&(hash, node)| {

@@ -1,10 +1,10 @@
-//! Runs CRC-32 backwards, to recover its value before the last bytes.
+//! Runs CRC-32 backwards, to recover the value that the CRC had before the last bytes were added.
 //!
 //! Each step shifts the register by one byte and adds a table entry. No two entries have the same
-//! high byte, so the register after a step identifies the entry.
-//! Source: ISO 3309.
+//! high byte, so the register's value after a step shows which entry was added. Source: ISO 3309.
 
-/// The CRC-32 of the data before `bytes`, given that `crc` covers that data followed by `bytes`.
+/// Given the CRC-32 (`crc`) of some data followed by `bytes`, returns the CRC-32 of that data
+/// alone.
 pub(crate) fn crc32(crc: u32, bytes: &[u8]) -> u32 {
     let mut register = !crc;
     for byte in bytes.iter().rev() {

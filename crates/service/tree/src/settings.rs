@@ -1,9 +1,10 @@
 //! Settings that are part of the replicated state, for ensembles in which every member executes
 //! requests.
 //!
-//! The tree stores them as opaque lines of text. Snapshots use ZooKeeper's format, so in a snapshot
-//! the lines are an ACL with a reserved id, to which no node refers. Clients cannot see this ACL,
-//! and a snapshot reader that does not know the id drops it like any unused ACL.
+//! The tree stores the settings as opaque lines of text. Snapshots use ZooKeeper's format, so a
+//! snapshot stores the lines as an ACL with a reserved id. No node refers to this ACL, and clients
+//! cannot see it. A snapshot reader that does not know the id drops the ACL like any other unused
+//! one.
 
 use crate::nodes::ROOT;
 use crate::owned::Owned;
@@ -16,13 +17,14 @@ pub(crate) const SETTINGS_ACL_ID: i64 = -2;
 const SCHEME: &str = "quorate-setting";
 
 impl Tree {
-    /// The lines of [`Tree::set_settings`], which snapshots preserve. Empty if there are none.
+    /// The lines passed to [`Tree::set_settings`]; empty if there are none. Snapshots preserve
+    /// these lines.
     #[must_use]
     pub fn settings(&self) -> &[String] {
         &self.settings
     }
 
-    /// Replaces the settings. Walks that have begun keep the old ones.
+    /// Replaces the settings. Walks that have already begun keep the old settings.
     pub fn set_settings(&mut self, lines: Vec<String>) {
         self.settings = lines;
     }

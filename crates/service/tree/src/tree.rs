@@ -16,8 +16,8 @@ use wire::{Acl, OwnerKind, OwnerRules, Stat, StatPersisted};
 pub struct Config {
     /// `zookeeper.digest.enabled`: whether digests are computed and compared.
     pub digest: bool,
-    /// How the `ephemeralOwner` field is interpreted, which determines which nodes are containers
-    /// or have a TTL.
+    /// How the `ephemeralOwner` field is interpreted. The interpretation determines which nodes are
+    /// containers and which have a TTL.
     pub owners: OwnerRules,
 }
 
@@ -27,8 +27,8 @@ impl Default for Config {
     }
 }
 
-/// A handle to a node, valid until that node is deleted. Afterwards it may refer to another node,
-/// or using it may panic, so it must not be kept across a [`Tree::apply`].
+/// A handle to a node, valid until that node is deleted. After that, the handle may refer to
+/// another node, or using it may panic. So do not keep a handle across a [`Tree::apply`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct NodeIndex(pub(crate) u32);
 
@@ -46,17 +46,17 @@ pub struct Tree {
     pub(crate) last_zxid: Zxid,
     /// Like `last_zxid`, but not advanced by the beginning of an epoch.
     pub(crate) last_txn: Zxid,
-    /// The sum of the sizes of all paths and data; the root counts twice, under both of its names.
+    /// The total size of all paths and data. The root counts twice, once as "" and once as "/".
     pub(crate) size: u64,
     pub(crate) cursors: Cursors,
-    /// Whether walks list the tree as it was when they began. If so, a restored tree must also
-    /// behave exactly like this one, and reject the same requests for exceeding a quota. Quota
-    /// usage is therefore always kept at the value that a restore would compute, even if a client
-    /// overwrites the usage node.
+    /// Whether walks list the tree as it was when they began. If so, a tree restored from a walk is
+    /// required to behave exactly like this one. In particular, it has to reject the same requests
+    /// for exceeding a quota. Quota usage is therefore always kept at the value that a restore
+    /// would compute, even if a client overwrites the usage node.
     pub(crate) is_exact: bool,
     /// A wrapping count of removed nodes. Hints are valid only while it does not change.
     pub(crate) removals: u32,
-    /// The cached parent of the last changed nodes, where the next lookup starts.
+    /// The cached parent of the most recently changed nodes. The next lookup starts there.
     pub(crate) near: Neighbourhood,
 }
 
@@ -255,12 +255,12 @@ impl Tree {
         self.digests.last
     }
 
-    /// The digests at zxids divisible by 128, oldest first, the last 1024 of them.
+    /// The digests at the last 1024 zxids that are divisible by 128, oldest first.
     pub fn digest_log(&self) -> impl Iterator<Item = (Zxid, u64)> {
         self.digests.log()
     }
 
-    /// How often a transaction's digest differed from the tree's.
+    /// How many times a transaction's digest differed from the tree's.
     #[must_use]
     pub fn digest_mismatches(&self) -> u64 {
         self.digests.mismatches
@@ -272,9 +272,10 @@ impl Tree {
         self.last_zxid
     }
 
-    /// The zxid of the last transaction that was applied or, if there was none since a restore, the
-    /// zxid of the restored state. Snapshots are named after this zxid and not after `last_zxid`,
-    /// which may be the start of an epoch and which other members then cannot compare.
+    /// The zxid of the last transaction that was applied. If none has been applied since a restore,
+    /// this is the zxid of the restored state. Snapshots are named after this zxid and not after
+    /// `last_zxid`, because `last_zxid` may be the start of an epoch, and other members cannot
+    /// compare such a zxid.
     #[must_use]
     pub fn last_txn(&self) -> Zxid {
         self.last_txn
@@ -307,7 +308,8 @@ impl Tree {
         self.owned.sessions()
     }
 
-    /// The sessions that own ephemeral nodes but no longer exist. A replay can leave these.
+    /// The sessions that own ephemeral nodes but no longer exist. A replay can leave such nodes
+    /// behind.
     pub fn orphan_sessions(&self) -> impl Iterator<Item = SessionId> {
         self.owned.sessions().filter(|session| !self.sessions.contains_key(session))
     }
@@ -318,8 +320,9 @@ impl Tree {
         self.reapable_by(rules, |(_, mtime), limit_ms| now.0.saturating_sub(mtime.0) > limit_ms)
     }
 
-    /// Like [`Tree::reapable`], with the caller's measure of time. `is_older` gets a node's `mzxid`
-    /// and `mtime` and a limit in ms, and returns whether that write is older than the limit.
+    /// Like [`Tree::reapable`], but the caller measures the time. The callback `is_older` gets the
+    /// `mzxid` and `mtime` of a node's last write, and a limit in ms. It returns whether that write
+    /// is older than the limit.
     #[must_use]
     pub fn reapable_by(
         &self,
@@ -359,7 +362,8 @@ impl Tree {
         self.nodes.len() + 1
     }
 
-    /// The characters of all paths and the bytes of all data; the root counts twice.
+    /// The number of characters in all paths plus the number of bytes in all data; the root counts
+    /// twice.
     #[must_use]
     pub fn approximate_data_size(&self) -> u64 {
         self.size

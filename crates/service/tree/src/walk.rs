@@ -1,18 +1,18 @@
-//! The walk for a snapshot: lists all nodes, parents first, in batches between which writes
-//! continue.
+//! The walk for a snapshot: lists all nodes, parents first. It works in batches, and writes
+//! continue between the batches.
 //!
-//! The tree tracks the cursors of all walks in progress, so that a delete can advance them. Only
-//! the sessions and the ACL table are copied, when a walk begins. Dropping a walk ends it, and the
-//! tree discards its cursor. A new child is inserted before its siblings. So if it is created after
-//! its parent was listed, it lands at a position that the cursor has already passed, and is not
-//! listed. A parent's listed stat therefore agrees with its listed children, except for deleted
-//! children, and a replay repeats those deletes.
+//! A walk copies only the sessions and the ACL table, and does so when it begins. The tree tracks
+//! the cursors of all walks in progress, so that a delete can advance them. Dropping a walk ends
+//! it, and the tree discards its cursor. A new child is inserted before its siblings. So if a child
+//! is created after its parent was listed, the cursor has already passed the child's position, and
+//! the child is not listed. A parent's listed stat therefore agrees with its listed children. The
+//! exception is children that were deleted during the walk; a replay repeats those deletes.
 //!
 //! Such a snapshot is *fuzzy*: the transactions after the zxid in its name must be applied again.
 //! If the log holds requests instead of transactions, replaying them onto a fuzzy snapshot would
-//! give different results. In that case walks are exact: [`Past`] saves the nodes that change
-//! before they are listed. A fuzzy walk saves only the nodes that a replay could not repair: see
-//! [`Tree::keep_unnamed`].
+//! give different results. With such a log, walks are therefore *exact*: [`Past`] saves the nodes
+//! that change before they are listed. A fuzzy walk saves only the nodes that a replay could not
+//! repair: see [`Tree::keep_unnamed`].
 
 use crate::nodes::{Nodes, ROOT};
 use crate::past::Past;
@@ -24,8 +24,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use wire::{Acl, NodeRecord};
 
-/// A batch ends after this many bytes of data, even if it has only a few nodes, because writes are
-/// blocked during a batch.
+/// A batch ends after this many bytes of data, even if it has only a few nodes. The size is limited
+/// because writes are blocked during a batch.
 const BATCH_SIZE_MAX: usize = 1 << 20;
 
 /// A walk in progress over one tree. Any number of walks may run at once.
@@ -36,8 +36,8 @@ pub struct Walk {
     pub start: Zxid,
     /// The sessions and their timeouts in ms.
     pub sessions: Vec<(SessionId, i32)>,
-    /// The ACLs by id, including the one that holds [`Tree::settings`]. Nodes may refer to ACLs
-    /// that were added later.
+    /// The ACLs by id, including the one that holds [`Tree::settings`]. Listed nodes may also refer
+    /// to ACLs that were added after the walk began.
     pub acls: Vec<(i64, Arc<[Acl]>)>,
     /// The tree's digest when the walk began, with the transaction that it belongs to.
     digest: (Zxid, u64),
@@ -76,8 +76,8 @@ impl WalkState {
 
 type Cursor = Arc<WalkState>;
 
-/// The cursors of the walks in progress. They have their own lock because walks begin on a shared
-/// tree. No code blocks while holding it.
+/// The cursors of the walks in progress. They have their own lock, because a walk begins with only
+/// shared access to the tree. No code blocks while holding this lock.
 #[derive(Debug, Default)]
 pub(crate) struct Cursors(Mutex<Vec<Cursor>>);
 
@@ -116,7 +116,8 @@ impl Cursors {
     }
 }
 
-/// Removes the cursors of dropped walks, to which the tree holds the only reference.
+/// Removes the cursors of dropped walks. The tree holds the only remaining reference to such a
+/// cursor.
 fn forget_dropped(cursors: &mut Vec<Cursor>) {
     cursors.retain(|cursor| Arc::strong_count(cursor) > 1);
 }
@@ -139,7 +140,8 @@ impl Tree {
         self.is_exact = true;
     }
 
-    /// Must be called before any part of a node that a snapshot stores is changed.
+    /// Saves a node for exact walks. Call this before changing any part of the node that a snapshot
+    /// stores.
     #[inline]
     pub(crate) fn keep_past(&mut self, node: u32) {
         if self.is_exact {
@@ -149,10 +151,11 @@ impl Tree {
         }
     }
 
-    /// Must be called before a transaction deletes a node without naming it, as the end of a
-    /// session does with `closeSessionTxn.enabled=false`. Saves the node for each walk that has
-    /// already listed its parent. Otherwise the snapshot would have the old parent but not the
-    /// node, so a replay would not delete the node and would leave the parent's pzxid outdated.
+    /// Saves a node for each walk that has already listed the node's parent. Call this before a
+    /// transaction deletes a node without naming it. Closing a session does that if
+    /// `closeSessionTxn.enabled=false`. Without this call, the snapshot would have the parent's old
+    /// state but not the node. A replay would then find nothing to delete, and would leave the
+    /// parent's pzxid outdated.
     pub(crate) fn keep_unnamed(&mut self, node: u32) {
         let parent = self.nodes.record(node).parent;
         for mut past in self.cursors.active().iter().map(|cursor| cursor.past()) {
@@ -162,9 +165,9 @@ impl Tree {
         }
     }
 
-    /// Lists up to `nodes_max` nodes, or about 1 MiB, parents first and the root as "". Returns
-    /// whether there are more. Also returns false for a walk of another tree, such as one that this
-    /// tree has replaced; [`Walk::is_done`] then stays false.
+    /// Lists up to `nodes_max` nodes, or about 1 MiB. Parents come first, and the root has the
+    /// empty path. Returns whether more nodes remain. Also returns false if the walk belongs to
+    /// another tree, such as one that this tree has replaced; [`Walk::is_done`] then stays false.
     pub fn walk_next(
         &self,
         walk: &mut Walk,

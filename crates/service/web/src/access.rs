@@ -1,8 +1,9 @@
 //! Access control for a port: checks of `Host`, `Origin` and bearer tokens.
 //!
-//! A web page can make a browser send requests to any address, including loopback. The browser
-//! identifies a cross-site page in `Origin` or `Sec-Fetch-Site`. A page can avoid both by pointing
-//! its own DNS name at 127.0.0.1 (DNS rebinding), but then `Host` contains that name.
+//! A web page can make a browser send requests to any address, including loopback. If the page is
+//! from another site, the browser reveals that in the `Origin` or `Sec-Fetch-Site` header. A page
+//! can avoid being revealed by pointing its own DNS name at 127.0.0.1 (DNS rebinding), but then the
+//! `Host` header contains that name.
 
 use crate::tokens::Tokens;
 use axum::http::{StatusCode, header};
@@ -16,7 +17,8 @@ use std::sync::{Arc, LazyLock};
 pub struct Access {
     /// If set, a request must carry one of these tokens.
     pub tokens: Option<Arc<Tokens>>,
-    /// Whether the routes check tokens themselves. That affects only the warning at the start.
+    /// Whether the routes check tokens themselves. This affects only the startup warning about an
+    /// unprotected port.
     pub has_acl: bool,
     /// Paths that need no token, such as those of health probes.
     pub public_paths: &'static [&'static str],
@@ -51,7 +53,7 @@ struct Sender<'a> {
     is_navigation: bool,
     is_proxied: bool,
     /// Whether the request has an `Accept-Language` header. Browsers always send one: a page can
-    /// change its value, but cannot remove it.
+    /// change the header's value, but cannot remove the header.
     may_be_browser: bool,
     has_token: bool,
 }
@@ -124,8 +126,8 @@ impl Guard {
     fn is_foreign_page(&self, sender: &Sender<'_>) -> bool {
         let Some(origin) = sender.origin else {
             // Allow cross-site navigation, because dashboards often link to servers. Loopback ports
-            // are the exception: some commands take effect on a GET, so no page may link to such a
-            // port.
+            // are the exception: some commands take effect on a GET, so following a link to such a
+            // port must be refused.
             return sender.is_cross_site && (self.is_loopback || !sender.is_navigation);
         };
         origin.split_once("://").is_none_or(|(_, site)| {
@@ -189,7 +191,7 @@ const PROXY_HEADERS: [&str; 4] = ["forwarded", "via", "x-forwarded-for", "x-forw
 /// Top-level domains in which the public cannot register names.
 const PRIVATE_DOMAINS: [&str; 6] =
     ["consul", "internal", "local", "localdomain", "localhost", "svc"];
-/// Replaces a value that is not UTF-8. It matches no host, origin or token.
+/// The placeholder for a header value that is not UTF-8. It matches no host, origin or token.
 const NOT_TEXT: &str = "not text.invalid";
 
 #[cfg(test)]

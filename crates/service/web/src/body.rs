@@ -1,7 +1,8 @@
 //! Streaming for request and response bodies that are too large to hold in memory.
 //!
-//! Handlers use files and decoders on a blocking thread. An [`Upload`] gives such a thread the
-//! request body as a [`Read`], and a [`Download`] sends the bytes that such a thread reads.
+//! Handlers work with files and decoders on a thread that may block. An [`Upload`] gives such a
+//! thread the request body as a [`Read`]. A [`Download`] sends the bytes that such a thread reads
+//! to the client.
 
 use axum::body::Body;
 use base::boxed;
@@ -140,5 +141,5 @@ impl hyper::body::Body for Download {
 
 /// The size of the chunks that are read from a file.
 const PIECE_BYTES: usize = 64 << 10;
-/// The number of chunks buffered for the slower side.
+/// The number of chunks buffered while the receiving side is slower than the sending side.
 const PIECES_MAX: usize = 4;

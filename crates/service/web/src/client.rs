@@ -171,7 +171,8 @@ pub fn encoded(text: &str) -> String {
     text.bytes().map(encode).collect()
 }
 
-/// Adds the cause, such as a TLS server's alert, which hyper omits from its error messages.
+/// Converts an error, and appends its cause, such as a TLS server's alert. This is needed because
+/// hyper omits the cause from its error messages.
 fn with_cause(error: &dyn Error) -> io::Error {
     io::Error::other(error.source().map_or(error.to_string(), |cause| format!("{error}: {cause}")))
 }

@@ -1,9 +1,9 @@
-//! The fast path: simple requests are answered immediately, and pipelined requests with a single
-//! write.
+//! The fast path. It answers simple requests immediately, and sends the responses to pipelined
+//! requests with a single write.
 //!
-//! A busy port provides an [`Express`], which handles requests that have no body and never wait.
-//! All other requests are served by hyper. When the first such request arrives, hyper takes over
-//! the connection permanently.
+//! A port with heavy traffic provides an [`Express`]. The `Express` handles simple requests: those
+//! that have no body and never have to wait. All other requests are served by hyper. When the first
+//! request that is not simple arrives, hyper takes over the connection permanently.
 
 use crate::access::Guard;
 use crate::connection::{Stream, first};
@@ -18,8 +18,8 @@ use tokio::time::timeout;
 
 /// Responds to the simple requests of a port without blocking.
 pub trait Express: std::fmt::Debug + Send + Sync {
-    /// Responds to a GET for this path and query, with the [`token`](crate::token) from its
-    /// headers. Returns `false` to leave the request to the
+    /// Responds to a GET request. `target` is the request's path and query, and the
+    /// [`token`](crate::token) comes from its headers. Returns `false` to leave the request to the
     /// port's routes.
     fn answer(&self, target: &str, token: Option<&str>, reply: &mut Reply) -> bool;
 }
@@ -33,8 +33,8 @@ pub struct Reply {
 }
 
 impl Reply {
-    /// Adds a complete response. A header whose value contains control characters is omitted,
-    /// because they could end the header.
+    /// Adds a complete response. A header is omitted if its value contains control characters,
+    /// because such characters could end the header early.
     pub fn add<'a>(
         &mut self,
         status: u16,

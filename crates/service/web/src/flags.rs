@@ -81,7 +81,7 @@ impl PortFlags {
 }
 
 impl ClientFlags {
-    /// The flags with these files, for a client that is configured elsewhere.
+    /// Builds the flags from these files, for a client that is not configured on the command line.
     #[must_use]
     pub fn of(
         tls_ca: Option<PathBuf>,

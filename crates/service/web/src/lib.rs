@@ -7,11 +7,11 @@
 //!
 //! # Invariants
 //!
-//! - No HTTP request runs on a worker thread of the server, so none can block a worker.
+//! - No HTTP request runs on a worker thread of the server, so no request can block a worker.
 //! - No request reaches a route before it has passed the port's [`Access`] checks.
-//! - Memory is bounded, whatever clients do. A port has a fixed number of connections, and when all
-//!   are in use, a new client evicts the connection that has been idle longest. Clients must send
-//!   their headers and read their responses within a timeout.
+//! - Memory is bounded, whatever clients do. A port has a fixed number of connection slots. When
+//!   all are in use, a new client evicts the connection that has been idle longest. Clients must
+//!   send their headers and read their responses within a timeout.
 
 mod access;
 mod body;

@@ -24,8 +24,8 @@ pub struct Port {
     /// The idle timeout: a connection is closed after this long without traffic. A request's
     /// headers must also arrive within this time.
     pub idle_max: Duration,
-    /// The maximum number of concurrent connections. When all are in use, a new connection evicts
-    /// the one that has been idle longest.
+    /// The maximum number of concurrent connections. At this limit, a new connection evicts the one
+    /// that has been idle longest.
     pub connections_max: usize,
     /// Whether connections are encrypted.
     pub speaks: Speaks,
@@ -179,8 +179,8 @@ fn moved(socket: TcpStream, runtime: &Handle) -> io::Result<TcpStream> {
     TcpStream::from_std(socket)
 }
 
-/// The listen backlog. When a process restarts, all its clients reconnect at once, and a client
-/// that overflows the backlog retries only after a second. The system may impose a lower limit.
+/// The listen backlog. When a process restarts, all its clients reconnect at once. A client that
+/// finds the backlog full retries only after a second. The system may impose a lower limit.
 const BACKLOG: u32 = 4096;
-/// The pause after a failed accept, which would otherwise fail again immediately.
+/// The pause after a failed accept. Without it, the next attempt would fail again immediately.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);

@@ -17,7 +17,8 @@ pub(crate) struct Seats {
     began: Instant,
 }
 
-/// The connections by the address of their activity, so that thousands can close at once.
+/// The connections that hold a seat, keyed by the memory address of their `Activity`. A map keeps
+/// removal fast when thousands of connections close at once.
 type Taken = SortedMap<usize, Arc<Activity>>;
 
 /// The activity of one connection.
@@ -114,7 +115,8 @@ impl Pulse {
         self.0.moved();
     }
 
-    /// Records that a request is in progress. Such a connection is not evicted.
+    /// Records that a request is in progress. A connection with a request in progress is not
+    /// evicted.
     pub(crate) fn work(&self) -> RequestGuard {
         self.0.at_work.fetch_add(1, Ordering::Relaxed);
         RequestGuard(Arc::clone(&self.0))

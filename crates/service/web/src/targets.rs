@@ -1,15 +1,16 @@
 //! Percent-encodes the characters `"`, `<` and `>` in the request targets of a connection.
 //!
-//! Go's HTTP server accepts them, so users of Consul write `?filter=Service=="web"`. hyper rejects
-//! such a request with an empty response. To leave headers and bodies alone, this reader follows the
-//! framing of requests. It changes nothing after a request whose length it cannot tell.
+//! Go's HTTP server accepts these characters, so users of Consul write `?filter=Service=="web"`.
+//! But hyper rejects such a request with an empty response. This reader tracks where each request
+//! begins and ends, so that it can leave headers and bodies unchanged. If the reader cannot
+//! determine a request's length, it changes nothing after that request.
 
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, ReadBuf};
 
-/// A reader of HTTP requests whose targets hyper accepts.
+/// Wraps a reader of HTTP requests, and converts their targets so that hyper accepts them.
 #[derive(Debug)]
 pub(crate) struct Lenient<R> {
     inner: R,
@@ -31,7 +32,7 @@ enum Part {
     #[default]
     RequestLine,
     Headers,
-    /// This many bytes of a body.
+    /// Inside a body, with this many bytes remaining.
     Body(u64),
 }
 
@@ -42,7 +43,8 @@ impl<R> Lenient<R> {
 }
 
 impl Framing {
-    /// Follows the next bytes, and returns their converted form if that differs.
+    /// Advances the parser over the next bytes. Returns the converted bytes, or `None` if they need
+    /// no conversion.
     fn convert(&mut self, bytes: &[u8]) -> Option<Vec<u8>> {
         let (mut converted, mut copied, mut at) = (Vec::new(), 0, 0);
         while let Some(byte) = bytes.get(at) {
@@ -107,7 +109,8 @@ impl<R: AsyncRead + Unpin> AsyncRead for Lenient<R> {
     }
 }
 
-/// How much of a line is kept. That is enough for the headers that determine a body's length.
+/// How many bytes of a line are kept. That is enough for the headers that determine a body's
+/// length.
 const LINE_MAX: usize = 48;
 
 #[cfg(test)]

@@ -96,7 +96,7 @@ fn requests_are_answered_until_the_stop() {
 #[test]
 fn idle_connections_are_evicted_for_new_clients() {
     let web = Web::start().unwrap();
-    // No connection times out, so only an eviction makes room.
+    // No connection times out, so a new client gets in only by evicting another.
     let patient = Port { idle_max: Duration::from_hours(1), ..port(0, 3) };
     let address = web.open(patient, routes()).unwrap();
     let _silent: Vec<TcpStream> = (0..20).map(|_| TcpStream::connect(address).unwrap()).collect();

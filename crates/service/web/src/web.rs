@@ -16,11 +16,11 @@ use tokio::sync::watch;
 /// All HTTP ports of a process. Dropping it stops them as [`Web::stop`] does.
 #[derive(Debug)]
 pub struct Web {
-    /// One runtime per thread. The first accepts connections, which are assigned to all of them
-    /// round-robin.
+    /// One runtime per thread. The first runtime accepts connections, and assigns them to all
+    /// runtimes round-robin.
     runtimes: Arc<[Handle]>,
-    /// Set to true when the ports close. The channel has no receivers left once the threads have
-    /// exited.
+    /// Set to true when the ports close. Once the threads have exited, this channel has no
+    /// receivers left.
     stopping: Arc<watch::Sender<bool>>,
     threads: Vec<JoinHandle<()>>,
 }
@@ -92,7 +92,7 @@ impl Web {
         Ok(address)
     }
 
-    /// Runs a task beside the ports, until they close.
+    /// Runs a task on the first of the threads that serve the ports, until the ports close.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.runtimes[0].spawn(boxed(task));
     }
@@ -138,7 +138,7 @@ pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
 }
 
 /// The maximum number of requests that compute or wait for the disk concurrently; further requests
-/// queue. Each may hold the text of a large response, so this bounds memory.
+/// queue. Each running request may hold the text of a large response, so this limit bounds memory.
 const BLOCKING_THREADS_MAX: usize = 8;
 /// How long a shutdown waits for responses in flight.
 const STOP_MAX: Duration = Duration::from_secs(1);

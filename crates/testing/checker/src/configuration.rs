@@ -13,7 +13,7 @@ use std::fmt;
 /// The members of the ensemble, as the znode `/zookeeper/config` shows them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Configuration {
-    /// The text after `server.N=`, by N: addresses, ports and role.
+    /// For each server id N, the text after `server.N=`: addresses, ports and role.
     pub servers: SortedMap<i64, String>,
     /// The zxid at which the configuration took effect.
     pub version: i64,
@@ -50,8 +50,8 @@ impl Configuration {
     }
 
     /// Whether `text` is valid content for the configuration znode. A configuration that took
-    /// effect at the start of a leader's epoch has no transaction of its own, so servers may show
-    /// the zxid of another epoch as its version.
+    /// effect at the start of a leader's epoch has no transaction of its own. For such a
+    /// configuration, the version in `text` may be the starting zxid of another epoch.
     pub(crate) fn is_shown_by(&self, text: Option<&[u8]>) -> bool {
         let Some(text) = text.and_then(|text| std::str::from_utf8(text).ok()) else { return false };
         let Some(shown) = Configuration::parse(text) else { return false };
@@ -85,13 +85,13 @@ impl Configuration {
         self.servers.keys().copied().filter(|id| self.votes(*id))
     }
 
-    /// Whether the servers for which `is_in` holds include more than half of the voters.
+    /// Whether the servers that satisfy the predicate `is_in` include more than half of the voters.
     #[must_use]
     pub fn is_quorum(&self, is_in: impl Fn(i64) -> bool) -> bool {
         self.voters().filter(|id| is_in(*id)).count() * 2 > self.voters().count()
     }
 
-    /// The configuration after the request `by`, if that takes effect at `zxid`.
+    /// The configuration that results if the given request (`by`) takes effect at `zxid`.
     ///
     /// # Errors
     /// ZooKeeper's error number for the client, if the request is refused.
@@ -106,9 +106,9 @@ impl Configuration {
         } else {
             next.servers = by.members.iter().cloned().collect();
         }
-        // An ensemble needs at least two voters. If a complete server list has observers but too
-        // few voters, ZooKeeper rejects it already while parsing, and therefore returns a different
-        // error code.
+        // An ensemble needs at least two voters. If the request is a complete server list that has
+        // observers but too few voters, ZooKeeper rejects it during parsing, and so returns a
+        // different error code.
         let voters = next.voters().count();
         match voters {
             0 | 1 if !by.members.is_empty() && voters < next.servers.len() => Err(MARSHALLING),
@@ -119,9 +119,9 @@ impl Configuration {
 }
 
 impl Model {
-    /// Applies a reconfig request. `refused` is the error that the server returned. Two possible
-    /// errors depend on which servers are connected to the leader. The model does not know that, so
-    /// it accepts either of them if the server returned it.
+    /// Applies a reconfig request. `refused` is the error that the server returned. Two of the
+    /// possible errors depend on which servers are connected to the leader. The model does not
+    /// track connections, so if the server returned one of these two errors, the model accepts it.
     pub(crate) fn reconfigure(
         &mut self,
         by: &Reconfiguration,

@@ -1,8 +1,8 @@
 //! Checks the history of one register against consistency models, and names the calls that prove a
 //! violation.
 //!
-//! No value is written twice, so each read identifies its write. That makes every check polynomial.
-//! The register starts with [`INITIAL`].
+//! No value is written twice, so the value of a read identifies the write that it saw. Because of
+//! this, every check runs in polynomial time. The register starts with [`INITIAL`].
 //!
 //! Sources: Gibbons, Korach, "Testing shared memories", 1997; Bouajjani, Enea, Guerraoui, Hamza,
 //! "On verifying causal consistency", 2017; Terry et al., "Session guarantees", 1994.
@@ -21,7 +21,7 @@ pub const INITIAL: u64 = 0;
 pub struct RegisterCall {
     /// The client that made the call.
     pub client: usize,
-    /// Whether it wrote `value` rather than read it.
+    /// True if the call wrote `value`, false if it read `value`.
     pub is_write: bool,
     /// The value.
     pub value: u64,
@@ -31,7 +31,8 @@ pub struct RegisterCall {
     pub returned: Option<u64>,
 }
 
-/// A consistency model. Each implies the ones after it, except that the last three are independent.
+/// A consistency model. Each of the first three models implies all models listed after it. The last
+/// three are independent of each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Consistency {
     /// One order of all calls explains the reads and respects real time.
@@ -44,7 +45,7 @@ pub enum Consistency {
     ReadYourWrites,
     /// No read returns an older value than an earlier read of the same client.
     MonotonicReads,
-    /// No client reads one client's writes in the reverse of their order.
+    /// No client sees the writes of any one client in reverse order.
     MonotonicWrites,
 }
 
@@ -76,7 +77,7 @@ pub fn violation(model: Consistency, calls: &[RegisterCall]) -> Option<Vec<usize
 
 struct History<'c> {
     calls: &'c [RegisterCall],
-    /// For each call, the write of its value; `None` for the initial value.
+    /// For each call, the index of the write that wrote its value; `None` for the initial value.
     sources: Vec<Option<usize>>,
 }
 
@@ -85,13 +86,15 @@ impl History<'_> {
         self.calls[a].returned.is_some_and(|returned| returned < self.calls[b].invoked)
     }
 
-    /// Calls of one client that overlap are not ordered.
+    /// Whether one client made both calls, and `a` returned before `b` started. Overlapping calls
+    /// of one client are not ordered.
     fn in_session(&self, a: usize, b: usize) -> bool {
         self.calls[a].client == self.calls[b].client && self.in_real_time(a, b)
     }
 
-    /// In a valid order each write is directly followed by its reads, so these groups must have an
-    /// order of their own. Returns the calls of a shortest cycle among the groups.
+    /// Returns the calls of a shortest cycle among the groups. A group is a write together with the
+    /// reads of its value. In a valid order each write is directly followed by its reads, so a
+    /// valid order of the calls also orders the groups. A cycle proves that no such order exists.
     fn cycle(&self, precedes: &dyn Fn(usize, usize) -> bool) -> Option<Vec<usize>> {
         // For each pair of groups, two calls that order them.
         let mut edges: SortedMap<usize, SortedMap<usize, [usize; 2]>> = SortedMap::new();
@@ -108,7 +111,7 @@ impl History<'_> {
                 }
             }
         }
-        // Remove the groups that no cycle can pass, which are all of them in a valid history.
+        // Remove the groups that cannot be on a cycle. In a valid history, this removes all groups.
         loop {
             let before: Vec<usize> = edges.keys().copied().collect();
             edges.retain(|_, next| next.keys().any(|to| before.binary_search(to).is_ok()));
@@ -119,7 +122,8 @@ impl History<'_> {
         edges.keys().filter_map(|start| cycle_through(*start, &edges)).min_by_key(Vec::len)
     }
 
-    /// Finds a read whose value was overwritten by a write that the model requires it to know.
+    /// Finds a stale read: one that returns an overwritten value, although the model requires it to
+    /// see the newer write.
     fn stale_read(&self, model: Consistency) -> Option<Vec<usize>> {
         let (past, all) = (self.causal_past(), 0..self.calls.len());
         let is_older = |old: Option<usize>, new: usize| {
@@ -147,7 +151,8 @@ impl History<'_> {
                     }
                 };
                 if must_know && is_older(source, newer) {
-                    // The read by which the client learned of the newer write belongs to the proof.
+                    // Include in the proof the read through which the client learned of the newer
+                    // write.
                     let is_link =
                         |at: &usize| self.sources[*at] == Some(newer) && past[read].contains(*at);
                     let link = all.clone().rfind(is_link);
@@ -160,7 +165,9 @@ impl History<'_> {
         None
     }
 
-    /// For each call, the calls that lead to it through the order of sessions and through reads.
+    /// The causal past of each call: all calls that precede it, directly or indirectly. A call
+    /// directly precedes the later calls of the same client, and a write directly precedes the
+    /// reads of its value.
     fn causal_past(&self) -> Vec<Bits> {
         let all = 0..self.calls.len();
         let direct = |b: usize| {

@@ -1,5 +1,5 @@
-//! Coverage counters of a history. For example, a history without expired sessions proves nothing
-//! about session expiry.
+//! Coverage counters, which show what a history has exercised. For example, a history without
+//! expired sessions proves nothing about session expiry.
 
 /// How often each kind of operation or event occurred in the checked histories.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub struct Counts {
     pub trees: u64,
     pub reconfigured: u64,
     pub not_reconfigured: u64,
-    /// Writes of local sessions, which only one server knows.
+    /// Writes of local sessions. A local session is one that only a single server knows.
     pub local_writes: u64,
     /// Writes that got a reply without a transaction, for example a rejection after a disk failure.
     pub answered_outside: u64,

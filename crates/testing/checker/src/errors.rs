@@ -22,7 +22,7 @@ pub(crate) const EPHEMERAL_ON_LOCAL_SESSION: i32 = -120;
 pub(crate) const NO_WATCHER: i32 = -121;
 /// The error that a server returns for writes after its disk has failed.
 pub(crate) const SYSTEM_ERROR: i32 = -1;
-/// The error of the operations in a multi that follow the failed operation.
+/// The error code for each operation that comes after the failed operation in a multi.
 pub(crate) const NOT_REACHED: i32 = -2;
 
 /// The error that a transaction must record. For a multi, this is the error of the failed

@@ -1,9 +1,9 @@
 //! Replays the commit order once, and compares the frames of every connection with it.
 //!
-//! Each connection is tracked by a `Lane`, which has one cursor into the requests sent and one into
-//! the frames received. At every zxid a lane must contain, in this order: the events that its
-//! watches trigger, the reply if the transaction is its own write, and the replies to reads that
-//! ran at this zxid.
+//! Each connection is tracked by a `Lane`. A lane has one cursor into the requests sent, and one
+//! into the frames received. At every zxid, the connection's frames must be, in this order: the
+//! events for the watches that the transaction triggers; the reply to the transaction, if this
+//! connection requested it; and the replies to reads that ran at this zxid.
 
 mod lane;
 
@@ -39,13 +39,14 @@ struct HistoryChecker<'a> {
     history: &'a History,
     model: Model,
     lanes: Vec<Lane<'a>>,
-    /// The lane and the index of the request of every write, by session and xid.
+    /// Maps the session and xid of every write to the write's lane, and to the index of its request
+    /// in that lane.
     asked: SortedMap<(i64, i32), (usize, usize)>,
     next_tree: usize,
     /// The zxid of the last transaction that was replayed.
     last: i64,
-    /// The last sequence number given under each parent. The key is the parent's path and its
-    /// czxid, since a parent that is deleted and created again starts over.
+    /// The last sequence number assigned under each parent. The key is the parent's path and its
+    /// czxid, because the numbering restarts if a parent is deleted and created again.
     numbers: SortedMap<(String, i64), i32>,
     /// The xid of each session's last committed write, to check that writes commit in the order in
     /// which the client sent them.
@@ -111,7 +112,8 @@ impl<'a> HistoryChecker<'a> {
         })
     }
 
-    /// Replays one transaction, or none at the start, and checks what was observed at its zxid.
+    /// Replays one transaction, and checks what was observed at its zxid. `commit` is `None` at the
+    /// start of the history.
     fn step(&mut self, zxid: i64, commit: Option<&Commit>) -> Result<(), Violation> {
         let effect = match commit {
             Some(commit) => self.take(commit)?,
@@ -200,10 +202,11 @@ impl<'a> HistoryChecker<'a> {
         if err == SESSION_MOVED && self.has_moved(commit, lane) {
             return Ok((lane, index, Err(err)));
         }
-        // A write is exempt from the FIFO order check if its session has ended, because the write
-        // then has no effect. Also exempt are requests on an older connection that the server
-        // executes without checking session ownership: a close, an unimplemented request, and an
-        // empty multi.
+        // Two kinds of write are exempt from the FIFO order check. The first is a write whose
+        // session has ended, because such a write has no effect. The second is a request that
+        // arrives on an older connection of its session, and that the server executes without
+        // checking which connection owns the session. The server skips that check for a close, an
+        // unimplemented request, and an empty multi.
         let is_blind = *op == Op::Close
             || err == UNIMPLEMENTED
             || matches!(op, Op::Multi(parts) if parts.is_empty());
@@ -243,10 +246,10 @@ impl<'a> HistoryChecker<'a> {
         Ok((lane, index, outcome))
     }
 
-    /// Whether the session may have moved to another connection before this transaction was logged,
-    /// in which case the server may reject writes on this connection. An older connection that
-    /// received no frame also counts, because the server may process its connect request at any
-    /// later time.
+    /// Whether the session may have moved to another connection before this transaction was logged.
+    /// If so, the server may reject writes on this connection. The session may even have moved to
+    /// an older connection that has received no frame yet, because the server may process that
+    /// connection's connect request arbitrarily late.
     fn has_moved(&self, commit: &Commit, lane: usize) -> bool {
         let is_same = |other: &Connection| other.session == commit.session;
         let moves = |later: &Connection| is_same(later) && later.began < commit.zxid;

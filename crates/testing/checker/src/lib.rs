@@ -10,7 +10,8 @@
 //! # Invariants
 //! - The checker shares no code with the system under test.
 //! - A history passes only if all its replies, watch events and observed trees match the model. On
-//!   a broken connection the last frames may be missing, but none in between.
+//!   a broken connection the last frames may be missing, but there may be no gap among the frames
+//!   that arrived.
 
 mod configuration;
 pub mod consistency;

@@ -10,11 +10,12 @@ use sorted::{SortedMap, SortedSet};
 pub struct ModelConfig {
     /// Whether clients may create TTL znodes.
     pub ttl_nodes: bool,
-    /// Whether an operator may enable TTL znodes during the run. The model treats them as enabled
-    /// as soon as a write needs them and the server does not reject that write as unsupported.
+    /// Whether an operator may enable TTL znodes during the run. The model treats TTL znodes as
+    /// enabled from the first write that needs them and that the server does not reject as
+    /// unsupported.
     pub may_enable_ttl_nodes: bool,
-    /// Whether there may be local sessions. Only the server that a client is connected to knows
-    /// such a session, so no transaction opens or closes it.
+    /// Whether there may be local sessions. A local session is known only to the server that its
+    /// client is connected to, so no transaction opens or closes it.
     pub local_sessions: bool,
 }
 
@@ -45,7 +46,8 @@ pub struct Node {
     pub mtime: i64,
     pub version: i32,
     pub aversion: i32,
-    /// The number of children that were ever created here, which is the next sequence number.
+    /// The number of children that were ever created under this znode. This is also the next
+    /// sequence number.
     pub created: i32,
     pub children: SortedSet<String>,
 }

@@ -85,7 +85,7 @@ impl Model {
     }
 
     /// Applies a setWatches request. If the client has missed a change, the watch fires instead of
-    /// being set again. Returns the kind and path of these events, in order.
+    /// being set again. Returns the kind and path of each event that fires, in order.
     pub(crate) fn set_watches(
         &self,
         lists: &WatchLists,

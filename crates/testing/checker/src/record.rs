@@ -1,7 +1,7 @@
 //! The records of a history: requests, replies, and the order in which writes took effect.
 //!
-//! The simulator and the tests that observe a server fill these in. They share no type with the
-//! server, so that a mistake in the server's types is not repeated here.
+//! The simulator, and the tests that observe a server, fill in these records. The records share no
+//! type with the server, so that a mistake in the server's types is not repeated here.
 
 use crate::configuration::{Configuration, Reconfiguration};
 use std::fmt;
@@ -41,12 +41,13 @@ impl Acl {
     }
 }
 
-/// The kind of znode that a create request asks for. Without any of these it is persistent.
+/// The kind of znode that a create request asks for. If no field is set, the znode is persistent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Mode {
     /// The znode is deleted when the session that created it ends.
     pub ephemeral: bool,
-    /// The server appends a ten-digit number, which increases with each child of the parent.
+    /// The server appends a ten-digit number to the name. The number increases with each child of
+    /// the parent.
     pub sequential: bool,
     /// The server deletes the znode some time after its last child was deleted.
     pub container: bool,
@@ -54,8 +55,8 @@ pub struct Mode {
     pub ttl_ms: Option<i64>,
 }
 
-/// The content of a setWatches request, with which a client that reconnects registers its watches
-/// again.
+/// The content of a setWatches request. A client sends this request after it reconnects, to
+/// register its watches again.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WatchLists {
     /// The last zxid that the client has seen. The server synthesizes events for later changes.
@@ -148,7 +149,7 @@ pub enum Op {
 }
 
 impl Op {
-    /// Whether the operation reads znodes. Only these can be sent as linearizable reads.
+    /// Whether the operation reads znodes. Only such operations can be sent as linearizable reads.
     #[must_use]
     pub fn shows_nodes(&self) -> bool {
         matches!(
@@ -163,7 +164,7 @@ impl Op {
         )
     }
 
-    /// Whether the operation is a write, which gets a zxid of its own even if it is refused.
+    /// Whether the operation is a write. A write gets a zxid of its own even if it is refused.
     #[must_use]
     pub fn is_write(&self) -> bool {
         matches!(
@@ -205,8 +206,8 @@ pub enum Part {
     Done(Body),
 }
 
-/// The content of a reply after its header. Lists whose order ZooKeeper does not specify are
-/// sorted.
+/// The content of a reply after its header. If ZooKeeper does not specify the order of a list, the
+/// list is sorted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(missing_docs)] // the variants are named after their content
 pub enum Body {
@@ -228,7 +229,7 @@ pub enum Body {
 #[derive(Clone, Debug)]
 pub struct Request {
     /// The number that the client gave the request. It is unique in the session, except that all
-    /// pings have -2 and all setWatches requests -8.
+    /// pings have the xid -2, and all setWatches requests have the xid -8.
     pub xid: i32,
     /// The operation that the client requested.
     pub op: Op,
@@ -246,7 +247,7 @@ pub enum Frame {
     Event { zxid: i64, kind: i32, path: String },
 }
 
-/// How a connection ended, which decides whether its last frames may be missing.
+/// How a connection ended. This determines whether its last frames may be missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
     /// The connection was open at the end of the run, with no request pending. No frame may be
@@ -256,23 +257,23 @@ pub enum Fate {
     Broken,
 }
 
-/// A client connection, starting at its connect request. A session uses one connection after
-/// another.
+/// A client connection, starting at its connect request. A session may use several connections, one
+/// after another.
 #[derive(Clone, Debug)]
 pub struct Connection {
     /// The id of the session.
     pub session: i64,
-    /// The last zxid that any server had logged when the client connected. Later writes of the
-    /// session's older connections may be refused, because the session has moved.
+    /// The last zxid that any server had logged when the client connected. After this zxid, servers
+    /// may refuse writes from the session's older connections, because the session has moved.
     pub began: i64,
-    /// The scheme and id of each identity that the client authenticated, all before its first
-    /// request.
+    /// The scheme and id of each identity that the client authenticated as. All authentication
+    /// happens before the first request.
     pub ids: Vec<(String, String)>,
     /// The requests, in the order in which the client sent them.
     pub requests: Vec<Request>,
     /// The replies and events, in the order in which the client received them.
     pub frames: Vec<Frame>,
-    /// How the connection ended, which decides whether `frames` must be complete.
+    /// How the connection ended. This determines whether `frames` must be complete.
     pub fate: Fate,
     /// Whether the server's disk failed while the connection was open. If so, the server may refuse
     /// writes without assigning them a zxid.
@@ -284,7 +285,7 @@ pub struct Connection {
 /// What a transaction does, and who caused it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Work {
-    /// A client's request, which `session` and `xid` of the commit identify.
+    /// A client's request. The commit's `session` and `xid` fields identify the request.
     Asked {
         /// The error that the client receives, or 0. For a multi, the error of the failed
         /// operation.
@@ -367,9 +368,9 @@ pub struct History {
     pub trees: Vec<SeenTree>,
     /// The configuration of the ensemble at the start; `None` for a standalone server.
     pub configuration: Option<Configuration>,
-    /// The configurations that the operator has written into the servers' files during the run.
-    /// Servers adopt their files without a transaction, so `/zookeeper/config` may show the voters
-    /// of any of these configurations.
+    /// The configurations that the operator has written into the servers' files during the run. A
+    /// server adopts the configuration in its file without a transaction, so `/zookeeper/config`
+    /// may show the voters of any of these configurations.
     pub edits: Vec<Configuration>,
 }
 

@@ -45,8 +45,8 @@ impl Watches {
         }
     }
 
-    /// Whether the client must get an event for the change. Removes the one-shot watches that it
-    /// triggers.
+    /// Whether the client must get an event for the change. Removes the one-shot watches that the
+    /// change triggers.
     pub(crate) fn takes(&mut self, change: &Change) -> bool {
         let path = &*change.path;
         match change.kind {
@@ -72,8 +72,9 @@ impl Watches {
         is_hit
     }
 
-    /// Whether a watch of this type is set. `of` is ZooKeeper's `WatcherType`: 1 children, 2 data,
-    /// 4 persistent, 5 persistent and recursive, any other number all of them.
+    /// Whether a watch of this type is set. The parameter `of` is ZooKeeper's `WatcherType`: 1
+    /// means children, 2 data, 4 persistent, and 5 persistent and recursive. Any other number
+    /// matches all types.
     pub(crate) fn has(&self, path: &str, of: i32) -> bool {
         let data = self.data.get(path).copied().unwrap_or_default();
         let child = self.child.get(path).copied().unwrap_or_default();

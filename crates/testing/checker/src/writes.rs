@@ -1,5 +1,6 @@
-//! Applies writes to the model: ZooKeeper's checks in ZooKeeper's order, then the effect. The order
-//! of the checks decides which error a client gets if several apply.
+//! Applies writes to the model. It first runs ZooKeeper's checks, in the same order as ZooKeeper,
+//! and then applies the effect. If several checks fail, their order decides which error the client
+//! gets.
 
 use crate::errors::*;
 use crate::model::{Change, EventKind, Kind, Model, Node, split};
@@ -21,7 +22,7 @@ pub(crate) struct Context<'a> {
 pub(crate) type Outcome = Result<Body, i32>;
 
 impl Model {
-    /// Applies a client's write, and appends the changes that can trigger watches to `changes`, in
+    /// Applies a client's write. Changes that can trigger watches are appended to `changes`, in
     /// event order.
     pub(crate) fn write(&mut self, op: &Op, at: Context<'_>, changes: &mut Vec<Change>) -> Outcome {
         match op {
@@ -58,8 +59,8 @@ impl Model {
         }
     }
 
-    /// Like [`Model::write`]. `refused` is the error that the server returned, which reveals when
-    /// an operator has enabled TTL znodes.
+    /// Like [`Model::write`]. `refused` is the error that the server returned. The model uses it to
+    /// detect when an operator has enabled TTL znodes.
     pub(crate) fn write_or_enable(
         &mut self,
         op: &Op,
@@ -76,8 +77,8 @@ impl Model {
         self.write(op, at, changes)
     }
 
-    /// Ends a session. Its ephemeral znodes are deleted in the order of their paths, which is the
-    /// order of the events.
+    /// Ends a session. Its ephemeral znodes are deleted in path order, and the events are sent in
+    /// the same order.
     pub(crate) fn close(&mut self, session: i64, zxid: i64, changes: &mut Vec<Change>) {
         for path in self.ephemerals(session) {
             self.remove(&path, zxid, changes);

@@ -1,4 +1,5 @@
-//! Applies transactions: decodes them as an engine delivers them, and changes the tree.
+//! Applies transactions: decodes each from the form in which an engine delivers it, and changes the
+//! tree.
 
 use crate::batch::{Batch, Benchmark};
 use crate::prepare::transactions;
@@ -24,7 +25,8 @@ const MULTIS: usize = 100;
 struct Applying {
     tree: Tree,
     proposals: Vec<Proposal>,
-    /// The number of transactions that succeeded and produced the digest that they carry.
+    /// The number of transactions that succeeded and after which the tree had the digest that the
+    /// transaction carries.
     right: usize,
     changes: usize,
 }

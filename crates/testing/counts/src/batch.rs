@@ -2,12 +2,12 @@
 
 /// A number of operations of one kind, ready to run.
 pub(crate) trait Batch {
-    /// Performs the operations, once. The result must depend on what they did, so that the compiler
-    /// cannot drop them.
+    /// Performs the operations once. The returned value must depend on their results, so that the
+    /// compiler cannot optimize them away.
     fn run(&mut self) -> usize;
 
-    /// Panics unless the operations had the right results. A failing operation is cheap, and must
-    /// not count as a fast success.
+    /// Panics unless the operations had the right results. A failing operation takes few
+    /// instructions, so without this check it would look like a speedup.
     fn check(&mut self);
 }
 
@@ -15,7 +15,7 @@ pub(crate) trait Batch {
 pub(crate) struct Benchmark {
     /// The name in the baseline.
     pub(crate) name: &'static str,
-    /// The number of operations, by which the instructions are divided.
+    /// The number of operations. The instruction count is divided by this number.
     pub(crate) operations: usize,
     /// Prepares the batch. Its instructions are not counted.
     pub(crate) set_up: fn() -> Box<dyn Batch>,

@@ -1,5 +1,5 @@
-//! Runs the engines of three members, which commit proposals. The leader makes the proposals, or
-//! with Totem each member in turn. Links and disks have no latency.
+//! Runs the engines of three members and has them commit proposals. The leader makes the proposals.
+//! With Totem, the members take turns instead. Links and disks have no latency.
 //!
 //! Only the engines' instructions are counted, summed over all three. There is no tree, journal or
 //! socket.
@@ -28,13 +28,13 @@ const COUNT: usize = 1000;
 /// The number of proposals in one round.
 const ROUND: usize = 50;
 
-/// One end of a link: the member, and its id for the link.
+/// One end of a link: the member, and the id that this member uses for the link.
 type End = (u64, LinkId);
 
 struct EngineNode<E> {
     engine: E,
     listening: BTreeSet<Channel>,
-    /// Whether the member leads or follows.
+    /// Whether the member is serving, either as leader or as follower.
     serves: bool,
     /// The end of the member's history when it became primary.
     leads_from: Option<Zxid>,
@@ -216,13 +216,13 @@ impl<E> EngineNode<E> {
     }
 }
 
-/// Rounds of proposals, each with the primary that makes it.
+/// Rounds of proposals. Each round is paired with the primary that makes its proposals.
 struct Broadcasting<E> {
     ensemble: Ensemble<E>,
     rounds: Vec<(u64, Vec<Proposal>)>,
 }
 
-/// Rounds of `together` proposals each.
+/// Creates rounds of proposals. `together` is the number of proposals per round.
 fn broadcasting<E: Engine + 'static>(start: Start<E>, together: usize) -> Box<dyn Batch> {
     let mut ensemble = Ensemble::established(start);
     let primaries = ensemble.members.iter().filter_map(|(id, m)| Some((*id, m.leads_from?)));

@@ -1,5 +1,5 @@
-//! Runs a complete member with its journal and its connections on one thread. It does all the work
-//! of a server between the sockets and the disk, sequentially.
+//! Runs a complete member, with its journal and its connections, on one thread. The harness
+//! sequentially does all the work that a server does between the sockets and the disk.
 
 use crate::requests::{self, DATA, PARENT, Request};
 use crate::sink::Sink;
@@ -17,7 +17,7 @@ use storage::{LogOptions, TxnLog};
 use tree::Tree;
 use wire::{Acls, CreateKind, CreateTxn, ReplyHeader, Txn, TxnHeader, TxnRecord};
 
-/// The part that the member shares with its connections.
+/// The state that the member shares with its connections.
 struct Served {
     tree: Tree,
     watches: Watches,
@@ -193,7 +193,7 @@ impl Clients for Table {
     }
 }
 
-/// A tree with [`PARENT`] and `nodes` children below it.
+/// A tree that has the znode [`PARENT`]. `nodes` is the number of children below it.
 pub(crate) fn tree(nodes: usize) -> Tree {
     let mut tree = Tree::new(tree::Config::default());
     let parents = PARENT.match_indices('/').skip(1).map(|(at, _)| PARENT[..at].to_owned());

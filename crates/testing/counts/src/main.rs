@@ -1,4 +1,5 @@
-//! Runs the hot paths in batches, each in its own process, under an instruction counter.
+//! Runs batches of operations on the hot paths. Each batch runs in its own process, under an
+//! instruction counter.
 //!
 //! `counts list` prints the batches with their numbers of operations. `counts run NAME` prepares a
 //! batch, runs it inside [`measured`], and checks the result. `cargo xtask counts` runs all batches

@@ -66,7 +66,7 @@ impl Batch for Reading {
     }
 }
 
-/// A write of a node that all other clients watch.
+/// A batch in which one client writes a node that all other clients watch.
 struct FanOut {
     house: Harness,
     writer: usize,
@@ -102,7 +102,7 @@ impl Batch for FanOut {
     }
 }
 
-/// Sessions that are opened and closed in groups, each on its own connection.
+/// Sessions that are opened and closed in groups. Each session has its own connection.
 struct Sessions {
     house: Harness,
     connect: Vec<u8>,

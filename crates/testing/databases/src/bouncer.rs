@@ -23,7 +23,8 @@ impl Bouncer {
     pub fn start(server: &Server, port: u16) -> Result<Bouncer> {
         let directory = directory()?;
         let (program, file) = (directory.path().join("pgbouncer"), directory.path().join("ini"));
-        // PgBouncer refuses to run as root, and the `postgres` user cannot read root's cache.
+        // Run a copy of the program. PgBouncer refuses to run as root, and the `postgres` user
+        // cannot read the original in root's cache.
         let installed = test_env::cache()?.join("pgbouncer/usr/sbin/pgbouncer");
         fs::copy(installed, &program).context("PgBouncer is not installed")?;
         let settings = format!(

@@ -88,7 +88,7 @@ impl Server {
     }
 
     /// Writes a file into the data directory, readable only by the server's user. PostgreSQL's
-    /// settings refer to such a file by name, and MariaDB's settings by path.
+    /// settings refer to such a file by its name, whereas MariaDB's settings use its path.
     ///
     /// # Errors
     /// If the file cannot be written.
@@ -349,8 +349,8 @@ fn postgres_programs() -> Result<PathBuf> {
     Ok(releases.max_by_key(version).context(POSTGRES)?.join("bin"))
 }
 
-/// The uid and gid of Debian's `postgres` user if this process is root, because PostgreSQL refuses
-/// to run as root.
+/// If this process is root, returns the uid and gid of Debian's `postgres` user. They are needed
+/// because PostgreSQL refuses to run as root.
 fn postgres_user() -> Result<Option<(u32, u32)>> {
     if !geteuid().is_root() {
         return Ok(None);
@@ -362,8 +362,8 @@ fn postgres_user() -> Result<Option<(u32, u32)>> {
     Ok(Some((id("-u")?, id("-g")?)))
 }
 
-/// Builds a command that runs a server program, which is killed when this process exits. If this
-/// process is root, PostgreSQL and PgBouncer run as the `postgres` user.
+/// Builds a command that runs a server program. The program is killed when this process exits. If
+/// this process is root, PostgreSQL and PgBouncer run as the `postgres` user.
 fn as_its_user(program: &Path) -> Command {
     let mut command = Command::new("setpriv");
     command.args(["--pdeathsig", "KILL"]);

@@ -1,8 +1,8 @@
 //! Kills a server together with its child processes, as a power failure would.
 //!
-//! PostgreSQL has a process for each connection, and each is in its own process group. After the
-//! main process is killed they run on for a while, and a new server refuses to start as long as one
-//! of them is attached to the old shared memory.
+//! PostgreSQL has a process for each connection, and each is in its own process group. These
+//! processes keep running for a while after the main process is killed. A new server refuses to
+//! start as long as one of them is attached to the old shared memory.
 
 use anyhow::Result;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
@@ -12,14 +12,15 @@ use std::time::Duration;
 
 /// Kills `parent` and its children, and returns when all of them have exited.
 pub(crate) fn kill_with_children(parent: &mut Child) -> Result<()> {
-    // A stopped process neither forks nor reaps, so the pids of its children stay valid.
+    // Stop the parent first. A stopped process neither forks nor reaps, so the pids of its children
+    // stay valid.
     let pid = Pid::from_child(parent);
     kill_process(pid, Signal::STOP)?;
     let stopped_or_exited = WaitIdOptions::STOPPED | WaitIdOptions::EXITED;
     waitid(WaitId::Pid(pid), stopped_or_exited | WaitIdOptions::NOWAIT)?;
     while let children @ [_, ..] = running_children(pid)?.as_slice() {
         children.iter().try_for_each(|&child| kill_process(child, Signal::KILL))?;
-        // Only a process's parent can wait for it.
+        // Poll, because only a process's parent can wait for it.
         std::thread::sleep(Duration::from_millis(1));
     }
     parent.kill()?;

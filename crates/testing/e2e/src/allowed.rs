@@ -1,8 +1,8 @@
 //! The differences between servers that a comparison accepts, each with its reason.
 //!
-//! A rule rewrites transcript lines so that the two servers' versions of a line become equal. It
-//! applies only to the pairs of servers that it names, and only where two transcripts differ.
-//! Everything else is compared as it is.
+//! A rule rewrites transcript lines so that the two servers' versions of a line become equal. A
+//! rule applies only to the pairs of servers that it names, and only where two transcripts differ.
+//! Everything else is compared unchanged.
 
 use crate::servers::Kind;
 
@@ -61,8 +61,9 @@ fn with_sorted_acl(line: &str) -> String {
     format!("{before}{START}{}\"]{after}", entries.join("\", \""))
 }
 
-/// Replaces each character outside the Basic Multilingual Plane with two replacement characters,
-/// which is how Java's two surrogates decode.
+/// Replaces each character outside the Basic Multilingual Plane with two replacement characters.
+/// Java represents such a character as two surrogates, and each of them decodes to a replacement
+/// character.
 fn without_planes(line: &str) -> String {
     let mut text = String::with_capacity(line.len());
     for c in line.chars() {

@@ -1,8 +1,9 @@
-//! A bank workload: tellers transfer money between PostgreSQL and MariaDB while tellers, databases
-//! and ensemble members are killed and paused.
+//! A bank workload. Clients (tellers) transfer money between PostgreSQL and MariaDB, while tellers,
+//! databases and ensemble members are killed and paused.
 //!
 //! Each transfer also inserts its name into both databases. The databases therefore record which
-//! transfers committed, and every outcome reported to a teller can be checked against them.
+//! transfers committed, and every outcome reported to a teller can be checked against those
+//! records.
 
 mod front;
 
@@ -50,7 +51,8 @@ pub struct Report {
 pub enum Tellers<'a> {
     /// The program at this path, which calls [`run_teller`].
     Rust(&'a Path),
-    /// The Python client, through two API servers and PgBouncer. PostgreSQL also fails over.
+    /// The Python client, which connects through two API servers and PgBouncer. In this mode the
+    /// faults also include PostgreSQL failovers.
     Python,
 }
 
@@ -97,7 +99,8 @@ pub fn run(tellers: Tellers<'_>, time: Duration, seed: u64) -> Result<Report> {
         faults += 1;
     }
     bank.tellers.iter().try_for_each(|teller| signal(teller, Signal::CONT))?;
-    // Let the tellers run without faults for a while: all of that work must eventually succeed.
+    // Let the tellers run without faults for a while. All transfers from that period are required
+    // to succeed eventually.
     thread::sleep(Duration::from_secs(1));
     let calm = Instant::now();
     for mut teller in std::mem::take(&mut bank.tellers) {
@@ -181,8 +184,9 @@ impl Bank {
         Ok(teller)
     }
 
-    /// Kills or briefly pauses one process. The process is running again when this returns, except
-    /// for a paused teller, which stays paused until a later fault resumes or replaces it.
+    /// Kills or briefly pauses one process. The process is running again when this function
+    /// returns. The exception is a paused teller: it stays paused until a later fault resumes or
+    /// replaces it.
     fn inject_fault(&mut self, rng: &mut Rng) -> Result<()> {
         let teller = rng.below(TELLERS as u64) as usize;
         let member = rng.below(3) as usize;
@@ -316,7 +320,7 @@ pub async fn run_teller(number: u64, servers: &str, postgres: &str, mariadb: &st
             there.query_drop(note).await?;
             Ok::<_, anyhow::Error>(transfer.commit().await)
         };
-        // A paused database blocks its clients.
+        // The timeout is needed because a paused database blocks its clients.
         let outcome = match tokio::time::timeout(Duration::from_secs(20), work).await {
             Ok(Ok(Ok(_))) => "committed",
             Ok(Ok(Err(Error::Aborted(_)))) | Ok(Err(_)) => "aborted",
@@ -352,13 +356,16 @@ impl fmt::Display for Report {
 
 const ACCOUNTS: i64 = 20;
 const TELLERS: usize = 4;
-/// Ensures that even a short run includes each kind of server fault.
+/// The minimum number of faults, so that even a short run includes each kind of server fault.
 const FAULTS_MIN: usize = 6;
-/// A run with no more commits than this says too little about the commit protocol.
+/// A run is required to have more commits than this. A run with fewer would not test the commit
+/// protocol enough.
 pub const COMMITS_MIN: usize = 100;
-/// How much longer than its nominal time a run may take to reach the minimums.
+/// How long a run may continue past its planned duration to reach the minimum numbers of faults and
+/// commits.
 const OVERTIME_MAX: Duration = Duration::from_secs(60);
 /// The session timeout, after which other tellers finish a dead teller's transfers.
 const SESSION: Duration = Duration::from_secs(4);
-/// Once a session has expired, no transaction may stay in doubt for longer than a sweep takes.
+/// The time limit for recovery. Once a session has expired, no transaction may stay in doubt for
+/// longer than a coordinator's recovery sweep takes.
 const RECOVERY_MAX: Duration = Duration::from_secs(60);

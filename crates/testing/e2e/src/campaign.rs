@@ -1,10 +1,10 @@
 //! Compares two servers by running many random programs.
 //!
 //! The programs run one after the other on the same pair of servers, each starting from an empty
-//! tree. The state that a program leaves (the zxid and the root's counters) is the same on both
-//! servers. If a program shows a difference, it is rerun alone on a fresh pair. If the difference
-//! reproduces, the program is shrunk. Otherwise the difference depends on earlier programs, and the
-//! report says so.
+//! tree. The state that a program leaves behind (the zxid and the root's counters) is the same on
+//! both servers. If a program shows a difference, it is rerun alone on a fresh pair. If the
+//! difference reproduces, the program is shrunk. If it does not reproduce, the difference depends
+//! on earlier programs, and the report says so.
 
 use crate::compare::{Divergence, Pair};
 use crate::coverage::Coverage;
@@ -81,7 +81,7 @@ pub struct Profile {
     /// The name of the profile in reports and on the command line.
     pub name: &'static str,
     lines: &'static [&'static str],
-    /// How many out of ten programs use this profile.
+    /// The share of programs that use this profile, in tenths.
     tenths: usize,
 }
 
@@ -94,9 +94,9 @@ pub const PROFILES: &[Profile] = &[
     },
     Profile { name: "plain", lines: &["reconfigEnabled=true"], tenths: 3 },
 ];
-/// Lines of `zoo.cfg` that all profiles share. Session timeouts are much longer than a program, so
-/// that no session expires on only one server. Fsync is off, since no test here simulates a power
-/// failure.
+/// Lines of `zoo.cfg` that all profiles share. Session timeouts are much longer than a program
+/// takes to run, so that a session cannot expire on one server but not on the other. Fsync is off,
+/// since no test here simulates a power failure.
 const COMMON: &[&str] = &[
     "tickTime=2000",
     "minSessionTimeout=30000",
@@ -107,10 +107,11 @@ const COMMON: &[&str] = &[
     "snapCount=20000",
     SUPER_DIGEST,
 ];
-/// Servers look for empty containers once a day, so that none disappears while a program runs.
+/// Servers look for empty containers only once a day, so that no container disappears while a
+/// program runs.
 const PROPERTIES: &[&str] = &["znode.container.checkIntervalMs=86400000"];
 /// A fresh pair of servers is started after this many programs. This limits how many programs a
-/// developer must inspect when a difference depends on several.
+/// developer must inspect when a difference depends on several programs.
 const PROGRAMS_PER_PAIR: usize = 400;
 /// The maximum number of attempts to shrink a program. Each attempt runs on both servers.
 const SHRINK_ATTEMPTS: usize = 400;
@@ -235,9 +236,10 @@ impl Campaign {
     ) -> Result<Option<(Program, Divergence)>> {
         let mut program = program.clone();
         program.steps.truncate(divergence.step + 1);
-        // The first search keeps using a pair of servers after they have differed. That saves a
-        // restart, but their counters may have diverged and mislead the search. In that case a
-        // second search starts a fresh pair after each difference.
+        // The first search keeps using a pair of servers even after they have shown a difference.
+        // That saves a restart, but the servers' counters may have diverged, which may mislead the
+        // search. If the first search was misled, a second search starts a fresh pair after each
+        // difference.
         for reuse in [Reuse::AsLongAsTheyRun, Reuse::AsLongAsTheyAgree] {
             let small = self.shrink_on_pairs(profile, &program, reuse)?;
             if let Some(divergence) = self.run_alone(profile, &small)? {

@@ -12,7 +12,7 @@ use std::thread;
 /// Two servers that get the same requests, so that their trees and counters stay equal.
 #[derive(Debug)]
 pub struct Pair {
-    /// The server that is correct by definition: ZooKeeper, except in tests of the comparison
+    /// The server that is correct by definition. It is ZooKeeper, except in tests of the comparison
     /// itself.
     pub reference: Server,
     /// The server under test.
@@ -48,7 +48,7 @@ impl Pair {
         })
     }
 
-    /// Runs a program on both servers. The coverage counts what the reference did.
+    /// Runs a program on both servers. The returned coverage counts what happened on the reference.
     pub fn run(&mut self, program: &Program) -> (Option<Divergence>, Coverage) {
         let rules = rules(self.reference.kind(), self.subject.kind());
         let (reference, subject) = (&mut self.reference, &mut self.subject);
@@ -91,8 +91,8 @@ fn first_divergence(
     Some(Divergence { step: steps, reference: line(a), subject: line(b), complete })
 }
 
-/// Sorts the events that the end of a session causes. The reference deletes the session's ephemeral
-/// nodes in the order of a hash table.
+/// Sorts the events that are caused by the end of a session. This is needed because the reference
+/// deletes the session's ephemeral nodes in hash table order.
 fn without_hash_order(lines: &[String]) -> Vec<String> {
     let mut lines = lines.to_vec();
     if lines.iter().any(|line| line.contains(": close_session ")) {

@@ -1,5 +1,5 @@
-//! Counts the operations, errors and events that a run covered, and lists those that every run must
-//! cover. Agreement between two servers proves nothing about cases that never occurred.
+//! Counts the operations, errors and events that a run covered, and lists those that every run is
+//! required to cover. Agreement between two servers proves nothing about cases that never occurred.
 
 use crate::generate::Dialect;
 use crate::play::{Item, op_name};
@@ -100,8 +100,8 @@ pub const REQUIRED: &[&str] = &[
     "closed",
 ];
 
-/// The error for a watch that does not exist. ZooKeeper 3.8 searches the watches of all clients, so
-/// the error is rare there.
+/// The error for a watch that does not exist. Runs against ZooKeeper 3.8 need not cover it: that
+/// version searches the watches of all clients, so it rarely returns this error.
 const NOT_IN_38: &str = "error -121";
 
 impl Coverage {

@@ -1,9 +1,9 @@
 //! Ensembles of server processes: Quorate, ZooKeeper, or a mix of both.
 //!
-//! A member consists of a directory, three ports, and the kind of server that runs on them. The
-//! kind may change while the member is down. Over ZAB only the leader listens on its quorum port,
-//! so the open ports identify the leader. Over Raft all members listen, so each is queried with
-//! `srvr`.
+//! A member consists of a directory, three ports, and the kind of server that uses them. The kind
+//! may change while the member is down. With ZAB, only the leader listens on its quorum port, so
+//! the open ports identify the leader. With Raft, all members listen, so the leader is found by
+//! querying each member with `srvr`.
 //!
 //! Invariant: dropping an [`Ensemble`] kills its processes and removes its directory. If the thread
 //! panics, the members' logs are kept and their last lines are printed. The test runner shows that
@@ -57,7 +57,7 @@ struct EnsembleMember {
     process: Process,
     /// The members listed in this member's server lines, or `None` for all.
     listed: Option<Vec<usize>>,
-    /// Another build of our server, such as an earlier release.
+    /// If set, the member runs this other build of our server, such as an earlier release.
     binary: Option<PathBuf>,
 }
 
@@ -73,7 +73,8 @@ pub struct Ensemble {
 /// How long an ensemble may take to start serving. JVMs are slow on a busy machine, and an election
 /// is needed.
 pub const SERVE_TIME_MAX: Duration = Duration::from_secs(60);
-/// The maximum number of leaders that are stopped to make a given member the leader.
+/// The maximum number of times that the current leader is stopped in the attempt to make a given
+/// member the leader.
 const HANDOVERS_MAX: usize = 10;
 /// The interval between checks whether a member serves or leads.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -173,7 +174,8 @@ impl Ensemble {
     }
 
     /// Repeatedly stops the current Raft leader until member `n` leads. A leader that shuts down
-    /// transfers leadership to the member with the highest id among those that have all entries.
+    /// transfers leadership to a member that has all entries. If there are several such members, it
+    /// picks the one with the highest id.
     fn hand_over_to(&mut self, n: usize) -> Result<()> {
         for _ in 0..HANDOVERS_MAX {
             let leader = self.wait_for_leader()?;
@@ -308,15 +310,15 @@ impl Ensemble {
         self.running().into_iter().try_for_each(|n| self.wait_for(n))
     }
 
-    /// The member that leads, or is about to. A paused member is ignored, although it may still
-    /// consider itself the leader.
+    /// The member that leads, or is about to lead. A paused member is ignored, although it may
+    /// still consider itself the leader.
     #[must_use]
     pub fn leader(&self) -> Option<usize> {
         self.leaders().first().copied()
     }
 
-    /// All members that consider themselves the leader. A partitioned leader does not step down
-    /// immediately.
+    /// All members that consider themselves the leader. There may be several, because a partitioned
+    /// leader does not step down immediately.
     #[must_use]
     pub fn leaders(&self) -> Vec<usize> {
         self.indices().filter(|n| self.leads(*n)).collect()
@@ -399,8 +401,8 @@ impl Ensemble {
         self.running().into_iter().map(|n| self.address(n)).collect()
     }
 
-    /// Runs `work` in a member's network namespace, so that its connections are partitioned
-    /// together with the member.
+    /// Runs `work` in a member's network namespace, so that a partition of the member also affects
+    /// the connections that `work` opens.
     ///
     /// # Errors
     /// Returns the errors of `work`.

@@ -22,8 +22,8 @@ pub enum Fault {
     None,
     /// The member gets SIGKILL.
     Kill(usize),
-    /// The leader logs writes that no other member receives, and is killed. It must discard them
-    /// when it rejoins.
+    /// The leader logs writes that no other member receives, and is killed. It has to discard those
+    /// writes when it rejoins.
     LeaveBehind(usize),
     /// The member gets SIGSTOP.
     Pause(usize),
@@ -54,13 +54,13 @@ const WRITES: usize = 500;
 /// The maximum number of replies read before the fault. The servers have executed many more writes
 /// by then.
 const REPLIES_MAX: u64 = 100;
-/// How long a leader runs after the other members were killed: long enough to log writes, but too
-/// short for it to notice that they are down.
+/// How long a leader runs after the other members were killed. This is long enough for the leader
+/// to log writes, but too short for it to notice that the others are down.
 const ALONE_TIME: Duration = Duration::from_millis(100);
 
 /// The configuration of ensembles under test. Members time out on a silent leader or follower after
 /// two seconds. In about half of the cases, a returning member can catch up from the transactions
-/// in the leader's memory; otherwise it is too far behind.
+/// in the leader's memory. In the other cases it is too far behind for that.
 #[must_use]
 pub fn config() -> Config {
     let lines = [
@@ -80,8 +80,8 @@ pub fn config() -> Config {
     Config { lines: lines.map(str::to_owned).into(), properties }
 }
 
-/// Like [`config`], for ensembles of one kind. Over Raft the leader timeout is a fraction of a
-/// tick, so the tick is longer.
+/// Like [`config`], for ensembles whose members all run the same kind of server. With Raft the
+/// leader timeout is a fraction of a tick, so a longer tick is configured.
 #[must_use]
 pub fn config_of(kind: &Kind) -> Config {
     let mut config = config();
@@ -157,7 +157,7 @@ impl Campaign {
         outcome.with_context(|| self.history())
     }
 
-    /// Brings all members back, and compares their trees.
+    /// Restarts or resumes all members that are not running, and compares the trees of all members.
     ///
     /// # Errors
     /// If the trees differ, or an acknowledged write is lost.

@@ -1,9 +1,9 @@
-//! Removes log files without a header, which prevent ZooKeeper from starting. Such a file remains
-//! if ZooKeeper is killed between creating a log and writing its header.
+//! Removes log files that have no header, because they prevent ZooKeeper from starting. Such a file
+//! remains if ZooKeeper is killed between creating a log and writing its header.
 //!
 //! ZooKeeper then fails at every start (3.8.0: `EOFException` in `FileTxnIterator.inStreamCreated`)
-//! until an operator removes the file, which holds no data. Tests that kill servers often hit this
-//! occasionally. Our server starts despite such files.
+//! until an operator removes the file, which holds no data. This occasionally happens in tests that
+//! kill servers many times. Our server starts despite such files.
 
 use crate::servers::Kind;
 use anyhow::{Context, Result};

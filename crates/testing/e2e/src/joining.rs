@@ -1,9 +1,9 @@
 //! Measures how much slower writes become, and how much memory members need, when an empty member
 //! fetches a large tree.
 //!
-//! Two of three members serve a tree of many nodes to clients that write at a fixed rate. Then the
-//! third member starts with an empty directory. The result has the latencies of the writes before,
-//! during and after the join, measured from each write's scheduled time.
+//! Two members of a three-member ensemble serve a large tree, while clients write at a fixed rate.
+//! Then the third member starts with an empty directory. The result has the latencies of the writes
+//! before, during and after the join, measured from each write's scheduled time.
 
 use crate::ensemble::Ensemble;
 use crate::load::{create, creation};
@@ -44,8 +44,8 @@ pub struct Joined {
     pub meanwhile: Vec<Duration>,
     /// The latencies of the writes after the join, sorted.
     pub after: Vec<Duration>,
-    /// Resident memory of each member in KiB: before the join (0 for the joining member), at its
-    /// peak, and at the end.
+    /// Three values of each member's resident memory, in KiB: before the join (0 for the joining
+    /// member), at the peak, and at the end.
     pub memory: Vec<[u64; 3]>,
 }
 
@@ -54,7 +54,7 @@ const PATH: &str = "/joining";
 /// The number of nodes that share a parent.
 const SIBLINGS: usize = 1000;
 
-/// Starts two members with a tree and a load, and measures how the third one joins.
+/// Starts two members with a tree and a load, and measures the cost of the third member's join.
 ///
 /// # Errors
 /// If a member does not serve, or does not accept writes.

@@ -6,15 +6,15 @@
 //!   runs it against one server and records what its clients see. `compare` runs it against two
 //!   servers and finds the first difference. `shrink` minimizes the program, and `campaign` runs
 //!   many programs and counts their coverage.
-//! - `load` sends random writes until its server is killed, and keeps a model of what must survive.
-//!   `tree` reads the whole tree back.
-//! - An `ensemble` has several servers, into which `faults` are injected under load. A `network`
-//!   partitions members while clients read and write `registers`; `partitions` runs both for a
-//!   given time and checks the histories.
-//! - `recovery` measures how long clients (`writers`) wait when a member fails, `joining` how long
-//!   they wait while a member fetches a large tree, and `outages` how long writes are unavailable
-//!   during partial partitions.
-//! - A `bank` transfers money between two databases while faults are injected into every component.
+//! - `load` sends random writes until its server is killed, and keeps a model of the data that has
+//!   to survive. `tree` reads the whole tree back.
+//! - The module `ensemble` runs several servers, and `faults` injects faults into them under load.
+//!   `network` partitions members, and `registers` has clients that read and write meanwhile.
+//!   `partitions` runs these two modules for a given time and checks the histories.
+//! - `recovery` measures how long clients (module `writers`) wait when a member fails. `joining`
+//!   measures how long clients wait while a member fetches a large tree. `outages` measures how
+//!   long writes are unavailable during partial partitions.
+//! - `bank` transfers money between two databases while faults are injected into every component.
 //! - A `partner` is a Curator or kazoo program that shares znodes with our clients.
 //!
 //! The servers under test run as separate processes. Generated requests are assembled from raw

@@ -20,7 +20,8 @@ pub(crate) fn serves(address: SocketAddr) -> bool {
 /// The state of a listening socket in the kernel's tables.
 const LISTENING: &str = "0A";
 
-/// The listening ports in the network namespace of process `pid`, whichever process owns them.
+/// All listening ports in the network namespace of the process `pid`, including those of other
+/// processes.
 pub(crate) fn listening_ports(pid: u32) -> Vec<u16> {
     let tables = ["tcp", "tcp6"].map(|name| format!("/proc/{pid}/net/{name}"));
     let text: String = tables.iter().filter_map(|table| fs::read_to_string(table).ok()).collect();

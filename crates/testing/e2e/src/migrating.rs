@@ -5,8 +5,8 @@ use crate::servers::ours;
 use anyhow::{Result, bail};
 
 impl Ensemble {
-    /// Runs the command for a member that is down and has run before. `flags` follow the path of
-    /// its `zoo.cfg`. Returns what the command prints.
+    /// Runs the command for a member that is down and has run before. On the command line, `flags`
+    /// come after the path of the member's `zoo.cfg`. Returns what the command prints.
     ///
     /// # Errors
     /// The output of the command, if it fails.

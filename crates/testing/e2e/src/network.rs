@@ -1,10 +1,10 @@
 //! Network namespaces for members, so that they can be partitioned from each other.
 //!
-//! Each member has a namespace with one link to a router, which has its own namespace. While one
-//! direction between two members is cut, the router silently drops packets in that direction, like
-//! a broken cable. The other direction may still work. A link can also be throttled ("narrow"):
-//! packets are then queued, and dropped when the queue is full. All this requires root and
-//! iproute2.
+//! Each member has a namespace with one link to a router. The router has its own namespace. While
+//! one direction between two members is cut, the router silently drops packets in that direction,
+//! like a broken cable. The other direction may still work. A link can also be throttled ("narrow"
+//! in the code): packets are then queued, and dropped when the queue is full. All this requires
+//! root and iproute2.
 
 use anyhow::{Context, Result, bail, ensure};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
@@ -21,7 +21,7 @@ use std::thread;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Space {
     name: String,
-    /// The address at which all members reach it.
+    /// The address at which all members reach this namespace.
     pub address: Ipv4Addr,
 }
 
@@ -45,7 +45,7 @@ const NAMES: &str = "/run/netns";
 const MEMBERS_MAX: usize = 200;
 
 impl Space {
-    /// Moves the calling thread into the namespace for the rest of its life.
+    /// Moves the calling thread into the namespace permanently.
     ///
     /// # Errors
     /// If the namespace no longer exists.
@@ -56,7 +56,8 @@ impl Space {
             .with_context(|| format!("cannot enter {}", self.name))
     }
 
-    /// Runs `work` on a thread in the namespace. Its connections and processes stay there.
+    /// Runs `work` on a thread in the namespace. Connections and processes that `work` creates stay
+    /// in the namespace.
     ///
     /// # Errors
     /// If the namespace no longer exists, or `work` fails.

@@ -68,7 +68,8 @@ impl Ensemble {
         create(self.address(n), path)
     }
 
-    /// The nodes below the root that member `n` has after a `sync`, without `/zookeeper`.
+    /// The paths of the nodes that member `n` has after a `sync`, excluding the root and
+    /// `/zookeeper`.
     ///
     /// # Errors
     /// If the member does not answer.
@@ -96,7 +97,7 @@ impl Ensemble {
         Ok(())
     }
 
-    /// The value of a line of member `n`'s `mntr`, named without `zk_`.
+    /// The value of a metric in the `mntr` output of member `n`. `name` omits the prefix `zk_`.
     ///
     /// # Errors
     /// If there is no such line.
@@ -106,7 +107,7 @@ impl Ensemble {
         Ok(value.with_context(|| format!("member {} shows no {name}", n + 1))?.to_owned())
     }
 
-    /// The ids of the participants in member `n`'s `conf`.
+    /// The ids of the participants in the `conf` output of member `n`.
     ///
     /// # Errors
     /// If the member does not answer.

@@ -1,5 +1,5 @@
-//! Measures how long writes are unavailable during partial network partitions. The simulator does
-//! the same with the engines alone (`sim outages`).
+//! Measures how long writes are unavailable during partial network partitions. The simulator makes
+//! the same measurement with only the engines (`sim outages`).
 
 use crate::ensemble::Ensemble;
 use crate::load::create;

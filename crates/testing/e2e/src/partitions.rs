@@ -26,8 +26,9 @@ pub enum Fault {
     Deaf(usize),
     /// Nothing that this member sends arrives, but it receives everything.
     Mute(usize),
-    /// The members with a lower index than this member cannot exchange packets with those with a
-    /// higher index. All members can still reach this one.
+    /// This member is the only bridge between two groups: the members with a lower index, and those
+    /// with a higher index. The two groups cannot exchange packets, but both can still reach this
+    /// member.
     Bridge(usize),
     /// Packets to and from this member are delayed or dropped.
     Narrow(usize),
@@ -91,7 +92,8 @@ pub struct Plan {
     pub operations: usize,
     /// The reads that must be linearizable.
     pub reads: Reads,
-    /// The percentage of packets between members that are lost, also between faults.
+    /// The percentage of packets between members that are lost. This loss applies even while no
+    /// fault is active.
     pub loss_percent: u8,
 }
 
@@ -100,7 +102,7 @@ pub struct Plan {
 pub struct Report {
     /// What the clients requested and received.
     pub registers: Registers,
-    /// Counts of the contents of the checked history.
+    /// Counts of what the checked history contains.
     pub held: Held,
     /// The faults, in order.
     pub faults: Vec<Fault>,
@@ -113,11 +115,13 @@ pub struct Report {
 const FAULT_TIME_MS: (u64, u64) = (200, 2500);
 /// The time between two faults.
 const CALM_TIME_MS: (u64, u64) = (100, 1000);
-/// A run fails if it has not received enough responses after this multiple of the planned time.
+/// A run fails if too few requests have been answered when it has lasted this many times its
+/// planned duration.
 const OVERTIME: u32 = 4;
 
-/// A configuration in which members detect a silent peer within a second. They also take snapshots
-/// and discard old entries so often that members catch up in every possible way.
+/// A configuration in which members detect a silent peer within a second. Members also take
+/// snapshots and discard old entries very often, so that lagging members use every method of
+/// catching up.
 #[must_use]
 pub fn config() -> Config {
     let lines = [

@@ -1,5 +1,5 @@
-//! Programs that use third-party clients on the same znodes as our clients. They read commands from
-//! stdin and report results on stdout.
+//! Helper programs that use third-party clients to access the same znodes as our clients. These
+//! programs read commands from stdin and report results on stdout.
 
 use crate::servers::{Server, cache};
 use anyhow::{Context, Result, ensure};
@@ -65,7 +65,8 @@ impl Partner {
         Ok(line.trim().to_owned())
     }
 
-    /// Spawns a thread that passes each line of output to the callback, and `None` at the end.
+    /// Spawns a thread that passes each line of output to the callback. When the output ends, the
+    /// thread passes `None`.
     pub fn listen(&mut self, mut on_line: impl FnMut(Option<String>) + Send + 'static) {
         let output = self.output.take();
         std::thread::spawn(move || {

@@ -1,10 +1,10 @@
 //! Measures how long clients wait for their writes when an ensemble member fails.
 //!
 //! Each client writes in a loop on a connection to one member, and reconnects immediately after an
-//! error. If a leader fails without warning, the result for a client is the time from the failure
-//! until its first later write is acknowledged. Only clients of the other members are measured. If
-//! a leader is stopped with SIGTERM, or a follower fails and returns, the result is the longest gap
-//! between two acknowledged writes of a client.
+//! error. What is measured depends on the failure. If the leader fails without warning, each client
+//! of the remaining members measures the time from the failure until a new write is acknowledged.
+//! If the leader is stopped with SIGTERM, or a follower fails and returns, a client measures the
+//! longest gap between two acknowledged writes.
 
 use crate::ensemble::Ensemble;
 use crate::load::create;
@@ -68,7 +68,7 @@ impl fmt::Display for Loss {
     }
 }
 
-/// A three-member ensemble in network namespaces, in which members are failed repeatedly.
+/// A three-member ensemble in network namespaces, whose members are repeatedly made to fail.
 #[derive(Debug)]
 pub struct Subject {
     ensemble: Ensemble,
@@ -107,7 +107,8 @@ impl Subject {
         Ok(Subject { ensemble, network, clients })
     }
 
-    /// Fails a member under load and restores it. Returns the clients' wait times, sorted.
+    /// Makes a member fail under load, and then restores the member. Returns the clients' wait
+    /// times, sorted.
     ///
     /// # Errors
     /// If the other members do not accept writes in time.
@@ -143,7 +144,7 @@ impl Subject {
         members.map(start).collect()
     }
 
-    /// Fails the member and returns the time of the failure.
+    /// Makes the member fail, and returns the time of the failure.
     fn lose(&mut self, loss: Loss, lost: usize) -> Result<Instant> {
         let before = Instant::now();
         match loss {
@@ -162,7 +163,8 @@ impl Subject {
                 self.network.cut(&ways)?;
             }
         }
-        // Up to this moment the member may have acknowledged writes.
+        // Take the time after the fault is in place, because until then the member may have
+        // acknowledged writes.
         Ok(Instant::now())
     }
 

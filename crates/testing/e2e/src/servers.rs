@@ -1,8 +1,9 @@
 //! Server processes, each in its own directory and on free loopback ports.
 //!
 //! A server is a command that runs in the foreground and takes the path of a `zoo.cfg`. It counts
-//! as serving once it responds to a four-letter word. Every start waits for that; on failure, the
-//! error includes the tail of the server's log.
+//! as serving once it responds to a four-letter word. Every function that starts a server waits
+//! until the server is serving. If the start fails, the error includes the tail of the server's
+//! log.
 //!
 //! Invariant: dropping a [`Server`] kills its process and removes its directory.
 
@@ -28,8 +29,8 @@ pub enum Kind {
     Reference38,
     /// ZooKeeper 3.9, the version whose behaviour Quorate follows.
     Reference39,
-    /// Quorate with this engine. `QUORATE_BIN` names the binary; otherwise it is the one built
-    /// with the same profile as this program.
+    /// Quorate with this engine. The binary is the one that `QUORATE_BIN` names or, by default, the
+    /// one built with the same profile as this program.
     Ours(EngineKind),
 }
 
@@ -82,7 +83,8 @@ impl Kind {
         Ok(match self {
             Kind::Reference38 => test_env::zookeeper("3.8"),
             Kind::Reference39 => test_env::zookeeper("3.9"),
-            // On two processors the default is one worker, which would hide races between workers.
+            // Use two workers. On a machine with two processors the default is one worker, which
+            // would hide races between workers.
             Kind::Ours(engine) => serve(&["--engine", engine.name(), "--workers", "2"])?,
         })
     }
@@ -102,7 +104,7 @@ impl fmt::Display for Kind {
 /// Reads a number from an environment variable, which lets a developer lengthen or vary a test.
 ///
 /// # Panics
-/// If the variable is set and is no number.
+/// If the variable is set but is not a number.
 #[must_use]
 pub fn number_from(variable: &str, default: u64) -> u64 {
     let text = env::var(variable).ok();
@@ -145,8 +147,8 @@ pub fn ours(name: &str) -> Result<Command> {
 pub struct Config {
     /// Lines `key=value`, in addition to the port and the directories.
     pub lines: Vec<String>,
-    /// System properties that Java reads only from its command line, as `name=value`. Our server
-    /// gets them as lines of the file.
+    /// System properties that Java reads only from its command line, as `name=value`. Quorate gets
+    /// them as lines of `zoo.cfg`.
     pub properties: Vec<String>,
 }
 
@@ -162,7 +164,7 @@ pub struct Server {
 
 /// How long a server may take to start. A JVM on a busy machine needs some seconds.
 const START_TIME_MAX: Duration = Duration::from_secs(60);
-/// The time between two checks whether a server serves.
+/// How often to check whether a server is serving.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How much of a failed server's log is shown, in bytes.
 const LOG_TAIL: usize = 2000;
@@ -299,8 +301,8 @@ impl Server {
         self.config.properties.iter().map(|p| format!("-D{p} ")).collect()
     }
 
-    /// Waits until the server responds to a four-letter word. A four-letter word opens no session,
-    /// so waiting causes no transaction before the test's first one.
+    /// Waits until the server responds to a four-letter word. Unlike a client, a four-letter word
+    /// opens no session, so no transaction is logged before the test begins.
     fn wait_until_serving(&mut self) -> Result<()> {
         let deadline = Instant::now() + START_TIME_MAX;
         loop {

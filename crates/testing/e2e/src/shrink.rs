@@ -7,8 +7,9 @@
 
 use crate::program::{Program, Request, Value};
 
-/// Returns the smallest program found for which `fails` is still true. No single step, request or
-/// operation can be removed from it, unless the search stopped early after `attempts_max` attempts.
+/// Returns the smallest program found for which `fails` is still true. Removing any single step,
+/// request or operation from the result makes `fails` false, unless the search stopped early after
+/// `attempts_max` attempts.
 pub fn shrink(
     program: &Program,
     attempts_max: usize,

@@ -21,8 +21,8 @@ pub struct TxServer {
 }
 
 impl TxServer {
-    /// Starts `tx`, the `quorate tx` command of any release. `databases` is the contents of the
-    /// databases file. The server's session expires 4 s after the process exits.
+    /// Starts a server. `tx` is the `quorate tx` command of any release, and `databases` is the
+    /// contents of the databases file. The server's session expires 4 s after the process exits.
     ///
     /// # Errors
     /// If the server does not listen in time.

@@ -5,8 +5,8 @@
 //! (ZOOKEEPER-4537, fixed in 3.8.1). Single-client tests hit this on a busy machine. This module
 //! sends the extra request.
 //!
-//! Invariant: no other kind of server is ever woken. If such a server drops a reply, the test must
-//! fail.
+//! Invariant: only ZooKeeper 3.8 servers are woken, so that a missing reply from any other server
+//! still fails the test.
 
 use crate::raw::framed;
 use crate::servers::Kind;

@@ -23,7 +23,8 @@ pub type Written = (Instant, Instant);
 pub enum Pace {
     /// As soon as the previous write is acknowledged.
     AtOnce,
-    /// This long after the previous write was scheduled, whether or not it was acknowledged.
+    /// This long after the previous write was scheduled, whether or not that write has been
+    /// acknowledged.
     Every(Duration),
 }
 

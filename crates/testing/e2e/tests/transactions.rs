@@ -36,7 +36,7 @@ fn no_money_is_lost_through_the_python_client_in_ten_minutes() -> Result<()> {
     run_bank(Tellers::Python, 600)
 }
 
-/// A bank, a shop and an ensemble.
+/// The test environment: a bank database, a shop database and an ensemble.
 struct Setting {
     postgres: Database,
     shop: Database,

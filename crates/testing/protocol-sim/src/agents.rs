@@ -1,9 +1,9 @@
-//! Simulates whole agents of the service registry: membership, catalogue, checks, sessions and
-//! restarts from disk. They run on the hosts and the network of the [`gossip`](crate::gossip)
-//! simulator, and clients reach them through Consul's API.
+//! Simulates whole agents of the service registry, including membership, the catalogue, checks,
+//! sessions and restarts from disk. The agents run on the hosts and the network of the
+//! [`gossip`](crate::gossip) simulator, and clients reach them through Consul's API.
 //!
-//! A run injects faults for a minute, and then all agents must converge. In the quiet cluster, a
-//! second agent then starts under a name that is in use, and an operator prunes a failed agent.
+//! A run injects faults for a minute, and then all agents must converge. After that, a second agent
+//! starts under a name that is in use, and an operator prunes a failed agent.
 //!
 //! | invariant | meaning |
 //! |---|---|
@@ -16,8 +16,8 @@
 //! | `name` | the second agent with a name is refused, both report it, and no address changes |
 //! | `prune` | a pruned agent disappears everywhere, also for an agent that was down |
 //!
-//! The ensemble is a model: a map of sessions that every agent can always reach. The first host
-//! never crashes, and is the reaper.
+//! The ensemble is modelled as a map of sessions that every agent can always reach. The first host
+//! never crashes. Its agent is the reaper, which ends the sessions of absent agents.
 
 mod clients;
 mod process;

@@ -1,13 +1,13 @@
 //! Simulates transactions across several databases.
 //!
-//! The state machines of `atomic-commit` run unmodified: a coordinator, its participants and, for
-//! the replicated protocol, an ensemble of three that decides with `paxos::synod`. [`World`] feeds
-//! them their inputs, crashes processes, drops unsynced writes and partitions the network.
-//! [`judge`] checks all disks after each step.
+//! The state machines of `atomic-commit` run unmodified: a coordinator and its participants. The
+//! replicated protocol adds a three-member ensemble, which decides the outcome with `paxos::synod`.
+//! [`World`] feeds the state machines their inputs, crashes processes, drops unsynced writes and
+//! partitions the network. [`judge`] checks all disks after each step.
 //!
-//! [`run_applications`] runs the state machines of `quorate-tx`: several processes transfer money between
-//! passive databases, which only vote and apply the decision, and sweep up the transactions that
-//! other processes have abandoned.
+//! [`run_applications`] runs the state machines of `quorate-tx`. Several processes transfer money
+//! between passive databases, which only vote and apply the decision. The processes also run
+//! sweeps, which finish the transactions that other processes have abandoned.
 //!
 //! # Invariants
 //!

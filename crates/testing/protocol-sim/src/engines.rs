@@ -1,13 +1,14 @@
-//! Simulates ensembles of bare engines. One seed determines links, disks, clocks and faults.
+//! Simulates ensembles of consensus engines without the rest of the server. One seed determines
+//! links, disks, clocks and faults.
 //!
 //! There is no keeper and no tree. The state machine is a hash chain, so steps are cheap and any
 //! two histories can be compared. [`Subject`] defines how an engine recovers and what state it
 //! exposes; everything else depends only on the contract of `broadcast`.
 //!
-//! A run has three phases. In the first, anything may fail. Then a set of members that can form a
-//! quorum is healed, and must make progress. Finally the clients go idle, and the members may send
-//! little more than heartbeats. An [`explorer`] needs no seeds: it tries every order of events in a
-//! small ensemble.
+//! A run has three phases. In the first, anything may fail. Then the faults end for a set of
+//! members that can form a quorum, and those members must make progress. Finally the clients go
+//! idle, and the members may send little more than heartbeats. An [`explorer`] needs no seeds: it
+//! tries every order of events in a small ensemble.
 //!
 //! # Invariants
 //!

@@ -1,5 +1,5 @@
-//! Tests of the engines, with fixed seeds and in every schedule, and tests of the checkers
-//! themselves, which must accept a correct engine and find each flaw of a broken one.
+//! Tests of the engines, both with fixed seeds and by exploring every schedule. The checkers are
+//! tested too: they must accept a correct engine, and find each flaw of a broken one.
 
 mod fixed;
 mod history;
@@ -21,8 +21,8 @@ fn campaign(flaw: Flaw, seeds: u64) -> (Counts, Vec<Report>) {
     campaign.run(|seed| run_drawn(seed, |setup, _| Fixed::of(setup, flaw)))
 }
 
-/// Runs the first `seeds` seeds, none of which may fail. One seed in every `twice` runs a second
-/// time, to check determinism.
+/// Runs the seeds `0..seeds`, none of which may fail. To check determinism, a seed runs a second
+/// time if it is a multiple of the parameter `twice`.
 fn passing<S: Subject>(seeds: u64, twice: u64) -> Counts {
     let campaign = Campaign { from: 0, seeds, threads: 2, twice, failures_max: 1 };
     let (counts, failed) = campaign.run(run_seed::<S>);
@@ -81,8 +81,8 @@ fn a_reconfiguration_that_was_never_decided_stays_void() {
 }
 
 /// A member's only snapshot ends with an entry that was never decided, and the member must truncate
-/// its log to a point before that entry. It cannot roll its state back that far, so it must fetch a
-/// new snapshot, and keep the old one until the new one arrives.
+/// its log to a point before that entry. The member cannot roll its state back that far. It must
+/// therefore fetch a new snapshot, and keep the old snapshot until the new one arrives.
 #[test]
 fn state_that_cannot_be_rolled_back_is_replaced() {
     let report = run_seed::<ZabSubject>(40_320);
@@ -239,7 +239,7 @@ fn fixed_seeds_of_paxos_pass() {
     );
 }
 
-/// Under partial connectivity, Paxos makes progress with any member that reaches a quorum. The
+/// Under partial connectivity, Paxos makes progress as long as some member reaches a quorum. The
 /// other engines stall under some kinds of partition, as `docs/protocols/engines.md` explains to
 /// operators.
 #[test]

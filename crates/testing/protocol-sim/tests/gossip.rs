@@ -39,7 +39,7 @@ fn agree(swarm: &mut Swarm, within: Duration) -> Duration {
     swarm.now.since(began)
 }
 
-/// The state of the member `name` in the view of a host's member.
+/// The state of the member `name`, as seen by the member on `host`.
 fn state(swarm: &Swarm, host: usize, name: &str) -> Option<State> {
     swarm.member(host).member(name).map(|seen| seen.state)
 }

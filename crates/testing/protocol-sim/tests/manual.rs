@@ -1,4 +1,5 @@
-//! A caller steps the simulators, injects faults by command, and reads their state.
+//! Tests in which a caller runs the simulators step by step, injects faults by command, and reads
+//! the simulated state.
 
 use atomic_commit::{Outcome, Protocol, Stage};
 use protocol_sim::engines::{

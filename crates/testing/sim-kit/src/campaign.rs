@@ -1,4 +1,4 @@
-//! Runs many seeds on several threads, and collects the reports of those that fail.
+//! Runs many seeds on several threads, and collects the reports of the seeds that fail.
 
 use sorted::StableSort;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,7 +21,7 @@ pub trait SeedReport: Send {
     fn differing(self) -> Self;
 }
 
-/// A campaign with more seeds than this reports its progress after every this many seeds.
+/// A long campaign reports its progress each time it has run this many seeds.
 const PROGRESS: u64 = 5_000;
 
 /// Which seeds to run, and how.
@@ -33,7 +33,8 @@ pub struct Campaign {
     pub seeds: u64,
     /// The number of seeds that run in parallel.
     pub threads: usize,
-    /// One seed in this many runs twice, to check that both runs have the same hash.
+    /// Each seed that is a multiple of this number runs twice, to check that both runs have the
+    /// same hash. With 0 or 1, every seed runs twice.
     pub twice: u64,
     /// No more seeds are started after this many failures.
     pub failures_max: usize,

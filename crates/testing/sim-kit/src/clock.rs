@@ -40,7 +40,7 @@ impl Clock {
         (self.reads, self.since, self.rate) = (self.local(now), now, rate);
     }
 
-    /// Moves the clock forward to `local`, unless it reads that or later.
+    /// Moves the clock forward to `local`. Does nothing if the clock has already reached that time.
     pub fn jump_to(&mut self, now: Time, local: Time) {
         self.jump(now, local.since(self.local(now)));
     }

@@ -1,17 +1,17 @@
 //! A scripted cluster for the unit tests of engines: members, their disks and connections, and one
-//! clock. The test decides what happens next; only [`chaos`] leaves that to a seed.
+//! clock. The test decides what happens next, except in [`chaos`], where a seed decides.
 //!
-//! A step is one event: bytes arrive, a disk syncs, or a timer expires. Directed tests run all steps
-//! in order, unless they hold a disk or a connection. Members can start, crash, pause, and recover
-//! from their durable state.
+//! A step is one event: bytes arrive, a disk syncs, or a timer expires. In a scripted test all
+//! steps run in order, unless the test holds back a disk's syncs or a connection's packets. Members
+//! can start, crash, pause, and recover from their durable state.
 //!
 //! After every step [`Cluster`] checks the guarantees of all engines: members apply the same order,
 //! a proposal has one outcome, a read sees all earlier commits, and a register does not decrease.
 //! An engine's tests add their own invariants, and check each sent message against its sender's disk.
 //!
 //! # Adding an engine
-//! The tests of an engine that is built on `replication` implement [`Protocol`] for a type that holds
-//! the settings of a member:
+//! To test an engine that is built on `replication`, define a type that holds a member's settings,
+//! and implement [`Protocol`] for it:
 //!
 //! ```text
 //! struct Setup { voters: Vec<u64>, learners: Vec<u64>, limits: Limits }
@@ -34,9 +34,9 @@
 //! A test can also act as a member and send arbitrary messages ([`Cluster::play`]). The same adapter
 //! runs seeded random tests ([`chaos::run`]), transcripts ([`scripts::check`]) and [`scenarios`].
 //!
-//! An engine with another log format and several ports, such as ZAB, implements [`Harness`] instead.
-//! It supplies the log and the order of steps, and shares [`Net`], [`Node`], [`Transcript`] and
-//! [`scripts`].
+//! An engine with another log format and several ports, such as ZAB, implements [`Harness`]
+//! instead. That implementation supplies its own log and its own order of steps, and reuses
+//! [`Net`], [`Node`], [`Transcript`] and [`scripts`].
 #![expect(clippy::wildcard_enum_match_arm, reason = "only a few kinds of output matter each time")]
 
 pub mod chaos;

@@ -1,4 +1,4 @@
-//! The commands by which seeds and callers change a simulation.
+//! The commands that change a simulation. Both seeded runs and manual callers use them.
 
 use crate::Fault;
 use crate::clock::UNIT;
@@ -16,7 +16,8 @@ pub enum Command {
     Block { links: Vec<(usize, usize)>, lasts: Option<Duration> },
     /// Removes a block from links.
     Unblock { links: Vec<(usize, usize)> },
-    /// Delays the messages in flight on a link. A connection also delays the messages after them.
+    /// Delays the messages in flight on a link. On a connection, later messages wait behind the
+    /// delayed ones.
     Hold { from: usize, to: usize, lasts: Duration },
     /// Loses the messages in flight between two members, and resets their connections.
     Break { between: [usize; 2] },
@@ -41,7 +42,7 @@ pub enum Command {
 }
 
 impl Command {
-    /// The command that ends this one, and its delay.
+    /// The command that undoes this one, and the delay after which it is due.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the other commands do not end")]
     pub(crate) fn undo(&self) -> Option<(Duration, Command)> {
         match *self {
@@ -58,7 +59,8 @@ impl Command {
         }
     }
 
-    /// Whether the command names only members below `size`, and no rate or factor of zero.
+    /// Whether the command is valid: all member indexes are below `size`, and no rate or factor is
+    /// zero.
     pub(crate) fn is_valid(&self, size: usize) -> bool {
         match *self {
             Command::Block { ref links, .. } | Command::Unblock { ref links } => {

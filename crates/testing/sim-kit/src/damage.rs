@@ -8,10 +8,11 @@ use std::time::Duration;
 /// Which links fail. Data sent on them is dropped silently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Damage {
-    /// Five members. Each can reach only one common member (the hub), which is not the leader.
+    /// Five members. One of them, the hub, is not the leader. Every other member can reach only the
+    /// hub.
     QuorumLoss,
-    /// Five members. The leader is isolated, and the others can reach only one common member (the
-    /// hub), whose log lags.
+    /// Five members. The leader is isolated. The other members can reach only one member, the hub,
+    /// whose log lags.
     Constrained,
     /// Three members. The leader and one follower cannot reach each other.
     Chained,
@@ -33,8 +34,8 @@ impl Damage {
         Damage::Mute,
         Damage::Flapping,
     ];
-    /// How long a scenario lasts. An outage of this length counts as lasting until the network
-    /// heals.
+    /// How long a scenario lasts. An outage this long is taken to mean that writes fail until the
+    /// network heals.
     pub const LASTS: Duration = Duration::from_secs(30);
     /// How long flapping links stay up or down.
     pub const FLAP: Duration = Duration::from_secs(3);
@@ -83,13 +84,14 @@ impl Damage {
         pairs(self.members()).filter(blocks).collect()
     }
 
-    /// Whether the links are down once the time `after` has passed since the start of the scenario.
+    /// Whether the links are down at a given moment. `after` is the time since the start of the
+    /// scenario.
     #[must_use]
     pub fn is_on(self, after: Duration) -> bool {
         self != Damage::Flapping || (after.as_millis() / Damage::FLAP.as_millis()).is_multiple_of(2)
     }
 
-    /// Formats a time without writes, such as the median or the worst of several runs.
+    /// Formats the duration of a write outage, such as the median or the worst of several runs.
     #[must_use]
     pub fn show(stopped: Duration) -> String {
         if stopped + Duration::from_secs(1) >= Damage::LASTS {

@@ -6,8 +6,9 @@
 use base::{Lsn, Rng};
 use std::collections::VecDeque;
 
-/// Records that were written and are not durable yet. The owner keeps the durable state, and applies
-/// to it the records that [`WriteBuffer::sync`] and [`WriteBuffer::crash`] return.
+/// Records that were written but are not durable yet. The buffer's owner keeps the durable state.
+/// It updates that state with the records that [`WriteBuffer::sync`] and [`WriteBuffer::crash`]
+/// return.
 #[derive(Clone, Debug)]
 pub struct WriteBuffer<R> {
     pending: VecDeque<(Lsn, R)>,
@@ -60,7 +61,8 @@ impl<R> WriteBuffer<R> {
         synced
     }
 
-    /// Cuts the power. Returns the first `kept` pending records, which reached the disk anyway.
+    /// Cuts the power. Returns the pending records that reached the disk anyway, namely the first
+    /// `kept` of them.
     pub fn crash(&mut self, kept: usize) -> Vec<R> {
         std::mem::take(self).pending.into_iter().take(kept).map(|(_, record)| record).collect()
     }
@@ -75,8 +77,8 @@ impl<R> WriteBuffer<R> {
     }
 }
 
-/// A disk with one record, which each write replaces, and the messages `M` that wait for a write
-/// to become durable.
+/// A disk that holds one record; each write replaces that record. It also holds the messages (of
+/// type `M`) that wait for a write to become durable.
 #[derive(Clone, Debug)]
 pub struct RecordDisk<R, M> {
     /// The record that survives a crash.
@@ -92,8 +94,8 @@ impl<R, M> RecordDisk<R, M> {
         RecordDisk { record, writes: WriteBuffer::default(), waiting: Vec::new() }
     }
 
-    /// Holds a message back until the write `after` is durable. Returns the message if that write is
-    /// durable already.
+    /// Holds a message back until the write with the LSN `after` is durable. Returns the message if
+    /// that write is durable already.
     pub fn hold(&mut self, after: Lsn, message: M) -> Option<M> {
         if after <= self.writes.durable() {
             return Some(message);
@@ -111,7 +113,7 @@ impl<R, M> RecordDisk<R, M> {
         released.map(|(_, message)| message).collect()
     }
 
-    /// Cuts the power. The first `kept` pending writes survive, and waiting messages are lost.
+    /// Cuts the power. Of the pending writes, the first `kept` survive. Waiting messages are lost.
     pub fn crash(&mut self, kept: usize) {
         if let Some(record) = self.writes.crash(kept).pop() {
             self.record = record;
@@ -119,7 +121,7 @@ impl<R, M> RecordDisk<R, M> {
         self.waiting.clear();
     }
 
-    /// As [`RecordDisk::crash`], with any number of surviving writes.
+    /// Like [`RecordDisk::crash`], with a random number of surviving writes.
     pub fn crash_randomly(&mut self, rng: &mut Rng) {
         self.crash(rng.below(self.writes.pending().len() as u64 + 1) as usize);
     }

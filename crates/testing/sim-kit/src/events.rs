@@ -27,11 +27,12 @@ pub enum Event {
     Lost { id: u64 },
     /// The network dropped a message as soon as it was sent.
     Dropped { from: usize, to: usize, content: Vec<MessageView> },
-    /// All blocks of links were removed.
+    /// All blocked links were unblocked.
     Healed,
     /// A member's disk completed a sync.
     Synced { member: usize },
-    /// A member may have changed. Only an observer gets this event: see [`Trace::observed`].
+    /// The state of a member, which may have changed. Only an observer gets this event: see
+    /// [`Trace::observed`].
     State { member: usize, view: Box<MemberView> },
     /// The production code reported an event, such as a new leader.
     Protocol { member: usize, event: trace::Event },
@@ -39,7 +40,7 @@ pub enum Event {
     Detail(String),
 }
 
-/// Keeps or writes the events of a run. The default drops them.
+/// Keeps or writes the events of a run. By default, events are discarded.
 pub struct Trace {
     sink: Sink,
     /// Gives the name of a member in the text form. The default is the node ID, which is the index
@@ -86,7 +87,8 @@ impl Trace {
         Trace { sink: Sink::Observed(Box::new(observer)), ..Trace::default() }
     }
 
-    /// Whether the trace has an observer, which needs [`Trace::state`] after each change of a member.
+    /// Whether the trace has an observer. If so, the simulator must call [`Trace::state`] after
+    /// each change of a member.
     #[must_use]
     pub fn is_observed(&self) -> bool {
         matches!(self.sink, Sink::Observed(_))
@@ -138,7 +140,8 @@ impl Trace {
         std::mem::take(events).into()
     }
 
-    /// As [`Trace::take_events`], as lines that begin with the simulated time in milliseconds.
+    /// Like [`Trace::take_events`], but returns lines of text. Each begins with the simulated time
+    /// in milliseconds.
     pub fn take_lines(&mut self) -> Vec<String> {
         self.take_events().iter().map(|(at, event)| line(*at, event, self.name)).collect()
     }

@@ -1,8 +1,8 @@
 //! The kinds of faults of all simulators.
 //!
-//! A fault that [`Fault::commands`] translates works in every simulator. The others depend on what
-//! a simulator models, and it implements them in [`crate::Simulation::inject_own`]. Each simulator
-//! has a list of the faults that its seeds draw.
+//! A fault that [`Fault::commands`] translates into commands works in every simulator. The other
+//! faults depend on what a simulator models, so each simulator implements them in
+//! [`crate::Simulation::inject_own`]. Each simulator has a list of the faults that its seeds draw.
 
 use crate::Command;
 use crate::chance::log_uniform;
@@ -103,7 +103,7 @@ pub enum Fault {
     /// The operator adds or removes voters by editing all files, and restarts the members.
     EditMembers,
     /// A follower's tree changes in memory, as if by a bug. Seeded runs never draw this fault,
-    /// because the member can do arbitrary harm before the next digest reveals the change.
+    /// because the member can do arbitrary harm before the next digest check reveals the change.
     Diverge,
     /// Members are cut off one by one, and reconnected in another order.
     Swizzle,

@@ -1,4 +1,5 @@
-//! Connections between members: byte streams that can be delayed, fragmented, blocked or lost.
+//! Connections between members. They are byte streams that can be delayed, fragmented, blocked or
+//! lost.
 //!
 //! The network has no clock and no queue of its own. It leaves future events in [`Net::due`], and
 //! the simulator moves them to its queue. When an event is due, the simulator passes it to
@@ -120,7 +121,8 @@ pub struct NetConfig {
 pub struct Net {
     members: usize,
     manners: NetConfig,
-    /// The number of blocks on each direction, indexed by `pair`. A direction with 0 is open.
+    /// For each direction, how many faults are blocking it; 0 means that it is open. Indexed by
+    /// `pair`.
     blocked: Vec<u16>,
     /// The latency multiplier of each direction, indexed by `pair`.
     slow: Vec<u64>,
@@ -146,8 +148,9 @@ pub struct Net {
     log: Vec<crate::Event>,
     /// The channel and the bytes of each message in `log` that was sent.
     payloads: Vec<Option<(Channel, Bytes)>>,
-    /// Whether the network avoids random effects that would distract a reader: latencies vary
-    /// little, and a peer notices a broken connection after one latency.
+    /// Whether the network avoids random effects that would distract a person who follows the run.
+    /// If set, latencies vary little, and a peer notices a broken connection after one network
+    /// latency.
     pub is_steady: bool,
 }
 
@@ -232,8 +235,8 @@ impl Net {
         });
     }
 
-    /// Opens a connection from `member` to the first of these addresses at which another member
-    /// listens.
+    /// Opens a connection from `member`. It goes to the first address in the list at which another
+    /// member listens.
     pub fn dial(
         &mut self,
         now: Time,
@@ -343,7 +346,8 @@ impl Net {
         self.push(now, (id, side), Packet::Bytes(bytes), Duration::ZERO, rng);
     }
 
-    /// Puts a packet into the pipe of one side, to arrive after the usual latency plus `later`.
+    /// Puts a packet into the pipe of one side. It arrives after the usual latency plus the extra
+    /// delay `later`.
     fn push(
         &mut self,
         now: Time,
@@ -395,14 +399,15 @@ impl Net {
         }
     }
 
-    /// Drops one side of a connection without closing it. The other side detects that promptly or
-    /// after a long delay.
+    /// Drops one side of a connection without closing it. The other side detects the loss either
+    /// promptly or after a long delay.
     fn abandon(&mut self, now: Time, id: u64, side: usize, rng: &mut Rng) {
         let NetConfig { patience, latency, .. } = self.manners;
         let mut lost = rng.one_in(2);
         let mut late = if rng.one_in(4) { patience * 3 } else { latency };
         if let Some(Conn { ends, .. }) = self.conns.get(&id).filter(|_| self.is_steady) {
-            // Data on a blocked link has not left the sender, which can no longer retransmit it.
+            // Data is lost only if the link is blocked: such data has not left the sender, and the
+            // sender can no longer retransmit it.
             (lost, late) = (self.blocks(ends[side].member, ends[1 - side].member), Duration::ZERO);
         }
         let Some(conn) = self.conns.get_mut(&id) else { return };

@@ -10,8 +10,8 @@ use std::time::Duration;
 pub struct PacketNet {
     /// The minimum latency of a datagram.
     pub delay: Duration,
-    /// The maximum additional latency, drawn for each datagram. Datagrams can be reordered if it
-    /// exceeds the time between them.
+    /// The maximum additional latency, drawn for each datagram. If this exceeds the time between
+    /// two datagrams, they can be reordered.
     pub jitter: Duration,
     /// The number of datagrams lost per 1,000.
     pub loss: u64,
@@ -41,8 +41,8 @@ impl Default for PacketNet {
 
 /// Performs a command that holds or loses messages in flight. Returns `false` for any other command.
 ///
-/// `link` gives the sender and the receiver of an event that is a message. The event's number is the
-/// message's id.
+/// The closure `link` returns the sender and the receiver of an event that is a message. The number
+/// of that event serves as the message's id.
 pub fn disturb<E>(
     (now, command): (Time, &Command),
     events: &mut Queue<E>,

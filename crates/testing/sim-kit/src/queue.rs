@@ -8,8 +8,8 @@ use std::ops::Bound;
 /// added.
 #[derive(Clone, Debug)]
 pub struct Queue<E> {
-    /// The index in `slots` of each event, by time and number. The type of the map does not depend
-    /// on `E`, so all simulators share its code.
+    /// Maps each event's time and number to its index in `slots`. The type of this map does not
+    /// depend on `E`, so its code is compiled once for all simulators.
     order: BTreeMap<(Time, u64), usize>,
     slots: Vec<Option<E>>,
     free: Vec<usize>,
@@ -60,7 +60,8 @@ impl<E> Queue<E> {
         self.order.first_key_value().map_or(0, |((_, number), _)| *number)
     }
 
-    /// Moves the matching events that are due before `until` to that time. They keep their numbers.
+    /// Postpones the matching events to the time `until`, if they are due earlier. They keep their
+    /// numbers.
     pub fn postpone(&mut self, until: Time, matches: impl Fn(&E) -> bool) {
         for (number, slot) in self.unlist(Bound::Excluded((until, 0)), &matches) {
             self.order.insert((until, number), slot);

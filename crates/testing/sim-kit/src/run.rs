@@ -1,5 +1,5 @@
-//! One seeded run: its input, its report, and the search for a minimal set of faults with which it
-//! fails.
+//! The input and the report of one seeded run. Also searches for a minimal set of faults that still
+//! makes a run fail.
 
 use crate::strikes::Strike;
 use crate::{Fault, SeedReport, Trace, Violation};
@@ -28,7 +28,7 @@ impl Run {
         Run::with(seed, None, Trace::default())
     }
 
-    /// A run with a trace. If `only` is given, only the faults with these numbers happen.
+    /// A run with a trace. If `only` holds a list of fault numbers, all other faults are skipped.
     #[must_use]
     pub fn with(seed: u64, only: Option<Vec<usize>>, trace: Trace) -> Run {
         Run { seed, trace, parameters: String::new(), only, offered: 0, injected: Vec::new() }
@@ -156,7 +156,8 @@ pub fn minimize<C>(failed: &Report<C>, simulate: &dyn Fn(Run) -> Report<C>) -> V
     })
 }
 
-/// Minimizes a failed run, and describes the result with the end of its trace. Tests print this.
+/// Minimizes a failed run, and returns a description of the result that includes the end of its
+/// trace. Tests print this text.
 pub fn explain<C: Counts>(failed: &Report<C>, simulate: &dyn Fn(Run) -> Report<C>) -> String {
     let only = minimize(failed, simulate);
     let smallest = simulate(Run::with(failed.seed, Some(only), Trace::last(60)));

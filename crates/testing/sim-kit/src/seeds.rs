@@ -1,4 +1,4 @@
-//! The seed loop of tests that fail by panicking. Simulators that return a report use
+//! Loops over seeds, for tests that fail by panicking. Simulators that return a report use
 //! [`crate::Campaign`] instead.
 
 use std::ops::Range;

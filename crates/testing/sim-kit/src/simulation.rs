@@ -1,4 +1,5 @@
-//! The interface by which a caller steps a simulator, injects faults and reads its state.
+//! The interface through which a caller runs a simulator step by step, injects faults and reads its
+//! state.
 
 use crate::fault::{Script, Target};
 use crate::{Command, Event, Fault, Trace, Violation};
@@ -6,8 +7,8 @@ use base::{Rng, Time};
 use bytes::Bytes;
 use std::time::Duration;
 
-/// A simulator that a caller can drive. The seeded runs of engines and of servers inject their
-/// faults through the same methods.
+/// A simulator that a caller can drive. The engine simulator and the server simulator use the same
+/// methods to inject the faults of their seeded runs.
 ///
 /// A method that returns a [`Violation`] has found a broken invariant. The simulation must not be
 /// stepped after that.
@@ -119,7 +120,7 @@ pub struct MemberState<S> {
 pub enum Process {
     /// It handles events.
     Running,
-    /// It exists and handles no events.
+    /// The process exists but handles no events.
     Paused,
     /// It has crashed, or has not started yet.
     Down,

@@ -1,5 +1,5 @@
-//! Planned faults: a seed determines which fault happens when. Each fault has its own seed for its
-//! details, so that it stays the same when others are left out.
+//! Planned faults: a run's seed determines which fault happens when. Each fault draws its details
+//! from a seed of its own, so the fault stays the same when other faults are left out.
 
 use crate::Fault;
 use crate::chance::log_uniform;
@@ -17,8 +17,9 @@ pub struct Strike {
     pub seed: u64,
 }
 
-/// Plans the faults of a run of length `duration`. Each kind is enabled in half of all runs, and
-/// then recurs at a mean interval of 1.5 to 40 times `unit`. Both arguments are in nanoseconds.
+/// Plans the faults of a run of length `duration`. Each kind of fault is enabled in half of all
+/// runs. An enabled kind recurs at a mean interval of 1.5 to 40 times `unit`. `duration` and `unit`
+/// are in nanoseconds.
 pub fn draw(rng: &mut Rng, all: &[Fault], unit: u64, duration: u64) -> Vec<Strike> {
     let faults: Vec<Fault> = all.iter().copied().filter(|_| rng.percent(50)).collect();
     let mut strikes = Vec::new();

@@ -1,14 +1,15 @@
-//! The state of a member in a form that is the same for all protocols, for observers of a trace.
+//! A protocol-independent view of a member's state, for observers of a trace.
 
 use base::Time;
 use trace::view::RoleView;
 
-/// A process as the laboratory draws it.
+/// A process as the laboratory (the browser view of a run) draws it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberView {
     /// A short label, such as `3`.
     pub id: String,
-    /// What kind of process it is, such as `server`. Together with the label, this names it.
+    /// The kind of process, such as `server`. The kind and the label together form the process's
+    /// name.
     pub noun: &'static str,
     /// Whether it is a client of the protocol rather than a member.
     pub is_client: bool,
@@ -37,7 +38,7 @@ pub struct LogEntry {
     pub position: String,
     /// Its content.
     pub text: String,
-    /// How far it has come on this member.
+    /// The stage that the entry has reached on this member.
     pub progress: Progress,
 }
 

@@ -5,7 +5,8 @@ use broadcast::{Base, LinkId, Record, Slot, SlotKind};
 use bytes::Bytes;
 use sim_kit::cluster::Disk;
 
-/// Slots 1 to 5 of period 1, and an announced snapshot at zxid 9 that ends at slot 3 of `period`.
+/// A disk with slots 1 to 5, all of period 1. A snapshot at zxid 9 has been announced to the disk.
+/// The snapshot ends at slot 3, and `period` is the period of that slot in the snapshot.
 fn announced(period: u64) -> Disk {
     let mut disk = Disk::default();
     for index in 1..=5 {

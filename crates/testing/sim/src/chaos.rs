@@ -49,7 +49,8 @@ impl World {
             Fault::PowerLossInWrite => site.disk.set_fuse(Some(self.rng.below(20))),
             Fault::Kill => self.crash(member, false),
             Fault::Wipe => return self.wipe(member),
-            // The rest of these two faults is injected while the member is down.
+            // Both faults begin with a crash. The rest of each fault is injected while the member
+            // is down.
             Fault::RecoveryCrash | Fault::BitFlip => self.crash(member, true),
             Fault::ClientDisconnect => return self.lose_a_link(),
             Fault::SlowClient => return self.slow_a_client(),

@@ -10,8 +10,8 @@ use std::collections::VecDeque;
 use std::time::Duration;
 use wire::{ConnectRequest, ConnectResponse, ReplyHeader, xid};
 
-/// Whether the client has a connection, identified by its link, and whether a session is open on
-/// it.
+/// Whether the client has a connection, and whether a session is open on that connection. A
+/// connection is identified by its link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
     Away,
@@ -27,7 +27,7 @@ pub(crate) enum Seen {
         reads_alone: bool,
     },
     Refused,
-    /// The server has applied everything up to this zxid, as a reply or an event shows.
+    /// A reply or an event shows that the server has applied everything up to this zxid.
     State {
         zxid: i64,
         /// Whether the frame is the reply to a linearizable read.
@@ -117,8 +117,8 @@ impl Client {
         }
     }
 
-    /// Starts a connection and returns the first bytes to send. Replies must have a zxid of at
-    /// least `at_least`; `logged` is the last zxid that any member has logged.
+    /// Starts a connection and returns the first bytes to send. `at_least` is the minimum zxid that
+    /// replies must have, and `logged` is the last zxid that any member has logged.
     pub(crate) fn connect(
         &mut self,
         link: u32,
@@ -167,8 +167,8 @@ impl Client {
         bytes
     }
 
-    /// Records the next request and returns its bytes. The reply must have a zxid of at least
-    /// `at_least`.
+    /// Records the next request and returns its bytes. `at_least` is the minimum zxid that the
+    /// reply must have.
     pub(crate) fn send(&mut self, op: Op, now: Time, at_least: i64) -> Vec<u8> {
         self.was_silent = now.since(self.last_sent);
         self.last_sent = now;
@@ -289,7 +289,8 @@ impl Client {
         }
     }
 
-    /// Records that the server's disk has failed, so that it may refuse writes from now on.
+    /// Records that the server's disk has failed. From now on the server is allowed to refuse
+    /// writes.
     pub(crate) fn disk_failed(&mut self) {
         if let Some(record) = &mut self.record {
             record.disk_failed = true;

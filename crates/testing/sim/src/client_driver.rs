@@ -1,5 +1,5 @@
-//! Drives the simulated clients and their connections to servers, on which bytes can be fragmented,
-//! delayed or lost.
+//! Drives the simulated clients and their connections to servers. Bytes on these connections can be
+//! fragmented, delayed or lost.
 
 use crate::client::{Phase, Seen};
 use crate::events::{Event, Link, Owner, Step, World};
@@ -224,9 +224,9 @@ impl World {
                 let session = client.session;
                 client.forget_session();
                 self.reached.refusals += 1;
-                // Skip this check for Paxos with membership changes. A leader logs nothing while a
-                // reconfiguration is undecided, so the end of a session may be missing from the
-                // log.
+                // Skip this check for Paxos with membership changes. A Paxos leader logs nothing
+                // while a reconfiguration is undecided, so the entry that ends a session may be
+                // missing from the log.
                 let may_change = self.options.reconfig() || !self.edited().is_empty();
                 let is_known = !(self.options.votes() && may_change);
                 if is_known

@@ -129,7 +129,7 @@ impl Use for Seeds<'_> {
 }
 
 impl Arguments {
-    /// Runs the command. `default` is simulated if the command line names nothing.
+    /// Runs the command. `default` is the simulation to run if the command line names none.
     #[must_use]
     pub fn run(&self, default: SimulationKind) -> ExitCode {
         match self.simulate(self.what.unwrap_or(default)) {

@@ -16,7 +16,8 @@ pub(crate) enum Name {
     ThreePhase,
     /// Two-phase commit with the decision stored in an ensemble
     Replicated,
-    /// The same with passive databases that only vote and apply the decision, as in `quorate tx`
+    /// Like `replicated`, but with passive databases that only vote and apply the decision, as in
+    /// `quorate tx`
     Databases,
 }
 

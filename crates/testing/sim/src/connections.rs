@@ -169,6 +169,6 @@ impl World {
     }
 }
 
-/// The number of bytes in flight to a client at which the server must wait, as with a full socket
+/// The server must wait once this many bytes are in flight to a client. This models a full socket
 /// buffer.
 const SOCKET_BYTES: usize = 16 * 1024;

@@ -1,8 +1,8 @@
 //! Corrupt or lost disks, diverged trees, and how an operator repairs them.
 //!
-//! A member that detects corruption refuses to start and names the file. The operator then replaces
-//! its disk and keeps only a marker that the member had a database, so that it does not vote like a
-//! new member.
+//! A member that detects corruption refuses to start and names the corrupt file. The operator then
+//! replaces the member's disk, and keeps only a marker file which records that the member had a
+//! database. Because of the marker, the member does not vote as a new member would.
 
 use crate::events::{Step, World};
 use crate::power::PoweredDisk;
@@ -15,13 +15,14 @@ use storage::{Disk, list_logs, list_snapshots};
 use wire::{Txn, TxnHeader, TxnRecord};
 
 impl World {
-    /// Whether every configuration still has a quorum with intact disks if this member loses its
-    /// own. A member that has lost its disk counts again once it serves.
+    /// Whether every configuration would still have a quorum with intact disks if this member lost
+    /// its disk. A member that has lost its disk counts as intact again once it serves clients.
     fn tolerates_loss_of(&self, member: usize) -> bool {
         if self.options.ensemble.is_none() {
             return true;
         }
-        // With Raft, a member that has lost its disk never rejoins.
+        // This simulator destroys no disk during a reconfiguration, or with an engine that has a
+        // journal.
         if self.is_changing() || self.options.has_journal() {
             return false;
         }
@@ -55,8 +56,8 @@ impl World {
         true
     }
 
-    /// Replaces the member's disk as an operator would. Keeps the configuration files and, if
-    /// `is_marked` is set, the database marker, since these are stored apart from the lost data.
+    /// Replaces the member's disk as an operator would. Keeps the configuration files, and also the
+    /// database marker if `is_marked` is set. These files are stored separately from the lost data.
     pub(crate) fn replace_disk(&mut self, member: usize, is_marked: bool) {
         self.note("replace", member as u64, u64::from(is_marked), &[]);
         self.reached.replaced_disks += 1;
@@ -109,9 +110,9 @@ impl World {
         true
     }
 
-    /// Handles a digest mismatch that a member detected. This is valid only if the simulator made
-    /// the member's tree diverge, and the member has stopped serving. The operator then restarts
-    /// the member, which moves its data aside.
+    /// Handles a digest mismatch that a member detected. A mismatch is allowed only if the
+    /// simulator made the member's tree diverge and the member has stopped serving. The operator
+    /// then restarts the member, and the member moves its data aside.
     pub(crate) fn saw_wrong_digest(&mut self, member: usize, zxid: Zxid) -> Step {
         let site = &mut self.sites[member];
         if !std::mem::take(&mut site.is_diverged) {

@@ -63,7 +63,7 @@ pub struct Ensemble {
 pub struct Udp {
     /// Whether packets are sent to a multicast group.
     pub has_group: bool,
-    /// A member without UDP, as during a rolling change of the transport.
+    /// One member that does not use UDP, as happens while a rolling restart changes the transport.
     pub except: Option<NodeId>,
     /// The faults that affect datagrams until the network heals.
     pub faults: DatagramFaults,
@@ -188,8 +188,8 @@ impl Ensemble {
         self.strikes.stable_sort_by_key(|strike| strike.at);
     }
 
-    /// For some ensembles without `reconfigEnabled`, plans membership changes that the operator
-    /// makes by editing the configuration files.
+    /// Plans membership changes that the operator makes by editing the configuration files. Only
+    /// some of the ensembles without `reconfigEnabled` get such changes.
     fn draw_scaling(&mut self, rng: &Rng, duration: Duration) {
         let rng = &mut rng.clone().fork().fork();
         if self.reconfig || !rng.one_in(2) {
@@ -197,7 +197,7 @@ impl Ensemble {
         }
         let first = self.setup.members().len() as u64 + 1;
         self.setup.spares = (first..first + rng.between(0, 2)).map(NodeId).collect();
-        // Many of these are skipped because a member is down at the time.
+        // Many of these edits are skipped because a member is down at the time.
         for _ in 0..rng.between(2, 12) {
             let at = Time(rng.below(duration.as_nanos() as u64));
             self.strikes.push(Strike { at, fault: Fault::EditMembers, seed: rng.next_u64() });
@@ -206,8 +206,9 @@ impl Ensemble {
         self.core_only = false; // new members become voters only when all of them are running
     }
 
-    /// Draws the session and read modes. They are varied with ZAB and Totem, because the service
-    /// has separate code for ordering transactions and for ordering requests.
+    /// Draws the session and read modes. They are varied with both ZAB and Totem, because the
+    /// service has separate code for engines that order transactions (ZAB) and engines that order
+    /// requests (Totem).
     fn draw_more(&mut self, rng: &mut Rng) {
         let unit = self.limits.sync_time().as_nanos() as u64;
         self.local_sessions = match rng.below(7) {
@@ -220,8 +221,8 @@ impl Ensemble {
         self.read_only_after = reads_alone.then_some(after);
         self.linearizable = *rng.pick(&[0, 40, 100]);
         // Diskless observers are not combined with reconfiguration, because an observer that
-        // becomes a voter would have to restart with a disk. The value is derived from earlier
-        // draws: drawing a new random number would change the run of every seed.
+        // becomes a voter would have to restart with a disk. `observers_forget` is derived from
+        // earlier draws, because drawing a new random number would change the run of every seed.
         self.observers_forget = self.engine == Engine::Zab && !self.reconfig && self.piece == 200;
     }
 
@@ -233,8 +234,8 @@ impl Ensemble {
         self.setup.all_nodes().into_iter().chain(joiners).collect()
     }
 
-    /// The server lines in the configuration file of `node`, if the operator has listed the members
-    /// of `setup`. A node that may join also has a line for itself.
+    /// The server lines in the configuration file of `node`. They list the members of `setup`. A
+    /// node that may join later also has a line for itself.
     pub(crate) fn file(&self, setup: &Setup, node: NodeId) -> Membership {
         let mut setup = setup.clone();
         let joiner = self.joiners.iter().find(|(joiner, _)| *joiner == node);

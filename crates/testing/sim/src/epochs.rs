@@ -1,5 +1,4 @@
-//! Tracks the epochs that a member must still have after a crash, based on what its disk had
-//! acknowledged.
+//! Tracks the epochs that a member has made durable. The member must still have them after a crash.
 
 use base::NodeId;
 
@@ -22,9 +21,9 @@ impl Epochs {
     /// No durable epoch may be lost. If the last written epoch is recovered, the log must contain
     /// all entries that had to be durable before that epoch was written.
     ///
-    /// If the epoch had not been written yet, recovery derives it from the log. The end of the log
-    /// is not checked in that case, because a member logs entries of an epoch only after it has
-    /// logged that epoch's whole initial history.
+    /// If the member had not yet written the epoch to its file, recovery derives the epoch from the
+    /// log. The end of the log is not checked in that case, because a member logs entries of an
+    /// epoch only after it has logged that epoch's whole initial history.
     ///
     /// # Errors
     /// Returns a description of the violation.

@@ -161,12 +161,13 @@ pub(crate) struct World {
     pub(crate) shown: SeenZxids,
     /// Sessions that some member has ended, so that any member may refuse them.
     pub(crate) ended: SortedSet<i64>,
-    /// Local sessions that a client tried to resume on another member before their upgrade to
-    /// global sessions was ordered. Refusing them is correct, even if the upgrade is ordered before
-    /// the client receives the refusal.
+    /// Local sessions that a client tried to resume on another member too early, before the
+    /// ensemble had ordered their upgrade to global sessions. The member is right to refuse such a
+    /// session, even if the upgrade is ordered before the client receives the refusal.
     pub(crate) asked_while_local: SortedSet<i64>,
-    /// Pairs of a member and a session that the member did not know yet when it last refused that
-    /// session. The member may have caught up by the time that the refusal reaches the client.
+    /// Pairs of a member and a session. The member did not know the session yet when it last
+    /// refused to resume it. The member may have caught up by the time that the refusal reaches the
+    /// client.
     pub(crate) refused_unknown: SortedSet<(usize, i64)>,
     /// When any member last received a request from the client of each session.
     pub(crate) heard: SortedMap<i64, Time>,
@@ -174,8 +175,8 @@ pub(crate) struct World {
     pub(crate) expiries: SortedMap<String, Time>,
     /// When the operator last requested a reconfiguration.
     pub(crate) changed_at: Time,
-    /// All reconfigurations up to this entry have completed. Maintained only for engines that apply
-    /// a reconfiguration after the service does.
+    /// All reconfigurations up to this entry have completed. The field is maintained only for
+    /// engines in which a reconfiguration takes effect later than in the service.
     pub(crate) changes_ended: i64,
     /// The membership in the configuration files; `None` for a standalone server.
     pub(crate) files: Option<Files>,
@@ -188,10 +189,10 @@ pub(crate) struct World {
     pub(crate) settle_by: Time,
     pub(crate) reached: Reached,
     pub(crate) has_ended: bool,
-    /// Whether a caller steps the simulation. A crashed member then stays down until the caller
-    /// starts it.
+    /// Whether a caller drives the simulation step by step. A crashed member then stays down until
+    /// the caller starts it.
     pub(crate) is_manual: bool,
-    /// What only an observer of the trace needs.
+    /// State that is needed only by an observer of the trace.
     pub(crate) observer: Observer,
     hash: u64,
     pub(crate) run: Run,

@@ -66,8 +66,8 @@ impl ExploreArgs {
         vec![bounds]
     }
 
-    /// Explores an engine. Returns whether every schedule within the bounds was tried without
-    /// violating an invariant, or a usage error for an engine that cannot be explored here.
+    /// Explores an engine. Returns `true` if every schedule within the bounds was tried and none
+    /// violated an invariant. Returns a usage error if the engine cannot be explored.
     pub(crate) fn of(&self, engine: EngineKind) -> Result<bool, String> {
         let explore = explorer(engine).ok_or_else(|| {
             format!("explore does not support {engine}: run `cargo test -p {engine}`")

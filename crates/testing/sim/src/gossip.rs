@@ -37,7 +37,8 @@ impl Cluster {
 
 /// The CPU time of this process, or zero on systems other than Linux.
 fn cpu_time() -> Duration {
-    // User and system time follow the name in parentheses, in hundredths of a second.
+    // In the `stat` file, user time and system time come after the parenthesized process name. They
+    // are in hundredths of a second.
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
     let fields = stat.rsplit(')').next().unwrap_or_default().split(' ');
     let ticks: u64 = fields.skip(12).take(2).filter_map(|ticks| ticks.parse::<u64>().ok()).sum();

@@ -1,11 +1,11 @@
 //! Records every entry that any member has logged, and which entries are decided.
 //!
-//! An entry is identified by its key. With ZAB the key is the zxid, which denotes one transaction
-//! with one predecessor on every member. With Raft a zxid is unique only within a term, so the
-//! upper 32 bits of the key hold the term.
+//! An entry is identified by its key. With ZAB the key is the zxid, because a zxid denotes the same
+//! transaction, with the same predecessor, on every member. With Raft a zxid is unique only within
+//! a term, so the upper 32 bits of the key hold the term.
 //!
 //! An entry is decided once a serving member has applied it. Every other serving member must have
-//! applied a prefix of the same order, and a leader must have the whole order. Trees with the same
+//! applied a prefix of the decided entries, and a leader must have all of them. Trees with the same
 //! last entry must have the same digest.
 
 use crate::observe;
@@ -26,9 +26,9 @@ struct Entry {
     commit: Commit,
     /// The new configuration, if the transaction is a reconfiguration.
     configuration: Option<Configuration>,
-    /// The key of the last reconfiguration up to and including this entry; 0 if there is none. The
-    /// simulator looks up reconfigurations after every step and must not walk the whole history
-    /// each time.
+    /// The key of the last reconfiguration up to and including this entry; 0 if there is none. It
+    /// is cached here because the simulator looks up reconfigurations after every step, and walking
+    /// the whole history each time would be too slow.
     last_change: i64,
     /// The transaction's changes under the root znode of the recipes.
     changes: Vec<Change>,
@@ -38,8 +38,8 @@ struct Entry {
 #[derive(Clone, Debug, Default)]
 pub struct Ledger {
     entries: SortedMap<i64, Entry>,
-    /// Maps the first zxid of each established leader to the last entry before that zxid. With
-    /// Raft, maps each leader's term to the last entry that the leader's log was required to
+    /// With ZAB, maps the first zxid of each established leader to the last entry before that zxid.
+    /// With Raft, maps each leader's term to the last entry that the leader's log was required to
     /// contain.
     epochs: SortedMap<i64, i64>,
     /// The decided entries, and the last of them.
@@ -181,8 +181,8 @@ impl Ledger {
         known.get(&zxid).copied().unwrap_or(zxid)
     }
 
-    /// The key of the entry with this zxid in the history that ends with `tip`. It may not be
-    /// decided yet.
+    /// The key of the entry with this zxid in the history that ends with `tip`. The entry may still
+    /// be undecided.
     pub(crate) fn entry_in(&self, zxid: i64, tip: i64) -> i64 {
         if !self.by_terms {
             return self.entry_at(zxid);
@@ -196,7 +196,7 @@ impl Ledger {
         found.filter(is_it).unwrap_or_else(|| self.entry_at(zxid))
     }
 
-    /// The minimum zxid of any reply that follows a reply with this zxid.
+    /// The minimum zxid of all replies that follow a reply with this zxid.
     pub(crate) fn shown_by(&self, zxid: i64) -> i64 {
         if self.by_terms { zxid } else { self.entry_at(zxid) }
     }
@@ -205,9 +205,9 @@ impl Ledger {
     /// contain everything decided in earlier terms.
     pub(crate) fn leads_in(&mut self, term: i64, tip: i64) -> Result<(), Violation> {
         let due = if self.renews {
-            // When the engine orders requests, keys contain no term. A leader that started late may
-            // lack entries that were decided in later terms. That is harmless, because such a
-            // leader can no longer decide anything.
+            // When the engine orders requests, keys do not reveal the term in which an entry was
+            // decided. A leader that started late may lack entries that were decided in later
+            // terms. That is harmless, because such a leader can no longer decide anything.
             self.epochs.range(term..).map(|(_, due)| *due).min().unwrap_or(self.decided)
         } else {
             self.order.range(..term << 32).next_back().copied().unwrap_or(0)
@@ -237,8 +237,8 @@ impl Ledger {
     }
 
     /// Records an established leader whose epoch starts at `zxid` and whose log ends with `tip`.
-    /// The log may lack entries that later leaders decided. In that case the leader started late
-    /// and can no longer decide anything.
+    /// The log may lack entries that later leaders have decided. In that case this leader was
+    /// established after its successors, and can no longer decide anything.
     pub fn begin_epoch(&mut self, zxid: i64, tip: i64) -> Result<(), Violation> {
         let (last, due) = (self.back_to(zxid, tip), self.back_to(zxid, self.decided));
         if !self.leads_to(due, last) {
@@ -314,7 +314,7 @@ impl Ledger {
     }
 
     /// Forgets all entries after `last`, the end of a restarted server's log. A standalone server
-    /// reuses their zxids.
+    /// reuses the zxids of those entries.
     pub(crate) fn forget_after(&mut self, last: i64) {
         self.entries.retain(|key, _| *key <= last);
         self.digests.retain(|key, _| *key <= last);

@@ -321,7 +321,8 @@ impl World {
         Ok(())
     }
 
-    /// The session contact times after a start: each session gets its full timeout again.
+    /// The time of each session's last contact, as it is right after the member starts: every
+    /// session gets its full timeout again.
     fn contacts(&self, member: usize, tree: &Tree) -> SortedMap<i64, Contact> {
         let (earliest, latest) = (self.local(member), self.local(member));
         let full = |(session, ms): (SessionId, i32)| {

@@ -20,9 +20,10 @@ pub struct ServerState {
     pub applied: Option<Zxid>,
 }
 
-/// Creates servers and the clients of `options`, which send their own requests. Planned faults are
-/// not injected, and a crashed server stays down until [`Command::Start`]. The per-step checks run,
-/// but the final check of the clients' history does not.
+/// Creates the servers and clients that `options` describes. The clients send requests by
+/// themselves. Planned faults are not injected, and a crashed server stays down until
+/// [`Command::Start`]. The per-step checks run, but the final check of the clients' history does
+/// not.
 #[must_use]
 pub fn manual(seed: u64, options: Options) -> impl Simulation<State = ServerState> {
     let mut world = World::new(Run::with(seed, Some(Vec::new()), Trace::default()), options);

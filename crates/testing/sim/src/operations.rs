@@ -18,19 +18,20 @@ impl World {
     /// once. Sometimes only a subset is restarted; the other members then restart when the faults
     /// end.
     pub(crate) fn change_setting(&mut self, hold: Duration) {
-        // When a leader prepares the transactions, all members must interpret ephemeral owners the
-        // same way, so TTL znodes are enabled here only if the engine orders requests.
-        // Reconfiguration must also be off: the model supports only one switch of this setting, and
-        // after a reconfiguration a quorum of other members could switch it back.
+        // TTL znodes are enabled here only under two conditions. First, the engine must order
+        // requests. With the other engines a leader prepares the transactions, and all members must
+        // then interpret ephemeral owners in the same way. Second, reconfiguration must be off. The
+        // checker's model lets this setting change only once, but after a reconfiguration a quorum
+        // of other members could change it back.
         let enables_ttls =
             self.options.orders_requests() && !self.options.reconfig() && self.rng.one_in(2);
         let (pause, only_some) = (hold * self.rng.below(2) as u32, self.rng.one_in(4));
         for member in 0..self.sites.len() {
             let config = Arc::make_mut(&mut self.sites[member].keeper_config);
             config.enforce_quota ^= true;
-            // Toggling this setting changes the transactions, which the ledger compares between
-            // members. It is not toggled in recipe runs, whose checks need the list of deleted
-            // paths.
+            // Toggling `close_session_txn` changes the transactions, which the ledger compares
+            // between members. Recipe runs do not toggle it, because their checks need the list of
+            // paths that closing a session deletes.
             config.close_session_txn ^= self.options.apps.is_none();
             config.owners.extended_types |= enables_ttls;
             if !only_some || self.rng.one_in(2) {
@@ -75,8 +76,8 @@ impl World {
         true
     }
 
-    /// Lets a preferred voter behind the firewall dial the current leader, but no other member. The
-    /// voter then appears able to lead, although it is not.
+    /// Lets a preferred voter that is behind the firewall dial the current leader, but no other
+    /// member. The voter then appears able to lead, although it cannot.
     pub(crate) fn open_firewall_to_leader(&mut self, member: usize) {
         let site = &self.sites[member];
         let is_preferred = |ensemble: &Ensemble| ensemble.preferred == Some(site.node);
@@ -136,9 +137,9 @@ impl World {
     }
 
     /// Checks that no znode expires long before its TTL has passed in simulated time. The check
-    /// allows for a member's clock running twice as fast as simulated time. A deletion can target
-    /// an earlier znode with the same path, so the check uses the earliest expiry time of that
-    /// path.
+    /// allows for a member's clock running twice as fast as simulated time. For each path it uses
+    /// the earliest expiry time, because a deletion may have been meant for an earlier znode with
+    /// the same path.
     pub(crate) fn check_ttls(&mut self, record: &[u8]) -> Step {
         let Ok(TxnRecord { txn, .. }) = TxnRecord::decode(record) else { return Ok(()) };
         if let Txn::Multi(multi) = &txn {

@@ -252,8 +252,8 @@ impl World {
                 };
                 return self.ledger.leads_in(term, site.tip);
             }
-            // A leader that transfers leadership immediately is never seen serving, but is still
-            // counted as an established leader.
+            // A leader that transfers leadership immediately is never seen serving clients. Count
+            // it as an established leader anyway.
             Ensemble::Established { epoch, .. } if !self.ledger.is_begun(epoch << 32) => {
                 self.reached.leaders += 1;
                 self.led_since = self.now;

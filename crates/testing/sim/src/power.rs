@@ -1,9 +1,9 @@
 //! The disk of a simulated member: a [`SimulatedDisk`] that can lose power during any operation.
 //!
-//! A countdown, the fuse, counts the operations that could change what survives a crash. When it
-//! reaches zero, that operation and all later ones fail, and the simulator crashes the member.
-//! Planned errors fail single operations. The fuse and the planned errors are both positioned by
-//! counting operations, so a test can try every position.
+//! A countdown, called the fuse, counts the operations that could change what survives a crash.
+//! When the fuse reaches zero, the current operation and all later ones fail, and the simulator
+//! crashes the member. A planned error, in contrast, fails a single operation. Both take effect
+//! after a given number of operations, so a test can try every position.
 
 use std::io;
 use std::path::Path;
@@ -55,12 +55,14 @@ impl PoweredDisk {
         &self.disk
     }
 
-    /// Cuts the power during a mutating operation, after `good` more have succeeded.
+    /// Cuts the power during a mutating operation. `good` is the number of such operations that
+    /// succeed first.
     pub(crate) fn set_fuse(&self, good: Option<u64>) {
         self.lock().fuse = good.map(|good| (good, None));
     }
 
-    /// Cuts the power during an operation of this kind, after `good` more have succeeded.
+    /// Cuts the power during an operation of this kind. `good` is the number of such operations
+    /// that succeed first.
     pub(crate) fn set_fuse_at(&self, operation: Operation, good: u64) {
         self.lock().fuse = Some((good, Some(operation)));
     }

@@ -1,8 +1,8 @@
 //! Reconfiguration: the changes that the operator requests, and the quorums that each entry needs.
 //!
-//! An entry needs a quorum of the configuration before it. A reconfiguration also needs a quorum of
-//! the new configuration, so that the quorums of both overlap. A configuration may take effect on a
-//! member only after it is decided.
+//! An entry needs a quorum of the configuration that precedes it. A reconfiguration entry also
+//! needs a quorum of the new configuration, so that the old and new quorums overlap. A
+//! configuration may take effect on a member only after it is decided.
 
 use crate::client::Client;
 use crate::events::{Step, World};
@@ -35,8 +35,8 @@ impl World {
         let Some(operator) = self.clients.iter().position(|client| client.operates) else {
             return false;
         };
-        // Do not reconfigure while a member has a lost disk. If the new quorum needed that member
-        // and the leader were lost too, the change might never be decided.
+        // Do not reconfigure while any member is recovering from a lost disk. If the new quorum
+        // needed that member and the leader failed too, the change might never be decided.
         let is_whole = self.whole().len() == self.sites.len();
         if self.clients[operator].script.len() >= CHANGES_MAX || !is_whole {
             return false;
@@ -85,8 +85,8 @@ impl World {
                 }
             }
         }
-        // The operator usually specifies no expected version. It cannot specify the version of the
-        // initial configuration, which it does not know.
+        // The operator usually specifies no expected version. It never does so for the initial
+        // configuration, because it does not know that version.
         if now.version as u32 != 0 && self.rng.one_in(4) {
             change.version = now.version;
         }
@@ -163,9 +163,9 @@ impl World {
         self.check_quorum(entry)
     }
 
-    /// Checks that an entry is on the disks of a quorum of both the configuration before it and the
-    /// one after it. After an edit of the configuration files, a quorum of either the old or the
-    /// new members suffices.
+    /// Checks that an entry is on the disks of two quorums: one of the configuration before the
+    /// entry, and one of the configuration after it. After an edit of the configuration files, a
+    /// quorum of either the old or the new members suffices.
     fn check_quorum(&self, entry: i64) -> Step {
         let holders: Vec<usize> = (0..self.sites.len())
             .filter(|member| self.sites[*member].holds(&self.ledger, entry))
@@ -192,7 +192,7 @@ impl World {
     /// configuration has no log entry: its version is the first zxid of an epoch.
     pub(crate) fn check_configuration(&self, member: usize, version: i64) -> Step {
         // With Raft, a configuration takes effect as soon as it is in the log, and its version is
-        // its index.
+        // the log index of its entry.
         let has_journal = self.sites[member].slots.is_some();
         if version as u32 == 0 || has_journal {
             return Ok(());

@@ -1,4 +1,4 @@
-//! One seed of a simulator, as words that a link of the laboratory can hold.
+//! One seed of a simulator, encoded as words that fit into a URL of the laboratory.
 
 use crate::command::{indices, name_of};
 use crate::simulator::{Simulator, Use, engine_named};
@@ -90,7 +90,8 @@ impl Replay {
         self.simulator.what == SimulationKind::Synod
     }
 
-    /// Runs the seed. Returns when the run ended, and the violation that ended it.
+    /// Runs the seed. Returns the simulated time at which the run ended, and the violation that
+    /// ended it, if any.
     ///
     /// # Errors
     /// If the simulation has no seeds.

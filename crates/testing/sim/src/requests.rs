@@ -45,5 +45,5 @@ pub(crate) fn session_of(record: &[u8]) -> i64 {
 }
 
 /// The period (term) that all transactions get when the engine orders requests. One constant
-/// suffices, because each position only ever has one transaction.
+/// suffices, because such an engine never replaces the transaction at a position.
 pub(crate) const PERIOD: u64 = 1;

@@ -1,4 +1,4 @@
-//! An ensemble of complete servers with production clients that do only what a caller orders.
+//! An ensemble of complete servers, with production clients that act only on a caller's commands.
 //!
 //! Latencies and timeouts are round numbers and vary little, so that a reader can follow a run. All
 //! engines detect a silent member after about the same time.
@@ -31,7 +31,7 @@ pub const CLIENT_LATENCY: Duration = Duration::from_millis(3);
 pub const SESSION_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long a client waits for the result of a request.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-/// The znode whose value an observer sees at each server.
+/// The znode whose value on each server is shown to the observer of the trace.
 pub const REGISTER: &str = "/x";
 /// How long a member may be silent before the others act.
 const SILENCE: Duration = Duration::from_millis(600);
@@ -44,11 +44,11 @@ pub struct Layout {
     pub engine: EngineKind,
     /// The initial members.
     pub setup: Setup,
-    /// The number of further servers, which stay down until they are started.
+    /// The number of additional servers. They stay down until the caller starts them.
     pub spares: u64,
     /// The number of clients. Client N first connects to server N.
     pub clients: usize,
-    /// How many of its last entries a leader can send to a member that lags.
+    /// How many recent entries a leader can send to a member that lags.
     pub recent_entries: usize,
 }
 
@@ -126,7 +126,8 @@ impl Sandbox {
     pub fn kill_client(&mut self, client: usize) {
         self.world.start_app(client, Duration::ZERO);
         let process = &mut self.world.apps[client];
-        // The start that was just scheduled belongs to an earlier life now, so it is dropped.
+        // Increment `life`, so that the start that `start_app` has just scheduled is dropped as
+        // stale.
         (process.life, process.paused_until) = (process.life + 1, Time::ZERO);
         self.world.show_processes(None);
     }
@@ -155,11 +156,13 @@ impl Sandbox {
         let Some(link) = self.world.apps[client].socket.as_ref().map(|it| it.link) else { return };
         self.world.links.entry(link).and_modify(|link| link.is_deaf = true);
         self.world.close_client_end(link);
-        // The client must notice before it gets its next order, or that would fail needlessly.
+        // The client must notice the disconnection before it gets its next command. Otherwise that
+        // command would fail needlessly.
         self.world.schedule(Duration::ZERO, crate::events::Event::ClientLost { link });
     }
 
-    /// Delays what a client's server sends to it, or else what the client sends from now on.
+    /// Delays one direction of a client's connection. If `is_to_client` is set, the data from the
+    /// server is delayed. Otherwise the data that the client sends from now on is delayed.
     pub fn hold(&mut self, client: usize, is_to_client: bool, lasts: Duration) {
         let (link, until) = (self.world.apps[client].socket.as_ref(), self.world.now + lasts);
         match link.and_then(|socket| self.world.links.get_mut(&socket.link)) {
@@ -224,8 +227,9 @@ impl Sandbox {
         running.peek().is_some() && running.all(|site| site.serves())
     }
 
-    /// Whether a write could succeed now: a leader reaches a quorum of its followers, or all members
-    /// of a ring with a quorum reach each other.
+    /// Whether a write could succeed now. With a leader, the leader must reach a quorum of its
+    /// followers. With Totem, a ring must have a quorum, and all members of the ring must reach
+    /// each other.
     #[must_use]
     pub fn is_available(&self) -> bool {
         let World { sites, net, now, .. } = &self.world;
@@ -267,7 +271,8 @@ impl Layout {
             EngineKind::Zab => Engine::Zab,
             EngineKind::Raft => Engine::Raft(timeouts(SILENCE)),
             EngineKind::Paxos => Engine::Paxos(timeouts(SILENCE)),
-            // The simulator derives the token timeout by multiplying this by five.
+            // The simulator derives Totem's token timeout by multiplying the election timeout by
+            // five, so divide by five here.
             EngineKind::Totem => {
                 Engine::Totem(raft::Limits { heartbeat: TICK / 4, ..timeouts(SILENCE / 5) })
             }
@@ -327,7 +332,8 @@ impl Layout {
     }
 }
 
-/// The program of clients that have no will of their own. It reports what they learn.
+/// The program of clients that only follow the caller's commands. It reports what the clients
+/// learn.
 struct Ordered {
     learned: Rc<RefCell<Vec<(usize, Learned)>>>,
     /// The clients that believe that they hold a lock.

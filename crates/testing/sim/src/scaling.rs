@@ -30,8 +30,8 @@ impl World {
         };
         let step_max = match ensemble.engine {
             _ if ensemble.reconfig => return false,
-            // A ZAB member counts votes against the voters in its own file. During a partition an
-            // edit is therefore safe only if the old and new quorums overlap.
+            // A ZAB member computes quorums from the voters in its own configuration file. During a
+            // partition an edit is therefore safe only if the old and new quorums overlap.
             Engine::Zab => 1,
             Engine::Raft(_) | Engine::Paxos(_) | Engine::Totem(_) => 2,
             Engine::Other(_) => return false,

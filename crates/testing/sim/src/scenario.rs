@@ -14,7 +14,8 @@ use storage::simulated::Operation;
 /// The fault, and the position at which it happens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ScriptedFault {
-    /// The member crashes after this many boundaries between its steps.
+    /// The member crashes between two of its steps. The number says how many such step boundaries
+    /// it passes first.
     Crash(u64),
     /// The power fails during a mutating disk operation, after this many have succeeded.
     PowerLoss(u64),

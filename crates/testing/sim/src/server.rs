@@ -47,8 +47,9 @@ impl World {
         }
     }
 
-    /// Whether the scheduled cycle is still due. An earlier cycle may have done its work. Without
-    /// this check each stale cycle would schedule another, and their number would keep growing.
+    /// Whether the scheduled cycle is still due. It is stale if an earlier cycle has already done
+    /// its work. Without this check each stale cycle would schedule another cycle, and the number
+    /// of scheduled cycles would keep growing.
     pub(crate) fn is_due(&self, member: usize) -> bool {
         let host = self.sites[member].host.as_ref();
         host.and_then(|host| host.cycle_at).is_some_and(|at| at <= self.now)
@@ -325,7 +326,8 @@ impl World {
                 }
             }
             let site = &mut self.sites[member];
-            // Requests are executed only once decided, and truncated slots were not decided.
+            // Ignore a truncation if the engine orders requests. It affects no transaction: only
+            // decided requests are executed, and truncated slots were not decided.
             if !(works_out && matches!(output, Output::Cut { .. })) {
                 site.begins(&self.ledger, &output);
             }
@@ -359,9 +361,9 @@ impl World {
         Ok(())
     }
 
-    /// The key of the last entry in a snapshot that another member sends. The sender need not be
-    /// serving clients yet, so with Raft the entry can be decided before the simulator has recorded
-    /// it as decided.
+    /// The key of the last entry in a snapshot that another member sends. With Raft, the sender
+    /// need not be serving clients. The entry may therefore be decided although the simulator has
+    /// not yet recorded that.
     pub(crate) fn entry_of_state(&self, at: Zxid) -> i64 {
         if self.options.orders_requests() {
             return if at == Zxid::ZERO { 0 } else { self.ledger.key(PERIOD, at) };
@@ -439,7 +441,7 @@ impl World {
                     && let Some(host) = &mut self.sites[member].host
                     && let Some(contact) = host.contacts.get_mut(&session.0)
                 {
-                    // This counts as contact, even if the connection has closed since.
+                    // A renewal counts as contact, even if the connection has closed since.
                     contact.latest = now;
                 }
                 if let Happened::SessionUpgraded { .. } = event {

@@ -7,9 +7,9 @@ use base::{ConnectionId, Time};
 use checker::{Silence, Violation};
 use std::time::Duration;
 
-/// When a member last had contact with a session's client, by the member's clock. The member may
-/// date a handshake from its arrival or from its completion, so both an earliest and a latest time
-/// are kept.
+/// When a member last had contact with a session's client, by the member's clock. Both an earliest
+/// and a latest time are kept, because the member may date a handshake either at its arrival or at
+/// its completion.
 #[derive(Clone, Copy)]
 pub(crate) struct Contact {
     pub(crate) earliest: Time,
@@ -68,8 +68,8 @@ impl World {
         let in_use = |client: &crate::client::Client| {
             let is_open = matches!(client.phase, Phase::Open(link) if is_served(link));
             let silent = self.now.since(client.last_sent);
-            // After a long silence, the report of the client's last request may reach the leader
-            // too late.
+            // If the client's last request is recent, also count the silence before that request.
+            // The report of the request may reach the leader too late to save the session.
             let was_silent = if silent < on_the_way { client.was_silent } else { Duration::ZERO };
             client.session == session
                 && is_open
@@ -90,7 +90,7 @@ impl World {
     pub(crate) fn has_abandoned_sessions(&self) -> Result<bool, Violation> {
         let leader = self.core.iter().find(|member| self.sites[**member].leads());
         let Some(site) = leader.map(|leader| &self.sites[*leader]) else { return Ok(false) };
-        // With Raft, the simulator does not know when a leader started.
+        // With an engine that has a journal, the simulator does not know when a leader started.
         let is_known = self.options.ensemble.is_some() && !self.options.has_journal();
         let (Some(host), true) = (&site.host, is_known) else {
             return Ok(false);

@@ -64,9 +64,8 @@ impl World {
         core
     }
 
-    /// Whether a member can count toward a quorum. A member that joined with an empty disk is
-    /// indistinguishable from one whose disk was replaced, so it does not vote until it has caught
-    /// up.
+    /// Whether a member can count toward a quorum. A member that joined with an empty disk does not
+    /// vote until it has caught up, because it looks the same as a member whose disk was replaced.
     fn has_vote(&self, member: usize) -> bool {
         let site = &self.sites[member];
         if self.options.has_journal() { site.has_served } else { site.epochs.held.1 > 0 }
@@ -202,8 +201,8 @@ impl World {
             self.see_tree(*member)?;
         }
         for client in &mut self.clients {
-            // A removed member may lack decided entries, and so its clients may lack replies and
-            // events.
+            // A removed member may lack decided entries, so its clients may not have received all
+            // their replies and events.
             let link = client.link().and_then(|link| self.links.get(&link));
             let is_served = link.is_none_or(|link| required.contains(&link.member));
             let is_whole = is_served && !client.gone;

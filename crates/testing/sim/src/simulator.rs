@@ -19,7 +19,7 @@ pub(crate) struct Simulator {
     pub(crate) protocol: commits::Name,
 }
 
-/// Something that is done with a simulator. Each simulator has its own type of counts.
+/// An operation on any simulator. It is a trait because each simulator has its own type of counts.
 pub(crate) trait Use {
     type Output;
 

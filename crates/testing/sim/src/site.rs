@@ -31,12 +31,12 @@ pub(crate) struct Site {
     pub(crate) host: Option<Host>,
     /// How often the member has started. Events of earlier starts are dropped.
     pub(crate) start: u64,
-    /// The keys of two entries: the end of the member's log, and the last entry that the member
-    /// knows to be durable. After a crash the log must end between the two.
+    /// The keys of two entries: the last entry in the member's log, and the last entry that the
+    /// member knows to be durable. After a crash the log must end between these two entries.
     pub(crate) tip: i64,
     pub(crate) durable: i64,
-    /// Where the log ended before the truncation that is in progress. If the log does not reach
-    /// back to the truncation point, the truncation leaves it unchanged. The simulator can detect
+    /// Where the log ended before the truncation that is in progress. A truncation leaves the log
+    /// unchanged if the log does not reach back to the truncation point. The simulator can detect
     /// that case only by reading the log.
     pub(crate) uncut: Option<i64>,
     /// The last entry in a received snapshot that will replace the log. Set while that snapshot is
@@ -51,8 +51,8 @@ pub(crate) struct Site {
     pub(crate) paused_until: Time,
     pub(crate) slow_sync_until: Time,
     pub(crate) cannot_dial_until: Time,
-    /// The prefix of the only address that the member can dial before `cannot_dial_until`, if there
-    /// is such an address.
+    /// Until `cannot_dial_until`, the member can dial only the address with this prefix. If this is
+    /// `None`, it can dial no address until then.
     pub(crate) can_dial: Option<String>,
     /// When the member was last stalled.
     pub(crate) stalled_at: Time,
@@ -114,8 +114,8 @@ impl Site {
         self.host.as_ref().is_some_and(|host| alone || host.member.keeper().is_serving())
     }
 
-    /// Records that all entries logged after the entry `to` are discarded. Until the next fsync, a
-    /// crash may still bring them back.
+    /// Records that all entries after the one with the key `to` are discarded. Until the next
+    /// fsync, a crash may still bring them back.
     pub(crate) fn retract(&mut self, to: i64) {
         if to != self.tip {
             self.uncut.get_or_insert(self.tip);
@@ -192,8 +192,8 @@ impl Site {
         new
     }
 
-    /// With Paxos, returns the transactions that result from the votes for slots after an installed
-    /// snapshot.
+    /// With Paxos, returns the transactions that follow an installed snapshot. They result from the
+    /// votes for the slots after the snapshot.
     pub(crate) fn votes_after_state(&mut self) -> Vec<Counted> {
         let Some(slots) = &mut self.slots else { return Vec::new() };
         let (Some(votes), Some(base)) = (&mut slots.votes, &slots.announced) else {
@@ -202,7 +202,8 @@ impl Site {
         votes.begin(base, self.tip)
     }
 
-    /// Records that the journal has performed an output, which no crash can undo.
+    /// Records that the journal has finished performing an output. No crash can undo that output
+    /// any more.
     pub(crate) fn has_done(&mut self, ledger: &Ledger, done: Done) {
         match done {
             Done::Truncated(to) => self.tip = ledger.back_to(ledger.entry_at(to), self.tip),
@@ -246,7 +247,7 @@ impl Site {
         }
     }
 
-    /// Checks that the log may end with the entry `last` after a crash.
+    /// Checks that `last` is a valid last entry for the log after a crash.
     pub(crate) fn check_log_end(&self, ledger: &Ledger, last: i64) -> Result<(), String> {
         let last = if self.slots.is_some() { last } else { ledger.entry_at(last) };
         // With Paxos, votes for slots after the installed snapshot are kept.
@@ -273,9 +274,9 @@ impl Site {
         (self.epochs, self.lost) = (Epochs::default(), true);
     }
 
-    /// Whether the entry is durable on the disk, or was durable until a received snapshot began to
-    /// replace the log. A lost disk counts as holding the entry, because a member that has lost its
-    /// data does not help elect a leader.
+    /// Whether the entry is durable on the disk. An entry also counts if it was durable until a
+    /// received snapshot began to replace the log. A lost disk counts as holding the entry, because
+    /// a member that has lost its data does not help elect a leader.
     pub(crate) fn holds(&self, ledger: &Ledger, entry: i64) -> bool {
         if self.lost {
             return true;
@@ -349,13 +350,13 @@ pub(crate) enum Done {
     Nothing,
     /// Everything that was logged is durable.
     Settled,
-    /// As `Settled`, and this accepted epoch is durable.
+    /// As `Settled`, and the given accepted epoch is durable too.
     Promised(i64),
-    /// As `Settled`, and this current epoch is durable.
+    /// As `Settled`, and the given current epoch is durable too.
     Begun(i64),
     /// All entries after this zxid are removed.
     Truncated(i64),
-    /// A received snapshot with this last zxid has replaced everything.
+    /// A snapshot from another member has replaced the log. The value is the snapshot's last zxid.
     Installed(i64),
 }
 

@@ -8,7 +8,8 @@ use node::{Input, SnapshotTask};
 use std::time::Duration;
 use tree::Walk;
 
-/// A snapshot in progress, and the end of the log at its last step.
+/// A snapshot in progress. Each variant also records where the log ended at the snapshot's previous
+/// step.
 pub(crate) enum Snapshot {
     Begun(Walk, i64),
     Walking(SnapshotTask<PoweredDisk>, i64),

@@ -17,15 +17,16 @@ use std::collections::VecDeque;
 use trace::view::{RoleClass, RoleView};
 use wire::{Txn, TxnRecord};
 
-/// What only the observer needs to know about a run.
+/// The state of a run that only the observer needs.
 #[derive(Debug, Default)]
 pub(crate) struct Observer {
     /// A summary of each transaction, by its key in the ledger.
     texts: SortedMap<i64, String>,
-    /// With an engine that orders requests: each member's last logged requests. The ledger learns of
-    /// them only when they are applied.
+    /// Each member's most recently logged requests, if the engine orders requests. The ledger
+    /// learns of these requests only when they are applied.
     requests: SortedMap<usize, Vec<LoggedRequest>>,
-    /// The messages in flight on each client connection, with their bytes that have yet to arrive.
+    /// The messages in flight on each client connection, each with the number of its bytes that
+    /// have not arrived yet.
     in_flight: SortedMap<(u32, Direction), VecDeque<(u64, usize)>>,
 }
 
@@ -97,7 +98,8 @@ impl World {
         let keys = std::iter::successors(Some(site.tip), |key| Some(ledger.before(*key)));
         let entry = |key: i64| {
             let zxid = ledger.zxid_of(key);
-            // A restarted ZAB server replays its whole log into a tree that it does not serve yet.
+            // Show only decided entries as applied. A restarted ZAB server replays its whole log
+            // into its tree, but does not serve that tree yet.
             let progress = if zxid <= applied && ledger.is_decided(key) {
                 Progress::Applied
             } else if key > site.durable {

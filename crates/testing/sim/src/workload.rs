@@ -14,8 +14,8 @@ pub(crate) struct Workload {
     pub(crate) acl: bool,
     pub(crate) multi: bool,
     pub(crate) ephemeral: bool,
-    /// Whether a multi may create ephemeral znodes. If the server may refuse them, `checker` cannot
-    /// determine which operation of the multi failed.
+    /// Whether a multi may create ephemeral znodes. This is off if the server may refuse ephemeral
+    /// znodes, because `checker` could not determine which operation of the multi failed.
     pub(crate) multi_ephemeral: bool,
     pub(crate) watches: bool,
     pub(crate) data_max: u64,

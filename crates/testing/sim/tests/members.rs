@@ -147,8 +147,8 @@ fn more_ensembles_converge_and_cover_rare_cases() {
     }
 }
 
-/// Runs the ensemble of a seed without faults, and with long timeouts, so that no session expires
-/// while its client waits between two requests.
+/// Runs the ensemble that a seed draws, but without faults and with long timeouts. The timeouts
+/// ensure that no session expires while its client waits between two requests.
 fn calm(seed: u64) -> Report {
     let mut options = members(seed);
     (options.duration, options.tick) = (Duration::from_secs(3), Duration::from_secs(1));

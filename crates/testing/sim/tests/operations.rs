@@ -1,5 +1,5 @@
-//! Ensembles whose only fault is an operator action. In the other runs, the remaining faults often
-//! mask the bugs that these actions would expose.
+//! Ensembles whose only fault is an operator action. In runs with all kinds of faults, the other
+//! faults often mask the bugs that these actions would expose.
 
 use base::{NodeId, Rng, Time};
 use broadcast::EngineKind;
@@ -8,8 +8,8 @@ use sim_kit::Campaign;
 use sim_kit::strikes::Strike;
 use std::time::Duration;
 
-/// The options of a seed, modified by `change`. The only fault is `fault`, which is injected
-/// `times` times.
+/// The options of a seed, modified by the closure `change`. Only `fault` is injected, and `times`
+/// says how often.
 fn with_strikes(
     engine: EngineKind,
     seed: u64,
@@ -77,7 +77,8 @@ fn a_follower_whose_tree_differs_stops_serving_and_resynchronizes() {
 #[ignore = "long"]
 fn a_preferred_voter_that_cannot_dial_causes_no_elections() {
     let plan = |seed| (seed, with_strikes(EngineKind::Paxos, seed, (Fault::OneWayDial, 1), |_| {}));
-    // With three voters, the preferred voter and the leader would be a quorum.
+    // Add seeds with more than three voters. With only three, the preferred voter and the leader
+    // would be a quorum by themselves.
     let is_large =
         |options: &Options| options.ensemble.as_ref().is_some_and(|it| it.setup.voters.len() > 3);
     let large = (24..).map(plan).filter(|(_, options)| is_large(options)).take(12);
@@ -89,9 +90,9 @@ fn a_preferred_voter_that_cannot_dial_causes_no_elections() {
         let report = run(seed, options);
         assert_eq!(report.violation, None, "{report}");
         // Four leaders are expected: the initial leader, the preferred voter, another member during
-        // the fault, and the preferred voter again. Two more are allowed, because a leadership
-        // transfer may fail once when the fault starts and once when it ends, while connectivity
-        // reports are stale.
+        // the fault, and the preferred voter again. Two more are allowed, because connectivity
+        // reports are briefly stale when the fault starts and when it ends. A leadership transfer
+        // may fail at each of these two moments.
         assert!(report.counts.leaders <= 6, "{report}");
     }
 }

@@ -4,7 +4,7 @@ use broadcast::EngineKind;
 use sim::{recipes, run};
 use sim_kit::Campaign;
 
-/// Runs `seeds` seeds and returns the total of the counter `mark`.
+/// Runs the seeds `0..seeds`, and returns the total of the counter that `mark` names.
 fn mark(recipe: &str, seeds: u64, mark: &str) -> u64 {
     let campaign = Campaign { from: 0, seeds, threads: 2, twice: 20, failures_max: 1 };
     let options = |seed| recipes(seed, EngineKind::Zab, Some(recipe));

@@ -43,8 +43,8 @@ fn create(path: &str, mode: Mode) -> Op {
     }
 }
 
-/// The first requests of the only client: every kind of write, with watches. After them it draws
-/// its requests from a workload.
+/// The first requests of the only client: every kind of write, with watches. The client's later
+/// requests are drawn from a workload.
 fn script() -> Vec<Op> {
     let sequential = Mode { sequential: true, ..Mode::default() };
     let ephemeral = Mode { ephemeral: true, ..Mode::default() };

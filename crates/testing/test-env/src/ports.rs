@@ -1,8 +1,9 @@
 //! Ports for tests that must know a port before a server binds it, or while the server is down.
 //!
-//! Binding port 0 and closing the socket is not enough: the system can give that port to the next
-//! socket of any process. These ports are above Linux's ephemeral range, so it never does. A process
-//! reserves them in blocks, by listening on the first port of each block until it exits.
+//! Binding port 0 and closing the socket is not enough: the system can then assign the same port to
+//! any process. This module uses ports above Linux's ephemeral range, because the system never
+//! assigns those ports by itself. A process reserves the ports in blocks. It holds a block by
+//! listening on the block's first port until the process exits.
 
 use std::collections::VecDeque;
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
@@ -20,7 +21,7 @@ struct Held {
     unused: Range<u16>,
 }
 
-/// A port, for TCP or UDP, that has no listener and that no other test is given.
+/// A port, for TCP or UDP, that has no listener and is not given to any other test.
 ///
 /// A process that has used up all 4,350 ports gets its oldest ones again.
 ///
@@ -32,8 +33,9 @@ pub fn free_port() -> u16 {
     let mut held = HELD.lock().unwrap_or_else(PoisonError::into_inner);
     loop {
         match held.unused.next() {
-            // A killed test can leave a server behind. Probe by connecting: a child process that is
-            // being started would keep a bound socket open until its `exec`.
+            // A killed test can leave a server behind, so check that the port is free. Check by
+            // connecting, not by binding: a child process that is forked at this moment would
+            // inherit the bound socket, and keep it open until the child calls `exec`.
             Some(port) if TcpStream::connect((Ipv4Addr::LOCALHOST, port)).is_err() => return port,
             Some(_) => {}
             None => held.take_block(),

@@ -28,7 +28,8 @@ pub(crate) fn run(flags: &[&str]) -> Result<()> {
         perform(&steps::install(options.tier))?;
     }
     let start = Instant::now();
-    // Steps that are chosen by name run one after the other, and show their output at once.
+    // Steps that are chosen by name run one after the other, and show their output as it is
+    // produced.
     let is_background = |step: &mut Step| step.in_background && options.only.is_none();
     let background: Vec<Step> = chosen.extract_if(.., is_background).collect();
     let lints = chosen.iter().take_while(|step| step.tier == Tier::Gate && step.binary.is_none());

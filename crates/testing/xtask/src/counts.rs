@@ -1,10 +1,10 @@
 //! Compares the instruction counts of the hot paths with the baseline in the repository.
 //!
 //! `crates/testing/counts` is built like the product, and runs under callgrind, with one process
-//! for each batch. The instructions inside its function `measured` are divided by the number of
-//! operations in the batch. A batch fails if it differs from the baseline by more than
-//! [`TOLERANCE_PERCENT`], even if it has become faster, because a baseline that is too high would
-//! hide the next regression.
+//! for each batch of operations. The task counts the instructions inside the function `measured`,
+//! and divides the count by the number of operations in the batch. A batch fails if it differs from
+//! the baseline by more than [`TOLERANCE_PERCENT`]. A batch that has become faster fails too,
+//! because a baseline that is too high would hide the next regression.
 
 use crate::tree;
 use anyhow::{Context, Result, bail};
@@ -92,9 +92,9 @@ fn complaint(name: &str, difference: Option<f64>) -> Option<String> {
     }
 }
 
-/// The versions of the compiler and of everything else, apart from the source, that affects
-/// instruction counts. The processor model does not matter: valgrind presents a virtual processor
-/// with the newest features that it supports.
+/// Describes everything besides the source that affects instruction counts, such as the compiler
+/// version. The processor model does not matter: valgrind presents a virtual processor with the
+/// newest features that it supports.
 fn tools() -> Result<String> {
     let rustc = output(Command::new("rustc").arg("--version"))?;
     let valgrind = output(Command::new("valgrind").arg("--version"))?;

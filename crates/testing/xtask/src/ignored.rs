@@ -2,10 +2,10 @@
 //!
 //! A test that needs more than Rust has an attribute such as `#[ignore = "needs ZooKeeper, root"]`,
 //! and fails if it is run without these prerequisites. A test that takes too long for `cargo test`
-//! has the reason `long`; it may only compute, because the gate runs it at the lowest priority. A
-//! test that takes too long even for the gate has the reason `slow`, or `needs ZooKeeper; slow`.
-//! The reason alone determines the groups in which a test runs, and every ignored test is in at
-//! least one group.
+//! has the ignore reason `long`. Such a test must be pure computation, because the gate runs it at
+//! the lowest priority. A test that takes too long even for the gate has the reason `slow`, or
+//! `needs ZooKeeper; slow`. The ignore reason alone determines the groups in which a test runs, and
+//! every ignored test is in at least one group.
 
 use crate::tree;
 use anyhow::{Context, Result, bail, ensure};

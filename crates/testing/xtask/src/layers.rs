@@ -1,5 +1,5 @@
-//! The table of allowed dependencies between the crates of the workspace. Adding one is a design
-//! decision.
+//! The table of allowed dependencies between the crates of the workspace. Adding a dependency is a
+//! design decision.
 
 /// The crate that all others may use.
 const EVERYWHERE: &str = "sorted";

@@ -1,10 +1,11 @@
 //! Mutants: known bugs that are injected into a copy of the source tree, one at a time. Each must
 //! make a test fail.
 //!
-//! A `mutants.txt` next to a crate's sources lists them in blocks. A block starts with `name:` and
-//! `file:`. `old:` is a text that must occur exactly once in the file, and `new:` replaces it; in
-//! both, `\n` means a newline. `caught by:` selects the tests that nextest runs. If there are
-//! several such lines, each selection must fail.
+//! A `mutants.txt` next to a crate's sources lists the mutants, one block for each. A block starts
+//! with the fields `name:` and `file:`. The field `old:` holds a text that must occur exactly once
+//! in the file, and `new:` holds its replacement; in both, `\n` means a newline. The field
+//! `caught by:` selects the tests that nextest runs. If a block has several `caught by:` lines,
+//! each of the selections must fail.
 //!
 //! The copy is built in its own target directory. Cargo does not distinguish the two trees by their
 //! paths, and could otherwise use a mutant's build for the real code.
@@ -113,7 +114,8 @@ fn is_caught(copy: &Path, mutant: &Mutant) -> Result<bool> {
 /// Whether the tests pass. It is an error if the mutant does not build, or if no test runs.
 fn survives(copy: &Path, tests: &str) -> Result<bool> {
     let nextest = format!("cargo nextest run {} {tests}", flags(tests));
-    // The timeout excludes the build, or a slow build would look like a mutant that loops.
+    // Apply the timeout only to the tests, not to the build. Otherwise a slow build would look like
+    // a mutant that loops forever.
     let run = format!("timeout {SECONDS_MAX} {nextest} --max-fail 1:immediate");
     let output = tree::command("sh")
         .args(["-c", &format!("{nextest} --no-run && {run}")])
@@ -129,8 +131,8 @@ fn survives(copy: &Path, tests: &str) -> Result<bool> {
     }
 }
 
-/// Only the simulators run long enough to be worth optimizing. `cargo test` ignores their longer
-/// tests.
+/// The build and test flags for these tests. Only the simulators run long enough to be worth
+/// optimizing, and their longer tests are ignored by default.
 fn flags(tests: &str) -> &'static str {
     let package = tests.strip_prefix("-p ").and_then(|words| words.split(' ').next());
     if package.is_some_and(|name| SIMULATORS.contains(&name)) {
@@ -166,14 +168,16 @@ fn copy_tree() -> Result<(PathBuf, File)> {
     Ok((copy, lock))
 }
 
-/// Makes `to` contain exactly these files of `from`. Unchanged files keep their modification times,
-/// so that cargo does not rebuild them. Changed files get the current time. If they kept the
-/// modification time of the original, cargo would reuse its build of the last mutant.
+/// Makes the directory `to` contain exactly these files from the directory `from`. Unchanged files
+/// keep their modification times, so that cargo does not rebuild them. Changed files get the
+/// current time. If a changed file got the original's older modification time, cargo would reuse
+/// its build of the last mutant.
 fn mirror(from: &Path, names: &BTreeSet<&Path>, to: &Path) -> Result<()> {
     for path in tree::files(to, "")? {
         if !names.contains(path.strip_prefix(to)?) {
             fs::remove_file(&path)?;
-            // Cargo would take the empty directory of a removed crate for a workspace member.
+            // Remove empty directories too. Cargo would mistake the empty directory of a removed
+            // crate for a workspace member.
             for directory in path.ancestors().skip(1).take_while(|directory| *directory != to) {
                 if fs::remove_dir(directory).is_err() {
                     break;

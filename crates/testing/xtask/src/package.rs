@@ -1,9 +1,9 @@
 //! `cargo xtask package`: builds a Debian package and an archive in `target/package`.
 //!
-//! The task builds the binary, runs it to generate the manual and the shell completions, and adds
-//! the files of `packaging/` and the licences of all linked crates. The build is reproducible: the
-//! same commit, toolchain and directory give the same bytes, because all file timestamps are set to
-//! the commit time.
+//! The task builds the binary, and runs it to generate the manual and the shell completions. Then
+//! it adds the files of `packaging/` and the licences of all linked crates. The build is
+//! reproducible: the same commit, toolchain and directory give the same bytes, because all file
+//! timestamps are set to the commit time.
 
 pub(crate) mod notices;
 

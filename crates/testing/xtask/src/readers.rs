@@ -1,12 +1,12 @@
 //! Checks that readers on different cores do not contend for cache lines.
 //!
-//! The server's test `readers` runs two readers through the whole read path, from socket to socket.
-//! Each reader has its own thread, and its run is delimited by two marks (accesses to a known
-//! address). valgrind's tool lackey prints every memory access, and this module groups the accesses
-//! by reader and cache line. A cache line that one reader writes and the other reads would bounce
-//! between their cores with every request, so no such line may exist. Lines are treated in pairs,
-//! because processors prefetch adjacent lines. With `--scale` the same test compares the time of
-//! two readers with that of one.
+//! The server has a test named `readers`, which runs two readers through the whole read path, from
+//! socket to socket. Each reader has its own thread, and its run is delimited by two marks
+//! (accesses to a known address). The valgrind tool `lackey` prints every memory access, and this
+//! module groups the accesses by reader and cache line. A cache line that one reader writes and the
+//! other reads would bounce between their cores with every request, so no such line may exist.
+//! Cache lines are treated in pairs, because processors prefetch adjacent lines. With `--scale`,
+//! the same test compares the running time of two readers with that of a single reader.
 
 use crate::tree;
 use anyhow::{Context, Result, bail};
@@ -197,8 +197,8 @@ impl Trace {
         )
     }
 
-    /// The source line of an instruction, beginning with the innermost function, if binutils are
-    /// installed.
+    /// The source location of an instruction, with the innermost inlined function first. Without
+    /// binutils, returns only the address.
     fn place(&self, instruction: u64) -> String {
         let (path, begin) = &self.program;
         let address = format!("{:#x}", instruction.wrapping_sub(*begin));

@@ -1,6 +1,7 @@
 //! `cargo xtask site`: builds the laboratory as a static site in `target/site/laboratory`.
 //!
-//! The site has the files of the page and a WebAssembly module in place of `quorate lab`.
+//! The site consists of the laboratory's web page and a WebAssembly module that does the work of
+//! `quorate lab`.
 
 use crate::tree;
 use anyhow::{Context, Result, ensure};

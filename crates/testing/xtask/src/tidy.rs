@@ -1,6 +1,6 @@
-//! Project checks beyond those of the compiler: file headers and sizes, layers, banned words, rows
-//! of COMPAT.md, quotes, Markdown pages, whether mutants still apply, and the reasons of ignored
-//! tests.
+//! Project checks that the compiler does not cover. They concern file headers and sizes, layers,
+//! banned words, rows of COMPAT.md, quoted transcripts, Markdown pages, outdated mutants, and the
+//! reasons given for ignored tests.
 
 mod pages;
 mod words;

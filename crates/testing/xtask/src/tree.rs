@@ -16,9 +16,10 @@ pub(crate) fn target() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| "target".into(), PathBuf::from)
 }
 
-/// Builds a command for a program that runs cargo, without the environment variables that cargo set
-/// for this package. The build script of `ring` depends on those variables. If they were kept,
-/// every crate that uses `ring` would be rebuilt whenever a developer runs cargo between two tasks.
+/// Builds a command for a program that runs cargo. The command omits the environment variables that
+/// cargo set for this package. The build script of `ring` depends on those variables. If they were
+/// passed on, every crate that uses `ring` would be rebuilt whenever a developer runs cargo between
+/// two tasks.
 pub(crate) fn command(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new(program);
     for (name, _) in std::env::vars_os() {

@@ -7,7 +7,7 @@
 
 /// The base-2 logarithm of the number of buckets per power of two.
 const PRECISION_BITS: u32 = 7;
-/// All values from this power of two upward share the last bucket: 2^38 ns is 275 s.
+/// All values from 2 to the power of this constant upward share the last bucket. 2^38 ns is 275 s.
 const VALUE_BITS_MAX: u32 = 38;
 const BUCKETS: usize = ((VALUE_BITS_MAX - PRECISION_BITS + 1) as usize) << PRECISION_BITS;
 

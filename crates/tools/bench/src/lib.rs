@@ -1,9 +1,9 @@
 //! `quorate bench`: generates load against any ZooKeeper server and measures its performance.
 //!
-//! The load generator must be cheaper than the server that it measures. It therefore sends requests
-//! from prebuilt templates, drives many connections from one epoll loop, and records latencies in
-//! histograms. It also reports its own CPU time and that of the servers. README.md describes the
-//! JSON output.
+//! The load generator must use less CPU time than the server that it measures. The generator
+//! therefore sends requests from prebuilt templates, drives many connections from one epoll loop,
+//! and records latencies in histograms. It also reports its own CPU time and that of the servers.
+//! README.md describes the JSON output.
 //!
 //! # Invariants
 //! - The load generator does not allocate per request.

@@ -28,7 +28,8 @@ pub fn measure(name: &str, load: &Load, target: &Target) -> Result<Outcome> {
     preparation.make(load, &root)?;
     preparation.close()?;
     let gathered = run(name, load, target, &root);
-    // Use a new session: one kept from the preparation could expire while the load runs.
+    // Use a new session for the cleanup. The session of the preparation could have expired while
+    // the load ran.
     let mut preparation = Preparation::connect(target)?;
     preparation.remove(&root).context("the benchmark's nodes could not be removed")?;
     preparation.close()?;

@@ -26,7 +26,7 @@ impl<T: Read + Write> Stream for T {}
 /// A session for setup and cleanup.
 pub(crate) struct Preparation {
     stream: Box<dyn Stream>,
-    /// The frames to send; `unanswered` is their number.
+    /// The queued frames. `unanswered` counts them.
     out: Vec<u8>,
     unanswered: usize,
 }

@@ -86,7 +86,7 @@ impl Target {
         fs::write(&cfg, text)?;
         let log = File::create(directory.path().join("log"))?;
         let command = command.replace("{cfg}", &cfg.display().to_string());
-        // The server replaces the shell, so the child's pid is the server's.
+        // The shell execs the server, so the child's pid is the server's pid.
         let child = Command::new("sh")
             .arg("-c")
             .arg(format!("exec {command}"))
@@ -139,8 +139,8 @@ impl Drop for Target {
             }
             thread::sleep(POLL_INTERVAL);
         }
-        // The server did not exit on SIGTERM. An error here means that it has exited in the
-        // meantime.
+        // The server did not exit on SIGTERM, so kill it. An error here means that it has exited in
+        // the meantime.
         let _ = started.child.kill();
         let _ = started.child.wait();
     }

@@ -90,9 +90,9 @@ fn a_plot_has_a_curve_per_measure_and_escapes_names() {
 /// The number of connections that each stub server has accepted.
 static OPENED: Mutex<SortedMap<SocketAddr, usize>> = Mutex::new(SortedMap::new());
 
-/// Starts a minimal stub server. It replies to the handshake, and to each request with only a
-/// header. Writes and watches fail. With `drops` it closes the connection instead of sending every
-/// hundredth reply.
+/// Starts a minimal stub server. It answers the handshake, and answers each request with only a
+/// reply header. Writes and watches fail. If `drops` is true, it closes the connection in place of
+/// every hundredth reply.
 fn stub_server(drops: bool) -> Target {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
@@ -152,7 +152,8 @@ fn write_frame(stream: &mut TcpStream, body: &[u8]) -> std::io::Result<()> {
     stream.write_all(&frame)
 }
 
-/// An unthrottled load uses all cores, which would delay a load whose timing is checked.
+/// Prevents unthrottled loads from running at the same time as loads whose timing is checked. An
+/// unthrottled load uses all cores, and would delay the others.
 static CORES: RwLock<()> = RwLock::new(());
 
 fn measure(name: &str, load: &Load, target: &Target) -> anyhow::Result<Outcome> {
@@ -226,8 +227,8 @@ fn connections_spread_over_the_hosts() {
 fn a_lost_connection_is_counted_and_opened_again() {
     let load = Load { kind: Kind::Get, seconds: 1.0, ..SHORT };
     let outcome = measure("get", &load, &stub_server(true)).unwrap();
-    // Each of the three connections is closed after at most 99 replies, and again after it is
-    // reopened.
+    // The server closes each of the three connections after at most 99 replies. It also closes the
+    // reopened connections, so more than three are lost.
     assert!(outcome.connections_lost > 3, "{}", outcome.connections_lost);
     assert!(outcome.errors["ConnectionLoss"] >= outcome.connections_lost);
     assert!(outcome.operations > 3 * 99, "{}", outcome.operations);
@@ -272,7 +273,8 @@ fn every_kind_of_load_runs_on_our_server() {
     let long = Load { kind: Kind::Children, children: 20_000, ..SHORT };
     let outcome = measure("long replies", &long, &target).unwrap();
     assert!(outcome.operations > 3 && outcome.errors.is_empty(), "{:?}", outcome.errors);
-    // Both watchers get an event for every set, except at the start and end of the measurement.
+    // Both watchers get an event for every `set` request, except at the start and end of the
+    // measurement.
     let watch = Load { kind: Kind::Watch, seconds: 1.0, ..SHORT };
     let outcome = measure("watch", &watch, &target).unwrap();
     let (events, sets) = (outcome.latency[0].count, outcome.latency[1].count);

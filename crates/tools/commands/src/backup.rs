@@ -1,9 +1,9 @@
 //! `quorate backup` and `quorate restore`: save the state of an ensemble to a file, and restore it.
 //!
-//! A backup is a snapshot in ZooKeeper's format, of the whole tree or of a subtree, so any server
-//! can start from it. It can be taken from a running ensemble, or from a data directory at any
-//! point in time that its files cover. A restore either creates a new data directory, or connects
-//! as a client and updates a subtree of a running ensemble.
+//! A backup holds the whole tree or a subtree. It is a snapshot in ZooKeeper's format, so any
+//! server can start from it. It can be taken from a running ensemble, or from a data directory at
+//! any point in time that the directory's files cover. A restore either creates a new data
+//! directory, or connects as a client and updates a subtree of a running ensemble.
 //!
 //! # Invariants
 //! - A backup file gets its final name only after it has been read back, verified and made durable.

@@ -4,8 +4,8 @@
 //! of its input. `status` queries a running member through the socket in that member's directory.
 //!
 //! # Invariants
-//! - Unless it is killed, `join` does not leave the group before the other members have received
-//!   its messages.
+//! - `join` leaves the group only after the other members have received its messages, unless it is
+//!   killed.
 
 mod join;
 

@@ -1,12 +1,12 @@
 //! `quorate inspect`: prints, checks, compares and repairs transaction logs and snapshots.
 //!
-//! It reads files written by Quorate or by ZooKeeper with the same readers as the server, so a
-//! server can start from any files that it reports as good. The output follows the format of
-//! ZooKeeper's toolkits.
+//! It reads files written by Quorate or by ZooKeeper, and uses the same readers as the server. So
+//! if `inspect` reports files as good, a server can start from them. The output follows the format
+//! of ZooKeeper's toolkits.
 //!
 //! # Invariants
-//! - Only `repair` writes to files, and only with an explicit flag that selects the repair, after
-//!   it has made a backup.
+//! - Only `repair` writes to files. It needs an explicit flag that selects the repair, and it makes
+//!   a backup first.
 
 mod backup;
 mod checksums;

@@ -1,6 +1,6 @@
 //! The commands of `quorate` that operate on a running ensemble or on its files, one module each.
 //!
-//! Each module's page states the invariants of its command.
+//! Each module's documentation states the invariants of its command.
 
 pub mod backup;
 mod connect;

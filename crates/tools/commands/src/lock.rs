@@ -5,8 +5,9 @@
 //!
 //! # Invariants
 //! - The lock is not released before the command has exited.
-//! - Unless a client deletes the lock's node, the command and all its descendants are terminated
-//!   before the ensemble can grant the lock to the next holder, even if this process is killed.
+//! - The command and all its descendants are terminated before the ensemble can grant the lock to
+//!   the next holder, even if this process is killed. This guarantee does not apply if a client
+//!   deletes the lock's node.
 
 mod child;
 mod held;
@@ -65,7 +66,8 @@ struct LockTarget {
     /// Use the znode layout of this client library, to interoperate with programs that use it
     #[arg(long, value_enum, default_value_t)]
     layout: LayoutName,
-    /// The name that other contenders see for this process [default: the host name and process ID]
+    /// The name under which other contenders see this process [default: the host name and process
+    /// ID]
     #[arg(long, value_name = "TEXT")]
     owner: Option<String>,
     #[command(flatten)]

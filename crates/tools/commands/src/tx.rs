@@ -93,7 +93,7 @@ enum Command {
         #[command(flatten)]
         place: TxTarget,
     },
-    /// Make a server retry a stuck confirm or cancel call, with its full number of retries
+    /// Make a server retry a stuck confirm or cancel call, with its retry count reset
     Retry(Stuck),
     /// Stop retrying a stuck confirm or cancel call, and continue with the next step
     GiveUp(Stuck),
@@ -115,11 +115,12 @@ enum Resolution {
     Commit,
     /// Roll back its prepared branches
     Abort,
-    /// Roll back a branch that a client prepared a second time, after the commit
+    /// Roll back a branch that a client prepared again after the transaction had committed
     Discard,
     /// Delete its report
     Seen,
-    /// Delete its record, because the database server that it refers to is permanently lost
+    /// Delete the transaction's record, because a database server named in the record is
+    /// permanently lost
     Forget,
 }
 

@@ -40,11 +40,12 @@ pub(crate) struct Script {
     pub(crate) systems: Vec<String>,
     /// The seed, in decimal digits. It can exceed the range of JavaScript's numbers.
     pub(crate) seed: String,
-    /// The commands in order of time, each with its time first, such as `2500000 crash leader`.
+    /// The commands in order of time. Each begins with its time, as in `2500000 crash leader`.
     pub(crate) commands: Vec<String>,
     /// When the run ends.
     pub(crate) until: u64,
-    /// The hash of the run when the link was made. Another hash now causes a warning.
+    /// The hash that the run had when the link was made. If the run now has a different hash, the
+    /// response has a warning.
     pub(crate) check: Option<String>,
 }
 
@@ -87,7 +88,7 @@ pub(crate) struct Catalog {
     pub(crate) systems: Vec<SystemSummary>,
     /// The lessons, in the suggested order.
     pub(crate) lessons: Vec<LessonSummary>,
-    /// The latest end of a run.
+    /// The maximum end time of a run.
     pub(crate) until_max: u64,
     /// The largest number of commands in a script.
     pub(crate) commands_max: usize,
@@ -112,7 +113,7 @@ pub(crate) struct SystemSummary {
     pub(crate) settings: &'static [Setting],
     /// The commands with which a new sandbox opens.
     pub(crate) commands: &'static [&'static str],
-    /// When a new sandbox's run ends, and by how much to extend a run at its end.
+    /// The initial length of a run in a new sandbox. The page also extends a run by this much.
     pub(crate) until: u64,
 }
 

@@ -73,8 +73,8 @@ impl Bench {
         self.violation.is_some() || self.is_exhausted()
     }
 
-    /// Runs until a time, or to the end of the microsecond in which `is_done` first holds. Returns
-    /// whether `is_done` held.
+    /// Runs until the time `until`. If `is_done` returns true earlier, stops at the end of that
+    /// microsecond. Returns whether `is_done` returned true.
     pub(crate) fn run(&mut self, mut until: u64, is_done: &dyn Fn(&Bench) -> bool) -> bool {
         let mut has_held = false;
         loop {
@@ -138,7 +138,8 @@ impl Bench {
         let tone = |at: &usize| recorder.state(*at).map_or(Tone::Down, |state| state.tone);
         let servers = || (0..members.len()).filter(|at| members[*at].kind == ActorKind::Server);
         let running = || servers().filter(|at| tone(at) != Tone::Down);
-        // A leader that was replaced may not know that yet, and then changes its state no more.
+        // A replaced leader may still consider itself the leader, and its state then stops
+        // changing. So among several leaders, pick the one whose state changed last.
         let changed = |at: &usize| members[*at].states.last().map(|(since, _)| *since);
         let leader = running().filter(|at| tone(at) == Tone::Leading).max_by_key(changed);
         let leader = leader.or_else(|| running().next());
@@ -193,7 +194,7 @@ impl Bench {
         [verdicts::of_invariants(self.definition.invariants, self.violation.as_ref()), history]
     }
 
-    /// Says so if a limit has ended the run.
+    /// A warning, if the run ended because it reached a limit.
     pub(crate) fn warning(&self) -> Option<String> {
         let (title, seconds) = (self.definition.summary.title, self.now / 1_000_000);
         self.is_exhausted().then(|| format!("The run of {title} ends after {seconds} s, because it has reached the limit of events."))

@@ -4,7 +4,8 @@ use crate::recording::{Argument, Control};
 use sorted::StableSort;
 use std::time::Duration;
 
-/// A command whose arguments have the right number and form. Its members may not exist.
+/// A command whose arguments have the right number and form. The members that it names have not
+/// been looked up yet, and may not exist.
 #[derive(Clone, Debug)]
 pub(crate) struct Instruction {
     pub(crate) control: Control,
@@ -19,7 +20,7 @@ pub(crate) struct Order {
     pub(crate) members: Vec<usize>,
     /// The arguments that name several servers, in order.
     pub(crate) groups: Vec<Vec<usize>>,
-    /// The argument that is a number or a duration. No command has two.
+    /// The argument that is a number or a duration. A command has at most one such argument.
     pub(crate) number: u64,
     pub(crate) path: String,
 }
@@ -49,7 +50,8 @@ impl Instruction {
         Ok(Instruction { control: *control, words })
     }
 
-    /// Looks up the members with `find`, which gets a word and the kind of member that it must name.
+    /// Looks up the members by calling `find` with each word and the kind of member that the word
+    /// must name.
     pub(crate) fn resolve(
         &self,
         find: &dyn Fn(&str, Argument) -> Result<usize, String>,
@@ -99,7 +101,7 @@ impl Argument {
     }
 }
 
-/// The start of a text from a link, in quotes, for a message.
+/// Shortens a text from a link and puts it in quotes, for use in a message.
 pub(crate) fn quoted(text: &str) -> String {
     let start = &text[..text.floor_char_boundary(40)];
     format!("“{start}{}”", if start.len() < text.len() { "…" } else { "" })

@@ -11,8 +11,9 @@
 //! expect old is down                    fails the lesson unless a fact holds
 //! ```
 //!
-//! [`fact`] lists the facts. In a lesson with two systems, a fact begins with `left` or `right`, and
-//! only `wait` advances the time. A lesson whose facts do not hold fails to open, and fails a test.
+//! [`fact`] lists the facts. In a lesson with two systems, a fact begins with `left` or `right`,
+//! and only `wait` advances the time. If one of a lesson's facts does not hold, the lesson cannot
+//! be opened, and a test fails.
 
 mod fact;
 
@@ -25,7 +26,7 @@ use sorted::SortedMap;
 
 pub(crate) static FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/lessons.rs"));
 
-/// How long `until` waits, in microseconds.
+/// How long a lesson's `until` line waits for its fact, in microseconds.
 const PATIENCE: u64 = 60_000_000;
 
 #[derive(Debug)]
@@ -37,7 +38,7 @@ pub(crate) struct Lesson {
     body: &'static str,
 }
 
-/// All lessons. A file's name is its place in the order, a dash, and its id.
+/// All lessons. A lesson's file name consists of its position in the list, a dash, and its id.
 pub(crate) fn all() -> Result<Vec<Lesson>, String> {
     FILES
         .iter()
@@ -127,7 +128,8 @@ impl LessonRun {
         match self.chapters.last_mut().filter(|_| continues) {
             Some(chapter) => chapter.caption.extend([" ", text]),
             None => {
-                // A chapter's end must show none of the next chapter's commands.
+                // Advance the time, so that the new chapter's commands do not appear at the end of
+                // the previous chapter.
                 self.advance(self.now + 1);
                 self.chapters.push(Chapter {
                     start: self.now,
@@ -188,7 +190,8 @@ impl LessonRun {
         let mut holders = members
             .filter(|(at, _)| recorder.state(*at).is_some_and(|it| it.role == role))
             .map(|(_, it)| &it.id);
-        // A server can get a second name, such as `new`, if no unnamed one has the role.
+        // Prefer a server that has no name yet. If all servers with the role already have a name,
+        // one of them gets a second name, such as `new`.
         let id = holders
             .clone()
             .find(|id| !self.names.values().any(|it| it == *id))
@@ -201,7 +204,8 @@ impl LessonRun {
         let id = |word: &str| self.names.get(word).map_or(word, String::as_str).to_owned();
         let word = |word: &str| word.split(',').map(id).collect::<Vec<_>>().join(",");
         let text = text.split(' ').map(word).collect::<Vec<_>>().join(" ");
-        // A request must follow the replies before it in real time.
+        // Advance the time, so that the history shows this request strictly after the earlier
+        // replies.
         self.advance(self.now + 1);
         for bench in &mut self.benches {
             bench.perform(&text);

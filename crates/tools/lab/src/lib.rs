@@ -4,9 +4,10 @@
 //! handler, and the static site calls it as WebAssembly. [`PAGES`] are the files of the page.
 //!
 //! A *script* names one or two systems, a seed and timed commands. A `Bench` runs one system, and a
-//! `Recorder` turns the system's trace into a *recording*, which the page plays in any direction.
-//! To branch, the page sends a changed script, and the run starts over. A *lesson* is a file in
-//! `lessons` that produces a script, with captions and the facts that the captions claim.
+//! `Recorder` turns the system's trace into a *recording*, which the page plays forwards or
+//! backwards. When the reader changes a run, the page sends a changed script, and the run starts
+//! over. A *lesson* is a file in `lessons` that produces a script. A lesson also has captions, and
+//! *facts*: conditions that are checked to verify the captions.
 //!
 //! # Invariants
 //!

@@ -25,12 +25,14 @@ pub(crate) struct Recorder {
     pub(crate) recording: Recording,
     /// The simulated time at which the run starts.
     pub(crate) origin: Time,
-    /// The reads and writes of the register, as operation, whether it is a write, and value.
+    /// The reads and writes of the register. Each has the index of its operation, whether it is a
+    /// write, and the value.
     pub(crate) accesses: Vec<(usize, bool, u64)>,
     tables: Tables,
-    /// For each write in flight, its messages.
+    /// The messages in flight: for each `Sent` event's id, the indexes of its messages in the
+    /// recording.
     in_flight: SortedMap<u64, Range<usize>>,
-    /// The number of blocks on each blocked link.
+    /// For each blocked link, the number of blocks that have not been undone yet.
     blocks: SortedMap<(usize, usize), u32>,
     /// The number of recorded items other than messages.
     items: usize,
@@ -43,8 +45,8 @@ pub(crate) fn trace(recorder: &Shared) -> Trace {
 }
 
 impl Recorder {
-    /// A simulated time as a time of the recording. Rounding up makes sure that a run until a time
-    /// of the recording includes everything that is recorded with that time.
+    /// Converts a simulated time to a time of the recording, in microseconds. It rounds up, so that
+    /// a run until time T includes every event that is recorded with time T.
     pub(crate) fn micros(&self, now: Time) -> u64 {
         now.0.saturating_sub(self.origin.0).div_ceil(1_000)
     }
@@ -118,7 +120,7 @@ impl Recorder {
         (operation, value)
     }
 
-    /// Records the result of an operation, unless it has one.
+    /// Records the result of an operation, unless the operation already has a result.
     pub(crate) fn complete(&mut self, now: Time, operation: usize, outcome: Outcome, result: &str) {
         let at = self.micros(now);
         let operation = &mut self.recording.operations[operation];
@@ -128,7 +130,7 @@ impl Recorder {
         }
     }
 
-    /// Records that a read has returned a value, unless it has a result.
+    /// Records that a read has returned a value, unless the read already has a result.
     pub(crate) fn complete_read(&mut self, now: Time, operation: usize, value: u64) {
         if self.recording.operations[operation].returned.is_none() {
             self.accesses.push((operation, false, value));
@@ -167,7 +169,8 @@ impl Recorder {
         }
     }
 
-    /// A member, which is added with the ones before it if the trace has not shown it yet.
+    /// The member with this index. If the recording does not have it yet, adds it and any missing
+    /// members with lower indexes.
     pub(crate) fn actor(&mut self, member: usize) -> &mut Actor {
         let members = &mut self.recording.members;
         members.extend((members.len() + 1..=member + 1).map(|number| Actor {

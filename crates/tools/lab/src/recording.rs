@@ -34,8 +34,8 @@ pub(crate) struct Recording {
     pub(crate) kinds: Vec<Kind>,
     /// Commands, faults, and what the members reported.
     pub(crate) notes: Vec<Note>,
-    /// The time of each change in the network, with all links that are blocked from then on, as
-    /// sender and receiver.
+    /// One entry for each change in the network: its time, and all links that are blocked from then
+    /// on. A link is a pair of sender and receiver.
     pub(crate) blocked: Vec<(u64, Vec<(usize, usize)>)>,
     /// The time and the member of each disk sync.
     pub(crate) syncs: Vec<(u64, usize)>,
@@ -46,13 +46,14 @@ pub(crate) struct Recording {
     pub(crate) operations: Vec<Operation>,
     /// The protocol's invariants.
     pub(crate) invariants: Vec<Verdict>,
-    /// The consistency models of the clients' reads and writes; empty if the system has no reads.
+    /// The verdict of each consistency model on the clients' reads and writes; empty if the system
+    /// has no reads.
     pub(crate) consistency: Vec<Verdict>,
 }
 
 impl Recording {
-    /// Mixes what happened into a hash. It is the same on every platform, and does not depend on the
-    /// wording of explanations.
+    /// Mixes the events of a recording into a hash. The result is the same on every platform, and
+    /// does not depend on the wording of explanations.
     pub(crate) fn add_to_hash(hash: u64, recording: &Recording) -> u64 {
         let messages = recording.messages.iter().flat_map(|it| {
             [it.from as u64, it.to as u64, it.sent, it.ended.unwrap_or(0), it.content as u64]
@@ -115,7 +116,8 @@ pub(crate) struct Actor {
     pub(crate) kind: ActorKind,
     /// The time of each change, with an index into `states`. The first entry may be later than 0.
     pub(crate) states: Vec<(u64, usize)>,
-    /// When its next timer was set, and when that timer is due; `null` while it has no timer.
+    /// One pair of times for each timer that the member has set: when it was set, and when it is
+    /// due. The due time is `null` while the member has no timer.
     pub(crate) timers: Vec<(u64, Option<u64>)>,
 }
 
@@ -179,7 +181,7 @@ pub(crate) struct Entry {
     pub(crate) position: String,
     /// Its content, such as `x=3`.
     pub(crate) text: String,
-    /// How far the entry has come on this member.
+    /// The progress of the entry on this member.
     pub(crate) stage: Stage,
 }
 
@@ -209,8 +211,8 @@ pub(crate) struct Message {
     pub(crate) to: usize,
     /// When it was sent.
     pub(crate) sent: u64,
-    /// When it arrived or was lost; `null` if it is still in flight at the end of the run. A message
-    /// that the network drops at once ends when it is sent.
+    /// When it arrived or was lost; `null` if it is still in flight at the end of the run. If the
+    /// network drops a message at once, this equals the time at which it was sent.
     pub(crate) ended: Option<u64>,
     /// Whether it was lost.
     pub(crate) is_lost: bool,
@@ -237,7 +239,7 @@ pub(crate) struct Kind {
     pub(crate) name: &'static str,
     /// One sentence about its purpose.
     pub(crate) about: &'static str,
-    /// Whether members also send it when nothing happens, as they do heartbeats.
+    /// Whether members send this kind of message even when idle, like a heartbeat.
     pub(crate) is_routine: bool,
 }
 
@@ -260,7 +262,7 @@ pub(crate) struct Note {
 #[cfg_attr(test, derive(ts_rs::TS))]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum NoteKind {
-    /// A command of the script, or a fault of a seed.
+    /// A command of the script, or a fault that the simulator injected for a replayed seed.
     Command,
     /// A command that had no effect; the text says why.
     Refused,
@@ -317,7 +319,7 @@ pub(crate) struct Verdict {
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(test, derive(ts_rs::TS))]
 pub(crate) struct Evidence {
-    /// The property holds before this time.
+    /// The time of the violation. The property holds until then.
     pub(crate) at: u64,
     /// Why the property does not hold.
     pub(crate) text: String,

@@ -10,7 +10,7 @@ use crate::systems::replay;
 /// The version of the link format.
 pub(crate) const VERSION: u32 = 1;
 
-/// The fragment of the link that shows a seed of `quorate sim`.
+/// The URL fragment that makes the page replay a seed of `quorate sim`.
 #[must_use]
 pub fn replay_link(replay: &sim::Replay) -> String {
     let system = replay::describe(replay).replace(' ', "+").replace('=', "%3D");

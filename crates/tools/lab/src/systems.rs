@@ -20,7 +20,7 @@ use sim_kit::{Command, Violation};
 use sorted::SortedMap;
 use std::time::Duration;
 
-/// All systems, in the order of the page.
+/// All systems, in the order in which the page lists them.
 pub(crate) static ALL: [Definition; 13] = [
     ensemble::ZAB,
     ensemble::RAFT,
@@ -50,7 +50,8 @@ pub(crate) trait System {
     /// The commands that it accepts.
     fn controls(&self) -> Vec<Control>;
 
-    /// Performs a command of its own. Returns `false` to leave the command to [`faults::perform`].
+    /// Performs a command that is specific to this system. Returns `false` to leave the command to
+    /// [`faults::perform`].
     fn perform(&mut self, order: &Order) -> Result<bool, Stop>;
 
     /// Whether a write could succeed now; `None` if the system does not measure that.
@@ -139,7 +140,7 @@ const fn control(
 const CLIENT: (&str, Argument) = ("Client", Argument::Client);
 const SERVER: (&str, Argument) = ("Server", Argument::Server);
 
-/// The heading of the commands that clients or applications give.
+/// The heading under which the page lists the commands of clients and applications.
 const REQUESTS: &str = "Requests";
 
 /// The round trip between two servers, in microseconds.
@@ -151,7 +152,8 @@ fn packet_net() -> PacketNet {
     PacketNet { delay: sim::sandbox::LATENCY - jitter / 2, jitter, ..PacketNet::default() }
 }
 
-/// Implements the methods of [`System`] that only call the [`sim_kit::Simulation`] in a field.
+/// Implements the methods of [`System`] that simply delegate to the [`sim_kit::Simulation`] in
+/// `$field`.
 macro_rules! simulated_by {
     ($field:ident) => {
         fn now(&self) -> base::Time {

@@ -28,7 +28,8 @@ fn run(system: &str, until_ms: u64, commands: &[(u64, &str)]) -> Playback {
 #[test]
 fn the_page_has_the_types_of_the_json() {
     fn declare<T: TS>() -> String {
-        // Times stay far below 2^53, and JSON has no other integers than JavaScript's numbers.
+        // Declare 64-bit integers as `number`: JavaScript parses all JSON integers as numbers, and
+        // times stay far below 2^53.
         format!(
             "\n{}export {}\n",
             T::docs().unwrap_or_default(),

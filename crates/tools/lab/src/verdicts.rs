@@ -11,12 +11,12 @@ use sorted::StableSort;
 pub(crate) struct Invariant {
     pub(crate) name: &'static str,
     pub(crate) about: &'static str,
-    /// The beginnings of the simulator's rules that belong to it.
+    /// A simulator's rule belongs to this invariant if it starts with one of these prefixes.
     pub(crate) rules: &'static [&'static str],
 }
 
-/// The verdicts on these invariants, given the violation that ended the run. A violated rule that
-/// belongs to none of them gets a verdict of its own.
+/// The verdicts on these invariants, given the violation that ended the run. If the violated rule
+/// belongs to none of the invariants, it gets a verdict of its own.
 pub(crate) fn of_invariants(
     invariants: &[Invariant],
     ended: Option<&(u64, Violation)>,
@@ -86,7 +86,8 @@ pub(crate) fn of_history(recorder: &Recorder) -> Vec<Verdict> {
                 violation(model, &calls)?.into_iter().map(|call| indexes[call]).collect::<Vec<_>>(),
             )
         };
-        // Later results only add constraints, so a violation is permanent.
+        // A binary search finds the first violation: later results only add constraints, so a
+        // violated history stays violated.
         let first = times.get(times.partition_point(|at| proof(*at).is_none())).copied();
         let violation = first.and_then(|at| {
             let proof = proof(at)?;
@@ -107,7 +108,8 @@ pub(crate) fn of_history(recorder: &Recorder) -> Vec<Verdict> {
     MODELS.into_iter().map(verdict).collect()
 }
 
-/// The history as the clients know it at a time, and the operation of each call.
+/// The history as the clients know it at time `at`. Also returns the index of each call's
+/// operation.
 fn calls(recorder: &Recorder, at: u64) -> (Vec<usize>, Vec<RegisterCall>) {
     let call = |&(index, is_write, value): &(usize, bool, u64)| {
         let it = &recorder.recording.operations[index];

@@ -189,7 +189,8 @@ fn user_in(passwd: &str, name: &str) -> Option<User> {
     Some(User { id: fields.next()?.parse().ok()?, group: fields.next()?.parse().ok()? })
 }
 
-/// Makes `user` the owner of the directories, and returns this same command to run as that user.
+/// Makes `user` the owner of the directories. Returns a command that runs this process's command
+/// line again as that user.
 fn as_user(user: User, places: &Directories) -> io::Result<Command> {
     let is_configured = places.config.join("zoo.cfg").exists(); // perhaps on a read-only volume
     let config = Some(&places.config).filter(|_| !is_configured);

@@ -23,7 +23,8 @@ pub(crate) struct Arguments {
     /// Port on 127.0.0.1; 0 for any free port
     #[arg(long, default_value_t = PORT)]
     port: u16,
-    /// Also accept this name in the Host and Origin headers, as a reverse proxy needs; may be repeated
+    /// Also accept this name in the Host and Origin headers, for use behind a reverse proxy; may be
+    /// repeated
     #[arg(long, value_name = "NAME")]
     allow_host: Vec<String>,
 }
@@ -66,7 +67,8 @@ fn serve(arguments: &Arguments, fragment: &str) -> ExitCode {
             .open(port, routes)
             .map_err(|error| format!("{error}; choose another with --port"))?;
         println!("The laboratory is at http://{address}/{fragment}\nPress Ctrl-C to stop it.");
-        // A script that captures the output wants the address, not a window.
+        // Open a browser only from a terminal. A script that captures the output just needs the
+        // address.
         if !fragment.is_empty() && std::io::stdout().is_terminal() {
             open_browser(&format!("http://{address}/{fragment}"));
         }
@@ -91,7 +93,8 @@ async fn answer(body: Body) -> Response {
     let Ok(request) = web::collect(body, lab::REQUEST_BYTES_MAX, Port::IDLE_MAX).await else {
         return respond(StatusCode::PAYLOAD_TOO_LARGE, "json", lab::too_long());
     };
-    // A failed assertion of the production code is a finding, and must not look like a network error.
+    // Catch panics. A failed assertion in the production code is a bug to report, and must not look
+    // like a network error.
     match web::blocking(move || catch_unwind(|| lab::respond(&request)).ok()).await {
         Some(response) => respond(StatusCode::OK, "json", response),
         None => {

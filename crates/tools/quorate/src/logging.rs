@@ -159,7 +159,8 @@ fn filter(level: Option<&str>) -> Result<Targets, String> {
         (None, None) => ("default", "info"),
     };
     for word in targets_without_level(level) {
-        // Otherwise a misspelled level, such as `warning`, would silently hide the whole log.
+        // Without this warning, a misspelled level such as `warning` would silently hide the whole
+        // log.
         eprintln!(
             "warning: {source}: {word:?} is not a log level, so it selects a log target; the \
              levels are error, warn, info, debug and trace"
@@ -175,8 +176,8 @@ fn filter(level: Option<&str>) -> Result<Targets, String> {
 /// Parses a list such as `warn,server=debug`. A target without a level logs everything.
 fn parse_filter(list: &str) -> Result<Targets, ParseError> {
     let directives = list.split(',').map(|it| it.trim().trim_end_matches('='));
-    // The message about lost lines is logged regardless of the filter. So is the audit log, which
-    // is enabled separately.
+    // Always log the message about lost lines, regardless of the filter. The same applies to the
+    // audit log, which has its own setting.
     let all = directives.filter(|it| !it.is_empty()).chain([OWN_LINES, AUDIT_LINES]);
     all.collect::<Vec<_>>().join(",").parse()
 }
@@ -207,8 +208,8 @@ pub(crate) fn to_stderr(level: Option<&str>, command: impl FnOnce() -> ExitCode)
     end
 }
 
-/// Writes the reason for exiting to stderr, after all queued log lines, and also to the log file if
-/// there is one.
+/// Writes the reason for exiting to stderr, after all queued log lines. If there is a log file,
+/// writes the reason there too.
 pub(crate) fn say(text: &str) {
     let text = format!("quorate: {text}\n");
     match OUTPUTS.get() {

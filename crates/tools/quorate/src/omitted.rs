@@ -1,5 +1,5 @@
-//! The placeholder for a command whose Cargo feature is disabled. It names the feature, whereas the
-//! parser would only report an unknown command.
+//! The placeholder for a command whose Cargo feature is disabled. It tells the user which feature
+//! is missing. Without it, the parser would only report an unknown command.
 
 use clap::Args;
 use std::ffi::OsString;

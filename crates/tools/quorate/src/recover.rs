@@ -11,9 +11,9 @@ use std::process::ExitCode;
 
 /// Start a new ensemble from a stopped server's data, after the quorum has been permanently lost.
 ///
-/// Writes that only the lost members had stored are lost. The command shows the state of this
-/// server's data, and asks for confirmation before it changes anything. Afterwards this server is
-/// the only voter.
+/// A write is lost if it was stored only on the members that are gone. The command shows the state
+/// of this server's data, and asks for confirmation before it changes anything. Afterwards this
+/// server is the only voter.
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Arguments {

@@ -148,7 +148,8 @@ fn serve(arguments: &Arguments, loaded: Loaded) -> ExitCode {
     let options = Options { workers: arguments.workers, version };
     let started = match signals.wait_beside(recover(config, options)) {
         Ok(signal) => {
-            // The next startup resumes from any changes that this one has made on disk.
+            // Exiting during recovery is safe: the next startup can recover from whatever the
+            // interrupted recovery has left on disk.
             tracing::info!(signal, "received a stop signal during startup");
             logging::flush();
             std::process::exit(0);
@@ -193,9 +194,9 @@ fn initial_configuration(arguments: &Arguments) -> String {
     properties::without_secrets(&std::fs::read(file).unwrap_or_default())
 }
 
-/// Loads the data on a separate thread. With a lot of data this takes a long time, during which a
-/// signal must still stop the process. The kernel does not apply default signal actions to PID 1 of
-/// a container.
+/// Loads the data on a separate thread, so that the main thread can handle a stop signal during a
+/// long load. The signal needs a handler, because the kernel does not apply default signal actions
+/// to PID 1 of a container.
 async fn recover(config: Config, options: Options) -> Result<Recovered<StdDisk>, StartError> {
     let (done, server) = tokio::sync::oneshot::channel();
     let thread = std::thread::Builder::new().name("start".to_owned());

@@ -17,12 +17,13 @@ pub(crate) struct Signals {
     terminate: Signal,
     interrupt: Signal,
     hangup: Option<Signal>,
-    /// Whether a wait ends on SIGHUP.
+    /// Whether waiting for a signal also returns on SIGHUP.
     pub(crate) reports_hangup: bool,
 }
 
 impl Signals {
-    /// Installs the signal handlers; the one for SIGHUP only if there are log files.
+    /// Installs the signal handlers. The handler for SIGHUP is installed only if there are log
+    /// files.
     ///
     /// # Errors
     /// If the handlers cannot be installed.

@@ -24,15 +24,16 @@ pub(crate) struct Arguments {
     /// HTTP API of a transaction server, such as http://127.0.0.1:8700
     #[arg(long, value_name = "URL", group = "shown")]
     tx: Option<String>,
-    /// Let users change what their ACLs and tokens allow
+    /// Let users make changes, as far as their ACLs and tokens allow
     #[arg(long)]
     allow_writes: bool,
-    /// Address to listen on; beyond loopback it needs --token-file or --tls-client-ca
+    /// Address to listen on; a non-loopback address requires --token-file or --tls-client-ca
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:8198")]
     http: SocketAddr,
     #[command(flatten)]
     protection: PortFlags,
-    /// ZooKeeper client properties file, for TLS to the servers; all users share an identity in it
+    /// ZooKeeper client properties file, for TLS to the servers; a certificate or login in it is
+    /// shared by all users
     #[arg(long, value_name = "FILE", requires = "server")]
     client_configuration: Option<PathBuf>,
     /// PEM file with the CAs to trust for --agent and --tx [default: those of the system]
@@ -55,7 +56,8 @@ pub(crate) fn run(arguments: &Arguments) -> ExitCode {
 impl Arguments {
     fn serve(&self) -> Result<(), Box<dyn Error>> {
         let (speaks, mut access) = self.protection.open()?;
-        // The page must load without a token in order to ask for one, so the console checks it.
+        // The console, not the HTTP server, checks the tokens. The reason is that the page must
+        // load without a token, so that it can ask the user for one.
         let tokens = access.tokens.take();
         access.has_acl = tokens.is_some();
         let needs_certificate = matches!(&speaks, Speaks::Tls(it) if it.needs_client_certificate());

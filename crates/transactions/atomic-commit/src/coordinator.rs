@@ -22,7 +22,7 @@ enum Phase {
     /// These participants have not voted yet.
     Voting(SortedSet<NodeId>),
     /// In three-phase commit: these participants have not acknowledged `PreCommit`, so they may not
-    /// know that all have voted yes.
+    /// know that all participants have voted yes.
     PreCommitting(SortedSet<NodeId>),
     /// An outcome was proposed to the ensemble.
     Proposing(Outcome),
@@ -95,7 +95,8 @@ impl Coordinator {
             (Phase::Asking | Phase::PreCommitting(_), Message::Decision(outcome)) => {
                 self.settle(now, outcome, out);
             }
-            // The restarted coordinator knows no more than a participant that is in doubt.
+            // The restarted coordinator does not know the outcome either, so it responds like a
+            // participant that is in doubt.
             (Phase::Asking, Message::Inquiry) => {
                 send([from], Message::Tells(Stage::Prepared), Lsn::ZERO, out);
             }
@@ -157,8 +158,9 @@ impl Coordinator {
         self.wait(now);
     }
 
-    /// Ends the protocol after all participants have committed. Forgetting the commit is now safe:
-    /// no participant will ask again, so none can wrongly be given a presumed abort.
+    /// Ends the protocol after all participants have committed. The coordinator can now safely
+    /// forget the commit. Without a record it would answer an inquiry with "abort", but no
+    /// participant will ask again.
     fn end(&mut self, out: &mut Vec<Output>) {
         if self.config.protocol != Protocol::Replicated {
             self.journal.write(Record::Ended, out);
@@ -171,8 +173,8 @@ impl Coordinator {
         match &self.phase {
             Phase::Idle | Phase::Ended(_) => self.deadline = None,
             Phase::Voting(_) => self.decide(now, Outcome::Abort, out),
-            // The participants that have not acknowledged `PreCommit` did vote yes, so commit. They
-            // learn the outcome when they recover.
+            // Commit, although some participants have not acknowledged `PreCommit`: they did vote
+            // yes. They learn the outcome when they recover.
             Phase::PreCommitting(_) => self.settle(now, Outcome::Commit, out),
             Phase::Proposing(outcome) => {
                 out.push(Output::Propose(*outcome));

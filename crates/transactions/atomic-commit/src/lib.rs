@@ -24,18 +24,18 @@
 //!
 //! - **Disk.** Write each record in place of the previous one, and report `Durable` after the
 //!   fsync. At startup, pass the record on disk to `recover`.
-//! - **Messages.** Hold each message back until the record that it names in `after` is durable.
+//! - **Messages.** Do not send a message until the record named in its `after` field is durable.
 //!   Messages may be lost, duplicated and reordered.
 //! - **The ensemble.** [`Output::Propose`] is a compare-and-set that only the first proposer wins,
 //!   such as creating a znode. Whichever value the ensemble holds afterwards is the outcome; report
 //!   that value with `Chosen`. A proposal that is not acknowledged may still be chosen, so no
 //!   outcome is announced before `Chosen`.
-//! - **A lost disk.** Never recover a `TwoPhase` coordinator without its disk: it would report its
-//!   commits as aborts.
+//! - **A lost disk.** Never recover a `TwoPhase` coordinator without its disk: it would report
+//!   committed transactions as aborted.
 //!
 //! # Real databases
 //! Real databases only vote and execute decisions. For them, [`manager`] implements the replicated
-//! protocol from the coordinator's side alone, and [`sweep`] decides what to do with the prepared
+//! protocol entirely on the coordinator's side. [`sweep`] decides what to do with the prepared
 //! branches that a coordinator has left behind.
 //!
 //! Sources: Gray, "Notes on data base operating systems", 1978; Mohan, Lindsay, Obermarck,

@@ -7,8 +7,9 @@
 //! the branches that were left behind: see [`crate::sweep`].
 //!
 //! # How to host it
-//! Perform every [`Order`], and report its result as a [`Fact`]. A branch gets one order at a time.
-//! An order that gets no response must time out and be reported as [`Fact::Unclear`].
+//! The host must perform every [`Order`] (a command from the manager), and report its result as a
+//! [`Fact`]. A branch has at most one command in flight. A command that gets no response must time
+//! out and be reported as [`Fact::Unclear`].
 //!
 //! # Guarantees
 //! - No branch commits before the ensemble has the record, unless it is the only branch that has
@@ -38,9 +39,9 @@ pub enum Fact {
     Prepared(Branch),
     /// The branch cannot commit: its work is lost, or the database rejects it.
     Refused(Branch),
-    /// The branch has committed or rolled back as ordered, and holds no locks.
+    /// The branch has committed or rolled back as instructed, and holds no locks.
     Finished(Branch),
-    /// It is unknown whether the database executed the order.
+    /// It is unknown whether the database executed the command.
     Unclear(Branch),
     /// The ensemble has stored the record.
     Recorded,
@@ -50,7 +51,7 @@ pub enum Fact {
     RecordUnclear,
     /// The ensemble no longer accepts records from this process.
     Fenced,
-    /// The ensemble has a record with this outcome, written by any process.
+    /// The ensemble has a record with this outcome. Any process may have written the record.
     Found(Outcome),
     /// The ensemble has no record, and will never have one.
     Absent,
@@ -129,7 +130,7 @@ pub struct Manager {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 struct Part {
-    /// An order is in flight.
+    /// A command for this branch is in flight.
     is_busy: bool,
     has_written: bool,
     /// The outcome has been sent to the branch.
@@ -240,10 +241,11 @@ impl Manager {
         }
     }
 
-    /// Advances to the next phase, once no order is in flight and no branch has failed.
+    /// Advances to the next phase, once no command is in flight and no branch has failed.
     fn advance(&mut self, now: Time, out: &mut Vec<Order>) {
         match self.phase {
-            // The host may report the responses of the branches before it reports the timer.
+            // Check the deadline here too: after it has passed, the host may report the responses
+            // of the branches before it reports the timer.
             Phase::Asking | Phase::Voting | Phase::Clearing(_) if now >= self.until => {
                 self.abort(now, Why::Late, out);
             }
@@ -273,7 +275,7 @@ impl Manager {
         }
     }
 
-    /// Fixes the outcome, and sends it to all branches that have no order in flight.
+    /// Makes the outcome final, and sends it to all branches that have no command in flight.
     fn finish(&mut self, now: Time, outcome: Outcome, answer: Answer, out: &mut Vec<Order>) {
         self.phase = Phase::Finishing(outcome, answer);
         self.is_aborted = outcome == Outcome::Abort;
@@ -326,7 +328,7 @@ impl Manager {
         self.finish(now, Outcome::Abort, Answer::Aborted(why), out);
     }
 
-    /// Handles the result of a branch's order. The branch can then take the next order.
+    /// Handles the result of a branch's command. The branch can then accept the next command.
     fn branch_responded(&mut self, now: Time, fact: Fact, branch: Branch, out: &mut Vec<Order>) {
         self.parts[branch].is_busy = false;
         match (self.phase, fact) {
@@ -338,8 +340,8 @@ impl Manager {
                     self.answer_early(out);
                     self.wait(now);
                 } else {
-                    // The outcome was fixed while this branch had an order in flight. That order
-                    // has now completed, so send the outcome.
+                    // The outcome was decided while this branch had a command in flight. That
+                    // command has now completed, so send the outcome.
                     self.tell(branch, outcome, out);
                 }
             }
@@ -491,5 +493,5 @@ impl Machine for Manager {
 
 /// The initial and the maximum delay before a retry.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
-/// How long the client waits for the branches after the outcome is fixed.
+/// How long the client waits for the branches after the outcome is decided.
 const PATIENCE: Duration = Duration::from_secs(1);

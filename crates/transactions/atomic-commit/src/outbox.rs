@@ -3,7 +3,7 @@
 use crate::contract::{Message, Output, Record};
 use base::{Lsn, NodeId};
 
-/// Numbers the records that a process writes between its start and its end.
+/// Numbers the records that a process writes. The numbering starts over when the process restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Journal {
     last: Lsn,

@@ -16,7 +16,8 @@ pub struct Participant {
     journal: Journal,
     search: Search,
     /// Whether the participant has restarted. The other processes may have decided while it was
-    /// down, so it assumes that no decision exists only if all of them confirm that.
+    /// down. So a restarted participant needs a response from all of them before it may conclude
+    /// that nothing was decided.
     was_away: bool,
     /// The number of inquiries that did not yield the outcome.
     tries: u32,
@@ -119,8 +120,8 @@ impl Participant {
         }
     }
 
-    /// Applies the outcome. A second, different outcome is ignored: it indicates a protocol
-    /// failure, and undoing the first would only spread the damage.
+    /// Applies the outcome. If a different outcome arrives later, it is ignored: it indicates a
+    /// protocol failure, and undoing the first outcome would only spread the damage.
     fn finish(&mut self, outcome: Outcome, out: &mut Vec<Output>) {
         if matches!(self.stage, Stage::Finished(_)) {
             return;
@@ -163,7 +164,8 @@ impl Participant {
     }
 }
 
-/// Skeen's termination protocol, for participants of three-phase commit without a coordinator.
+/// Skeen's termination protocol, which the participants of three-phase commit run when they have
+/// lost their coordinator.
 impl Participant {
     fn terminate(&mut self, out: &mut Vec<Output>) {
         match std::mem::replace(&mut self.search, Search::Waits) {

@@ -1,7 +1,7 @@
 //! Recovery of the branches and records that processes have left behind.
 //!
 //! Any process may sweep, and several may do so concurrently: all reach the same outcome. A sweep
-//! has these steps, whose order matters:
+//! must perform these steps in this order:
 //! 1. Read the ensemble, into a [`View`] that contains everything recorded before the sweep began.
 //! 2. Then list the prepared branches of each database: [`Listed`].
 //! 3. Then check which transactions are still in progress in this process, and make the [`plan`].
@@ -52,7 +52,8 @@ pub enum Step<D> {
     /// Commit this branch, or roll it back.
     Finish(D, Id, Branch, Outcome),
     /// The outcome of this branch is unknown, because the ensemble was wiped or restored to an
-    /// older state. If the next sweep finds the branch again, an operator must decide.
+    /// older state. If the next sweep finds the branch again, an operator has to decide the
+    /// outcome.
     Ask(D, Id, Branch),
     /// Delete this record: all branches have finished.
     Forget(Id),
@@ -61,15 +62,15 @@ pub enum Step<D> {
 /// Computes the actions of a sweep.
 ///
 /// `is_under_way` returns whether this process is still working on a transaction. `mine` holds all
-/// epochs of this process, including the current one. Only this process can know which transactions
-/// of those epochs it has abandoned.
+/// epochs of this process, including the current one. Only this process knows whether a transaction
+/// of those epochs is abandoned.
 pub fn plan<D: Ord + Clone>(
     view: &View<D>,
     listed: &Listed<D>,
     mine: &BTreeSet<u64>,
     is_under_way: impl Fn(Id) -> bool,
 ) -> Vec<Step<D>> {
-    // Another live process finishes its own transactions.
+    // Leave the transactions of other live processes alone: those processes finish them.
     let is_others = |id: Id| view.living.contains(&id.epoch) && !mine.contains(&id.epoch);
     let mut steps = Vec::new();
     for (database, branches) in listed {
@@ -97,8 +98,9 @@ pub fn plan<D: Ord + Clone>(
     steps
 }
 
-/// Whether the record may be deleted. An abort record always may. A commit record may once all its
-/// databases have responded and none of them still lists a branch of the transaction.
+/// Whether the record may be deleted. An abort record can always be deleted. A commit record can be
+/// deleted once all its databases have responded, and none of them still lists a branch of the
+/// transaction.
 fn has_finished<D: Ord>(id: Id, record: &Record<D>, listed: &Listed<D>) -> bool {
     record.outcome == Outcome::Abort
         || record.branches.iter().all(|(branch, database)| {

@@ -1,5 +1,5 @@
-//! Tests of single state machines, whose peers the test plays. Whole transactions are tested in
-//! `protocol_sim::commit`.
+//! Tests of single state machines. Each test acts as the machine's peers. Whole transactions are
+//! tested in `protocol_sim::commit`.
 
 use crate::{
     Config, Coordinator, Input, Message, Outcome, Output, Participant, Protocol, Record, Stage,
@@ -314,9 +314,9 @@ mod sweeps {
     }
 
     /// Plans a sweep over two databases, the bank and the shop, and returns its steps. For each
-    /// epoch in `prepared`, the epoch's first transaction is prepared at the bank. The first
-    /// transaction of the epoch `recorded` has a commit record with branches at both databases.
-    /// `has_shop` says whether the shop responded.
+    /// epoch in `prepared`, the epoch's first transaction is prepared at the bank. If `recorded`
+    /// names an epoch, that epoch's first transaction has a commit record with branches at both
+    /// databases. `has_shop` says whether the shop responded.
     fn sweeps(prepared: &[u64], recorded: Option<u64>, has_shop: bool) -> Vec<Step<&'static str>> {
         let branches = vec![(0, "bank"), (1, "shop")];
         let record = |epoch| (first_of(epoch), Record { outcome: Outcome::Commit, branches });

@@ -5,9 +5,9 @@
 //! cargo run --release -p quorate-tx --example measure_transactions [-- SERVERS|- [CLIENTS|- [apart]]]
 //! ```
 //! The program starts both databases with fsync enabled, and an ensemble of three servers if none
-//! is given. The methods alternate, so that load on the machine affects all of them equally. With
-//! `apart` the databases get half of the cores and everything else the other half, so that, as in
-//! production, clients take no CPU time from the databases.
+//! is given. It alternates between the commit methods, so that load on the machine affects all of
+//! them equally. With the argument `apart`, the databases run on half of the cores and everything
+//! else on the other half. As in production, clients then take no CPU time from the databases.
 
 use databases::{Kind, Server};
 use mysql_async::prelude::Queryable;
@@ -83,8 +83,8 @@ async fn main() -> Outcome {
     measure_recovery(&house, &servers, 100_000).await
 }
 
-/// Creates the records of `count` transactions, like a process that crashes before it deletes any,
-/// and measures how long it takes to list and recover them.
+/// Creates the records of `count` transactions, as if a process had crashed before it deleted any
+/// of them. Then measures how long it takes to list and recover the transactions.
 async fn measure_recovery(house: &Testbed, servers: &str, count: usize) -> Outcome {
     let client = quorate_client::Client::connect(servers).await?;
     let live = client.create("/quorate/tx/live/c-", "").mode(Mode::EphemeralSequential).await?;

@@ -1,8 +1,9 @@
 //! A table that makes a TCC or saga service safe against repeated, missing and late calls.
 //!
 //! Call the barrier first in the local transaction that does the work, and commit that transaction
-//! whatever the [`Verdict`] is. A cancel also inserts the row that its try would insert. The
-//! primary key therefore serializes a try and its cancel, even when they run at the same time.
+//! whatever the [`Verdict`] is. A cancel call inserts its own row, and also the row that the
+//! matching try call inserts. The primary key therefore serializes the two calls, even when they
+//! run at the same time.
 
 use crate::is_name;
 use mysql_async::prelude::Queryable;
@@ -57,8 +58,8 @@ impl Barrier {
             "cancel" => Action::Cancel,
             _ => return None,
         };
-        // Valid names contain no quotes, so the statements need no parameters, which PgBouncer
-        // would reject.
+        // Valid names contain no quotes, so they can be written as SQL literals. This avoids
+        // statement parameters, which PgBouncer would reject.
         let key = [transaction, step].map(|name| format!("'{name}'"));
         (is_name(transaction) && is_name(step)).then_some(Barrier { key, action })
     }

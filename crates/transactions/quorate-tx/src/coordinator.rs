@@ -47,8 +47,8 @@ pub struct Setup {
     retention: Retention,
 }
 
-/// A coordinator's session, for a [`Resource`] that stores its branches in the ensemble. A sweep
-/// relies on reading the branches in the same session as the records.
+/// A coordinator's session, for a [`Resource`] that stores its branches in the ensemble. For a
+/// sweep to be correct, it must read the branches and the records in the same session.
 #[derive(Clone, Debug)]
 pub struct Session(Arc<Ledger>);
 
@@ -69,8 +69,8 @@ impl Session {
         &self.0.root
     }
 
-    /// The path of a znode that exists only as long as this transaction can still commit. A write
-    /// that is conditional on this znode cannot succeed after a sweep has begun to finish the
+    /// The path of a znode that exists only as long as this transaction can still commit. If a
+    /// write is conditional on this znode, the write fails once a sweep has begun to finish the
     /// transaction.
     #[must_use]
     pub fn guard(&self, id: Id) -> String {
@@ -233,17 +233,17 @@ impl Setup {
         self
     }
 
-    /// The minimum time for which the ensemble retains the outcomes of this process for
-    /// [`Coordinator::status`]. Each outcome takes half a byte. The default is one hour; zero
-    /// disables retention. Sweeps delete expired outcomes.
+    /// The minimum time for which the ensemble retains the outcomes of this process's transactions,
+    /// so that [`Coordinator::status`] can report them. Each outcome takes half a byte. The default
+    /// is one hour; zero disables retention. Sweeps delete expired outcomes.
     pub fn keep_outcomes(mut self, time: Duration) -> Setup {
         self.retention.time = time;
         self
     }
 
-    /// Records every commit in the ensemble, even of a transaction that has written to one database
-    /// only, and also stores a mark for every abort. [`Coordinator::status`] then knows the outcome
-    /// of each transaction.
+    /// Records every commit in the ensemble, even if the transaction has written to only one
+    /// database. Also stores a mark (a retained outcome) for every abort. [`Coordinator::status`]
+    /// then knows the outcome of each transaction.
     pub fn record_every_outcome(mut self) -> Setup {
         self.retention.is_complete = true;
         self
@@ -298,7 +298,7 @@ impl Shared {
     }
 }
 
-/// A guard that keeps the sweeps of this process away from a transaction until it is dropped.
+/// While this guard exists, the sweeps of this process skip its transaction.
 pub(crate) struct UnderWay {
     pub(crate) shared: Arc<Shared>,
     pub(crate) id: Id,
@@ -306,8 +306,8 @@ pub(crate) struct UnderWay {
 
 impl UnderWay {
     fn new(shared: &Arc<Shared>, seat: &Seat) -> UnderWay {
-        // A transaction whose number is assigned but missing from `under_way` counts as ended. So
-        // the number is assigned and inserted while the lock is held.
+        // Assign the number and insert it under the same lock. Otherwise the transaction would
+        // briefly be missing from `under_way`, and would count as ended.
         let mut under_way = shared.under_way();
         let id = Id { epoch: seat.epoch, number: seat.next.fetch_add(1, Ordering::Relaxed) };
         under_way.insert(id, Instant::now());

@@ -1,5 +1,5 @@
 //! Drives a transaction to completion: reports events to its manager, and performs the manager's
-//! orders.
+//! commands (`Order`).
 
 use crate::coordinator::UnderWay;
 use crate::marks::Mark;
@@ -19,17 +19,17 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-/// The slot of a branch; `None` while an order is using it.
+/// The slot of a branch; `None` while a command is using it.
 type Held = Option<Box<dyn Slot>>;
-/// The result of an order, together with the slot that the order used.
+/// The result of a command, together with the slot that the command used.
 type Done = (Option<(Branch, Box<dyn Slot>)>, Fact);
 
 pub(crate) struct Drive {
     pub(crate) under_way: UnderWay,
     pub(crate) seat: Arc<Seat>,
     pub(crate) slots: Vec<Held>,
-    /// Whether the statements of a lent branch (one that a client runs on its own connection) were
-    /// handed out more than once.
+    /// Whether the statements of a lent branch were handed out more than once. A lent branch is one
+    /// that a client runs on its own connection.
     pub(crate) is_shared: bool,
     /// The time within which all branches must be prepared.
     pub(crate) time: Duration,
@@ -56,8 +56,8 @@ impl Drive {
         loop {
             manager.handle(now(), fact, &mut orders);
             let may_be_recorded = manager.may_be_recorded();
-            // A caller that gets the result "unknown" queries the ensemble later, so an abort must
-            // then be marked in the ensemble.
+            // A caller that gets the result "unknown" will query the ensemble later. So if the
+            // transaction then aborts, the abort must be stored in the ensemble as a mark.
             marks_abort |= orders.contains(&Order::Answer(Answer::Unknown));
             if manager.is_aborted() && std::mem::take(&mut marks_abort) {
                 self.write(Entry::Abort);
@@ -130,8 +130,8 @@ impl Drive {
             let seat = Arc::clone(&self.seat);
             // Report in the background: the ensemble may be unreachable, and the client is waiting.
             tokio::spawn(boxed(async move {
-                // A sweep by another process can explain the missing branch only if this process
-                // has lost its session. In that case no report is needed.
+                // Skip the report if another process's sweep may have finished the missing branch.
+                // That is possible only if this process has lost its session.
                 if (!may_be_swept || seat.is_live().await)
                     && let Err(error) = ledger.report(&id, &text).await
                 {

@@ -112,8 +112,8 @@ impl Ledger {
         format!("{}/live/c-{epoch:010}", self.root)
     }
 
-    /// Records a commit, unless the transaction already has a record or the registration `seat` was
-    /// lost.
+    /// Records a commit, unless the transaction already has a record or this process has lost its
+    /// registration (`seat`).
     pub(crate) async fn record(&self, seat: &Arc<Seat>, commit: Commit) -> Fact {
         // Reject a seat that is no longer current. Checking its znode is not enough: after a reset
         // of the ensemble, another process may own a znode with the same name.
@@ -125,9 +125,9 @@ impl Ledger {
         told.await.unwrap_or(Fact::RecordUnclear)
     }
 
-    /// Looks up whether a commit was recorded. Called after the [`Seat`] that could have recorded
-    /// it was lost, so the lookup uses the current seat. `recorded_in` is the domain in which the
-    /// commit may have been recorded.
+    /// Looks up whether a commit was recorded. It is called after the transaction's own [`Seat`]
+    /// was lost, so it uses the current seat. `recorded_in` is the domain in which the commit may
+    /// have been recorded.
     pub(crate) async fn look_up(&self, id: Id, recorded_in: Option<Domain>) -> Fact {
         let seat = self.seat().await;
         if recorded_in.is_some_and(|domain| domain != seat.domain) {
@@ -221,7 +221,8 @@ impl Ledger {
         Ok(self.seat().await.client.delete(&path, None).await?)
     }
 
-    /// The live epochs, the epochs that have a znode under `log`, and a watch on the live epochs.
+    /// Returns the live epochs, the epochs that have a znode under `log`, and a watch that fires
+    /// when the set of live epochs changes.
     pub(crate) async fn epochs(
         &self,
         client: &Client,
@@ -245,7 +246,7 @@ impl Ledger {
         Ok(next_epoch(&client.get(&format!("{}/live", self.root)).await?.1))
     }
 
-    /// Reads all records written so far by dead processes, and by the epochs that `wanted` selects.
+    /// Reads all records of dead processes, and those of the live epochs that `wanted` selects.
     pub(crate) async fn view(
         &self,
         client: &Client,
@@ -297,7 +298,8 @@ impl Ledger {
             if !matches!(error, Refusal::Transaction { .. }) {
                 return Err(error);
             }
-            // Some records no longer exist, so the multi deleted none.
+            // The multi failed as a whole, because some records no longer exist. Delete them one by
+            // one.
             let deletes: Vec<_> =
                 some.iter().map(|id| client.delete(&self.path(*id), None)).collect();
             for delete in deletes {

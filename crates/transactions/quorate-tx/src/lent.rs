@@ -5,8 +5,9 @@ use crate::{Advice, BranchName, Failure, Found, Listing, MariaDb, Postgres, Prep
 use atomic_commit::Outcome;
 use std::time::Duration;
 
-/// A database whose branch a client begins and prepares, with [`Statements`]. If the branch is not
-/// prepared at the commit, the transaction is rolled back.
+/// A database in which the client itself begins and prepares the branch, by running [`Statements`].
+/// If the client requests a commit before it has prepared the branch, the transaction is rolled
+/// back.
 #[derive(Clone, Debug)]
 pub struct Lent<R>(pub R);
 
@@ -24,8 +25,9 @@ pub struct Sql {
     pub roll_back: Vec<String>,
 }
 
-/// The statements of a branch, for the client's own connection. The coordinator finishes the branch
-/// once it is prepared, so no statement can contradict the outcome.
+/// The statements of a branch, which the client runs on its own connection. None of them can
+/// contradict the transaction's outcome, because only the coordinator commits or rolls back a
+/// prepared branch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Statements {
@@ -77,7 +79,7 @@ impl Lent<MariaDb> {
 impl<R: Resource> Resource for Lent<R> {
     type Work = BranchName;
 
-    /// The client has already prepared the branch.
+    /// A one-phase commit is impossible, because the client has already prepared the branch.
     const COMMITS_ALONE: bool = false;
     const IS_LENT: bool = true;
 

@@ -22,10 +22,11 @@
 //! ```
 //!
 //! # How it works
-//! The databases prepare their branches: they make them durable, and keep them open. The
-//! coordinator then writes a commit record to the ensemble, and commits the branches. If this
-//! process crashes, other processes commit the branches if the record exists, and roll them back
-//! otherwise. So no process has to restart for recovery, and none has a local log to lose.
+//! The databases prepare their branches: each makes its changes durable, but does not commit them
+//! yet. The coordinator then writes a commit record to the ensemble, and commits the branches. If
+//! this process crashes, other processes commit the branches if the record exists, and roll them
+//! back otherwise. So recovery does not depend on a restart of the crashed process, and no process
+//! has a local log that it could lose.
 //!
 //! A commit costs one write to the ensemble. A transaction that writes to only one database, or
 //! only reads, costs none.

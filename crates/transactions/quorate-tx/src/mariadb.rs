@@ -3,15 +3,16 @@
 //! A branch is detached from its connection as part of `XA PREPARE`. MySQL does that by default.
 //! MariaDB does it under `pseudo_slave_mode`, which `mariadb-binlog` uses for the same purpose.
 //!
-//! Without that mode, MariaDB detaches a branch when its connection closes, in two steps:
-//! `THD::cleanup` offers the XID to other connections, and `THD::free_connection` later releases
-//! InnoDB's transaction. An `XA COMMIT` between the two finds nothing in InnoDB, returns OK, and
-//! removes the XID. The branch keeps its locks, and reappears at the next restart. No query shows
-//! when the second step is done.
+//! Without that mode, MariaDB detaches a branch when its connection closes, in two steps. First
+//! `THD::cleanup` makes the XID available to other connections, and later `THD::free_connection`
+//! releases InnoDB's transaction. An `XA COMMIT` between the two steps finds nothing in InnoDB,
+//! returns OK, and removes the XID. The branch keeps its locks, and reappears at the next restart.
+//! No query shows when the second step is done.
 //!
-//! With that mode, `XA PREPARE` takes the same two steps, but completes both before it returns. To
-//! cover the gap between them, a client that works on its own connection holds a named lock until
-//! the statement has returned, and no other connection finishes a branch while the lock is held.
+//! With that mode, `XA PREPARE` takes the same two steps, but completes both before it returns. A
+//! named lock (`GET_LOCK`) protects the gap between the steps. A client that works on its own
+//! connection holds the lock until `XA PREPARE` has returned, and no other connection finishes the
+//! branch while the lock is held.
 
 mod dialect;
 
@@ -53,7 +54,7 @@ struct Server {
 /// A connection.
 struct Link {
     conn: Conn,
-    /// The idle timeout within a transaction that is set on this connection, in seconds.
+    /// This connection's current timeout for being idle within a transaction, in seconds.
     idle_limit: u64,
     /// The identity of the connected server.
     identity: String,
@@ -112,8 +113,8 @@ impl MariaDb {
             let own = tls.unwrap_or_default().with_root_certs(roots);
             tls = Some(own.with_disable_built_in_roots(true));
         }
-        // By default the library reconnects to the socket file that the server names. On this host
-        // that file may belong to another server.
+        // By default the library reconnects through the Unix socket whose path the server reports.
+        // On this host, that path may belong to another server.
         let prefers_socket = options.prefer_socket() && rest.contains("prefer_socket=");
         let options = OptsBuilder::from_opts(options).prefer_socket(prefers_socket);
         let options = options.setup(setup.collect()).ssl_opts(tls).into();
@@ -121,8 +122,9 @@ impl MariaDb {
         Ok(MariaDb { pool: Pool::new(server, connections_max), reads_only: false })
     }
 
-    /// The same database for a read-only branch, which needs no `XA`. The caller must declare this,
-    /// because the database does not report whether a branch has written anything.
+    /// Returns the same database for use in a read-only branch, which needs no `XA`. The caller
+    /// must declare that the branch is read-only, because the database does not report whether a
+    /// branch has written anything.
     #[must_use]
     pub fn reading(&self) -> MariaDb {
         MariaDb { reads_only: true, ..self.clone() }
@@ -132,7 +134,7 @@ impl MariaDb {
     pub(crate) fn statements(branch: &BranchName, time: Option<Duration>) -> Statements {
         let xid = xid(branch);
         let limit = time.map_or("@@wait_timeout".to_owned(), |time| seconds(time).to_string());
-        // Do not wait for the lock. It is already taken only if a second client runs the same
+        // Do not wait for the lock. It is already taken only if a second client is running the same
         // branch.
         let enter = format!(
             "SET @quorate_lock = GET_LOCK('{branch}', 0), @quorate_wait_timeout = @@wait_timeout, \
@@ -184,8 +186,8 @@ impl MariaDb {
             let [format, length, _, data] = &row[..] else { return None };
             let (transaction, part) =
                 data.split_at_checked(length.parse().ok()?).unwrap_or((data, ""));
-            // An XID of other software keeps its format number, so that it is not mistaken for
-            // Quorate's.
+            // For an XID of other software, include its format number in the name, so that it is
+            // not mistaken for one of Quorate's.
             let prefix = if format == FORMAT { String::new() } else { format!("{format}:") };
             Some(Prepared { name: format!("{prefix}{transaction}/{part}"), age: None })
         });
@@ -341,7 +343,8 @@ impl Resource for MariaDb {
         let found = found(work.lease.run(&sql).await)?;
         work.lease.is_clean = true;
         if found == Found::Nothing && work.stage == Stage::Prepared {
-            // The database returns the same error while another connection is finishing the branch.
+            // The database also reports an unknown XID while another connection is finishing the
+            // branch, so the branch may still exist.
             return self.finish_left(branch, outcome).await;
         }
         Ok(found)
@@ -364,15 +367,16 @@ impl Resource for MariaDb {
         if first(&self.pool.query(&sql).await?).is_empty() {
             return Ok(());
         }
-        // A client may have rolled back with its own statements and kept the lock. Only an attempt
-        // to start the branch shows whether it is open.
+        // A held lock does not prove that the branch is open: a client may have rolled back with
+        // its own statements and kept the lock. So try to start the branch, which fails if it is
+        // open.
         let xid = xid(branch);
         match self.pool.query(&format!("XA START {xid}; XA END {xid}; XA ROLLBACK {xid}")).await {
             Err(fault) if fault.code == DUPLICATE_XID => {}
             other => return Ok(other.map(drop)?),
         }
-        // Look up the connection id and kill the connection in one request, so that the id cannot
-        // date from before a database restart.
+        // Look up the connection id and kill the connection in one request. With two requests, the
+        // database could restart in between, and the id could then belong to another connection.
         let kill = format!("SET @quorate_holder = IS_USED_LOCK('{branch}'); KILL @quorate_holder");
         match self.pool.execute(&kill).await {
             Err(fault) if fault.code != UNKNOWN_CONNECTION => Err(fault.failure),
@@ -387,7 +391,7 @@ impl Resource for MariaDb {
             let text = "a machine crash loses committed transactions; set it to 1";
             advice.warnings.push(format!("innodb_flush_log_at_trx_commit: {text}"));
         }
-        // Only users with the privilege PROCESS may see the following.
+        // The following queries need the PROCESS privilege, so ignore their errors.
         let waiting = self.pool.query(WAITING).await.unwrap_or_default().into_iter();
         advice
             .waiting

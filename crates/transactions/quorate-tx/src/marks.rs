@@ -2,9 +2,8 @@
 //! four-bit mark.
 //!
 //! `ROOT/outcomes/EPOCH` holds a [`Header`]. Its child `N` holds one block of [`Mark`]s, for the
-//! transactions that start at number `N * BLOCK`. The mark of a commit is written in the same
-//! request as its record, so a transaction without that mark has not committed through the
-//! ensemble.
+//! transactions numbered from `N * BLOCK` on. The mark of a commit is written in the same request
+//! as its record, so a transaction without that mark has not committed through the ensemble.
 
 use atomic_commit::Outcome;
 use std::fmt;
@@ -14,8 +13,8 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Retention {
     pub(crate) time: Duration,
-    /// Whether every commit is recorded, so that a missing mark means abort once the process has
-    /// ended.
+    /// Whether every commit is recorded. If so, then once the process has ended, a transaction
+    /// without a mark has aborted.
     pub(crate) is_complete: bool,
 }
 
@@ -25,20 +24,19 @@ impl Retention {
     }
 }
 
-/// A retained outcome. There are three kinds of commit. They differ in what it means if a prepared
-/// branch of the transaction is found after the commit has finished.
+/// A retained outcome. There are three kinds of commit. The kind determines how to interpret a
+/// branch that is still prepared after the commit has finished.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mark {
     Aborted = 1,
-    /// Committed. A prepared branch that is found later means that the database has lost its
-    /// commit.
+    /// Committed. If a prepared branch is found later, the database has lost that branch's commit.
     Committed = 2,
-    /// Committed, with a branch that a client ran on its own connection. A prepared branch that is
-    /// found later means that the database has lost its commit, or that a client has run the
+    /// Committed, with a branch that a client ran on its own connection. If a prepared branch is
+    /// found later, either the database has lost that branch's commit, or a client has run the
     /// branch's statements twice.
     CommittedLent = 3,
-    /// Committed, and the statements of a branch were handed out twice. A prepared branch that is
-    /// found later is therefore a duplicate.
+    /// Committed, and the statements of a branch were handed out twice. If a prepared branch is
+    /// found later, it is therefore a duplicate.
     CommittedShared = 4,
 }
 
@@ -100,9 +98,9 @@ impl Header {
         })
     }
 
-    /// Whether the process can have used this transaction number, given how many blocks of marks it
-    /// has. A number outside that range has expired, or dates from before a reset of the ensemble,
-    /// when another process had the same epoch.
+    /// Whether this transaction number is in the range that the process can have used. `blocks`
+    /// says how many blocks of marks the process has. A number outside the range has expired, or
+    /// belongs to another process that had the same epoch before a reset of the ensemble.
     pub(crate) fn covers(&self, number: u64, blocks: i32) -> bool {
         let written = u64::try_from(blocks).unwrap_or(0) * BLOCK;
         number.checked_sub(self.low).is_some_and(|offset| offset < written + UNMARKED_MAX)
@@ -119,8 +117,8 @@ impl fmt::Display for Header {
 
 /// The number of transactions in one 2 KiB block. Each batch of commits rewrites its block.
 pub(crate) const BLOCK: u64 = 4_096;
-/// An upper bound on the transactions that a process can begin between its last mark and the end of
-/// its session.
+/// An upper bound on the number of transactions that a process can begin after it has written its
+/// last mark and before its session ends.
 const UNMARKED_MAX: u64 = 10_000_000;
 
 #[cfg(test)]

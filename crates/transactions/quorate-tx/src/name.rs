@@ -1,4 +1,5 @@
-//! The name of a branch in its database, from which every process can identify its transaction.
+//! The name of a branch in its database. Any process can tell from the name which transaction the
+//! branch belongs to.
 //!
 //! The name is `quorate/DOMAIN/EPOCH-NUMBER/BRANCH`, or ends in `BRANCH.HOLDER`. The domain
 //! identifies an ensemble. A database may also hold prepared transactions of other ensembles and
@@ -116,7 +117,7 @@ pub fn parse_id(text: &str) -> Option<Id> {
     Some(Id { epoch: parse_number(epoch)?, number: parse_number(number)? })
 }
 
-/// Parses a number in canonical form only, so that two names cannot refer to one branch.
+/// Parses a number in canonical form only, so that two names cannot refer to the same branch.
 pub(crate) fn parse_number(text: &str) -> Option<u64> {
     let number = text.parse::<u64>().ok()?;
     (number.to_string() == text).then_some(number)

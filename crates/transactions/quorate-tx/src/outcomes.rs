@@ -54,9 +54,9 @@ impl Coordinator {
             return Ok(Status::NotKnown);
         }
         let has_ended = is_own && !self.shared.under_way().contains_key(&id);
-        // The order of the reads matters. Liveness is read before the mark and the record, because
-        // a process that has ended has already written all its records. The header is read last, so
-        // that it shows whether a missing block has expired.
+        // The order of the reads matters. First read whether the process is alive. If it has ended,
+        // it has written all its records, so the mark and the record that are read next are final.
+        // Read the header last, so that it shows whether a missing block has expired.
         let (client, outcomes) = (&seat.client, ledger.outcomes_path(id.epoch));
         client.sync(&ledger.root).await?;
         let (existed, live) = (client.exists(&outcomes), client.get(&ledger.live_path(id.epoch)));
@@ -132,7 +132,7 @@ impl Shared {
                 continue;
             };
             match result {
-                // Another process is doing the same.
+                // These errors mean that another process is expiring the same outcomes.
                 Ok(()) | Err(Refusal::NoNode | Refusal::BadVersion | Refusal::NotEmpty) => {}
                 Err(error) => return Err(error.into()),
             }

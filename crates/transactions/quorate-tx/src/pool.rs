@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// The rows of all results of some statements, as text. NULL is the empty string.
+/// The rows that one or more statements have returned, as text. NULL is the empty string.
 pub(crate) type Rows = Vec<Vec<String>>;
 
 /// A failure with the database's error code, which is empty if the database sent none.
@@ -32,8 +32,9 @@ pub(crate) struct Pool<D: Driver> {
     pub(crate) driver: D,
     idle: Mutex<Vec<(D::Connection, Instant)>>,
     for_branches: Arc<Semaphore>,
-    /// A separate connection limit for queries. All connections of open branches may be waiting for
-    /// the locks of a prepared branch, and finishing that branch needs another connection.
+    /// A separate connection limit for queries. Without it the pool could deadlock: all open
+    /// branches may be waiting for the locks of a prepared branch, and finishing that branch needs
+    /// another connection.
     for_queries: Arc<Semaphore>,
 }
 
@@ -70,7 +71,7 @@ impl<D: Driver> Pool<D> {
         }
     }
 
-    /// Runs statements that may be repeated, outside of any transaction.
+    /// Runs statements outside of any transaction. They must be safe to retry.
     pub(crate) async fn query(self: &Arc<Pool<D>>, sql: &str) -> Result<Rows, Fault> {
         loop {
             let mut lease = self.take(&self.for_queries).await?;
@@ -81,7 +82,8 @@ impl<D: Driver> Pool<D> {
         }
     }
 
-    /// Like [`Pool::query`], but without retries: the caller must know whether an attempt was lost.
+    /// Like [`Pool::query`], but without retries. Use it if the caller needs to know when an
+    /// attempt got no response.
     pub(crate) async fn execute(self: &Arc<Pool<D>>, sql: &str) -> Result<Rows, Fault> {
         self.take(&self.for_queries).await?.run_last(sql).await
     }
@@ -110,7 +112,8 @@ impl<D: Driver> Pool<D> {
             let mut idle = self.idle();
             std::iter::from_fn(|| idle.pop()).find(|(connection, _)| !D::is_closed(connection))?
         };
-        // A firewall or a failover can drop a connection silently, and a statement would hang.
+        // Test a connection that has been idle. A firewall or a failover can drop it silently, and
+        // a statement on it would then hang.
         if since.elapsed() > CHECK_AFTER {
             let answer = tokio::time::timeout(CHECK_MAX, D::run(&mut connection, "SELECT 1")).await;
             if !matches!(answer, Ok(Ok(_))) {
@@ -136,7 +139,8 @@ impl<D: Driver> Lease<D> {
         result
     }
 
-    /// Runs statements after which no transaction is open, whether they succeed or are refused.
+    /// Runs the last statements of a transaction. The transaction ends whether the database
+    /// executes or rejects them.
     pub(crate) async fn run_last(&mut self, sql: &str) -> Result<Rows, Fault> {
         let result = self.run(sql).await;
         self.is_clean = !result.as_ref().is_err_and(Fault::is_unclear);

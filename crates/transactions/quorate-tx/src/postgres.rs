@@ -130,9 +130,9 @@ impl Postgres {
         Err(Failure::Unclear("its transaction is still in progress".to_owned()))
     }
 
-    /// Queries the transaction ID, and runs `command` in the same request. The query also detects
-    /// that an earlier statement has failed. In that state `PREPARE TRANSACTION` and `COMMIT` would
-    /// roll back without an error, whereas the query fails.
+    /// Queries the transaction ID, and runs `command` in the same request. The query also detects a
+    /// transaction in which an earlier statement has failed. In such a transaction the query
+    /// returns an error, whereas `PREPARE TRANSACTION` and `COMMIT` would silently roll back.
     async fn end_with(&self, work: &mut PostgresWork, command: &str) -> Result<(), Failure> {
         let rows = work.lease.run(&format!("SELECT txid_current_if_assigned(); {command}")).await?;
         first(&rows).clone_into(&mut work.number);
@@ -244,8 +244,8 @@ impl Resource for Postgres {
             (Outcome::Abort, true) => format!("ROLLBACK PREPARED '{branch}'"),
             (Outcome::Abort, false) => "ROLLBACK".to_owned(),
         };
-        // A standby rejects the commit and the rollback with its own error code, so its rejection
-        // cannot be mistaken for a missing branch.
+        // A standby rejects both the commit and the rollback, but with a different error code than
+        // for a missing branch. So the two cases cannot be confused.
         let done = match work {
             Some(work) => work.lease.run_last(&command).await,
             None => self.pool.execute(&command).await,
@@ -282,8 +282,9 @@ impl Resource for Postgres {
     }
 
     async fn disconnect(&self, branch: &BranchName) -> Result<(), Failure> {
-        // `application_name` is local to the transaction, so a client that has already left the
-        // branch is not disconnected.
+        // A client sets `application_name` to the branch's name only for the duration of the
+        // transaction. So this does not disconnect a client that is no longer working on the
+        // branch.
         let sql = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name =";
         self.pool.query(&format!("{sql} '{branch}'")).await?;
         Ok(())
@@ -358,14 +359,16 @@ fn error_chain(error: &dyn std::error::Error) -> String {
     causes.fold(error.to_string(), |text, cause| format!("{text}: {cause}"))
 }
 
-/// A standby has its primary's identity, but lags, and lists no prepared transactions.
+/// The error text for a server that is refused because it is a standby. A standby has the same
+/// identity as its primary, but it lags and lists no prepared transactions.
 const STANDBY: &str = "a standby";
 /// The default limit on open branches. PostgreSQL accepts 100 connections in total by default.
 const CONNECTIONS_MAX: usize = 50;
 /// The connect timeout for each host. Without it, a host that is powered off would delay the
 /// attempt on the next host by minutes.
 const NEXT_HOST_AFTER: Duration = Duration::from_secs(3);
-/// `initdb` assigns a cluster its system identifier, which its standbys share.
+/// Queries the server's identity. `initdb` assigns each cluster a system identifier, and the
+/// cluster's standbys have the same one.
 const IDENTITY: &str = "SELECT system_identifier || '.' || (SELECT oid FROM pg_database \
     WHERE datname = current_database()), pg_is_in_recovery() FROM pg_control_system()";
 /// Unsuitable settings: the name, the bad value, and the reason.
@@ -378,19 +381,19 @@ const SETTINGS: [(&str, &str, &str); 3] = [
     ("fsync", "off", "a machine crash loses committed transactions"),
     ("full_page_writes", "off", "a machine crash can corrupt the database"),
 ];
-/// A client that is blocked on a row changed by a prepared transaction waits for that transaction's
-/// ID.
+/// Lists the statements that prepared transactions block. A client that needs a row changed by a
+/// prepared transaction waits for a lock on that transaction's ID.
 const WAITING: &str = "SELECT p.gid, left(a.query, 200) FROM pg_locks l \
     JOIN pg_prepared_xacts p ON l.locktype = 'transactionid' AND l.transactionid = p.transaction \
     JOIN pg_stat_activity a ON a.pid = l.pid WHERE NOT l.granted";
 const PREPARED: &str = "SELECT gid, (extract(epoch FROM now() - prepared) * 1000)::bigint \
     FROM pg_prepared_xacts WHERE database = current_database()";
-/// The 64-bit ID of a prepared transaction. The view has only its low 32 bits, but the ID is less
-/// than 2^31 away from the newest ID.
+/// Queries the 64-bit ID of a prepared transaction. The system view has only the low 32 bits. The
+/// rest can be computed, because the ID is less than 2^31 away from the newest ID.
 const RECEIPT: &str = "SELECT n + ((transaction::text::bigint - n + 2147483648) & 4294967295) \
     - 2147483648 FROM pg_prepared_xacts, txid_snapshot_xmax(txid_current_snapshot()) n \
     WHERE database = current_database()";
-/// The number of status queries for a transaction whose connection was lost, [`STATUS_PAUSE`]
-/// apart.
+/// How many times a transaction's status is queried after its connection was lost. The queries are
+/// [`STATUS_PAUSE`] apart.
 const STATUS_TRIES: u32 = 20;
 const STATUS_PAUSE: Duration = Duration::from_millis(50);

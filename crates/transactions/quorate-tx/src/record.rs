@@ -5,9 +5,9 @@
 //! 0 bank 7722769560850334112.16389 745
 //! 1 shop vIfmJEDFYDe9po8I0fmksOgqQ5Q=
 //! ```
-//! The first line is the outcome. Each further line is a branch that has written: its number, the
-//! name and the identity of its database, and its receipt if there is one. The receipt is the value
-//! with which the database can later be asked for the branch's outcome.
+//! The first line is the outcome. Each further line describes a branch that has written: its
+//! number, the name and the identity of its database, and its receipt if there is one. A receipt is
+//! an identifier with which the database can later be asked about the branch's outcome.
 
 use atomic_commit::manager::Branch;
 use atomic_commit::{Outcome, sweep};

@@ -23,13 +23,14 @@ use tokio::task::JoinSet;
 #[derive(Debug, Default)]
 pub(crate) struct Sweep {
     /// Branches whose outcome the previous sweep could not determine. They are reported only if the
-    /// next sweep finds them too, because the view of the ensemble may merely have been older than
-    /// the database's list.
+    /// next sweep finds them too. One sweep is not enough, because its view of the ensemble may
+    /// merely have been older than the database's list of branches.
     strangers: SortedSet<String>,
     /// The leftovers that the last full sweep saw.
     seen: Option<Observation>,
-    /// The backoff: the number of upcoming sweeps that stop early if nothing has changed, and the
-    /// full length of the current backoff in sweeps. The length doubles each time.
+    /// The backoff, counted in sweeps: the number that remain, and the backoff's full length. The
+    /// full length doubles with each backoff. During a backoff, a sweep stops early if nothing has
+    /// changed.
     rests: (u32, u32),
 }
 
@@ -88,8 +89,9 @@ struct Left {
 }
 
 impl Shared {
-    /// Runs one sweep. Unless it is `thorough`, it backs off from leftovers that the previous
-    /// sweeps could not finish, for example while a database is down.
+    /// Runs one sweep. Earlier sweeps may have failed to finish some transactions, for example
+    /// because a database is down. If nothing has changed since then, the sweep backs off and stops
+    /// early, unless `thorough` is true.
     async fn sweep(&self, thorough: bool) -> Result<(Swept, Others), Error> {
         let mut last = self.sweep.lock().await;
         let seat = self.ledger.seat().await;
@@ -143,7 +145,7 @@ impl Shared {
     }
 
     /// Corrects the plan using the retained outcomes (marks). The plan rolls back every branch
-    /// without a record, which is wrong if the transaction has committed and its record was already
+    /// without a record. That is wrong if the transaction has committed and its record was already
     /// deleted.
     async fn apply_marks(
         &self,
@@ -344,12 +346,12 @@ pub(crate) async fn keep_sweeping(shared: Weak<Shared>, every: Duration) {
     }
 }
 
-/// The maximum number of consecutive sweeps that stop early if nothing changes: five minutes at the
-/// default interval.
+/// The maximum number of consecutive sweeps that stop early because nothing has changed. At the
+/// default interval, this amounts to five minutes.
 const RESTS_MAX: u32 = 31;
-/// With many processes, the sweep interval is multiplied by the number of processes divided by
-/// `SHARED_BY`. The factor is at most [`SHARES_MAX`], which gives one minute at the default
-/// interval.
+/// With many processes, each sweeps less often: the interval is multiplied by the process count
+/// divided by `SHARED_BY`. That factor is at most [`SHARES_MAX`], which gives one minute at the
+/// default interval.
 const SHARED_BY: u32 = 10;
 const SHARES_MAX: u32 = 6;
 /// The maximum number of branches that are finished concurrently.

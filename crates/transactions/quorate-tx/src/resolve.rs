@@ -11,7 +11,7 @@ impl Coordinator {
     /// Returns the actual outcome.
     ///
     /// # Errors
-    /// If the ensemble or a database cannot be used. Also if `wish` is a commit and the
+    /// If the ensemble or a database cannot be used. It also fails if `wish` is a commit and the
     /// transaction's process is alive, because that process may not have prepared all branches yet.
     pub async fn resolve(&self, id: Id, wish: Outcome) -> Result<Outcome, Error> {
         let ledger = &self.shared.ledger;
@@ -42,9 +42,9 @@ impl Coordinator {
     }
 
     /// Commits or rolls back all prepared branches of a transaction, without consulting the
-    /// ensemble. Use it only for transactions that [`Coordinator::survey`] shows with
-    /// [`Owner::Unknown`](crate::Owner::Unknown); it can break the atomicity of any other
-    /// transaction. Returns the number of branches.
+    /// ensemble. Returns the number of branches. Use it only for transactions that
+    /// [`Coordinator::survey`] shows with [`Owner::Unknown`](crate::Owner::Unknown). For any other
+    /// transaction, it can break atomicity.
     ///
     /// # Errors
     /// If a database cannot be used. No branch is finished unless all databases have responded.
@@ -77,9 +77,9 @@ impl Coordinator {
         self.shared.ledger.forget_report(transaction).await
     }
 
-    /// Deletes the record of a commit for which a database server is permanently lost. First
-    /// finishes the transaction's branches in the databases that this coordinator knows. Returns
-    /// whether a record existed.
+    /// Deletes a commit record that names a permanently lost database server. It first finishes the
+    /// transaction's branches in the databases that this coordinator knows. Returns whether a
+    /// record existed.
     ///
     /// # Errors
     /// If the transaction's process is alive, or a database cannot be used.

@@ -25,9 +25,10 @@ pub trait Resource: Clone + Send + Sync + 'static {
     /// The name of the resource: letters, digits and `-_.`
     fn name(&self) -> &str;
 
-    /// The identity of the database, independent of its name: letters, digits and punctuation,
-    /// without spaces. If two processes use the same name for different databases, the identity
-    /// keeps each process from treating the other's branches as finished.
+    /// The identity of the database, independent of its name. It consists of letters, digits and
+    /// punctuation, without spaces. The identity matters if two processes use the same name for
+    /// different databases. Without it, each process would look for the other's branches in the
+    /// wrong database, find none, and treat them as finished.
     fn identity(&self) -> impl Future<Output = Result<String, Failure>> + Send;
 
     /// Begins a branch, which the database may abort after `time`.
@@ -47,8 +48,9 @@ pub trait Resource: Clone + Send + Sync + 'static {
         ready(Ok(true))
     }
 
-    /// Makes the branch durable, so that any process can commit it or roll it back. Returns the
-    /// receipt for [`Resource::outcome`], which consists of letters and digits and may be empty.
+    /// Makes the branch durable, so that any process can commit it or roll it back. Returns a
+    /// receipt to pass to [`Resource::outcome`]. The receipt consists of letters and digits, and
+    /// may be empty.
     fn prepare(
         &self,
         work: &mut Self::Work,
@@ -62,8 +64,8 @@ pub trait Resource: Clone + Send + Sync + 'static {
         branch: &BranchName,
     ) -> impl Future<Output = Result<(), Failure>> + Send;
 
-    /// Commits a prepared branch, or rolls back a branch in any state. `work` is `None` if it was
-    /// lost, or belongs to another process.
+    /// Commits a prepared branch, or rolls back a branch in any state. `work` is `None` if the
+    /// handle was lost, or if the branch belongs to another process.
     fn finish(
         &self,
         work: Option<&mut Self::Work>,
@@ -81,8 +83,8 @@ pub trait Resource: Clone + Send + Sync + 'static {
         async { Ok(Listing { identity: self.identity().await?, branches: self.prepared().await? }) }
     }
 
-    /// The receipt of a branch that a client has prepared, as from [`Resource::prepare`]. `None` if it
-    /// is not prepared.
+    /// The receipt of a branch that a client has prepared, in the form that [`Resource::prepare`]
+    /// returns. `None` if the branch is not prepared.
     fn find(
         &self,
         branch: &BranchName,

@@ -1,5 +1,5 @@
-//! The seat: this process's registration in the ensemble, an ephemeral znode that lets it record
-//! commits.
+//! The seat: this process's registration in the ensemble. It is an ephemeral znode, and the process
+//! can record commits only while that znode exists.
 
 use crate::ledger::{Ledger, epoch_of, make, unfit};
 use crate::marks::Header;
@@ -111,9 +111,9 @@ pub(crate) async fn keep(
                 tracing::warn!(epoch = seat.epoch, "the registration in the ensemble is lost");
                 let _ = seats.send_replace(Err(None));
                 if !seat.client.status().state.is_final() {
-                    // The session is alive, so the znode was deleted, perhaps by a recursive delete
-                    // that is still running. Wait, because creating a new znode would make that
-                    // delete fail.
+                    // The session is still alive, so the seat was lost because its znode was
+                    // deleted. A recursive delete may still be running, and creating a new znode
+                    // would make it fail, so wait.
                     tokio::time::sleep(AFTER_DELETE).await;
                 }
             }

@@ -1,4 +1,5 @@
-//! One branch of a transaction in progress in this process, independent of the kind of database.
+//! One branch of a transaction that this process is running. The interface is the same for every
+//! kind of database.
 
 use crate::record::{DatabaseKey, Part};
 use crate::{Advice, BranchName, Failure, Found, Listing, Resource};
@@ -11,7 +12,7 @@ use std::time::Duration;
 
 /// A branch with its resource type erased.
 pub(crate) trait Slot: Send {
-    /// Performs an order of the manager.
+    /// Performs a command from the manager.
     fn perform(&mut self, order: Order) -> Boxed<'_, Fact>;
     /// The handle that the client works with.
     fn work(&mut self) -> &mut dyn Any;
@@ -49,7 +50,7 @@ pub(crate) struct Held<R: Resource> {
     is_prepared: bool,
     trouble: Option<Failure>,
     report: Option<Report>,
-    /// Whether an order to finish the branch was sent, and its result is unknown.
+    /// Whether a command to finish the branch was sent, and its result is unknown.
     may_be_finished: bool,
 }
 
@@ -89,7 +90,8 @@ impl<R: Resource> Held<R> {
             Order::Prepare(_) => {
                 let work = self.work.as_mut().ok_or_else(lost)?;
                 self.receipt = resource.prepare(work, name).await?;
-                // A failover may have happened since the branch began.
+                // Read the identity again, because a failover may have happened since the branch
+                // began.
                 self.identity = resource.identity().await?;
                 self.is_prepared = true;
                 Ok(Fact::Prepared(branch))

@@ -26,15 +26,16 @@ pub struct Survey {
     pub waiting: Vec<Waiting>,
     /// Database settings that can lose data.
     pub warnings: Vec<String>,
-    /// The checks that failed, with reasons. These are databases that did not respond, and commit
-    /// records that name a database server which the survey did not reach.
+    /// The checks that failed, with reasons. A check fails if a database does not respond, or if a
+    /// commit record names a database server that the survey did not reach.
     pub failures: Vec<String>,
 }
 
 /// A prepared branch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InDoubt {
-    /// The transaction id; `DOMAIN/ID` if it belongs to another root, or dates from before a reset.
+    /// The transaction id. It has the form `DOMAIN/ID` if the transaction belongs to another root
+    /// znode, or dates from before a reset of the ensemble.
     pub transaction: String,
     /// The name of its database.
     pub database: String,
@@ -137,8 +138,8 @@ impl Coordinator {
                 outcome = mark.map(Mark::outcome);
                 if mark == Some(Mark::CommittedLent) && self.status(id).await? == Status::Committed
                 {
-                    // Check again, because usually the branch has simply finished since it was
-                    // listed.
+                    // List the branches again. Usually this branch has simply finished since the
+                    // first listing.
                     let again = list_one(database, seat.domain).await;
                     if again.is_ok_and(|(_, left)| !left.contains_key(&(id, branch.branch))) {
                         continue;

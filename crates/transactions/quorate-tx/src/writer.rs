@@ -1,6 +1,6 @@
 //! Writes records and marks, and deletes finished records. Entries that arrive while a request is
-//! in flight are batched into the next request, so the load on the ensemble from many clients is
-//! little higher than from a single client.
+//! in flight are batched into the next request. Many clients therefore put little more load on the
+//! ensemble than a single client.
 
 use crate::ledger::{AT_ONCE, Ledger};
 use crate::marks::Mark;
@@ -17,7 +17,7 @@ use tokio::sync::{mpsc, oneshot};
 #[derive(Debug)]
 pub(crate) enum Entry {
     Commit(Arc<Seat>, Commit, oneshot::Sender<Fact>),
-    /// The mark of an abort.
+    /// A write which records that the transaction has aborted.
     Abort(Id),
     /// The deletion of a record.
     Forget(Id),
@@ -46,7 +46,8 @@ struct Block {
 
 struct Writer {
     ledger: Arc<Ledger>,
-    /// The blocks of the last successful request, which the next one usually needs too.
+    /// The blocks that the last successful request wrote. The next request usually needs the same
+    /// blocks.
     known: Blocks,
 }
 

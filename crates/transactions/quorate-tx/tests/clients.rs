@@ -82,7 +82,7 @@ async fn statements_work(house: &Fixture, coordinator: &Coordinator) {
     assert!(transaction.commit().await.is_err());
     assert_eq!((house.balances(1).1 - 1, limit(&mut conn).await), before);
 
-    // Only a client that is still in its branch is disconnected.
+    // A client is disconnected only if it is still working on its branch.
     for has_left in [true, false] {
         let mut transaction = coordinator.begin(TIME).await.unwrap();
         let branch = transaction.on(&Lent(house.shop.clone())).await.unwrap().clone();
@@ -154,8 +154,8 @@ async fn a_branch_that_is_prepared_again_after_the_commit_does_not_commit_twice(
         prepare(&mut conn, &sql, GIVE).await;
         coordinator.sweep().await.unwrap();
         if requests == 1 {
-            // This branch cannot be distinguished from one whose commit the database has lost, so
-            // an operator must decide.
+            // This branch is indistinguishable from one whose commit the database has lost, so an
+            // operator has to decide its outcome.
             let left = coordinator.survey().await.unwrap().branches.remove(0);
             assert_eq!((left.outcome, left.owner), (Some(Outcome::Commit), Owner::Unknown));
             let domain = coordinator.domain().await.unwrap();

@@ -98,7 +98,8 @@ async fn one_database_has_two_branches() {
     assert_eq!([house.balances(1), house.balances(2)], [(90, 110), (7, 7)]);
 }
 
-/// Simulates a server in a container, whose socket path belongs to another server on this host.
+/// Simulates a database server in a container. On this host, the socket path that it reports
+/// belongs to another server.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn a_connection_by_tcp_does_not_move_to_a_socket() {
@@ -116,8 +117,8 @@ async fn a_connection_by_tcp_does_not_move_to_a_socket() {
     assert_eq!(conn.query_first("SELECT @@port").await.unwrap(), Some(port));
 }
 
-/// The previous release put a connection id into the name. After a restart that id may belong to
-/// another connection.
+/// The previous release put a connection id into the branch name. After a database restart, that id
+/// may belong to another connection.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn the_connection_in_an_old_name_is_not_killed() {

@@ -90,7 +90,8 @@ async fn another_process_finishes_a_recorded_commit() {
     assert_eq!(told.await.unwrap(), Ok(Committed::BeingFinished));
     runtime.shutdown_background();
     soon("the process is gone", async || Arc::get_mut(&mut house).is_some()).await;
-    // The commit statement is waiting in the server's socket, and must not be executed.
+    // Restart MariaDB, so that it never executes the commit statement that is waiting in its
+    // socket.
     let mariadb = &mut Arc::get_mut(&mut house).unwrap().mariadb;
     mariadb.kill().unwrap();
     mariadb.start_again().unwrap();

@@ -137,8 +137,9 @@ async fn postgresql_rejects_invalid_use_of_prepared_transactions() {
         "{refused:?}"
     );
 
-    // A prepared transaction also survives a server crash. The process of a busy connection does
-    // not notice that the main process is gone, and would prevent the restart if it were left alive.
+    // A prepared transaction also survives a server crash. In addition, this checks that killing
+    // the server also ends the backend process of a busy connection. Otherwise that backend would
+    // not notice that the main process is gone, and would prevent the restart.
     let parameters = house.postgres.parameters("postgres");
     let (client, connection) = tokio_postgres::connect(&parameters, NoTls).await.unwrap();
     tokio::spawn(connection);

@@ -1,4 +1,4 @@
-//! A custom resource: a number in memory, which notifies the test when it is asked to vote.
+//! A custom resource that holds a number in memory. It notifies the test when it is asked to vote.
 
 use quorate_tx::{BranchName, Failure, Found, Outcome, Prepared, Resource};
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ pub(crate) struct Witness {
     pub(crate) is_asked: Arc<Notify>,
     /// If set, the witness votes only after this is notified.
     pub(crate) may_vote: Option<Arc<Notify>>,
-    /// The remaining number of times that finishing a branch fails, as if the disk were full.
+    /// How many more attempts to finish a branch will fail, as if the disk were full.
     pub(crate) refusals: Arc<AtomicU32>,
 }
 

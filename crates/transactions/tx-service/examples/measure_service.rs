@@ -4,9 +4,9 @@
 //! cargo build --release
 //! cargo run --release -p tx-service --example measure_service -- target/release/quorate [COUNT [keys]]
 //! ```
-//! Each transaction has two steps with a try and a confirm, so it takes four requests and four
-//! calls. With `keys` it has an idempotency key too. The ensemble is one durable server. Linux
-//! only.
+//! Each transaction has two steps, each with a try and a confirm. It therefore takes four API
+//! requests and four calls to participants. With the argument `keys`, each transaction also has an
+//! idempotency key. The ensemble is one durable server. Linux only.
 
 use std::error::Error;
 use std::process::{Child, Command, Stdio};

@@ -93,9 +93,9 @@ impl Calls {
                     "the steps of a transaction must not exceed {LIST_MAX} bytes"
                 )));
             }
-            // Even if storing fails, the ensemble may have stored the step. The step therefore
-            // stays in the list as not tried, which prevents the transaction from committing and
-            // confirming it.
+            // Even if this call fails, the ensemble may have stored the step. So the step stays in
+            // the list, marked as not tried. The transaction then cannot commit, and the step is
+            // never confirmed.
             self.store(steps, text).await?;
         }
         let tried = &mut steps.list[at].1;
@@ -124,7 +124,8 @@ impl Calls {
         }
         loop {
             // A sweep cancels only the steps that it finds, so no step may be added once a sweep
-            // can begin. The check on the guard znode enforces that.
+            // could have begun. This check ensures that, because the guard znode is gone before any
+            // sweep begins.
             let request = Transaction::new().check(&guard, None);
             let request = match std::mem::replace(&mut steps.is_created, true) {
                 true => request.set(&node, text.clone(), None),
@@ -210,7 +211,7 @@ impl Calls {
 impl Resource for Calls {
     type Work = Steps;
 
-    /// Not atomic: one service may confirm, and the next one fail.
+    /// A one-phase commit would not be atomic: one service may confirm, and the next one may fail.
     const COMMITS_ALONE: bool = false;
 
     fn name(&self) -> &str {

@@ -113,8 +113,8 @@ impl Calls {
         let Some(request) = request else { return Ok(()) };
         let fail = |why: &str| Failure::Unclear(format!("{} failed to {action}: {why}", step.name));
         if let Some(trouble) = step.failure.as_ref().filter(|trouble| trouble.attempts > 0) {
-            // Another server may have recorded the last failure, and its clock may be ahead of this
-            // server's.
+            // Use the absolute difference: another server may have recorded the last failure, and
+            // its clock may be ahead of this server's.
             let waited = Duration::from_millis(now_ms().abs_diff(trouble.last_ms));
             if step.is_suspended() || step.retry_interval().is_some_and(|pause| waited < pause) {
                 return Err(fail(&trouble.error));
@@ -125,8 +125,8 @@ impl Calls {
                 Some(error) => (error, 1),
                 None => return Ok(()),
             },
-            // This server may not call the step. Keep the recorded failure: it may be from a server
-            // that is allowed to make the call, and that error is more informative.
+            // This server is not allowed to call the step. Keep the failure that is already
+            // recorded: it is more informative if it came from a server that did make the call.
             Err(Objection::Forbidden(why) | Objection::Invalid(why)) if step.failure.is_some() => {
                 return Err(fail(&why));
             }
@@ -144,7 +144,7 @@ impl Calls {
         Err(failure)
     }
 
-    /// The steps of all servers whose confirm or cancel has failed.
+    /// The steps whose confirm or cancel has failed, on any server.
     ///
     /// # Errors
     /// If the ensemble cannot be queried, or a list of steps cannot be parsed.

@@ -12,7 +12,8 @@ use tokio::time::Instant;
 pub(crate) struct Entry {
     /// `None` once the transaction is ending.
     pub(crate) work: Mutex<Option<Work>>,
-    /// Whether the client has requested a commit or an abort. The first request wins.
+    /// What the client has requested: `true` for a commit, `false` for an abort. The first request
+    /// wins.
     wish: watch::Sender<Option<bool>>,
     state: watch::Sender<State>,
     pub(crate) time: Duration,

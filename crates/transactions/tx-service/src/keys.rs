@@ -1,8 +1,8 @@
 //! Idempotency keys, which all servers share.
 //!
 //! `ROOT/keys/XX/HASH` holds the ID of the key's transaction, and the number of milliseconds for
-//! which the key is kept after its last change. The 256 parent znodes keep each list of children
-//! small enough for one response.
+//! which the key is kept after its last change. The keys are spread over 256 parent znodes (`XX`),
+//! so that each list of children fits into one response.
 
 use crate::calls::ENSEMBLE_MAX;
 use quorate_client::{Client, Error as Refusal, if_there};

@@ -14,11 +14,12 @@ pub enum Resolution {
     Commit,
     /// Roll back its prepared branches.
     Abort,
-    /// Roll back a branch that a client prepared a second time, after the commit.
+    /// Roll back a branch that a client prepared again after the transaction had committed.
     Discard,
     /// Delete its report.
     Seen,
-    /// Delete its record, because the database server that it refers to is permanently lost.
+    /// Delete the transaction's record, because a database server named in the record is
+    /// permanently lost.
     Forget,
 }
 
@@ -28,7 +29,7 @@ pub enum Unresolved {
     /// The text is neither `ID` nor `DOMAIN/ID`.
     #[error("{0:?} is not a transaction name such as 12-345")]
     NotAName(String),
-    /// The transaction has the other outcome.
+    /// The transaction was already decided, with the opposite outcome.
     #[error("the transaction is already decided and cannot be changed")]
     Decided(Outcome),
     /// The resolution does not apply to the transaction.

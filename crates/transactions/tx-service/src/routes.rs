@@ -290,5 +290,6 @@ impl IntoResponse for Refusal {
     }
 }
 
-/// The default and the maximum timeout of a transaction, which also bounds how long it holds locks.
+/// The default and the maximum timeout of a transaction. The timeout also bounds how long the
+/// transaction holds locks.
 const TIME: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(3_600));

@@ -1,4 +1,4 @@
-//! Secret header values, which a step refers to by name and only the servers know.
+//! Secret header values. A step refers to them by name, and only the servers know the values.
 
 use crate::Allowed;
 use std::path::{Path, PathBuf};

@@ -1,8 +1,8 @@
 //! Tracks the transactions that clients begin on this server, and looks up the outcome of a
 //! transaction of any server.
 //!
-//! This server's table holds its transactions whose outcome is not final, and a cache of recent
-//! outcomes. All other outcomes are read from the ensemble.
+//! The table of a server holds that server's transactions until their outcome is final. It also
+//! caches recent outcomes. All other outcomes are read from the ensemble.
 
 use crate::Calls;
 use crate::calls::{ENSEMBLE_MAX, NotTried, Tried};
@@ -68,7 +68,8 @@ pub struct Service {
 #[derive(Default)]
 struct Table {
     entries: SortedMap<Id, Arc<Entry>>,
-    /// Recent outcomes, with the reasons for aborts, which the ensemble does not store.
+    /// Recent outcomes. They include the reasons for aborts, whereas the ensemble stores no
+    /// reasons.
     recent: SortedMap<Id, State>,
     oldest_first: VecDeque<Id>,
 }
@@ -150,9 +151,9 @@ impl Service {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Begins a transaction, or returns the transaction that any server has already begun with the
-    /// idempotency key `name`. With `retries`, a key whose transaction was aborted gets a new
-    /// transaction.
+    /// Begins a transaction with the idempotency key `name`. If any server has already begun a
+    /// transaction with that key, returns that transaction instead. If `retries` is true and the
+    /// earlier transaction was aborted, begins a new one.
     pub(crate) async fn begin_once(
         self: &Arc<Service>,
         name: &str,

@@ -1,7 +1,7 @@
 //! A step, as clients send it and as the ensemble stores it.
 //!
-//! Unset fields are not serialized, so that the previous release can finish steps that do not use
-//! them.
+//! Unset fields are not serialized, so that the previous release can still finish any step that
+//! does not use the newer fields.
 
 use crate::{Allowed, Secrets};
 use axum::http::{HeaderName, HeaderValue};
@@ -28,7 +28,8 @@ pub(crate) struct Step {
     /// The timeout of one call, in seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) timeout: Option<f64>,
-    /// How many times a try is retried after no response, or a status of 500 or more.
+    /// How many times the try request is retried if it gets no response, or a status of 500 or
+    /// more.
     #[serde(default, skip_serializing)]
     pub(crate) try_retries: u32,
     /// How many times a confirm or cancel is retried before the step waits for an operator.

@@ -47,7 +47,8 @@ impl Barrier {
             link.read(Request::Sync { path: self.path.clone() }).await?;
             let Some(stat) = link.exists(NODE, self.path.clone()).await? else { return Ok(()) };
             if *first.get_or_insert(stat.czxid) != stat.czxid {
-                // An earlier delete succeeded, and another client has set the barrier again.
+                // This client's earlier delete succeeded, and another client has since set the
+                // barrier again.
                 return Ok(());
             }
             let delete = Op::Delete { path: self.path.clone(), version: ANY_VERSION };
@@ -63,8 +64,8 @@ impl Barrier {
     #[must_use]
     pub fn wait(self) -> impl Recipe + 'static {
         Flow::new(|link| async move {
-            // Without this `sync` request, a lagging server might not have the barrier znode yet,
-            // and would let this client pass.
+            // Without this `sync` request, the client could read from a lagging server that does
+            // not have the barrier znode yet, and so pass the barrier.
             if let Err(error) = link.read(Request::Sync { path: self.path.clone() }).await {
                 return fail(error);
             }

@@ -4,10 +4,10 @@
 //! 3.6 do not support it. With these older servers, the cache sets one-time watches on each znode,
 //! and renews them with every read.
 //!
-//! An event names the changed znode but not its new state, so each event queues a read (a
-//! `CacheRead`). A response reflects all changes whose events arrived before it. This determines
-//! the order of notifications: a change is held back while a pending read may still reveal an older
-//! change.
+//! An event names the changed znode but not its new state, so the cache queues a read (a
+//! `CacheRead`) for each event. A response reflects all changes whose events arrived before that
+//! response. To report changes in order, the cache holds a change back while a pending read may
+//! still reveal an older change.
 //!
 //! ```text
 //! Behind -> CatchingUp -> Current
@@ -53,7 +53,8 @@ pub enum Watching {
     Apart,
 }
 
-/// A position in the order of all changes: by the number of events received, then by zxid.
+/// A position in the order of all changes. Positions are compared first by the number of events
+/// received, then by zxid.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Moment {
     event: u64,
@@ -70,11 +71,12 @@ enum Rank {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Standing {
-    /// Changes were missed, and not all reads that are needed to find them have been issued.
+    /// The cache has missed changes, and has not yet issued all the reads that will find them.
     Behind,
-    /// The missed changes, up to the first `Moment`, will be reported in one batch. The batch waits
-    /// until no pending read is older than the second `Moment`. The two are equal at first; the
-    /// second advances if a read finds that its znode has changed again after the first.
+    /// The cache will report, in one batch, all missed changes up to the first `Moment`. It holds
+    /// the batch back until no pending read is older than the second `Moment`. The two values are
+    /// equal at first. The second one advances when a read finds that its znode has changed again
+    /// since the first `Moment`.
     CatchingUp(Moment, Moment),
     Current,
 }
@@ -241,8 +243,8 @@ impl Cache {
                 let since = Moment { event: self.events, zxid: 0 };
                 let question = self.questions.open(&path, What::Data, since);
                 question.zxid = question.zxid.max(event.zxid);
-                // A new znode keeps the position of its creation event, so that it is reported
-                // before its descendants.
+                // A new znode keeps the position that its creation event has in the order of
+                // changes, so that the znode is reported before its descendants.
                 if event.kind == EventKind::Created || !question.is_new {
                     question.event = self.events;
                 }
@@ -261,7 +263,7 @@ impl Cache {
         }
     }
 
-    /// Handles the one-time watch that read `n` has set.
+    /// Called when the one-time watch fires that was set by the read with id `n`.
     fn changed(&mut self, n: u32) {
         let Some(CacheRead { path, what, .. }) = self.questions.watching(n).cloned() else {
             return;
@@ -509,8 +511,8 @@ impl Cache {
 }
 
 /// Updates one znode in the cache, and appends the change to `changes`. Deleting a znode also
-/// deletes its cached descendants. If a descendant was deleted and recreated together with its
-/// parent, nothing else would reveal that deletion.
+/// deletes its cached descendants. Otherwise the cache would miss the deletion of a descendant that
+/// was deleted and recreated together with its parent.
 fn put(nodes: &mut Nodes, path: Arc<str>, new: State, changes: &mut Vec<Change>) {
     let Some(node) = &new else {
         changes.extend(nodes.cut(&path));

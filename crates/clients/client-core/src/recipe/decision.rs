@@ -1,8 +1,8 @@
 //! A write-once value: the first value that any client proposes is decided for all clients.
 //!
-//! The value is the data of a znode whose ACL lets all clients read it and no client change it. A
-//! proposer reads the znode and creates it if it does not exist. It reads again if another client
-//! won the race or the reply was lost.
+//! The value is the data of a znode whose ACL allows reads by all clients and forbids changes. A
+//! proposer reads the znode and creates it if it does not exist. The proposer reads again if
+//! another client won the race or the reply was lost.
 //!
 //! Guarantee: the result was the znode's data at some point during the call, and later calls return
 //! the same result unless the znode is deleted.
@@ -18,13 +18,13 @@ use wire::{Acl, ErrorCode, perms};
 pub struct Decision {
     /// The path of the znode.
     pub path: String,
-    /// The proposed value. It is decided unless another value already was.
+    /// The proposed value. It becomes the decided value, unless another value was decided first.
     pub value: Bytes,
 }
 
 /// If this many replies are lost and the znode still does not exist, the recipe assumes that the
-/// servers reject the value. A server closes the connection on a request above its size limit, so
-/// retrying would never end.
+/// value is too large for the servers. A server closes the connection when a request exceeds its
+/// size limit, so without this limit the recipe would retry forever.
 const LOST_MAX: u32 = 10;
 
 impl Decision {
@@ -71,8 +71,8 @@ impl Decision {
         loop {
             let path = || self.path.clone();
             let sync = link.ask(Request::Sync { path: path() });
-            // Read the ACL first: if it is read-only, the data that is read next can no longer
-            // change.
+            // Read the ACL first. If the ACL is read-only, the data cannot change any more, so the
+            // next read returns the final value.
             let acl = link.ask(Request::GetAcl { path: path() });
             let data = link.ask(Request::GetData { path: path(), watch: None });
             let (sync, acl, data) = (sync.await, acl.await, data.await);

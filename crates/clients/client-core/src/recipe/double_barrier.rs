@@ -46,8 +46,8 @@ const READY: u32 = 1;
 const OTHER: u32 = 2;
 
 impl DoubleBarrier {
-    /// The recipe that enters the barrier. If it is stopped after entering, it waits until all
-    /// other members have left.
+    /// The recipe that enters the barrier. If the caller stops the recipe after it has entered, the
+    /// recipe waits until all other members have left.
     #[must_use]
     pub fn recipe(self) -> impl Recipe + 'static {
         Flow::new(|link| self.run(link))
@@ -98,9 +98,10 @@ impl DoubleBarrier {
         }
     }
 
-    /// Creates `ready`, provided that the znodes of these members still exist. Without that check,
-    /// members that have withdrawn could be counted together with new members. A stale `ready` is
-    /// replaced, because a waiting member accepts only a `ready` that is newer than its own znode.
+    /// Creates `ready`, provided that the znodes of `members` still exist. Without that check,
+    /// members that have withdrawn could count towards the barrier's size. If a stale `ready`
+    /// exists (`is_old`), it is deleted and created again, because a waiting member ignores a
+    /// `ready` that is older than the member's own znode.
     async fn open(&self, link: &Link, is_old: bool, members: &[String]) -> Result<(), Error> {
         let check = |name: &String| Op::Check { path: self.child(name), version: ANY_VERSION };
         let path = self.child("ready");
@@ -121,7 +122,7 @@ impl DoubleBarrier {
         }
     }
 
-    /// Waits until all members that entered have left, including this one.
+    /// Waits until every member that entered has left, including this member.
     async fn leave(&self, link: &Link, mut inside: Vec<String>, opened: i64) -> Result<(), Error> {
         let own = self.name();
         loop {
@@ -153,7 +154,8 @@ impl DoubleBarrier {
         let delete = |path: String| Op::Delete { path, version: ANY_VERSION };
         let ops = vec![delete(self.child("ready")), delete(own.clone())];
         while link.ask(Request::Multi(ops.clone())).await == Err(Error::Unknown) {}
-        // If either znode was missing, the multi deleted nothing.
+        // If either znode was missing, the multi deleted nothing, so delete this member's znode
+        // separately.
         link.delete(&[own]).await
     }
 

@@ -1,9 +1,9 @@
 //! Recipes written as sequential code: an async function that sends requests, waits and notifies
 //! the caller.
 //!
-//! A [`Flow`] runs such a function as a state machine. It does no I/O and needs no runtime: it
-//! records each [`Fact`], polls the function once, and returns the requests made during that poll
-//! as steps. The same facts therefore always produce the same steps.
+//! A [`Flow`] runs such a function as a state machine. The flow does no I/O and needs no runtime:
+//! it records each [`Fact`], polls the function once, and returns one step for each request that
+//! the function made during that poll. The same facts therefore always produce the same steps.
 //!
 //! This module implements the behaviour that all recipes share:
 //! - When the session ends, the caller is notified that the recipe's resource (such as a lock) is
@@ -22,7 +22,7 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
-/// A recipe whose steps are those of an async function.
+/// A recipe that is implemented by an async function.
 pub(super) struct Flow {
     link: Link,
     /// The function. Its result is the final update to the caller.
@@ -65,7 +65,8 @@ struct Inner {
     is_over: bool,
 }
 
-/// The size of the range of request ids that the function and each `LockAttempt` get.
+/// The size of a range of request ids. The async function has one range, and so does each
+/// `LockAttempt`.
 const NUMBERS: u32 = 1 << 16;
 /// Ids below this are for watches. A watch replaces the previous watch with the same id.
 pub(super) const WATCHES: u32 = 1 << 12;
@@ -247,8 +248,8 @@ impl Link {
     }
 
     /// Lists a znode's children after a `sync` request, so that the result reflects all earlier
-    /// requests of this session. Once the `sync` has completed, a request sent on a lost connection
-    /// has either been applied or never will be.
+    /// requests of this session. Once the `sync` has completed, any request that was sent on a lost
+    /// connection either has been applied or never will be.
     pub(super) async fn search(&self, folder: &str) -> Result<Vec<String>, Error> {
         // Even after a failover, the server that lists the children is at least as up to date as
         // the server that completed the `sync`.

@@ -21,14 +21,15 @@ use wire::{Acl, Id, perms};
 pub(super) trait Scenario: Sized {
     /// The number of clients.
     const CLIENTS: usize = 4;
-    /// When a client is chosen to cancel its recipe but holds nothing, it cancels only with
-    /// probability `1 / PATIENCE`.
+    /// When the harness picks a client to cancel its recipe and that client holds no resource, the
+    /// client cancels only with probability `1 / PATIENCE`.
     const PATIENCE: u64 = 1;
 
-    /// When a client is chosen to pause or to cancel its recipe, it does so with probability `1 /
-    /// CALM`.
+    /// When the harness picks a client to pause or to cancel its recipe, the client does so with
+    /// probability `1 / CALM`.
     const CALM: u64 = 1;
-    /// When a connection is chosen to break, it does so with probability `1 / STEADY`.
+    /// When the harness picks a connection to break, the connection breaks with probability
+    /// `1 / STEADY`.
     const STEADY: u64 = 1;
 
     /// Makes the next recipe of a client.
@@ -75,8 +76,8 @@ pub(super) struct Marks {
     pub(super) unknown: usize,
 }
 
-/// The id can be reused: a client has one session at a time, and the ephemeral znodes of its
-/// previous session are deleted.
+/// All sessions of a client can use the same id: a client has one session at a time, and the
+/// ephemeral znodes of its previous session are deleted.
 fn session_id(at: usize) -> i64 {
     i64::try_from(at + 1).unwrap()
 }
@@ -247,9 +248,9 @@ impl<S: Scenario> Harness<S> {
         // One transaction may cause several events.
         let proven = if request.is_some() { view } else { view.saturating_sub(1) };
         client.proven = client.proven.max(proven);
-        // The session is proven alive by a response to a request that was sent while the session
-        // was in doubt. The exception is a client that was paused after the response was sent, for
-        // so long that the session has expired.
+        // If the client sent a request while its session was in doubt, the response proves that the
+        // session is alive. The exception is a session that expired while the client was paused and
+        // had not yet read the response.
         let is_recent = client.has_session && request.is_some_and(|(_, was_overdue)| was_overdue);
         if client.is_overdue && is_recent {
             client.is_overdue = false;

@@ -44,7 +44,8 @@ struct Watches {
 }
 
 impl Watches {
-    /// Allocates a watcher id for a request. Also returns the id of the watcher that it replaces.
+    /// Allocates a watcher id for request `n`. Also returns the id of the watcher that the new one
+    /// replaces.
     fn replace(&mut self, n: u32, stays: bool) -> (u32, Option<u32>) {
         loop {
             self.last = self.last.wrapping_add(1);
@@ -74,7 +75,7 @@ impl Watches {
 }
 
 impl Recipes {
-    /// The first request and watcher id that is reserved for recipes.
+    /// Request ids and watcher ids from this value upwards are reserved for recipes.
     pub const NUMBERS: u64 = 1 << 63;
 
     /// A session without any recipe yet.
@@ -90,9 +91,9 @@ impl Recipes {
         &self.session
     }
 
-    /// The time until which no server can have expired the session. After that it may have expired,
-    /// and its locks may belong to other clients, even if this client still appears connected. The
-    /// value is maintained only while a recipe is running.
+    /// The time until which no server can have expired the session. After that time the session may
+    /// have expired, and its locks may belong to other clients, even if this client still appears
+    /// connected. The value is maintained only while a recipe is running.
     #[must_use]
     pub fn certain_until(&self) -> Time {
         self.proof.until()
@@ -201,8 +202,8 @@ impl Recipes {
         }
     }
 
-    /// Removes the responses to the `sync` requests of `prove` from the session's outputs, and
-    /// records them in `proof`.
+    /// Removes from the session's outputs the responses to the `sync` requests that `prove` sent,
+    /// and records those responses in `proof`.
     fn take_proofs(&mut self, out: &mut Vec<Output>) {
         let Recipes { session, proof, .. } = self;
         out.retain(|output| match output {

@@ -177,9 +177,9 @@ impl Link {
     }
 }
 
-/// The maximum number of attempts to create a path if the connection is lost each time. A failover
-/// can take many connections, but a server that always closes the connection on this request must
-/// not block the recipe forever.
+/// How many times to try to create a path when each attempt ends in a connection loss. The limit is
+/// high because the client may reconnect many times during one failover. Without a limit, a server
+/// that always closes the connection on this request would block the recipe forever.
 const ATTEMPTS_MAX: usize = 50;
 
 /// How many times a parent znode is recreated if it keeps being deleted.

@@ -1,7 +1,8 @@
 //! The names of the sequential znodes that form a lock queue. Curator and kazoo name them
 //! differently.
 
-/// The naming scheme of the znodes. Programs exclude each other only if they use the same scheme.
+/// The naming scheme of the znodes. Mutual exclusion between programs holds only if they use the
+/// same scheme.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Layout {
     /// The scheme of Apache Curator, for Java: `_c_UUID-lock-0000000001`.
@@ -39,7 +40,7 @@ impl Line {
     /// An entry in the lock queue under `folder`. `random` makes the name of its znode unique.
     #[must_use]
     pub fn new(folder: &str, layout: Layout, role: Role, random: u128) -> Line {
-        // The version and the variant of a random UUID.
+        // Set the version and variant bits of a random UUID.
         let id = random & !(0xf << 76 | 0x3 << 62) | 0x4 << 76 | 0x2 << 62;
         let mut tag = format!("{id:032x}");
         if layout == Layout::Curator {
@@ -127,9 +128,9 @@ impl Line {
         name.starts_with(&self.tag)
     }
 
-    /// The sequence number of the znode `name`, if that znode conflicts with this entry. A
-    /// conflicting znode with a lower number blocks this entry. `None` for all other znodes,
-    /// including those that are not part of the queue.
+    /// Returns the sequence number of the znode `name` if that znode conflicts with this entry.
+    /// Returns `None` for all other znodes, including those that are not part of the queue. A
+    /// conflicting znode blocks this entry if its number is lower than the entry's.
     ///
     /// Both Curator's and kazoo's znodes count as conflicting, although each library recognizes
     /// only its own. Plain locks conflict with readers and writers.

@@ -88,8 +88,9 @@ pub enum Step {
 pub enum News {
     /// The recipe is waiting, because other contenders are ahead of it in the queue.
     Waiting {
-        /// The number of contenders ahead. If a lock's parent also has unrelated sequential
-        /// children, this number may include them, and `holder` may be a later contender.
+        /// The number of contenders ahead. If the lock's parent znode also has unrelated sequential
+        /// children, this number may include them, and `holder` may name a contender other than the
+        /// first.
         ahead: usize,
         /// The path of the first contender's znode. That contender holds the resource.
         holder: String,
@@ -133,7 +134,7 @@ pub enum News {
         /// The new version of the znode.
         version: i32,
     },
-    /// The decided value, which any client may have proposed.
+    /// The decided value. It may be the proposal of any client.
     Decided(bytes::Bytes),
     /// The resource was released, or the wait was cancelled.
     Left,

@@ -1,7 +1,8 @@
 //! An immutable snapshot of a cache's znodes.
 //!
-//! Clones are cheap and never change: the cache updates its own copy, and the copies share their
-//! unchanged parts. A reader therefore never blocks the cache, however long it keeps its snapshot.
+//! Snapshots are cheap to clone and never change: the cache updates its own copy, and the copies
+//! share their unchanged parts. A reader therefore never blocks the cache, however long the reader
+//! keeps its snapshot.
 
 use bytes::Bytes;
 use rpds::RedBlackTreeMapSync;

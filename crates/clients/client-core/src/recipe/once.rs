@@ -1,10 +1,10 @@
 //! Writes that are applied exactly once, even if the reply is lost.
 //!
-//! A client that loses the reply to a write does not know whether the write was applied. Reading
-//! the tree does not settle the question if the write leaves no uniquely named znode, as with an
-//! increment or a new queue item. Each such write therefore also updates a *mark* in the same
-//! multi: an ephemeral znode that no other client touches. After a lost reply, the mark's version
-//! shows whether the write was applied.
+//! A client that loses the reply to a write does not know whether the write was applied. Some
+//! writes, such as an increment or a new queue item, leave no uniquely named znode, so reading the
+//! tree cannot tell the client either. Each such write therefore also updates a *mark* in the same
+//! multi. A mark is an ephemeral znode that no other client touches. After a lost reply, the mark's
+//! version shows whether the write was applied.
 //!
 //! The cost is one more operation in the multi, and no extra round trip. Marks are reused, so a
 //! client has one mark per concurrent write.
@@ -31,7 +31,7 @@ struct Mark {
 }
 
 impl Marks {
-    /// A pool of marks under this parent znode, which is created on demand.
+    /// A pool of marks under this parent znode. The parent is created on demand.
     pub(super) fn new(folder: &str) -> Marks {
         Marks { folder: folder.to_owned(), free: Arc::default() }
     }

@@ -15,8 +15,8 @@
 //! Guarantees:
 //! - Two entries of one queue never hold the lock at the same time, provided that each caller stops
 //!   using the lock when it is reported as lost.
-//! - No znode is left behind, whenever the attempt is cancelled: after a create with an unknown
-//!   outcome, the recipe searches for the znode by its unique name.
+//! - A cancelled attempt never leaves a znode behind. If the outcome of the create is unknown, the
+//!   recipe searches for the znode by its unique name.
 
 use super::line::Line;
 use super::{Fact, Layout, Loss, News, Recipe, Step};
@@ -35,7 +35,7 @@ pub struct LockAttempt {
     stage: Stage,
     /// This entry's znode, once it is known.
     own: Option<Node>,
-    /// The children that are being read.
+    /// The part of the queue that was requested by the listing now in flight.
     listing: Option<Scope>,
     /// Whether the caller cancelled the attempt while it was unknown whether the znode exists.
     is_stopped: bool,
@@ -63,7 +63,8 @@ struct Node {
 enum Stage {
     /// The znode is being created.
     Entering,
-    /// The parent is missing. It is created once the pending read of the children has returned.
+    /// The parent is missing. The recipe creates it once the pending read of the children has
+    /// returned.
     Homeless,
     /// The outcome of the create is unknown. To find out, the recipe must list the children after a
     /// successful `sync` request.
@@ -136,7 +137,8 @@ impl LockAttempt {
 
     fn look(&mut self, out: &mut Vec<Step>) {
         let scope = match &self.own {
-            // The nearest writer can be any number of readers ahead.
+            // A reader needs the whole queue, because any number of readers may separate it from
+            // the nearest writer ahead.
             _ if self.line.is_shared() => Scope::All,
             Some(own) => Scope::Before(own.number),
             None if self.stage == Stage::Entering => Scope::Newest,
@@ -283,8 +285,9 @@ impl LockAttempt {
         out.push(Step::Ask(ask::OWN, Request::Exists { path: self.own_path(), watch }));
     }
 
-    /// Whether an excerpt that omits children still shows this entry's position: either its znode
-    /// is the first, or both its znode and its predecessor follow the omitted children.
+    /// Whether an excerpt shows this entry's position even though the excerpt omits some children.
+    /// That is the case if the entry's znode is the first name, or if both the znode and its
+    /// predecessor come after the omitted children.
     fn suffices(&self, names: &Names) -> bool {
         let Some(own) = &self.own else { return false };
         let blocks = |name: &str| self.line.rival(name).is_some_and(|number| number < own.number);
@@ -296,8 +299,9 @@ impl LockAttempt {
 
     fn compare(&mut self, names: &Names, omitted: usize, out: &mut Vec<Step>) {
         let Some(own) = &self.own else { return };
-        // ZooKeeper lists the whole queue on every handover, so this makes a single pass over the
-        // names. With thousands of waiters, copying or sorting them would dominate the time.
+        // With a ZooKeeper server, every handover lists the whole queue, so this code makes only
+        // one pass over the names. With thousands of waiters, copying or sorting the names would
+        // dominate the time.
         let mut ahead = 0;
         let (mut first, mut last) = ((i32::MAX, Cow::default()), (-1, Cow::default()));
         let mut is_there = false;
@@ -461,5 +465,6 @@ impl Recipe for LockAttempt {
 /// deleted whenever it is empty.
 const PATH_RETRIES_MAX: u32 = 10;
 
-/// If more contenders than these arrive between a create and its listing, the listing is repeated.
+/// The excerpt that is listed directly after the create: the newest contenders. If so many others
+/// have arrived since the create that the excerpt does not suffice, the listing is repeated.
 const NEWEST: Excerpt = Excerpt { upto: i32::MAX, count: 16 };

@@ -1,16 +1,16 @@
 //! Tracks the time until which the session is certainly alive, whichever server the client is
 //! connected to.
 //!
-//! The leader expires sessions. A server that has lost contact with the leader still responds to
-//! pings and reads for a few ticks, while the leader learns nothing about that server's clients.
-//! Therefore, only a response that involved the leader proves that the session is alive. The
-//! connect response is the first such proof. After it, the client sends `sync` requests in place of
-//! pings.
+//! Sessions are expired by the leader. A server that has lost contact with the leader still
+//! responds to pings and reads for a few ticks, but the leader learns nothing about that server's
+//! clients during that time. Therefore, only a response that involved the leader proves that the
+//! session is alive. The connect response is the first such proof. After that, the client sends
+//! `sync` requests in place of pings.
 //!
-//! In addition, the leader learns of client activity only with its next heartbeat. A client that
-//! was silent until its session had nearly expired can get a response and still lose the session.
-//! For such a client, a response counts as proof only once its activity has certainly reached the
-//! leader.
+//! In addition, the leader learns of a client's activity only with the next heartbeat. A client
+//! that was silent until its session had nearly expired can therefore get a response and still lose
+//! the session. After such a silence, responses do not count as proof until the leader has
+//! certainly learned of the client's new activity.
 
 use crate::session::Session;
 use base::Time;
@@ -40,7 +40,7 @@ impl Proof {
         self.asked.is_none().then_some(self.next)
     }
 
-    /// Records that a server has opened or resumed the session, which requires the leader.
+    /// Records that a server has opened or resumed the session. Both operations involve the leader.
     pub(super) fn connected(&mut self, session: &Session) {
         self.until = self.until.max(session.certain_until());
     }

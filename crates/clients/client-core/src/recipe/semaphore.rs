@@ -1,13 +1,14 @@
 //! A counting semaphore: a lock with a fixed number of leases.
 //!
 //! Each lease is a child of one parent znode. To acquire leases, a client first takes the
-//! semaphore's internal lock. It then waits until enough leases are free, and creates its own.
-//! Waiters therefore queue on that lock, and only the first of them wakes when a lease is released.
+//! semaphore's internal lock. It then waits until enough leases are free, and creates its lease
+//! znodes. Waiters therefore queue on that lock, and only the first of them wakes when a lease is
+//! released.
 //!
 //! Guarantees:
 //! - The number of leases never exceeds the limit, provided that all clients use the same limit.
-//! - Several leases are acquired atomically, so two clients cannot deadlock with half of what each
-//!   needs. Curator acquires them one at a time.
+//! - A request for several leases is granted atomically, so two clients cannot deadlock by each
+//!   holding half of the leases that it needs. Curator acquires leases one at a time.
 //! - The leases are created only if the internal lock is still held. The servers check this in the
 //!   same multi.
 
@@ -18,8 +19,8 @@ use crate::{ANY_VERSION, Error, Mode, Op, OpResult, Reply, Request};
 use bytes::Bytes;
 use wire::{Acl, ErrorCode};
 
-/// The maximum number of leases that can be acquired at once. The request that creates this many
-/// uses a tenth of the servers' request size limit.
+/// The maximum number of leases that can be acquired at once. A request that creates this many
+/// leases uses a tenth of the servers' size limit.
 pub const LEASES_MAX: u32 = 1000;
 
 /// The parameters of one attempt to acquire leases of a semaphore.
@@ -41,7 +42,8 @@ pub struct Semaphore {
     pub random: u128,
 }
 
-/// The id of the watch on the leases' parent. Higher ids are for this client's own leases.
+/// The id of the watch on the parent znode of the leases. Higher ids are for the watches on this
+/// client's own leases.
 const FOLDER: u32 = 0;
 const _: () = assert!(LEASES_MAX < WATCHES);
 

@@ -36,8 +36,9 @@ pub fn share<'a>(members: &[&'a str], tasks: &[&'a str]) -> BTreeMap<&'a str, Ve
 
 /// A deterministic hash of the two names.
 fn score(member: &str, task: &str) -> u64 {
-    // No name contains the separator byte. This is FNV-1a followed by the finalizer of SplitMix64,
-    // without which similar names would have similar scores.
+    // The two names are separated by a zero byte, which no name contains. The hash is FNV-1a
+    // followed by the finalizer of SplitMix64. Without the finalizer, similar names would have
+    // similar scores.
     let bytes = member.bytes().chain([0]).chain(task.bytes());
     let hash = bytes.fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)

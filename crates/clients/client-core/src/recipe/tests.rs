@@ -79,8 +79,8 @@ fn a_waiter_watches_only_its_predecessor() {
     assert_eq!(*news, News::Waiting { ahead: 2, holder: "/l/lock-0000000001".to_owned() });
 }
 
-/// Joins a queue with the number `own`. Returns the path that the attempt then watches, whether it
-/// holds the lock, and how many names it has read.
+/// Runs a lock attempt whose znode gets the sequence number `own`. Returns the path that the
+/// attempt then watches, whether it holds the lock, and how many names it has read.
 fn join(others: &[String], own: usize, has_excerpts: bool) -> (String, bool, usize) {
     let (mut place, mut steps) = begun();
     let (mut names, mut read, mut holds) = (others.to_vec(), 0, false);
@@ -109,7 +109,8 @@ fn join(others: &[String], own: usize, has_excerpts: bool) -> (String, bool, usi
 }
 
 proptest! {
-    /// The other znodes are contenders with probability `share`, and the rest are unrelated.
+    /// Each of the other znodes is a contender with a probability of `share` percent, and otherwise
+    /// unrelated to the lock.
     #[test]
     fn excerpts_lead_to_the_same_result_as_whole_listings(
         draws in prop::collection::vec(0..100_u8, 0..60),
@@ -158,7 +159,8 @@ fn a_znode_with_an_overflowed_sequence_number_is_deleted() {
     assert_eq!(steps, [Step::Tell(News::Failed(Loss::Exhausted)), Step::Over]);
 }
 
-/// The first create may still be waiting for a quorum, and a second znode would never be deleted.
+/// The first create may still be waiting for a quorum. A retry could then result in two znodes, one
+/// of which would never be deleted.
 #[test]
 fn a_node_is_not_created_again_before_a_sync_has_succeeded() {
     let (mut place, mut steps) = begun();

@@ -47,8 +47,9 @@ impl Value {
         self.marks.is_empty()
     }
 
-    /// The recipe that deletes this session's marks: the ephemeral znodes that ensure that each
-    /// update is applied exactly once. Run it when this session no longer uses the value.
+    /// The recipe that deletes this session's marks. Marks are ephemeral znodes that ensure that
+    /// each update is applied exactly once. Run the recipe when this session no longer uses the
+    /// value.
     #[must_use]
     pub fn clean(self) -> impl Recipe + 'static {
         Flow::new(|link| async move {
@@ -56,9 +57,9 @@ impl Value {
         })
     }
 
-    /// The recipe that updates the value. `change` computes the new data from the current data,
-    /// which is `None` if the znode does not exist. It may be called several times, and can reject
-    /// the update by returning a reason.
+    /// The recipe that updates the value. `change` computes the new data from the current data; its
+    /// argument is `None` if the znode does not exist. `change` may be called several times, and
+    /// can reject the update by returning a reason.
     #[must_use]
     pub fn update(
         self,

@@ -1,9 +1,9 @@
 //! A lower bound on the session's lifetime, computed by the client.
 //!
 //! A server expires a session when it has received nothing from the client for the session timeout.
-//! A response proves that the server received the request, no earlier than the time at which the
-//! client sent it. The session therefore lives for at least one timeout after the client sent the
-//! last request that got a response, whatever happens to the connection afterwards.
+//! A response proves that the server received the request, and the server cannot have received it
+//! before it was sent. So once a request gets a response, the session lives for at least one
+//! timeout from the request's send time, whatever happens to the connection afterwards.
 
 use super::Session;
 use base::Time;
@@ -16,9 +16,9 @@ pub(super) struct Lease {
     heard: Time,
     /// The send time of the current connection's connect request.
     connecting: Time,
-    /// The request whose response will advance `heard` next, and its send time. Tracking one
-    /// request is enough: tracking later requests too would make `heard` more recent by at most
-    /// this request's round-trip time.
+    /// The request whose response will advance `heard` next, and the time at which that request was
+    /// sent. Only one request is tracked at a time. Tracking later requests too would advance
+    /// `heard` by at most one more round-trip time.
     asked: Option<(Asked, Time)>,
     /// The number of pings in flight.
     pings: u32,

@@ -4,11 +4,11 @@
 //! After the handshake the client authenticates with SASL if configured. It then sends its
 //! credentials, its watches and the queued requests, in that order.
 //!
-//! Watches are re-registered together with a zxid, and the server reports the changes after that
-//! zxid. The client cannot simply use the highest zxid that it has seen: one transaction can cause
-//! several events, so an event proves only that the events of *earlier* transactions have arrived.
-//! During re-registration, an event does not even prove that, until the server has responded to the
-//! last setWatches request.
+//! When the client re-registers its watches, it sends a zxid, and the server reports the changes
+//! after that zxid. The client cannot simply send the highest zxid that it has seen. One
+//! transaction can cause several events, so an event proves only that the events of *earlier*
+//! transactions have arrived. During re-registration, which lasts until the server has responded to
+//! the last setWatches request, an event does not prove even that.
 
 use super::requests::{Pending, Work};
 use super::{
@@ -266,8 +266,8 @@ impl Session {
         }
     }
 
-    /// Handles a connection loss: settles the requests in flight and schedules the next connection
-    /// attempt.
+    /// Handles a connection loss: completes or requeues the requests in flight, and schedules the
+    /// next connection attempt.
     pub(super) fn lose_link(&mut self, now: Time, out: &mut Vec<Output>) {
         let phase = std::mem::replace(&mut self.phase, Phase::Waiting);
         for timer in [Timer::Handshake, Timer::Silence, Timer::Ping, Timer::Probe] {

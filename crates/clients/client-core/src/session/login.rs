@@ -95,9 +95,9 @@ fn answer(exchange: &mut Exchange, token: Option<&[u8]>) -> Result<Reply, String
             exchange.is_answered = true;
             exchange.client.step(token).map_err(|error| error.to_string())
         }
-        // If the mechanism ends with a token from the client, the server's empty response completes
-        // the exchange. But a server that keeps clients connected after a failed authentication
-        // also sends an empty response, so the mechanism decides which case this is.
+        // An empty response is ambiguous. It means success if the mechanism ends with a token from
+        // the client. It can also mean failure, because some servers keep clients connected after a
+        // failed authentication. The SASL mechanism determines which case applies.
         None if exchange.is_answered => {
             exchange.client.step(&[]).map_err(|_| exchange.client.refusal().to_owned())
         }

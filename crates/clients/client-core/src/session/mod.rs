@@ -3,16 +3,17 @@
 //! Invariants:
 //! - Requests are sent in submission order, and `queue` is empty while the session is connected.
 //! - A write is sent only once.
-//! - The requests in `in_flight` get their responses in that order, or are failed or queued again
-//!   when the connection is lost.
+//! - Responses arrive in the order of `in_flight`. When the connection is lost, each request in
+//!   `in_flight` either fails or is queued again.
 //!
 //! Source: ZooKeeper's client.
 //!
 //! Deviations:
-//! - Nothing is sent before the connect response arrives, so no write has an unknown outcome if the
-//!   server rejects the session.
+//! - The client sends no request before the connect response arrives. So if the server rejects the
+//!   session, no write has an unknown outcome.
 //! - Queued requests survive a connection loss, and reads in flight are retried.
-//! - Watches are re-registered with a different zxid than ZooKeeper's client uses; see [`link`].
+//! - To re-register watches, this client chooses the zxid differently from ZooKeeper's client; see
+//!   [`link`].
 
 mod auth;
 mod lease;
@@ -44,8 +45,8 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ctx(pub u64);
 
-/// The id of one connection attempt. A session never reuses an id, so a late report from the driver
-/// cannot be mistaken for one about another connection.
+/// The id of one connection attempt. A session never reuses an id, so it cannot attribute a late
+/// report from the driver to the wrong connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LinkId(pub u64);
 
@@ -151,7 +152,7 @@ pub enum Output {
         bytes: Vec<u8>,
     },
     /// Check whether a server accepts writes, by sending `isro` on a separate connection, and
-    /// report `Probed`. The session probes while it is connected to a read-only server.
+    /// report `Probed`. The session requests probes while it is connected to a read-only server.
     Probe {
         /// The server to probe.
         host: Host,
@@ -304,16 +305,16 @@ pub struct Session {
     timers: Timers<Timer>,
     /// The session's id and password, once a server has opened it.
     identity: Identity,
-    /// Whether a read-write server has ever served the session. If not, the session exists only on
-    /// the read-only server that opened it, and cannot be resumed elsewhere.
+    /// Whether a read-write server has ever served the session. If none has, the session exists
+    /// only on the read-only server that opened it, and cannot be resumed elsewhere.
     seen_read_write: bool,
     /// The session timeout that the server has granted or, until then, the requested timeout.
     timeout: Duration,
-    /// The highest zxid in any reply or event. A server that lags behind it must not serve this
-    /// session, or the client would see older state again.
+    /// The highest zxid in any reply or event. A server that has not reached this zxid must not
+    /// serve the session, or the client would see older state again.
     last_zxid: i64,
-    /// All events up to this zxid have arrived. Watches are re-registered with it, so that the
-    /// server reports missed changes.
+    /// All events up to this zxid have arrived. The client sends this zxid when it re-registers its
+    /// watches, so that the server reports missed changes.
     watched_zxid: i64,
     /// When a frame was last received from any server.
     last_heard: Time,

@@ -38,8 +38,8 @@ pub(super) enum Work {
 /// A request from its submission to its outcome.
 #[derive(Debug)]
 pub(super) struct Pending {
-    /// Position in submission order; 0 for internal requests that precede all others on a
-    /// connection.
+    /// The position in submission order. It is 0 for internal requests that are sent before all
+    /// other requests on a connection.
     pub(super) seq: u64,
     /// The caller's id; `None` if the request was cancelled or is internal.
     ctx: Option<Ctx>,
@@ -234,7 +234,8 @@ impl Session {
         self.send(now, link, bytes, out);
     }
 
-    /// The next xid. It wraps from the maximum to 1, because other values are reserved.
+    /// The next xid. After the maximum it wraps to 1, because zero and negative values are
+    /// reserved.
     pub(super) fn take_xid(&mut self) -> i32 {
         let xid = self.next_xid;
         self.next_xid = xid.checked_add(1).unwrap_or(1);
@@ -293,8 +294,9 @@ impl Session {
         }
     }
 
-    /// Fails the oldest request in flight, if it is a read. Used when its response is too large,
-    /// because a retry would break every later connection too.
+    /// Fails the oldest request in flight, if it is a read. This is called when the response to
+    /// that read is too large. A retry would get the same response, and would break the next
+    /// connection too.
     pub(super) fn fail_oldest_read(&mut self, error: Error, out: &mut Vec<Output>) {
         if let Some(sent) = self.in_flight.pop_front_if(|sent| matches!(sent.work, Work::Read(_))) {
             self.settle(&sent, Err(error), out);
@@ -359,8 +361,9 @@ impl Session {
         self.arm_deadline();
     }
 
-    /// Completes a request with `error` before its response arrives. If it has not been sent, it
-    /// never will be. Otherwise it stays in `in_flight`, because the response will still arrive.
+    /// Completes a request with `error` before its response arrives. If the request has not been
+    /// sent, it never will be. If it has been sent, it stays in `in_flight`, because the response
+    /// will still arrive.
     fn abandon(&mut self, ctx: Ctx, error: Error, out: &mut Vec<Output>) {
         let Some(seq) = self.places.get(&ctx).copied() else {
             return self.abandon_auth(ctx, error, out);

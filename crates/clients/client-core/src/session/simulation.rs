@@ -1,6 +1,6 @@
-//! Runs the session over a simulated network, with connections that are cut at every point, a small
-//! server model that records what it applied, concurrent writers, and callers that cancel and time
-//! out.
+//! Runs the session over a simulated network whose connections are cut at every point. The
+//! simulation also has a small server model that records the writes it applies, concurrent writers,
+//! and callers that cancel requests or let them time out.
 //!
 //! The checks: every request is completed exactly once or cancelled; responses arrive in request
 //! order; no write is applied twice; every outcome that is reported as known is correct; after the
@@ -44,9 +44,10 @@ struct Watcher {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Waits {
-    /// The next data change after this mzxid; for `None`, the creation of the znode.
+    /// The watcher waits for a change of the znode's data. The value is the mzxid that the watcher
+    /// saw, or `None` if the watcher waits for the znode to be created.
     Data(Option<i64>),
-    /// The next change to the children after this pzxid.
+    /// The watcher waits for a change of the znode's children. The value is the pzxid that it saw.
     Children(i64),
     Persistent,
     Recursive,
@@ -145,8 +146,8 @@ impl Harness {
         self.marks
     }
 
-    /// A short run whose connection is cut once, at step `at`, after the given number of frames in
-    /// each direction.
+    /// A short run whose connection is cut once, at step `at`. Before the cut, the given number of
+    /// frames is delivered in each direction.
     fn run_with_cut(mut self, at: usize, served: usize, arriving: usize) -> Marks {
         for step in 0..SHORT_RUN {
             self.step += 1;
@@ -408,8 +409,8 @@ fn no_reply_is_lost_or_duplicated_and_no_watcher_misses_a_change() {
     assert!(all.timed_out > 1000 && all.cancelled > 1000 && all.chunked >= 2, "{all:?}");
 }
 
-/// The number of steps in a run whose connection is cut once. It is rare that more than
-/// `IN_FLIGHT_MAX` frames are in flight.
+/// The number of steps in a run whose connection is cut once. The number of frames in flight rarely
+/// exceeds `IN_FLIGHT_MAX`.
 const SHORT_RUN: usize = 60;
 const IN_FLIGHT_MAX: usize = 5;
 

@@ -56,8 +56,9 @@ impl Session {
         }
     }
 
-    /// The request that removes the watch from the server. If other local watchers still need that
-    /// watch, the request only checks it. `None` if there is nothing to remove.
+    /// Builds the request that removes the watch from the server. If other local watchers still
+    /// need the watch, the request only checks that the watch exists. Returns `None` if there is
+    /// nothing to remove.
     pub(super) fn removal_frame(&self, removal: &Removal) -> Option<Vec<u8>> {
         let (op, path, which) = match removal {
             Removal::One(watcher) => {

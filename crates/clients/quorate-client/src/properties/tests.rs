@@ -115,7 +115,7 @@ fn the_user_of_a_jaas_file_logs_in() {
     }
 }
 
-/// Reads a properties file that names a Kerberos JAAS file, followed by `lines`.
+/// Reads a properties file that first names a JAAS file for Kerberos and then contains `lines`.
 fn read_with_tickets(lines: &str) -> Result<Properties, Error> {
     let jaas = tempfile::NamedTempFile::new().unwrap();
     let options = "useTicketCache=true ticketCache=\"/t\" principal=\"bob@HERE\"";

@@ -104,8 +104,8 @@ impl Barrier {
         finish(&self.client, self.settings.clone().remove()).await.map(drop)
     }
 
-    /// Waits until the barrier is not set. A barrier that was set before this call is always seen,
-    /// even through a lagging server.
+    /// Waits until the barrier is not set. The call always sees a barrier that was set before it,
+    /// even if the client's server is lagging.
     ///
     /// # Errors
     /// The session has ended.
@@ -126,8 +126,8 @@ impl Barrier {
 }
 
 impl DoubleBarrier {
-    /// Uses the given library's naming scheme for znodes. With either scheme, Curator and kazoo
-    /// count each other's znodes as members.
+    /// Uses the given library's naming scheme for znodes. Whichever scheme is used, Curator and
+    /// kazoo count each other's znodes as members.
     #[must_use]
     pub fn layout(mut self, layout: Layout) -> DoubleBarrier {
         self.settings.layout = layout;
@@ -176,8 +176,8 @@ impl DoubleBarrier {
 }
 
 impl Inside {
-    /// The guard of this member's znode. It reports a loss as soon as the other members might see
-    /// this member as having left.
+    /// The guard of this member's znode. The guard reports a loss as soon as the znode may be gone,
+    /// because the other members would then assume that this member has left.
     #[must_use]
     pub fn guard(&self) -> &Guard {
         &self.guard

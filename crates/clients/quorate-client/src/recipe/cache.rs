@@ -8,8 +8,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use tokio::sync::{broadcast, watch};
 
-/// A local copy of a set of znodes that is kept up to date. Clones share the cache, which stops
-/// when the last clone is dropped.
+/// A local copy of a set of znodes. The copy is kept up to date. Clones share the cache, which
+/// stops when the last clone is dropped.
 ///
 /// ```no_run
 /// use quorate_client::{Client, Error};
@@ -111,9 +111,9 @@ impl OpenCache {
         OpenCache { depth: Depth::Children, ..self }
     }
 
-    /// Sets two one-time watches per znode instead of one recursive watch. A cache falls back to
-    /// this automatically on servers before ZooKeeper 3.6, but detecting such a server costs one
-    /// connection loss.
+    /// Sets two one-time watches per znode instead of one recursive watch. On servers before
+    /// ZooKeeper 3.6, a cache falls back to one-time watches automatically, but the client loses
+    /// its connection once in detecting such a server.
     pub fn single_watches(self) -> OpenCache {
         OpenCache { watching: Watching::Apart, ..self }
     }
@@ -204,7 +204,8 @@ impl Cache {
         }
     }
 
-    /// A stream of all changes after the snapshot in [`Changes::nodes`], which is taken now.
+    /// Takes a snapshot now, and returns a stream of all later changes. [`Changes::nodes`] provides
+    /// the snapshot.
     #[must_use]
     pub fn changes(&self) -> Changes {
         let coming = match self.changes.upgrade() {

@@ -19,7 +19,7 @@ use tokio::sync::oneshot;
 /// ```
 ///
 /// Each increment is applied exactly once, even if the reply is lost. Concurrent increments through
-/// clones of one `Counter` are batched into one write, so keep the counter and clone it.
+/// clones of one `Counter` are batched into one write, so create the counter once and clone it.
 #[derive(Clone, Debug)]
 pub struct Counter {
     value: SharedValue,
@@ -123,7 +123,7 @@ impl Counter {
     }
 
     /// Applies all queued increments in one write. The next batch starts when that write completes,
-    /// even if its callers have cancelled.
+    /// even if the callers that queued these increments have cancelled.
     fn begin(self) {
         let adds = {
             let mut pending = self.pending();
@@ -163,8 +163,8 @@ impl Counter {
     /// Reports the outcome to the callers, and starts the next batch.
     fn end(self, adds: Vec<Add>, outcome: &Result<Option<Bytes>, Error>) {
         if matches!(outcome, Err(Error::Unfit { .. })) && adds.len() > 1 {
-            // Retry the increments one at a time, so that one that overflows does not fail the
-            // others.
+            // Retry the increments one at a time, so that an increment that overflows does not make
+            // the others fail.
             let mut pending = self.pending();
             pending.alone += adds.len();
             pending.adds.splice(..0, adds);

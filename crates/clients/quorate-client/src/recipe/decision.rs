@@ -6,7 +6,8 @@ use client_core::{Decision, News};
 
 /// Decisions.
 impl Client {
-    /// Proposes a value, and returns the decided value: this one, or that of the first proposer.
+    /// Proposes a value, and returns the decided value. That is the proposed value, unless another
+    /// value was proposed first.
     ///
     /// ```no_run
     /// # async fn run(client: quorate_client::Client) -> Result<(), quorate_client::Error> {

@@ -33,7 +33,7 @@ pub struct Services {
     acl: Vec<Acl>,
 }
 
-/// A cache of one service's instances that is kept up to date.
+/// A continuously updated cache of one service's instances.
 #[derive(Debug)]
 pub struct Service {
     cache: Cache,
@@ -70,9 +70,9 @@ impl Services {
         Services { acl, ..self }
     }
 
-    /// Registers an instance until the guard is dropped or released, or the session ends. Waits
-    /// while another session has registered the same id. The instance is stored as given, except
-    /// that a registration time of 0 is set to the current time.
+    /// Registers an instance until the guard is dropped or released, or the session ends. Waits for
+    /// as long as another session has an instance with the same id. The instance is stored as
+    /// given, except that a registration time of 0 is replaced with the current time.
     ///
     /// # Errors
     /// [`Error::InvalidArgument`] if the instance's type is not `Dynamic`, or its id is not a valid
@@ -108,7 +108,7 @@ impl Services {
         }
     }
 
-    /// Opens a cache of a service's instances that is kept up to date.
+    /// Opens a continuously updated cache of a service's instances.
     ///
     /// # Errors
     /// The errors of [`Client::cache`].
@@ -156,7 +156,8 @@ impl Service {
         usable().nth(turn.checked_rem(usable().count())?).cloned()
     }
 
-    /// The underlying cache. It reports changes, whether it is current, and why it has ended.
+    /// The underlying cache. Use it to follow changes, to check whether it is current, and to learn
+    /// why it has ended.
     #[must_use]
     pub fn cache(&self) -> &Cache {
         &self.cache

@@ -28,8 +28,9 @@ use client_core::{CachedNode, Change, Presence};
 /// - **Names are unique.** While another session holds the name, [`Group::join`] waits. A restarted
 ///   process gets its name back once its previous session has ended.
 /// - **A member learns that its membership may be lost** before the other members can see it leave.
-///   Its fencing token is greater than that of every previous holder of its name.
-/// - A process reads the member list from a [`Cache`], with all its guarantees.
+///   A member's fencing token is greater than that of every previous member with the same name.
+/// - A process reads the member list from a [`Cache`], so all guarantees of a cache apply to the
+///   list.
 #[derive(Clone, Debug)]
 pub struct Group {
     client: Client,
@@ -70,7 +71,7 @@ pub struct GroupMember {
     pub since_ms: i64,
 }
 
-/// A cache of a group's members that is kept up to date.
+/// A continuously updated cache of a group's members.
 #[derive(Clone, Debug)]
 pub struct Members {
     cache: Cache,
@@ -127,7 +128,7 @@ impl Group {
     ///
     /// # Errors
     /// [`Error::InvalidArgument`] if the name is not a valid znode name, or if data is given with a
-    /// kazoo layout, whose members have none. Otherwise the errors of
+    /// kazoo layout, in which members have no data. Otherwise the errors of
     /// [`Lock::take`](crate::Lock::take).
     pub async fn join(&self, name: &str, data: impl Into<Bytes>) -> Result<Guard, Error> {
         let data = data.into();
@@ -148,7 +149,7 @@ impl Group {
         Turn::enter(&self.client, presence.recipe())?.guard(true).await?.ok_or(Error::Closed)
     }
 
-    /// Opens a cache of the members that is kept up to date.
+    /// Opens a continuously updated cache of the members.
     ///
     /// # Errors
     /// The errors of [`Client::cache`].

@@ -41,8 +41,8 @@ impl Turn {
         })
     }
 
-    /// Waits for the update that decides the attempt, and returns it. If `waits` is false, also
-    /// returns on `News::Waiting`.
+    /// Waits for the update that reports the outcome of the attempt, and returns that update. If
+    /// `waits` is false, also returns on `News::Waiting`.
     #[allow(clippy::wildcard_enum_match_arm)] // each recipe has its own updates
     pub(super) async fn settled(&mut self, waits: bool) -> Result<Option<News>, Error> {
         let is_settled = |news: &Option<News>| match news {
@@ -67,9 +67,9 @@ impl Guard {
         Guard { turn: Arc::new(turn), paths, token }
     }
 
-    /// The fencing token, which is greater than that of every previous holder of this lock. A store
-    /// that remembers the greatest token it has seen, and rejects smaller ones, is safe from
-    /// holders that were paused.
+    /// The fencing token, which is greater than that of every previous holder of this lock. To
+    /// protect a store from a former holder that was paused, have the store remember the greatest
+    /// token it has seen and reject smaller ones.
     ///
     /// Concurrent holders of one semaphore's leases have different tokens.
     #[must_use]
@@ -122,8 +122,8 @@ impl Guard {
     }
 
     /// Applies a transaction only if the lock is still held, and otherwise fails with
-    /// [`Error::LockDeleted`]. The servers check this atomically with the transaction, so a pause
-    /// of this process cannot intervene.
+    /// [`Error::LockDeleted`]. The servers check the lock atomically with the transaction, so the
+    /// check holds even if this process is paused.
     ///
     /// # Errors
     /// The errors of [`Client::multi`].

@@ -135,8 +135,9 @@ impl Instance {
         is_up && self.other.get("enabled") != Some(&Value::Bool(false))
     }
 
-    /// The instance's URI, built from its `uri_spec` or else `{scheme}://{address}:{port}`. The
-    /// scheme is `https` if it has a TLS port. Variables without a value are left out.
+    /// The instance's URI, built from its `uri_spec`, or from `{scheme}://{address}:{port}` if it
+    /// has none. The scheme is `https` if the instance has a TLS port. Variables without a value
+    /// are left out.
     #[must_use]
     pub fn uri(&self) -> String {
         let number = |number: Option<i32>| number.map(|number| number.to_string());

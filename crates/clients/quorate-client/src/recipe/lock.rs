@@ -32,8 +32,8 @@ use std::time::Duration;
 ///   paused process cannot check the clock. For actions that must never happen twice, use
 ///   [`Guard::write`], or a store that checks [`Guard::token`].
 /// - A guard is reported as lost before the servers can grant the lock to another client. The
-///   client determines this by its own clock, even without a connection, and counts time during
-///   which the machine was suspended.
+///   client detects the loss by its own clock, even without a connection. That clock includes time
+///   during which the machine was suspended.
 /// - Waiters do not poll, and a release wakes only the next waiter. A cancelled wait leaves no
 ///   znode behind.
 #[derive(Clone, Debug)]
@@ -86,15 +86,15 @@ impl Client {
 }
 
 impl Lock {
-    /// Uses the given library's naming scheme for znodes, so that programs that use that library
-    /// share the lock. The default is Curator.
+    /// Uses the given library's naming scheme for znodes, so that the lock can be shared with
+    /// programs that use that library. The default is Curator.
     #[must_use]
     pub fn layout(self, layout: Layout) -> Lock {
         Lock { layout, ..self }
     }
 
-    /// Sets the data of this client's znode, which identifies it to clients that list the
-    /// contenders.
+    /// Sets the data of this client's znode. Other clients see the data when they list the
+    /// contenders, and can identify this client by it.
     #[must_use]
     pub fn owner(self, owner: impl Into<Bytes>) -> Lock {
         Lock { owner: owner.into(), ..self }

@@ -27,9 +27,9 @@ use std::time::Duration;
 /// # Guarantees
 /// - Either all locks are held or none is. A wait that is cancelled or fails releases the locks
 ///   that it has acquired.
-/// - Programs that acquire their locks this way never deadlock, in whatever order they list them,
-///   because the locks are acquired in path order. Any other program, in any language, that
-///   acquires one lock while holding another must follow the same order.
+/// - The locks are always acquired in path order, whatever order the caller lists them in, so
+///   programs that use this type never deadlock. If another program, in any language, holds several
+///   of these locks at once, it must acquire them in path order too.
 #[derive(Clone, Debug)]
 pub struct Locks {
     /// The locks in path order, each with its position in the caller's list.
@@ -48,8 +48,8 @@ impl Locks {
     /// Combines locks of one client.
     ///
     /// # Errors
-    /// [`Error::InvalidArgument`] if there are no locks, if two have the same path and would
-    /// deadlock, or if they belong to different sessions.
+    /// [`Error::InvalidArgument`] if there are no locks, if two locks have the same path (which
+    /// would cause a deadlock), or if the locks belong to different sessions.
     pub fn new(locks: impl IntoIterator<Item = Lock>) -> Result<Locks, Error> {
         let mut sorted: Vec<(usize, Lock)> = locks.into_iter().enumerate().collect();
         sorted.stable_sort_by(|(_, one), (_, other)| one.path().cmp(other.path()));
@@ -123,8 +123,8 @@ impl Locks {
 }
 
 impl Guards {
-    /// The guard of each lock, in the order in which the caller listed the locks. Each has its own
-    /// fencing token, and a store must be given the token of the lock that protects it.
+    /// The guard of each lock, in the order in which the caller listed the locks. Each guard has
+    /// its own fencing token. Give a store the token of the lock that protects that store.
     #[must_use]
     pub fn each(&self) -> &[Guard] {
         &self.guards

@@ -28,9 +28,9 @@ use std::time::Duration;
 ///   or when the consumer's session ends.
 /// - An item is enqueued exactly once, even if the reply is lost, and only one consumer confirms
 ///   it. **It may be processed twice**, because the progress of a consumer that dies is unknown.
-/// - Items are delivered in the order in which they were put, lowest priority value first.
-///   Consumers do not wait for each other, so concurrent consumers may start on nearby items in a
-///   different order.
+/// - Items with the lowest priority value are delivered first, and items of equal priority in the
+///   order in which they were put. Consumers do not wait for each other, so concurrent consumers
+///   may take items that are close together in the queue out of order.
 ///
 /// Reuse one `Queue`, or clones of it. It caches the list of items, so that the list is not read
 /// again for each item.
@@ -82,21 +82,21 @@ impl Queue {
         Queue { inner: Arc::new(Inner { client, path, taken, queue }) }
     }
 
-    /// Uses the given library's names and data format, so that programs that use that library share
-    /// the queue. The default is Curator's `DistributedQueue`; the alternative is kazoo's
-    /// `LockingQueue`.
+    /// Uses the given library's names and data format, so that the queue can be shared with
+    /// programs that use that library. The default is Curator's `DistributedQueue`; the alternative
+    /// is kazoo's `LockingQueue`.
     #[must_use]
     pub fn layout(self, layout: Layout) -> Queue {
         let Inner { client, path, taken, queue } = &*self.inner;
         Queue::new(client, path, taken.clone(), layout, queue.acl.clone())
     }
 
-    /// Sets the parent znode of the locks on taken items, which Curator calls `lockPath`. All
+    /// Sets the parent znode of the locks on taken items. Curator calls this znode `lockPath`. All
     /// consumers must use the same path.
     ///
     /// With Curator's layout, the default is the queue's path with the suffix `-taken`. With
-    /// kazoo's layout, it is the child `taken` that `LockingQueue` uses. If you set a path with
-    /// kazoo's layout, the items are stored as in kazoo's plain `Queue` instead.
+    /// kazoo's layout, the default is the queue's child znode `taken`, as in `LockingQueue`. If you
+    /// set a path with kazoo's layout, the items are stored as in kazoo's plain `Queue` instead.
     #[must_use]
     pub fn taken_at(self, path: &str) -> Queue {
         let Inner { client, path: items, queue, .. } = &*self.inner;
@@ -120,8 +120,8 @@ impl Queue {
     }
 
     /// Puts an item into the queue, ahead of all items with a greater priority value. kazoo allows
-    /// 0 to 999, and its default is 100. In a Curator queue, either all items have a priority or
-    /// none has.
+    /// priorities from 0 to 999, and its default is 100. In a Curator queue, either all items have
+    /// a priority or none has.
     ///
     /// # Errors
     /// The errors of [`Queue::put`], and [`Error::InvalidArgument`].

@@ -26,9 +26,9 @@ use std::time::Duration;
 ///
 /// # Guarantees
 /// - The number of held leases never exceeds the size, provided that each holder stops when its
-///   guard is lost, **and that all programs use the same size**. With kazoo's layout the znode
-///   stores the size, and a different size is rejected. With Curator's layout the size is not
-///   checked.
+///   guard is lost, **and that all programs use the same size**. With kazoo's layout, the znode
+///   stores the size, and an attempt with a different size is rejected. With Curator's layout, the
+///   size is not checked.
 /// - Leases are granted in request order. Waiters do not poll, and a release wakes only the next
 ///   waiter.
 /// - A cancelled wait leaves no znode behind.
@@ -57,16 +57,16 @@ impl Client {
 }
 
 impl Semaphore {
-    /// Uses the given library's naming scheme for znodes, so that programs that use that library
-    /// share the semaphore. The default is Curator.
+    /// Uses the given library's naming scheme for znodes, so that the semaphore can be shared with
+    /// programs that use that library. The default is Curator.
     #[must_use]
     pub fn layout(mut self, layout: Layout) -> Semaphore {
         self.settings.layout = layout;
         self
     }
 
-    /// Sets the data of this client's znodes, which identifies it to clients that list the
-    /// contenders.
+    /// Sets the data of this client's znodes. Other clients see the data when they list the
+    /// contenders, and can identify this client by it.
     #[must_use]
     pub fn owner(mut self, owner: impl Into<Bytes>) -> Semaphore {
         self.settings.data = owner.into();

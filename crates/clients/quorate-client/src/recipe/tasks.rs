@@ -38,10 +38,11 @@ use tokio::task::JoinSet;
 /// ```
 ///
 /// # Guarantees
-/// - **A task belongs to one member at a time**, like a [`Lock`](crate::Lock). It has a fencing
-///   token, and a guard that is reported as lost before another member can acquire the task.
-/// - **The next owner starts a task only after the previous owner has dropped it**, or that owner's
-///   session has ended.
+/// - **A task belongs to one member at a time**, like a [`Lock`](crate::Lock). Each task has a
+///   fencing token and a guard. The guard is reported as lost before another member can acquire the
+///   task.
+/// - **The next owner starts a task only after the previous owner has dropped it**, or after the
+///   previous owner's session has ended.
 /// - Every member gets a fair share, and few tasks move when a member joins or leaves.
 ///
 /// All members must be given the same tasks. A task that only some members know may never run.
@@ -223,8 +224,8 @@ impl Task {
         &self.name
     }
 
-    /// The task's guard. It provides the fencing token, and writes that apply only while this
-    /// member owns the task.
+    /// The task's guard. It provides the fencing token, and can make writes conditional on this
+    /// member still owning the task.
     #[must_use]
     pub fn guard(&self) -> &Guard {
         &self.guard

@@ -5,7 +5,7 @@ use crate::{Acl, Bytes, Client, Error, if_there};
 use client_core::News;
 use std::sync::Arc;
 
-/// The data of a znode, which many processes can update without lost updates.
+/// The data of a znode. Many processes can update it concurrently, and no update is lost.
 ///
 /// ```no_run
 /// # async fn run(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
@@ -46,8 +46,8 @@ impl SharedValue {
         SharedValue { inner: Arc::new(Inner { client: self.inner.client.clone(), value }) }
     }
 
-    /// The current data; `None` if the znode does not exist. It reflects all updates that completed
-    /// before this call, even through a lagging server.
+    /// The current data; `None` if the znode does not exist. The result reflects all updates that
+    /// completed before this call, even if the client's server is lagging.
     ///
     /// # Errors
     /// The errors of [`Client::get`], except that a missing znode is not an error.

@@ -11,7 +11,8 @@ pub enum Choice {
     /// Each instance in turn.
     #[default]
     RoundRobin,
-    /// A random instance. Better if many programs make few calls each.
+    /// A random instance. This policy is better if there are many programs and each makes only a
+    /// few calls.
     Random,
 }
 
@@ -21,8 +22,8 @@ pub(super) struct Shares {
     /// The cumulative weights. The last value is the number of turns in one round.
     ends: Vec<u64>,
     /// How far the position in `ends` advances with each turn. The step is coprime to the length of
-    /// a round, so that each position occurs once per round. It is large, so that the turns of an
-    /// instance with a high weight are spread out.
+    /// a round, so that each position occurs once per round. The step is also large, so that an
+    /// instance with a high weight does not get all its turns in a row.
     step: u64,
 }
 
@@ -50,9 +51,9 @@ impl Shares {
         Some(self.ends.partition_point(|end| u128::from(*end) <= place))
     }
 
-    /// Picks an instance for which `is_free` is true, that is, one that is not being avoided after
-    /// a failed call. If there is none, picks any instance that the caller accepts (`is_taken`).
-    /// The turns of an avoided instance are spread over the other instances.
+    /// Picks an instance for which `is_free` is true, meaning that the instance is not being
+    /// avoided after a failed call. If there is none, picks any instance that the caller accepts
+    /// (`is_taken`). The turns of an avoided instance are spread over the other instances.
     pub(super) fn choose(
         &self,
         turn: u64,

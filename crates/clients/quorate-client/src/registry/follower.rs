@@ -16,13 +16,13 @@ use std::time::Duration;
 pub(super) struct Follower {
     agents: Agents,
     known: Known,
-    /// The agent that was queried last, and the index of its response.
+    /// The agent that was queried last, and the blocking-query index from its response.
     agent: usize,
     index: u64,
     /// Set if known instances were missing from the last response.
     gap: Option<Gap>,
-    /// Whether the list is usable. That is the case once an agent has returned a complete response,
-    /// or has returned a partial one and at least one instance is known.
+    /// Whether the list is usable. It becomes usable once an agent has returned a complete
+    /// response. A partial response is enough if at least one instance is known.
     is_ready: bool,
     /// Whether the last response came from an agent with only a partial view.
     is_partial: bool,
@@ -42,8 +42,8 @@ pub(super) enum Step {
 /// A query to an agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Query {
-    /// A blocking query for the healthy instances, which returns once they have changed since this
-    /// index.
+    /// A blocking query for the healthy instances. It returns once the list has changed since
+    /// `index`.
     Working { index: u64, wait: Duration },
     /// A query for all instances and their health.
     All,

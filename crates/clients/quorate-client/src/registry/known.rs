@@ -7,10 +7,10 @@
 //! - The instance has disappeared, and the response still lists at least half as many instances as
 //!   were known.
 //!
-//! All other missing instances are kept and marked as doubted, because the registry may have lost
-//! its state or its hosts. A doubted instance is removed once responses have not listed it for
-//! [`DOUBT_MAX`], or a call to it has failed meanwhile. A response from an agent with a partial
-//! view proves nothing, and does not start this timer.
+//! All other missing instances are kept and marked as *doubted*, because the registry may have lost
+//! its state or its hosts. A doubted instance is removed once it has been missing from the
+//! responses for [`DOUBT_MAX`], or earlier if a call to it fails. A response from an agent with a
+//! partial view proves nothing, and does not start the timer.
 
 use super::choice::{Calls, Shares};
 use super::instance::{Health, Instance, InstanceKey};
@@ -121,8 +121,9 @@ impl Known {
         self.0.insert(place, entry);
     }
 
-    /// Removes each missing instance or marks it as doubted, based on the registry's full list.
-    /// Returns whether a complete response has made any instance newly doubted.
+    /// Uses the registry's full list to decide, for each missing instance, whether to remove it or
+    /// mark it as doubted. Returns true if the response is complete and has caused an instance to
+    /// be marked as doubted.
     pub(super) fn resolve_missing(
         &mut self,
         now: Time,

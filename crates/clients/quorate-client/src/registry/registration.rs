@@ -13,8 +13,8 @@ use tokio::sync::{oneshot, watch};
 
 /// An instance that stays registered for as long as this value lives.
 ///
-/// Dropping it deregisters the instance in the background. [`Registration::deregister`] waits for
-/// the deregistration, which a program should do before it exits.
+/// Dropping this value deregisters the instance in the background. Before a program exits, it
+/// should call [`Registration::deregister`], which waits for the deregistration.
 #[derive(Debug)]
 pub struct Registration {
     /// Sending on this channel, or dropping it, deregisters the instance.
@@ -90,7 +90,8 @@ impl Registration {
     }
 }
 
-/// Keeps the instance registered until it must leave. Returns the caller that waits for that, if any.
+/// Keeps the instance registered until the `Registration` is dropped or deregistered. Returns the
+/// caller that waits for the deregistration, if any.
 async fn keep(
     settings: &Settings,
     offer: &Offer,
@@ -98,8 +99,8 @@ async fn keep(
     state: &watch::Sender<State>,
     mut leaving: oneshot::Receiver<Caller>,
 ) -> Option<Caller> {
-    // Keep the last rejection: it is a more informative error than a later agent's lack of
-    // response.
+    // Keep the last rejection as the error to report, because it is more informative than another
+    // agent's later failure to respond.
     let mut refusal = None;
     loop {
         match leaving.try_recv() {
@@ -120,8 +121,8 @@ async fn keep(
                 (agent, format!("/v1/agent/check/pass/{check}"), String::new())
             }
         };
-        // A registration is never cancelled. The deregistration uses another connection, so the
-        // agent could execute it first, and would then keep the instance.
+        // Never cancel a registration in flight. The deregistration uses another connection, so it
+        // could overtake the registration, and the agent would then keep the instance.
         let answer = tokio::select! {
             answer = http::ask(settings, agent, "PUT", &target, body, Duration::ZERO) => answer,
             caller = &mut leaving, if matches!(step, Step::Report(_)) => return caller.ok(),

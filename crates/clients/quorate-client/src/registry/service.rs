@@ -15,8 +15,8 @@ use std::time::{Duration, SystemTime};
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
-/// A cache of a service's healthy instances that follows the registry. Clones are cheap and share
-/// the cache, which stops when the last clone is dropped.
+/// A cache of a service's healthy instances. The cache follows changes in the registry. Clones are
+/// cheap and share the cache, which stops when the last clone is dropped.
 ///
 /// The cache keeps its contents while no agent responds. [`Registry`](super::Registry) describes
 /// when a response removes an instance.
@@ -142,9 +142,9 @@ impl Service {
         self.instances().choose(clock::now(), turn, fits).cloned()
     }
 
-    /// Reports that a call to an instance has failed. The instance is avoided for one second, and
-    /// longer after each further failure, up to a minute. If all instances are avoided, all remain
-    /// eligible.
+    /// Reports that a call to an instance has failed. Picks then avoid the instance for one second,
+    /// and for longer after each further failure, up to a minute. If all instances are being
+    /// avoided, any of them can still be picked.
     pub fn failed(&self, instance: &Instance) {
         if let Some(calls) = self.list.borrow().calls(instance) {
             calls.fail(clock::now());

@@ -91,8 +91,8 @@ impl Registrar {
         }
     }
 
-    /// The agent that received the last registration, or the first agent if there was none. It may
-    /// hold the instance even if its response was lost.
+    /// The agent that received the last registration, or the first agent if no registration was
+    /// sent. That agent may have registered the instance even if its response was lost.
     pub(super) fn offered_to(&self) -> usize {
         self.offered_to
     }

@@ -3,9 +3,9 @@
 //!
 //! 1. The service stops being primary, so nothing new is proposed.
 //! 2. When the target has the whole log, it gets `HandOver` and starts a ballot immediately.
-//! 3. That ballot ends this leadership. If the target's `Prepare` does not arrive within an
-//!    election timeout, the leader steps down. A normal election follows, which the old leader may
-//!    win again.
+//! 3. The target's ballot ends the old leader's leadership. If the target's `Prepare` does not
+//!    arrive within an election timeout, the leader steps down. A normal election follows, which
+//!    the old leader may win again.
 
 use super::Leader;
 use crate::core::{Core, Timer};

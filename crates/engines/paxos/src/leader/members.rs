@@ -66,8 +66,8 @@ impl Leader {
         self.change = target.map(|next| Change::Members(next.configuration)).or_else(quorum);
     }
 
-    /// Whether the first write must wait, because the configuration files require a larger accept
-    /// quorum than the majority that every log starts with.
+    /// Whether the first write must wait. Every log starts with majority quorums, so the write
+    /// waits if the configuration files require a larger accept quorum.
     pub(super) fn awaits_quorum(&self, core: &Core) -> bool {
         let members = core.log.members().1;
         let is_larger = |accept| {
@@ -77,8 +77,9 @@ impl Leader {
     }
 
     /// Prepares for a reconfiguration that the service has proposed. New members cannot vote until
-    /// a leader readmits them, so with a non-default quorum size the new configuration might never
-    /// reach a quorum. In that case the leader first switches to majority quorums.
+    /// a leader readmits them. With a non-default quorum size, the new configuration may therefore
+    /// have too few voting members to form a quorum. In that case the leader first switches to
+    /// majority quorums.
     pub(super) fn prepare_for(&mut self, configuration: Configuration, core: &Core) {
         let next = Members { configuration, accept: core.log.members().1.accept };
         let reports_vote = |node| {
@@ -140,8 +141,8 @@ impl Leader {
 }
 
 /// The accept quorum size that the voters' configuration files ask for, if it differs from the
-/// current size. The largest configured size wins, because it is the safest. The size therefore
-/// shrinks only when every voter is connected, so that all configured sizes are known.
+/// current size. The largest configured size wins, because it is the safest. The leader knows the
+/// largest size only when every voter is connected, so it reduces the size only then.
 fn wanted_quorum(core: &Core, members: &Members) -> Option<u16> {
     let size = |accept| Members { accept, ..members.clone() }.accept_size();
     let of = |node| {

@@ -1,8 +1,9 @@
 //! Decides when a leader has enough promises to propose.
 //!
-//! Counting promises is not enough. A voter may promise, lose its disk and with it the promise, and
-//! be readmitted by the leader of a lower ballot, all before the next voter promises. The new
-//! leader would then count a quorum of promises, yet both leaders could choose values.
+//! Counting promises is not enough. Suppose that a voter promises a new leader's ballot, and then
+//! loses its disk, and with it the promise. Before a second voter promises, an old leader with a
+//! lower ballot readmits the first voter. The new leader now counts a quorum of promises, yet both
+//! leaders can get values chosen.
 //!
 //! A promise therefore counts only after the voter has acknowledged a later heartbeat on the same
 //! connection. This proves that all the promises were still valid when the last of them was made.

@@ -47,7 +47,8 @@ impl Leader {
         } else if !self.is_open {
             // Propose the no-op only when all earlier slots are chosen. Otherwise, if this leader
             // failed, a later leader could fill those slots with different values. This leader's
-            // items would then follow values other than those they were computed from.
+            // items would then be applied to a different state than the one they were computed
+            // from.
             (core.log.chosen() == self.proposed).then_some(Next::NoOp)
         } else if self.transfer.target().is_none() && self.change.is_some() {
             Some(Next::Change)
@@ -66,8 +67,8 @@ impl Leader {
         let (frame, run) = accept_frame(chosen, (ballot, first), size, |run| match next {
             Next::Reported => self.put_reported(core, run),
             Next::NoOp => {
-                // Discard the remaining reports: logs have no gaps, so no value can have been
-                // chosen after a slot without votes.
+                // Discard the remaining reports. Logs have no gaps, so if no vote was reported for
+                // a slot, no value can have been chosen in a later slot.
                 self.reports = Reports::default();
                 if self.first == 0 {
                     self.first = first;

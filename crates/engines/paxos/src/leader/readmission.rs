@@ -6,9 +6,10 @@
 //! 3. When the other members have acknowledged that round and the member has caught up to that
 //!    slot, the leader readmits the member.
 //!
-//! The member then holds every chosen value. Its forgotten promises do no harm. If a higher ballot
-//! had had a quorum of promises when the disk was lost, the heartbeat round would have failed. Nor
-//! can a higher ballot complete its quorum later with a promise from the old disk (see `promises`).
+//! The member then holds every chosen value. Its forgotten promises do no harm, for two reasons.
+//! First, if a quorum had already promised a higher ballot when the disk was lost, the heartbeat
+//! round fails. Second, the proposer of a higher ballot cannot complete its quorum later by
+//! counting a promise that the member made before it lost its disk (see `promises`).
 
 use super::Leader;
 use crate::core::Core;
@@ -27,7 +28,7 @@ pub(super) struct Readmission {
 }
 
 impl Leader {
-    /// Records, for each connected member, whether it reports that it may vote. Members on older
+    /// Records for each connected member whether, by its own report, it may vote. Members on older
     /// releases report this in their `Follow` message instead.
     pub(super) fn review_votes(&mut self, core: &Core) {
         for (node, progress) in &mut self.peers {

@@ -49,7 +49,8 @@ impl Leader {
         Standing { committed, at, first, lease }
     }
 
-    /// Responds to confirmed reads, and starts a round if other reads wait for one.
+    /// Responds to confirmed reads, and starts a heartbeat round if other reads are waiting for
+    /// one.
     pub(super) fn settle_reads(&mut self, core: &mut Core, now: Time, out: &mut Vec<Output>) {
         if self.reads.is_empty() {
             return;

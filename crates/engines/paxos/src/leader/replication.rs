@@ -5,8 +5,9 @@
 //! slots          1  2  3  4  5  | 6  7  8  9  | 10  11  12
 //!                            ^accepted          ^next   ^proposed
 //! ```
-//! A member reports its position when it starts to follow. From there the leader pipelines values,
-//! because a connection is ordered and lossless while it lasts.
+//! A member reports its log position when it starts to follow. The leader sends the values after
+//! that position in a pipeline, which is possible because a connection is ordered and lossless
+//! while it lasts.
 
 use super::readmission::Readmission;
 use super::{Answered, Leader};
@@ -96,7 +97,8 @@ impl Progress {
         self.readmission.iter_mut().for_each(|step| step.is_sent = false);
     }
 
-    /// The slot after which values must stay in memory while the member catches up.
+    /// While the member catches up, the leader must keep the values after the returned slot in
+    /// memory.
     pub(super) fn needs_after(&self) -> Option<u64> {
         match self.state {
             Replication::Waiting => None,
@@ -105,8 +107,8 @@ impl Progress {
         }
     }
 
-    /// Resets the replication state after a connection loss, which also loses everything that was
-    /// in flight.
+    /// Resets the replication state after a connection loss, because everything that was in flight
+    /// is lost too.
     fn disconnected(&mut self) {
         let Progress { round, last_contact, votes, .. } = *self;
         *self = Progress { round, votes, ..Progress::new(last_contact) };

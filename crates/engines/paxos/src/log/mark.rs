@@ -67,7 +67,7 @@ impl Mark {
         self.place.origin.map_or(0, |origin| origin.round)
     }
 
-    /// Encodes the base of a log on disk that starts after the record `index`.
+    /// Encodes the base for an on-disk log whose records start after record number `index`.
     pub(crate) fn encode(&self, index: u64, members: &Members) -> Base {
         let mut state = Vec::new();
         self.put(&mut state);

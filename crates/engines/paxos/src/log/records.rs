@@ -1,8 +1,8 @@
 //! Tracks which journal records are still needed.
 //!
 //! A record holds votes for several slots, and a later record may hold new votes for the same
-//! slots. A record can be deleted when neither it nor an earlier record has a slot after the log's
-//! base.
+//! slots. A record can be deleted once the log's base covers all slots in that record and in all
+//! earlier records.
 
 use std::collections::VecDeque;
 
@@ -43,8 +43,8 @@ impl Records {
         self.marks.drain(..covered).next_back().map(|(index, _)| index)
     }
 
-    /// Restarts after a snapshot. Earlier records are deleted, so none of them may become the base
-    /// later.
+    /// Restarts after a snapshot. The records from before the snapshot are deleted, so none of them
+    /// is allowed to become the base later.
     pub(super) fn restart(&mut self) {
         self.marks.clear();
     }

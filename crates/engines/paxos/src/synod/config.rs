@@ -25,10 +25,11 @@ pub struct Config {
 }
 
 impl Config {
-    /// The member `me` of `members`. A quorum is a majority of them in both phases.
+    /// The configuration of member `me`, which is one of `members`. In both phases, a quorum is a
+    /// majority of the members.
     ///
     /// # Errors
-    /// If `me` is not one of them.
+    /// If `me` is not in `members`.
     pub fn new(
         me: NodeId,
         members: impl IntoIterator<Item = NodeId>,
@@ -50,7 +51,8 @@ impl Config {
     /// can decide with 3 votes if a proposer needs 5 promises.
     ///
     /// # Errors
-    /// If the quorums need not intersect, or a size is 0 or exceeds the number of members.
+    /// If the sizes do not guarantee that the two quorums intersect, or if a size is 0 or exceeds
+    /// the number of members.
     pub fn with_quorums(self, prepare: usize, accept: usize) -> Result<Config, ConfigError> {
         let members = self.members.len();
         if let Some(size) = [prepare, accept].into_iter().find(|size| !(1..=members).contains(size))
@@ -111,8 +113,8 @@ pub enum ConfigError {
         /// How many members there are.
         members: usize,
     },
-    /// The two quorums need not intersect. A proposer could then miss a chosen value and have
-    /// another one chosen.
+    /// The two quorums are not guaranteed to intersect. A proposer could then miss a chosen value
+    /// and get another one chosen.
     Disjoint {
         /// The requested phase 1 quorum size.
         prepare: usize,

@@ -1,8 +1,8 @@
 //! The learner: it counts votes, and knows that a value is chosen when a quorum has voted for it in
 //! one ballot.
 //!
-//! Votes in different ballots do not add up, even for the same value: the proposer of a ballot
-//! between them may have received no report of these votes, and may have had another value chosen.
+//! Votes in different ballots do not add up, even for the same value. Between the two ballots there
+//! may have been a third, whose proposer saw none of these votes and got a different value chosen.
 
 use super::Vote;
 use crate::Ballot;

@@ -27,8 +27,9 @@ pub struct Synod {
     timer: Option<Time>,
     /// The last durable record.
     durable: Lsn,
-    /// Messages from this member to itself. Like messages to others, they wait until their record
-    /// is durable, so the member's own promise and vote count only once they are on disk.
+    /// Messages from this member to itself. Like messages to other members, each waits until the
+    /// record that it depends on is durable. The member's own promise and vote therefore count only
+    /// once they are on disk.
     own: Vec<(Lsn, Message)>,
 }
 
@@ -64,8 +65,8 @@ impl Synod {
     fn propose(&mut self, now: Time, value: Bytes, out: &mut Vec<Output>) {
         assert!(value.len() <= VALUE_SIZE_MAX, "a value has at most {VALUE_SIZE_MAX} bytes");
         if self.acceptor.is_lost() {
-            // A member that has lost its disk must not propose: it may already have used any ballot
-            // that it could pick now.
+            // A member that has lost its disk must not propose. It has forgotten which ballots it
+            // has used, and could reuse one.
             return self.ask(now, out);
         }
         match self.attempt {
@@ -221,9 +222,8 @@ impl Synod {
             // If these were sent before the record is durable, a crash could make this member break
             // its promise, or forget a vote that made a value chosen.
             Message::Promise { .. } | Message::Accepted(_) => self.acceptor.lsn,
-            // If this were sent before the record is durable, the member could reuse the ballot for
-            // another value after a crash. Its own promise, written when the ballot began, prevents
-            // that.
+            // The member writes its own promise when the ballot begins. If it sent `Accept` before
+            // that record is durable, it could reuse the ballot for another value after a crash.
             Message::Accept { ballot, .. } => {
                 assert!(self.acceptor.promised() >= *ballot, "its own promise comes first");
                 self.acceptor.lsn
@@ -236,7 +236,8 @@ impl Synod {
         }
     }
 
-    /// The next message to itself whose record is durable.
+    /// The next message from this member to itself that no longer waits for a record to become
+    /// durable.
     fn next_own(&mut self) -> Option<Message> {
         let ready = self.own.iter().position(|(after, _)| *after <= self.durable)?;
         Some(self.own.remove(ready).1)

@@ -36,7 +36,7 @@ pub enum Message {
     },
     /// Phase 2, from a proposer to all acceptors, when a quorum has promised: vote for this value.
     Accept {
-        /// A ballot of the sender, in which it never proposes another value.
+        /// A ballot of the sender. The sender never proposes a second value in this ballot.
         ballot: Ballot,
         /// The value.
         value: Bytes,
@@ -232,8 +232,8 @@ fn state(frame: &Bytes, rest: &mut &[u8]) -> Result<(Ballot, Option<Vote>), &'st
 pub const VALUE_SIZE_MAX: usize = 1 << 20;
 /// The longest body of a frame, in bytes: a promise with a vote.
 pub const BODY_SIZE_MAX: usize = 1 + 2 * 8 + 1 + 2 * 8 + 4 + VALUE_SIZE_MAX;
-/// The highest round accepted from a peer. No proposer reaches it in practice, and the next round
-/// cannot overflow.
+/// The highest round accepted from a peer. No proposer reaches this round in practice, and
+/// incrementing it cannot overflow.
 const ROUND_MAX: u64 = 1 << 62;
 
 const PREPARE: u8 = 1;

@@ -49,8 +49,8 @@ fn lost_members_get_their_votes_back_one_after_the_other() {
     }
 }
 
-/// Member 2 may have lost its disk, and been readmitted by another leader, before member 3
-/// promised. The promises therefore count only after a heartbeat round has confirmed them.
+/// Before member 3 promised, member 2 could have lost its disk and been readmitted by another
+/// leader. The promises therefore count only after a heartbeat round has confirmed them.
 #[test]
 fn promises_of_several_members_count_only_when_they_are_confirmed() {
     let mut cluster = Cluster::empty(&[1, 2, 3, 4, 5], &[]);

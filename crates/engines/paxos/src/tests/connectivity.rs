@@ -3,7 +3,8 @@
 use super::harness::{Cluster, Harness, ms};
 use crate::status::Role;
 
-/// Five members, led by 5. From now on all are connected only to the hub, member 1.
+/// Five members, with member 5 as leader. From now on, each member is connected only to the hub,
+/// which is member 1.
 fn hub(mut cluster: Cluster) -> Cluster {
     for one in 2..=5 {
         (one + 1..=5).for_each(|other| cluster.cut(one, other));

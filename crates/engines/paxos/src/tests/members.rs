@@ -74,7 +74,7 @@ fn scenario_38_members_are_added_and_removed_under_load() {
 fn scenario_38_nothing_is_chosen_after_a_change_without_the_new_members() {
     let mut cluster = Cluster::of(3);
     cluster.elect_one(1);
-    // 4 and 5 do not run.
+    // Members 4 and 5 are not running.
     let contexts = cluster.propose(1, &["members 1,4,5 ", "b"]);
     cluster.run(ms(500));
     assert_eq!(cluster.status(1).chosen, 3, "the change itself, by the old ones");
@@ -178,7 +178,8 @@ fn scenario_42_a_new_voter_counts_once_it_has_the_state() {
     assert_eq!((cluster.state(1).len(), cluster.state(4).len()), (6, 6));
 }
 
-/// Repeats a reconfiguration, and breaks all connections one step later each time.
+/// Runs the same reconfiguration many times. Each run breaks all connections one step later than
+/// the previous run.
 #[test]
 fn scenario_43_a_change_ends_wherever_the_connections_break() {
     for steps in 0..80 {
@@ -294,7 +295,7 @@ fn scenario_40_votes_after_a_change_wait_until_the_change_is_chosen_again() {
     assert_eq!(proposed(&mut cluster, 2), [(3, behind[0].clone())]);
 }
 
-/// The new members have chosen more than a leader elected by the old members can know.
+/// The new members have chosen slots that a leader elected by the old members cannot know about.
 #[test]
 fn a_leader_of_the_old_members_yields_to_values_chosen_by_the_new_ones() {
     let mut cluster = alone();

@@ -1,4 +1,5 @@
-//! Primary order: an item is applied only on top of what its leader had proposed before it.
+//! Primary order: an item is applied only on top of the items that the same leader proposed before
+//! it.
 
 use super::harness::{Cluster, Harness, ms};
 use crate::value::Payload;

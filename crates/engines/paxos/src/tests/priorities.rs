@@ -21,7 +21,7 @@ fn without_the_preferred_voter(voters: u64, accept: u16) -> Cluster {
 
 #[test]
 fn a_preferred_voter_that_cannot_dial_a_quorum_does_not_disturb_the_leader() {
-    // With `accept` 1 a new leader needs the promises of all voters.
+    // If `accept` is 1, a new leader needs the promises of all voters.
     for (voters, accept) in [(5, 0), (4, 0), (3, 1)] {
         let mut cluster = without_the_preferred_voter(voters, accept);
         let before = cluster.status(1).promised;

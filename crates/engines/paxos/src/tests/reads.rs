@@ -117,7 +117,7 @@ fn a_leader_that_sent_a_hand_over_has_no_lease() {
     cluster.pause(3);
     cluster.give(1, Input::TransferRequested { to: NodeId(3) });
     cluster.flow();
-    // The message has been sent, and can be handled at any time.
+    // The `HandOver` has been sent, and member 3 may act on it at any time.
     let read = cluster.read(1, ReadLevel::Linearizable);
     cluster.net.block(2, 1);
     assert_eq!(cluster.read_at(1, read), Some(1), "2 has answered a round");

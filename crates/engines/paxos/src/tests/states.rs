@@ -53,7 +53,8 @@ fn nothing_is_sent_or_delivered_during_a_snapshot_transfer() {
     assert_eq!((cluster.state(1).len(), cluster.state(3).len()), (11, 11));
 }
 
-/// Repeats a snapshot transfer, and crashes the receiver one journal record later each time.
+/// Runs the same snapshot transfer many times. Each run crashes the receiver one journal record
+/// later than the previous run.
 #[test]
 fn scenarios_27_68_a_crash_during_a_transfer_leaves_the_old_log_or_the_snapshot() {
     for kept in 0.. {

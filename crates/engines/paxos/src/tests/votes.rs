@@ -181,7 +181,7 @@ fn scenario_63_messages_lost_with_a_connection_are_requested_again() {
     cluster.elect_one(1);
     cluster.crash(1);
     for _ in 0..4 {
-        // All messages in flight between 2 and 3 are lost: Prepare, Report and Promise.
+        // All messages in flight between members 2 and 3 are lost: Prepare, Report and Promise.
         cluster.until("one prepares", |cluster| {
             (2..=3).any(|id| cluster.status(id).role != Role::Follower)
         });

@@ -24,19 +24,20 @@ use replication::{Configuration, Greeting, ReadIndex};
 /// One message of the protocol.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Message {
-    /// The first message on a connection: `Hello` from the dialler, which names the member that it
-    /// expects, then `Welcome` from that member. After that both sides may send other messages.
+    /// The first message on a connection. The dialler sends `Hello`, which names the member that
+    /// the dialler expects to reach. That member responds with `Welcome`. After that, both sides
+    /// may send other messages.
     Greeting(Greeting, Option<NodeId>),
     /// From a candidate to every voter, at the start of a campaign.
     ///
     /// `last_index` and `last_term` describe the end of the candidate's log. A voter refuses a
     /// candidate whose log is less up to date than its own, so a leader has every committed entry.
     ///
-    /// With `pre` this is a PreVote: `term` is the term that the candidate *would* start, and
-    /// neither side changes its own term, so a partitioned member can ask without disruption. With
-    /// `transfer` the leader requested the election, and voters take part although that leader is
-    /// alive. Otherwise, with CheckQuorum, voters in contact with a leader refuse a PreVote and
-    /// ignore a real vote.
+    /// If `pre` is set, this is a PreVote: `term` is the term that the candidate *would* start.
+    /// Neither side changes its own term, so a partitioned member can ask without disruption. If
+    /// `transfer` is set, the leader requested the election, and voters take part even though that
+    /// leader is alive. If `transfer` is not set and CheckQuorum is enabled, voters in contact with
+    /// a leader refuse a PreVote and ignore a request for a real vote.
     Vote { term: u64, last_index: u64, last_term: u64, pre: bool, transfer: bool },
     /// The voter's response, sent only after its term and vote are durable. A voter that forgot
     /// them in a crash could vote twice in a term and elect two leaders.
@@ -51,16 +52,17 @@ pub(crate) enum Message {
     ///
     /// If the follower has an entry of `prev_term` at `prev_index`, the logs match up to there (log
     /// matching, dissertation, section 3.5). The follower then replaces conflicting later entries,
-    /// and responds when all are durable. Otherwise it responds immediately with a hint. A repeated
-    /// probe has no entries and only tests `prev_index`.
+    /// and responds once all new entries are durable. If the follower has no such entry, it
+    /// responds immediately with a hint. A repeated probe has no entries and only tests
+    /// `prev_index`.
     Append { term: u64, prev_index: u64, prev_term: u64, commit: u64, entries: Vec<Entry> },
     /// The follower's response to `Append`, also sent after it has installed a snapshot.
     ///
-    /// Without a hint, its log matches the leader's and is durable up to `index`. The leader counts
-    /// that towards the quorum and advances the window. A hint `(i, t)` rejects the `Append` at
-    /// `index`: the follower's entry at `i`, of term `t`, is the last one that can be in both logs.
-    /// The leader continues from there, and so skips a whole term of conflicting entries in one
-    /// step:
+    /// A response without a hint means that the follower's log matches the leader's and is durable
+    /// up to `index`. The leader counts that towards the quorum and advances the window. A response
+    /// with a hint `(i, t)` rejects the `Append` at `index`. It means that the follower's entry at
+    /// index `i`, of term `t`, is the last entry that can be in both logs. The leader continues
+    /// from there, and so skips a whole term of conflicting entries in one step:
     ///
     /// ```text
     /// index          1  2  3  4  5  6
@@ -77,7 +79,7 @@ pub(crate) enum Message {
     /// leadership for a linearizable read.
     ///
     /// The follower resets its election timer, commits up to `commit` as far as its log is known to
-    /// match, and responds. On a `beat` it also asks its service for a `Touch`.
+    /// match, and responds. If `beat` is set, the follower also asks its service for a `Touch`.
     Heartbeat { term: u64, commit: u64, round: u64, beat: bool },
     /// The follower's response, which echoes `round`.
     ///
@@ -89,7 +91,8 @@ pub(crate) enum Message {
     /// From the leader to a follower that holds a newly committed entry, if no `Append` is due to
     /// carry the commit index. The follower delivers everything up to `commit`.
     ///
-    /// It is also the last message to a removed member, which learns that its removal is committed.
+    /// `Commit` is also the last message to a removed member, and tells that member that its
+    /// removal is committed.
     Commit { term: u64, commit: u64 },
     /// From the leader to a follower whose next entry is compacted away. After this message the
     /// connection carries the snapshot in the host's format, and then messages again.
@@ -106,8 +109,9 @@ pub(crate) enum Message {
         at: Zxid,
         configuration: Configuration,
     },
-    /// From the leader to the voter that is to lead next: after a transfer was requested and the
-    /// voter has the whole log, or when the leader itself was removed from the voters.
+    /// From the leader to the voter that should lead next. The leader sends it in two cases: when a
+    /// transfer was requested and the voter has the whole log, and when the leader itself has been
+    /// removed from the voters.
     ///
     /// The receiver stands for election at once, without PreVote.
     TimeoutNow { term: u64 },
@@ -120,12 +124,12 @@ pub(crate) enum Message {
     Forward { term: u64, letter: Bytes },
     /// From the primary's service to a replica's, usually in response to `Forward`.
     ///
-    /// `behind` is the primary's commit index at the time of sending. The follower passes `letter`
-    /// to its service only after it has delivered the log up to that index, so its service never
-    /// sees an answer before the changes that the answer depends on.
+    /// The field `behind` is the primary's commit index at the time of sending. The follower passes
+    /// `letter` to its service only after it has delivered the log up to that index. The service
+    /// therefore never sees an answer before the changes that the answer depends on.
     Answer { term: u64, behind: u64, letter: Bytes },
-    /// From a replica's service to the primary's, in response to a `Heartbeat` with `beat`: recent
-    /// activity, such as the sessions whose clients are alive.
+    /// From a replica's service to the primary's service, in response to a `Heartbeat` that has
+    /// `beat` set. It reports recent activity, such as the sessions whose clients are alive.
     Touch { term: u64, letter: Bytes },
 }
 
@@ -162,8 +166,8 @@ impl Message {
         )
     }
 
-    /// Whether the dialling side sends this message. From the other side it is a protocol
-    /// violation, which closes the connection.
+    /// Whether this message is one that the dialling side sends. If the accepting side sends such a
+    /// message, that is a protocol violation, and the connection is closed.
     pub(crate) fn comes_from_dialler(&self) -> bool {
         match self {
             Message::Greeting(_, Some(_))

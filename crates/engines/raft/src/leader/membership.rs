@@ -2,9 +2,9 @@
 //!
 //! 1. An item that changes the voters starts a joint configuration as soon as it is in the log.
 //! 2. When that item is committed, the leader appends the final configuration.
-//! 3. When that is committed, removed members get a last `Commit` and are disconnected. A leader
-//!    that is no longer a voter asks the most up-to-date voter to stand for election, and steps
-//!    down.
+//! 3. When the final configuration is committed, removed members get a last `Commit` and are
+//!    disconnected. A leader that is no longer a voter asks the most up-to-date voter to stand for
+//!    election, and steps down.
 //!
 //! Source: dissertation, section 4.3.
 

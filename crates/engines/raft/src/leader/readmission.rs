@@ -1,13 +1,15 @@
 //! Readmission: how a leader restores the vote of a member that has lost its disk.
 //!
-//! 1. The member reports that it is lost. It follows, but does not count for commits or reads.
-//! 2. The leader appends a no-op, so this entry is newer than the loss of the disk.
+//! 1. The member reports that it is *lost* (it has lost its disk). It follows the leader, but does
+//!    not count for commits or reads.
+//! 2. The leader appends a no-op, so that the log has an entry that was created after the disk was
+//!    lost.
 //! 3. When the other members have committed the no-op and the member has it too, the leader
 //!    readmits the member.
 //!
-//! After step 3 the member holds every committed entry. A vote that it cast before the loss can no
-//! longer win an election: the candidate that received the vote lacks the no-op, and every quorum
-//! has a voter that holds it.
+//! After step 3 the member holds every committed entry. A vote that the member cast before the loss
+//! can no longer decide an election: the candidate that received the vote lacks the no-op, and
+//! every quorum includes a voter that holds the no-op and so refuses that candidate.
 
 use super::Leader;
 use crate::core::Core;

@@ -45,7 +45,8 @@ impl Leader {
         for (node, progress) in &mut self.peers {
             let Some(link) = core.links.to(*node) else { continue };
             // The follower commits only entries that are known to match the leader's log. If the
-            // commit index is beyond those entries, it must be sent again later.
+            // commit index is beyond those entries, the leader must send the commit index again
+            // later.
             progress.commit_sent = progress.commit_sent.max(committed.min(progress.matched));
             let message = Message::Heartbeat { term: core.term, commit: committed, round, beat };
             core.links.send(link, &message, Lsn::ZERO, out);

@@ -2,8 +2,9 @@
 //!
 //! 1. The service stops being primary, so nothing new is proposed.
 //! 2. When the target has the whole log, it gets `TimeoutNow` and stands for election immediately.
-//! 3. The target's new term ends this leadership. If that does not happen within an election
-//!    timeout, the leader resumes without leases, because `TimeoutNow` may still arrive.
+//! 3. The target's new term ends the old leader's leadership. If that does not happen within an
+//!    election timeout, the old leader resumes. It no longer uses leases, because `TimeoutNow` may
+//!    still reach the target.
 //!
 //! Source: dissertation, section 3.10.
 

@@ -80,8 +80,8 @@ fn founders_that_saw_different_quorums_elect_a_leader() {
     [(1, 2), (3, 4), (2, 4)].into_iter().for_each(|(one, other)| cluster.cut(one, other));
     (1..=4).for_each(|id| cluster.start(id));
     cluster.run(ms(500));
-    // Member 1 founds the ensemble with members 3 and 4, and member 3 founds it with members 1 and
-    // 2, but none of their messages arrive.
+    // Member 1 forms a founding quorum with members 3 and 4, and member 3 forms one with members 1
+    // and 2, but none of their messages arrive.
     (1..=4).for_each(|id| cluster.isolate(id));
     cluster.run(ms(3_000));
     [2, 4].into_iter().for_each(|id| cluster.restart(id));
@@ -184,7 +184,8 @@ fn an_old_copy_of_a_disk_counts_as_lost() {
     cluster.assert_all(&["a", "b"]);
 }
 
-/// Member 2 has seen starts of member 3 that the others have not.
+/// Member 3 has restarted several times while only member 2 was running, so only member 2 knows of
+/// those starts.
 #[test]
 fn a_readmitted_member_keeps_its_vote_when_it_meets_another_witness() {
     let mut cluster = founded(&[1, 2, 3, 4, 5]);

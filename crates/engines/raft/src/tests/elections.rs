@@ -57,7 +57,7 @@ fn scenario_4_a_candidate_without_committed_entries_is_not_elected() {
     cluster.assert_all(&["a"]);
 }
 
-/// The test plays the peers of one follower.
+/// A cluster in which one follower runs the engine. The test acts as its peers.
 fn voter() -> (Cluster, broadcast::LinkId) {
     let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
     [2, 3].into_iter().for_each(|id| cluster.play(id));
@@ -191,8 +191,8 @@ fn scenario_11_timeouts_are_random_and_within_their_bounds() {
     spread(&waits, 20);
 }
 
-/// Returns the member that replaces leader 3 in a cluster of five, and how long the replacement
-/// took.
+/// In a cluster of five whose leader is member 3, returns the member that replaces that leader, and
+/// how long the replacement took.
 fn replacement(seed: u64, gone: Option<u64>) -> (Option<u64>, Duration) {
     let mut cluster = Cluster::empty(&[1, 2, 3, 4, 5], &[]).seeded(seed);
     (1..=5).for_each(|id| cluster.start(id));

@@ -149,9 +149,9 @@ fn a_leader_counts_itself_when_its_disk_has_it_and_others_without() {
     assert_eq!(cluster.state(1), ["a", "b"]);
 }
 
-/// An entry of an earlier term is committed only through a later entry of the leader's term, not by
-/// being on a majority: figure 8 of Ongaro, Ousterhout, "In search of an understandable consensus
-/// algorithm", USENIX ATC 2014.
+/// An entry of an earlier term is not committed merely because a majority has stored it. It is
+/// committed only together with a later entry of the leader's term. See figure 8 of Ongaro,
+/// Ousterhout, "In search of an understandable consensus algorithm", USENIX ATC 2014.
 #[test]
 fn scenarios_40_41_an_old_entry_is_committed_with_one_of_the_own_term() {
     let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
@@ -159,7 +159,7 @@ fn scenarios_40_41_an_old_entry_is_committed_with_one_of_the_own_term() {
     cluster.start(1);
     let link = cluster.dial_as(2, 1);
     cluster.send(2, link, &append(1, (0, 0), 0, vec![entry(1, 1)]));
-    // It stands for election in term 2, and 2 elects it.
+    // Member 1 stands for election in term 2, and member 2 votes for it.
     cluster.send(2, link, &Message::TimeoutNow { term: 1 });
     let term = cluster.status(1).term;
     assert_eq!((cluster.status(1).role, term), (Role::Candidate, 2));
@@ -256,7 +256,7 @@ fn scenario_115_a_proposal_with_unknown_outcome_is_applied_at_most_once() {
     let lost = cluster.propose(1, &["lost"]);
     cluster.until("another leads", |cluster| cluster.primary().is_some_and(|leader| leader != 1));
     assert_eq!((cluster.outcome(1, contexts[0]), cluster.outcome(1, lost[0])), (None, None));
-    // The next probe is one entry further.
+    // The new leader appends another item before the old leader reconnects.
     let leader = cluster.primary().expect("it was seen");
     cluster.propose(leader, &["again"]);
     cluster.heal_anew();

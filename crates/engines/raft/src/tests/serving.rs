@@ -8,7 +8,7 @@ use base::{NodeId, Zxid};
 use broadcast::{LinkId, View};
 use replication::ReadIndex;
 
-/// Member 1 of three; the test plays the others.
+/// A cluster of three in which only member 1 runs the engine. The test acts as the other members.
 fn alone() -> Cluster {
     let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
     [2, 3].into_iter().for_each(|id| cluster.play(id));
@@ -78,7 +78,8 @@ fn a_follower_serves_once_it_has_the_leaders_first_commit_index() {
     assert_eq!(cluster.members[&1].view, View::WithoutQuorum, "its own state may hold some of 3");
     cluster.send(2, link, &append(2, 3, entries(3, 3)));
     assert_eq!(cluster.members[&1].view, View::Replica { primary: NodeId(2) });
-    // A new connection loses the messages and reads of the previous one.
+    // When a new connection replaces the previous one, the messages and reads of the previous one
+    // are lost.
     let other = cluster.dial_as(2, 1);
     assert_ne!(cluster.members[&1].view, View::Replica { primary: NodeId(2) });
     cluster.send(2, other, &append(3, 3, Vec::new()));

@@ -62,9 +62,9 @@ impl Admission {
         (!is_same).then_some(file)
     }
 
-    /// The next configuration on the way from `members` to the member list in the files, if it can
-    /// be proposed now. `peers` holds the introductions of all connected members, with `None` for
-    /// members that run an older release.
+    /// The next configuration in the transition from `members` to the member list in the files, if
+    /// that configuration can be proposed now. `peers` holds the introductions of all connected
+    /// members, with `None` for members that run an older release.
     pub(crate) fn next_members(
         &mut self,
         peers: &SortedMap<NodeId, Option<&Introduction>>,

@@ -6,13 +6,15 @@ use broadcast::{Log, Record};
 /// The register that is 1 while a member may have forgotten its acknowledgements. The host passes
 /// it back as `is_lost`.
 pub const LOST: &str = "lost";
-/// 1 while a member that joined with an empty disk has not had a vote yet.
+/// The register that is 1 while a member that joined with an empty disk has never been allowed to
+/// vote.
 pub(super) const NEWCOMER: &str = "newcomer";
 /// The token of this disk.
 pub(super) const DISK: &str = "disk";
-/// The number of this member's latest start.
+/// The start number of this member's latest process start.
 pub(super) const START: &str = "start";
-/// The stage of the identity in the second byte, and the number of its tokens in the first.
+/// The register that describes the identity: its stage in the second-lowest byte, and the number of
+/// its tokens in the lowest.
 const IDENTITY: &str = "identity";
 
 macro_rules! numbered {
@@ -34,7 +36,8 @@ pub(super) fn get(log: &Log, name: &str) -> Option<u64> {
     log.registers.get(name).map(|value| value.cast_unsigned())
 }
 
-/// The registers of an identity in write order. The last one makes the identity take effect.
+/// The registers that store an identity, in the order in which they are written. Writing the last
+/// one makes the identity take effect.
 pub(super) fn of(identity: &Identity) -> Vec<(&'static str, u64)> {
     let Identity { stage, tokens } = identity;
     // An empty member's token is stored in `DISK` rather than in the token registers, because a
@@ -53,7 +56,8 @@ pub(super) fn identity(log: &Log) -> Option<(u64, Identity)> {
     Some((disk, Identity { stage, tokens }))
 }
 
-/// Whether a journal that has no identity shows that its member has taken part in an ensemble.
+/// For a journal without an identity: whether it shows that its member has taken part in an
+/// ensemble.
 pub(super) fn has_data(log: &Log) -> bool {
     let is_engines = |name: &str| ![LOST, DISK].contains(&name) && !TOKENS.contains(&name);
     let has_promised = log.registers.iter().any(|(name, value)| is_engines(name) && *value != 0);

@@ -1,14 +1,16 @@
 //! Detects a data directory that was replaced by an older copy.
 //!
-//! A member with such a directory has forgotten acknowledgements, but its files look complete.
-//! Every start therefore gets a number, and peers remember the latest one that they have seen:
+//! A member with such a directory has forgotten acknowledgements, but its files look complete. To
+//! detect this, every process start gets a *start number*, and each peer remembers the latest start
+//! number that it has seen from the member:
 //!
 //! ```text
 //! | from the disk's token: 24 bits | count of starts: 24 bits | random: 16 bits |
 //! ```
-//! The count grows only after the member has compared it with the count that its first connected
-//! peer remembers; otherwise restarts in isolation would hide an old copy. A copy that was taken
-//! after the member's last start is not detected.
+//! A member does not increment its count of starts as soon as it starts. It waits for the first
+//! peer to connect, compares its count with the count that this peer remembers, and only then
+//! increments it. Otherwise an old copy could catch up with the peers' count by restarting in
+//! isolation. A copy that was taken after the member's last start is not detected.
 
 use super::registers::{self, SEEN, START};
 use base::{NodeId, Rng};
@@ -16,7 +18,8 @@ use broadcast::Log;
 
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Starts {
-    /// The number of this start, or of the previous start until the first peer connects.
+    /// This member's current start number. Until the first peer connects, it is still the number of
+    /// the previous start.
     pub(super) own: u64,
     /// The random part of this start's number, until it is used.
     random: Option<u64>,
@@ -33,12 +36,12 @@ impl Starts {
         }
     }
 
-    /// The latest start that was seen of a member.
+    /// The latest start number that this member has seen from `node`.
     pub(super) fn seen(&self, node: NodeId) -> u64 {
         self.seen[slot(node)]
     }
 
-    /// Notes another member's start. Returns the register to write, if the start is new.
+    /// Records another member's start number. Returns the register to write, if the number is new.
     pub(super) fn see(&mut self, node: NodeId, start: u64) -> Option<&'static str> {
         let seen = &mut self.seen[slot(node)];
         let is_new = !is_same_disk(start, *seen) || start & COUNT > *seen & COUNT;
@@ -48,15 +51,15 @@ impl Starts {
         })
     }
 
-    /// Whether `seen` is a start that this disk has made but has no record of, which shows that the
-    /// disk is an old copy.
+    /// Whether this disk is an old copy. `seen` is the start number that a peer remembers. The disk
+    /// is an old copy if that number was issued with this disk, but the disk has no record of it.
     pub(super) fn is_before(&self, seen: u64) -> bool {
         seen != self.own && is_same_disk(seen, self.own) && seen & COUNT >= self.own & COUNT
     }
 
-    /// Handles a peer whose latest known start of this member is `seen`. Returns whether `own` has
-    /// changed. It changes when the first peer connects, and when it must skip past a start that
-    /// this member has forgotten.
+    /// Updates `own` when a peer connects, and returns whether `own` has changed. `seen` is the
+    /// latest start number that the peer remembers for this member. `own` changes when the first
+    /// peer connects, and when it must skip past a start that this member has forgotten.
     pub(super) fn advance(&mut self, seen: u64) -> bool {
         let (is_behind, random) = (self.is_before(seen), self.random.take());
         if is_behind || random.is_some() {
@@ -67,7 +70,7 @@ impl Starts {
     }
 }
 
-/// Whether two starts are of the same disk.
+/// Whether two start numbers belong to the same disk.
 pub(crate) fn is_same_disk(one: u64, other: u64) -> bool {
     (one ^ other) & DISK == 0
 }
@@ -80,9 +83,10 @@ fn slot(node: NodeId) -> usize {
     (node.0 % SEEN.len() as u64) as usize
 }
 
-/// How far the start count jumps when an old copy is detected. Other peers may have seen later
-/// starts than the peer that revealed the copy. One readmission covers those starts too, so the
-/// jump prevents these peers from marking the member as lost again.
+/// How far the start count jumps when an old copy is detected. Other peers may remember even later
+/// starts than the peer that revealed the copy. The jump skips those starts too, so that these
+/// peers do not mark the member as lost again. Skipping them is safe, because one readmission
+/// covers everything that the member has forgotten.
 const FORGOTTEN_MAX: u64 = 1024;
 const DISK: u64 = 0xffff_ff00_0000_0000;
 const COUNT: u64 = 0x0000_00ff_ffff_0000;

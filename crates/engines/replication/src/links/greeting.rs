@@ -1,8 +1,9 @@
-//! The handshake: members introduce themselves, greet, and disconnect if they do not belong
-//! together.
+//! The handshake: members exchange introductions and greetings, and disconnect if they are
+//! incompatible.
 //!
-//! Releases without introductions close a connection that starts with one. This member then omits
-//! the introduction in its next attempt, provided that it still accepts such releases.
+//! An older release that does not know introductions closes the connection when it receives one.
+//! This member then omits the introduction in its next attempt, provided that it still accepts
+//! older releases.
 
 use super::{Link, Links, Message, Next, Stage};
 use crate::admission::{Effects, is_same_disk};
@@ -20,9 +21,9 @@ pub struct Greeting {
     pub version: u16,
     /// The number derived from the ensemble's name.
     pub cluster: u64,
-    /// Identifies how the sender's log began. It is 0 while the log is empty, 1 if the log began
-    /// empty, and otherwise the number of the imported state that the log began with. 0 is
-    /// compatible with every history.
+    /// Identifies the state from which the sender's log started. The value is 0 while the log is
+    /// still empty, and 1 if the log started from an empty state. Any other value is the number of
+    /// an imported state. The value 0 is compatible with every history.
     pub history: u64,
     /// The sender.
     pub from: NodeId,
@@ -189,9 +190,9 @@ impl Links {
                 "the peer belongs to cluster {theirs:#x}, this member to {cluster:#x}"
             ));
         }
-        // A member without a history is compatible with every peer, and adopts its leader's. If
-        // both sides have an identity, the identity check decides instead of the history check,
-        // because its error message is more helpful.
+        // A member without a history is compatible with every peer, and adopts its leader's
+        // history. If both sides have an ensemble identity, the identities are compared instead of
+        // the histories, because that check gives a more helpful error message.
         let peer = self.links.get(&id).and_then(|link| link.peer.as_ref());
         let is_final = peer.is_some_and(|peer| peer.identity.stage == identity::Stage::Final);
         let are_identified = is_final && self.admission.identity().is_some();
@@ -238,8 +239,9 @@ impl Links {
             return self.admission.meet_old_release(caller, has_data, now, effects);
         };
         self.old_callers.remove(&from);
-        // The peer may speak first on the connection that it dialled. That connection counts as
-        // dialled by this member if this member's own connection has reached the same disk.
+        // There are two connections to the peer, and its greeting may arrive first on the one that
+        // the peer dialled. The peer still counts as dialled by this member if the other connection
+        // has reached a process with the same disk.
         let dialled = self.to(from).as_ref().and_then(introduction);
         let is_dialled =
             !id.is_accepted() || dialled.is_some_and(|same| is_same_disk(same.start, peer.start));
@@ -255,9 +257,9 @@ impl Links {
     }
 
     /// Marks outdated connections to a peer for replacement, now that the peer has introduced
-    /// itself. These are the connections without an introduction. On an empty member they also
-    /// include half-open connections to an earlier disk of the peer, because the member must not
-    /// found an ensemble with that disk's token.
+    /// itself. A connection is outdated if it carried no introduction. If this member has no data,
+    /// a half-open connection from before the peer's disk was replaced is outdated too. If that
+    /// connection were kept, this member could found an ensemble with the old disk's token.
     fn retire_old_links(&mut self, node: NodeId, start: u64, now: Time) {
         let is_empty = self.admission.is_empty();
         let is_old = |link: &&mut Link| {

@@ -44,9 +44,9 @@ impl Links {
         self.followed = None;
     }
 
-    /// Dials the members whose retry is due, provided that this member is itself in the
-    /// configuration. A member that is still to be added waits to be dialled. A removed member
-    /// keeps dialling until its removal is final.
+    /// Dials the members whose retry is due, provided that this member is in the configuration or
+    /// has an empty disk. A member that has data but has not been added yet waits for the others to
+    /// dial it. A removed member keeps dialling until its removal is final.
     pub fn redial(&mut self, roster: Roster<'_>, now: Time, out: &mut Vec<Output>) {
         let belonged = roster.previous.is_some_and(|previous| previous.is_member(self.me));
         if roster.members.is_member(self.me) || belonged || self.admission.is_empty() {

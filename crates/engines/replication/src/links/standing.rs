@@ -26,8 +26,8 @@ impl Links {
         self.announce(out);
     }
 
-    /// Sets this member's configuration file, and reports if its member list differs from
-    /// `members`.
+    /// Records the contents of this member's configuration file, and reports if the file's member
+    /// list differs from `members`.
     pub fn set_profile(
         &mut self,
         profile: Profile,
@@ -77,9 +77,9 @@ impl Links {
         }
     }
 
-    /// The next configuration on the way to the member list in the configuration files, if a change
-    /// is due. The member that drives reconfiguration calls this while no reconfiguration is in
-    /// progress.
+    /// The next reconfiguration step towards the member list in the configuration files; `None` if
+    /// no change is due. The member that is responsible for reconfigurations calls this whenever
+    /// none is in progress.
     pub fn next_members(
         &mut self,
         members: &Configuration,
@@ -96,8 +96,8 @@ impl Links {
         introductions(&self.links)
     }
 
-    /// Sends a new introduction on every connection that has already carried one, if this member's
-    /// introduction has changed.
+    /// If this member's introduction has changed, sends the new one on every connection that
+    /// carried the old one.
     pub(super) fn announce(&mut self, out: &mut Vec<Output>) {
         if self.admission.take_changed() {
             let introduced = self.links.iter().filter(|(_, link)| link.has_introduced);

@@ -1,4 +1,4 @@
-//! The log comparison between connecting members: the initial configuration and committed entries.
+//! How connecting members compare their logs: by initial configuration and by committed entries.
 
 use super::{Entry, Log, Payload, base_of, persist_base};
 use crate::configuration::Configuration;
@@ -8,8 +8,9 @@ use bytes::Bytes;
 use std::sync::Arc;
 
 impl Log {
-    /// Whether another log with an entry of `term` at `index` must differ from the committed
-    /// entries here. Terms never decrease along a log, so this also works for compacted entries.
+    /// Whether another log conflicts with this log's committed entries, given that the other log's
+    /// entry at `index` has the term `term`. Terms never decrease along a log, so the check also
+    /// works for compacted entries.
     #[inline]
     pub fn contradicts(&self, index: u64, term: u64) -> bool {
         match self.term(index.min(self.committed)) {
@@ -25,7 +26,8 @@ impl Log {
         (*index == 0).then(|| base_of(self.base, configuration).configuration)
     }
 
-    /// Replaces the initial configuration of an empty log with a peer's. Returns whether it did.
+    /// If the log is empty, replaces its initial configuration with a peer's. Returns whether the
+    /// configuration was replaced.
     pub fn set_origin(
         &mut self,
         origin: &[u8],
@@ -41,14 +43,14 @@ impl Log {
         true
     }
 
-    /// The index, term and checksum of the last committed item in memory. Terms alone cannot
-    /// distinguish two logs if members that were restored from old copies have reused a term.
+    /// The index, term and checksum of the last committed item in memory. The checksum is needed
+    /// because members that were restored from old copies can reuse a term for different entries.
     pub fn last_committed_item(&self) -> Option<(u64, [u64; 2])> {
         let mut indexes = (self.base.index + 1..=self.committed).rev();
         indexes.find_map(|index| Some((index, name(self.entry(index)?)?)))
     }
 
-    /// Whether this log, a leader's, lacks an item that a follower has committed.
+    /// On a leader: whether its log lacks an item that a follower has committed.
     pub fn lacks(&self, index: u64, item: [u64; 2]) -> bool {
         index > self.last_index()
             || self.entry(index).is_some_and(|entry| name(entry) != Some(item))

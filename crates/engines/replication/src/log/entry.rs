@@ -17,8 +17,8 @@ pub enum Payload {
     /// A batch of items, logged and decided together. It contains no reconfiguration.
     Items(Items),
     /// The configuration that ends a joint configuration, written by the leader. The joint
-    /// configuration needs no entry of its own: every member derives it from the item that names
-    /// the new members.
+    /// configuration has no entry of its own: every member derives it from the reconfiguration
+    /// item, which lists the new members.
     Configuration(Arc<Configuration>),
 }
 
@@ -67,7 +67,7 @@ impl Payload {
 
 /// One entry of the log. Its index is its position there.
 ///
-/// Only items have a zxid of their own, so the zxid (`at`) grows more slowly than the index:
+/// Only items have a zxid of their own, so the zxid (`at`) can stay the same while the index grows:
 ///
 /// ```text
 /// index    1      2    3    4      5
@@ -85,8 +85,9 @@ pub struct Entry {
     pub payload: Payload,
     /// The journal record that holds the entry on this member's disk.
     pub lsn: Lsn,
-    /// The context of the proposal, if this member's service waits for its outcome. In a batch it
-    /// belongs to the first item, and the other items have consecutive contexts.
+    /// The context of the proposal, if this member's service is waiting for the outcome. For a
+    /// batch, this is the first item's context, and the other items have the contexts that follow
+    /// it.
     pub context: Option<Context>,
 }
 

@@ -1,11 +1,12 @@
-//! What snapshots do to the log: a local snapshot moves its base, and a received one replaces it.
+//! How snapshots affect the log: a local snapshot moves the log's base, and a received snapshot
+//! replaces the whole log.
 
 use super::{
     Arc, Configuration, Log, Mark, Output, Persisted, Record, Zxid, base_of, persist_base,
 };
 
 impl Log {
-    /// The service has checkpointed its state up to this zxid, so the log on disk may start at the
+    /// Handles the service's checkpoint at this zxid: moves the start of the log on disk to the
     /// last mark that the checkpoint covers.
     pub fn checkpointed(&mut self, at: Zxid, journal: &mut Persisted, out: &mut Vec<Output>) {
         let Some(mark) = self.marks.take_reached(|mark| mark.at <= at) else { return };
@@ -27,7 +28,8 @@ impl Log {
     }
 
     /// Records the log base of an incoming snapshot. The old log stays valid until the snapshot is
-    /// durable, so a crash leaves either the old log and state or the new ones.
+    /// durable, so a crash leaves either the old log with the old state, or the new log with the
+    /// new state.
     pub fn announce(
         (index, term, at): (u64, u64, Zxid),
         configuration: &Configuration,
@@ -47,8 +49,8 @@ impl Log {
     ) {
         assert!(index >= self.committed, "a snapshot never moves the log backwards");
         if self.last_index() > index {
-            // The journal would keep the entries after the snapshot, but the leader will retransmit
-            // them.
+            // Truncate the entries after the snapshot, which the journal would otherwise keep. The
+            // leader will retransmit them.
             journal.persist(Record::Cut { from: index + 1 }, out);
         }
         self.base = Mark { index, term, at };

@@ -49,7 +49,8 @@ fn the_last_durable_entry_is_found_wherever_it_is() {
     }
 }
 
-/// The completion of a write does not cover another entry that has since taken its index.
+/// An entry is replaced while its write is in flight. The completion of that write must not make
+/// the new entry durable.
 #[test]
 fn scenario_108_a_rewritten_entry_is_not_durable_by_the_first_write() {
     let (mut log, mut journal, mut out) = (log(&[], 0), Persisted::default(), Vec::new());

@@ -1,9 +1,11 @@
 //! Tracks this member's admission ([`replication::Admission`]) and the members listed in the
 //! configuration files.
 //!
-//! A member that lost its disk needs no special step to vote again. An epoch begins only with a
-//! quorum of members that are not lost, and only when all of its members have the whole history on
-//! disk.
+//! A *lost* member (one that may have forgotten its acknowledgements) votes again as soon as it
+//! takes part in an epoch. That is safe because an epoch begins only under two conditions: all of
+//! its members have the whole history on disk, and those that are not lost form a quorum. As an
+//! exception, an ensemble of exactly two voters may begin an epoch while one of them is lost,
+//! because the other has every committed entry.
 
 use super::epochs::Phase;
 use super::message::RingMessage;
@@ -21,7 +23,8 @@ impl Replica {
         self.links.relations()
     }
 
-    /// Sets what this member's configuration file says, for comparison with the others'.
+    /// Records the contents of this member's configuration file, for comparison with the files of
+    /// the other members.
     pub fn set_profile(&mut self, profile: Profile, out: &mut Vec<Output>) {
         self.links.set_profile(profile, self.log.configuration().1, out);
     }
@@ -56,14 +59,15 @@ impl Replica {
         self.allow(now, out);
     }
 
-    /// Restores this member's vote at the start of an epoch, when it has recovered everything that
-    /// it may have lost.
+    /// Restores this member's vote at the start of an epoch. By then the member has recovered
+    /// everything that it may have lost.
     pub(super) fn readmit(&mut self, out: &mut Vec<Output>) {
         self.links.readmit(&mut self.journal, out);
         self.is_lost = !self.links.admission.votes();
     }
 
-    /// On the first voter: starts a reconfiguration toward the members in the files, if one is due.
+    /// On the first voter: starts a reconfiguration toward the member list in the configuration
+    /// files, if one is due.
     pub(super) fn follow_files(&mut self, now: Time, out: &mut Vec<Output>) {
         let Phase::Primary(epoch) = &self.phase else { return };
         let (index, members) = self.log.configuration();

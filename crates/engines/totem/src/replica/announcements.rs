@@ -1,10 +1,10 @@
-//! The announcements that each member sends on its connections: its settings, its UDP offer and its
-//! condition.
+//! The announcements that each member sends on its connections: its settings, its offer to use UDP,
+//! and its health.
 //!
 //! An announcement is a list of `name=value` lines. It is the first message after the greeting, and
 //! is resent whenever it changes. A *legacy* member runs a release that does not record settings in
-//! the log. Such a member requires each of its own settings to appear among the lines and ignores
-//! all other lines, so new lines are safe to add. A legacy member cannot read
+//! the log. Such a member checks that each of its own settings appears among the lines, and ignores
+//! all other lines. It is therefore safe to add new lines. A legacy member cannot read
 //! [`LinkMessage::Reversed`].
 
 use super::Replica;
@@ -45,8 +45,9 @@ impl Announcement {
 impl Replica {
     pub(super) fn send_announcement(&mut self, link: LinkId, out: &mut Vec<Output>) {
         let Settings { file, origin, evidence } = &self.settings.own;
-        // Announce the origin settings. A legacy member executes all requests with the settings in
-        // its file, so those must equal the origin.
+        // Announce the origin settings, which apply until the log first records settings. A legacy
+        // member executes all requests with the settings in its configuration file, so that file
+        // must match the origin settings.
         let mut settings = [&self.config.alike[..], origin].concat();
         settings.extend(self.offer());
         settings.push(format!("{EVIDENCE}={}", evidence.name()));
@@ -107,7 +108,7 @@ impl Replica {
         self.links.to(node).or_else(|| self.links.either(node).filter(reads_reversed))
     }
 
-    /// Sends a request or a reply, whichever side has dialled the connection.
+    /// Sends a request or a reply, regardless of which side has dialled the connection.
     pub(super) fn send_on_link(
         &mut self,
         link: LinkId,

@@ -10,24 +10,25 @@ use replication::Configuration;
 pub struct Config {
     /// This member's id. It is permanently tied to one disk.
     pub me: NodeId,
-    /// A number that all members of one ensemble share and no other ensemble has.
+    /// A number that identifies the ensemble. All its members share the number, and no other
+    /// ensemble uses it.
     pub cluster: u64,
     /// The addresses on which this member accepts connections from the others.
     pub listen: Addresses,
-    /// The configuration until a log entry replaces it. A member that is added later must be given
-    /// the list of existing members, excluding itself, so that it cannot bootstrap an ensemble of
-    /// its own.
+    /// The configuration that applies until a log entry replaces it. A member that is added later
+    /// must be given the list of existing members without itself, so that it cannot bootstrap an
+    /// ensemble of its own.
     pub initial: Configuration,
     /// Timeouts and size limits for connections and for the in-memory log.
     pub limits: replication::Limits,
     /// The ring's timeouts and intervals.
     pub timing: config::Timing,
-    /// Settings that must never differ between members, as `name=value`. Members that differ reject
-    /// each other. Settings that the service records in the log go to
+    /// Settings that must never differ between members, as `name=value`. Members with different
+    /// values reject each other. Pass the settings that the service records in the log to
     /// [`Replica::set_file_settings`](super::Replica::set_file_settings) instead.
     pub alike: Vec<String>,
-    /// The ring's size limits. The maximum message size is derived from the maximum frame size in
-    /// `limits`, which fits any item.
+    /// The ring's size limits. The maximum message size is not taken from here: it is derived from
+    /// the maximum frame size in `limits`, so that any item fits.
     pub sizes: config::Limits,
     /// The transport for the ring's datagrams. [`Config::use_udp`] also sets matching size limits.
     pub transport: Transport,
@@ -58,9 +59,9 @@ impl Config {
         Config { me, cluster, listen, initial, limits, timing, alike, sizes, transport }
     }
 
-    /// Sends datagrams over UDP, and packets to the `group` address if one is given. It also lowers
-    /// the size limits, so that a datagram fits the network's MTU and a rotation fits a socket
-    /// buffer.
+    /// Selects UDP for the ring's datagrams. If `group` is given, packets are sent to that address.
+    /// Also lowers the size limits, so that a datagram fits the network's MTU and the data of one
+    /// token rotation fits a socket buffer.
     pub fn use_udp(&mut self, group: Option<String>) {
         self.transport = group.map_or(Transport::Unicast, Transport::Group);
         self.sizes = config::Limits::default();
@@ -96,7 +97,7 @@ pub struct Durable {
     pub slots: Vec<Slot>,
     /// The last zxid in the service's durable state.
     pub applied: base::Zxid,
-    /// Whether this member has lost its disk. It has then lost its stored entries, so it does not
+    /// Whether this member has lost its disk, and with it its stored entries. If so, it does not
     /// count toward quorums until it has taken part in an epoch. At that point the register `lost`
     /// is set to 0.
     pub is_lost: bool,
@@ -119,8 +120,8 @@ impl From<Log> for Durable {
 
 /// The register with the largest ring number that this member may have used.
 pub const RING: &str = "ring";
-/// The register with the last epoch whose history this member has. An epoch's history is everything
-/// committed before it.
+/// The register that holds the last epoch whose history this member has. An epoch's history is
+/// everything that was committed before the epoch began.
 pub const EPOCH: &str = "epoch";
 /// The register that distinguishes logs that started from different states, as in the other
 /// engines.

@@ -24,8 +24,8 @@ pub(super) enum Phase {
     Filling(Filling),
     /// An epoch has begun, and all members may propose.
     Primary(Epoch),
-    /// An epoch begins without this member, which is too far behind. It catches up from the given
-    /// member.
+    /// An epoch begins without this member, because this member is too far behind. It catches up
+    /// from the member with the given id.
     Behind(NodeId),
 }
 
@@ -36,7 +36,7 @@ pub(super) struct Filling {
     /// The last index of the epoch's history.
     end: u64,
     ready: SortedSet<NodeId>,
-    /// The journal record that marks this member as having the history, once it is written.
+    /// The journal record which says that this member has the history; `None` until it is written.
     written: Option<Lsn>,
     has_told: bool,
 }
@@ -48,8 +48,8 @@ pub(super) struct Epoch {
     /// reports.
     pub(super) number: u64,
     pub(super) members: SortedSet<NodeId>,
-    /// The voter with the smallest id, according to the history's configuration. It proposes
-    /// time-driven requests, such as session expiry, and reconfigurations.
+    /// The voter with the smallest id, according to the history's configuration. This voter
+    /// proposes reconfigurations and time-driven requests, such as session expiry.
     pub(super) first_voter: Option<NodeId>,
 }
 
@@ -182,7 +182,8 @@ impl Replica {
         if let Phase::Primary(epoch) | Phase::Filling(Filling { epoch, .. }) = &self.phase
             && epoch.members.len() < self.here.1.len()
         {
-            // A member of the ring is catching up, and may request entries from any other member.
+            // A member of the ring is catching up and may request entries from any other member, so
+            // keep the entries in memory.
             self.log.retention.needed_behind = Some(0);
         }
         self.log.deliver(&self.journal, out);
@@ -226,8 +227,8 @@ impl Replica {
             return self.say(View::WithoutQuorum, out);
         }
         let me = self.config.me;
-        // If the members that can be brought up to this history are not a quorum, some must fetch a
-        // snapshot first.
+        // The epoch can begin only if a quorum can obtain this history from log entries alone. If
+        // not, some members must fetch a snapshot first.
         let can_begin =
             best.configuration.is_quorum(|node| counts(node) && shares.contains_key(&node));
         if !shares.contains_key(&me) {
@@ -281,8 +282,8 @@ impl Replica {
         }
     }
 
-    /// The entries from `first` up to at most `last` that fit into one message, and at least one
-    /// entry.
+    /// The entries for one message: they start at `first`, and end at `last` or when the message is
+    /// full. There is always at least one entry.
     pub(super) fn piece(&self, first: u64, last: u64) -> Vec<Entry> {
         let (mut size, size_max) = (0, self.config.limits.append_size_max);
         let entries = self.log.entries_from(first).zip(first..=last).map(|(entry, _)| entry);
@@ -316,9 +317,9 @@ impl Replica {
         self.is_filled(now, out);
     }
 
-    /// Records that this member takes part in the epoch, once it has the whole history. The record
-    /// is written after the history, so that after a crash the disk never has the epoch number
-    /// without the epoch's history.
+    /// Records that this member takes part in the epoch, once it has the whole history. The history
+    /// is written first and the epoch number second, so a crash never leaves the epoch number on
+    /// disk without the history.
     fn is_filled(&mut self, now: Time, out: &mut Vec<Output>) {
         let last = self.log.last_index();
         let Phase::Filling(filling) = &mut self.phase else { return };
@@ -358,8 +359,8 @@ impl Replica {
     fn begin(&mut self, now: Time, epoch: Epoch, end: u64, out: &mut Vec<Output>) {
         self.decide(now, end, out);
         if self.ring.id() != self.here.0 {
-            // These are the last messages of a ring that this member has left. Other members may
-            // have begun a later epoch without it.
+            // This member has already left the ring, and is only handling its last messages. Other
+            // members may have begun a later epoch without this member.
             self.phase = Phase::Apart;
             return;
         }
@@ -379,8 +380,8 @@ impl Replica {
         self.change_members(now);
     }
 
-    /// Sets the configuration that the service wants, taken from an entry that it has applied or a
-    /// snapshot that it has installed.
+    /// Sets the configuration that the service wants. The service takes it from an entry that it
+    /// has applied, or from a snapshot that it has installed.
     pub fn reconfigure(&mut self, target: replication::Configuration) {
         self.wanted = Some(target);
     }
@@ -404,8 +405,8 @@ impl Replica {
         if !is_mine || index > self.log.committed() || self.has_proposed_members == Some(index) {
             return;
         }
-        // From the next configuration on, the new voters must agree too, so enough of them must be
-        // present and up to date. The service cannot check this, because the replicated log does
+        // Under the next configuration, a commit also needs the new voters, so enough of them must
+        // be present and up to date. The service cannot check this, because the replicated log does
         // not record which members are present.
         let is_possible = |next: &replication::Configuration| {
             next.is_quorum(|node| epoch.members.contains(&node)) && **configuration != *next
@@ -426,8 +427,8 @@ impl Replica {
         self.submit_to_ring(now, &RingMessage::Members { epoch: number, configuration: next });
     }
 
-    /// The history id sent in greetings: 0 while the log is empty, 1 if the log started from an
-    /// empty state, otherwise the number of the state that it started from.
+    /// The history id sent in greetings. It is 0 while the log is empty, and 1 if the log started
+    /// from an empty state. Any other value is the number of the state from which the log started.
     pub(super) fn greeted_history(&self) -> u64 {
         match self.history {
             0 => u64::from(self.log.last_index() > 0),

@@ -87,11 +87,13 @@ impl Replica {
         Ok(())
     }
 
-    /// The nodes that may be in a ring with this one: the committed members, plus those added by an
-    /// uncommitted reconfiguration that this or another member knows of.
+    /// The nodes that may be in a ring with this member: the members of the committed
+    /// configuration, plus any nodes that an uncommitted reconfiguration adds. Such a
+    /// reconfiguration counts whether it is in this member's log or another member has reported it.
     fn find_around(&self) -> Configuration {
         let (decided_at, decided) = &self.members;
-        // Ignore the configuration of a lagging member, which will learn the newer one.
+        // Ignore a configuration from a lagging member. That member will learn the newer
+        // configuration later.
         let told = self.added.values().filter(|(index, _)| index >= decided_at);
         let told = told.map(|(_, configuration)| configuration);
         let all = told.chain([self.own_members()]);
@@ -162,9 +164,10 @@ impl Replica {
     }
 
     /// Sends the safe mark (the packet up to which all members have stored everything) on all
-    /// connections. A removed member receives nothing more from the ring, but may have a client
-    /// that is waiting for the reconfiguration. That member must therefore learn of the commit
-    /// before it learns of its removal, whichever connection it reads first.
+    /// connections. A removed member receives nothing more from the ring, but one of its clients
+    /// may be waiting for the outcome of the reconfiguration. The member must therefore learn of
+    /// the commit before it learns of its removal. Using all connections ensures this order,
+    /// regardless of which connection the member reads first.
     fn send_safe_to_all(&mut self, out: &mut Vec<Output>) {
         let datagram = Message::Safe(self.ring.id(), self.ring.safe).encode();
         let links: Vec<LinkId> = self.links.ready().map(|(link, _)| link).collect();
@@ -176,12 +179,13 @@ impl Replica {
     }
 
     /// Updates the set of nodes that the ring may include, because a removed node may still try to
-    /// join. Even if this member was itself removed, it still accepts the other members, because
-    /// they may have added it back without its knowing yet.
+    /// join. If this member was itself removed, it still accepts the other members: they may have
+    /// added it back in the meantime.
     pub(super) fn allow(&mut self, now: Time, out: &mut Vec<Output>) {
         let own = Arc::clone(self.own_members());
         if self.own_told.as_ref() != Some(&own) {
-            // Nothing is committed without a quorum of the voters.
+            // Prefer the voters when a ring is formed, because nothing is committed without a
+            // quorum of them.
             let voters = own.members().filter(|node| own.is_voter(*node)).collect();
             self.ring.handle(now, contract::Input::Vital(voters), &mut self.told);
             self.own_told = Some(own);
@@ -212,8 +216,8 @@ impl Replica {
         self.link_down(link, reason, now, out);
     }
 
-    /// Handles a lost connection. If it was the last one to a member, that member's process or
-    /// network has failed, so the ring need not wait for the token timeout.
+    /// Handles a lost connection. If it was the last connection to a member, that member's process
+    /// or network has failed. The ring can then react without waiting for the token timeout.
     pub(super) fn link_down(
         &mut self,
         link: LinkId,
@@ -235,8 +239,8 @@ impl Replica {
         }
     }
 
-    /// Runs the periodic tasks, including the report of active sessions to the first voter. The
-    /// service responds immediately.
+    /// Runs the periodic tasks. One of them asks the service for its active sessions, to report
+    /// them to the first voter. The service responds immediately.
     pub(super) fn heartbeat_due(&mut self, now: Time, out: &mut Vec<Output>) {
         self.review_pace(now, out);
         self.plan_heartbeat(now);

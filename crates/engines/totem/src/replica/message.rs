@@ -10,8 +10,8 @@ use replication::log::Entry;
 /// A message that all members of a ring receive in the same order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum RingMessage {
-    /// A member proposes items for one log entry. They are valid only in the epoch in which they
-    /// were proposed.
+    /// A member proposes items for one log entry. The items are valid only in the epoch in which
+    /// they were proposed.
     Proposed { epoch: u64, items: Items },
     /// A member describes its log when a ring is installed.
     Report(Report),
@@ -19,10 +19,11 @@ pub(crate) enum RingMessage {
     Fill { epoch: u64, first: u64, entries: Vec<Entry> },
     /// A member has the whole history and the new epoch number on disk.
     Ready { epoch: u64 },
-    /// A member has caught up. All members report again, so that it can take part.
+    /// A member has caught up. All members send their reports again, so that the member can take
+    /// part in the next epoch.
     Again,
-    /// The first voter changes the configuration: first to a joint configuration, then to the new
-    /// one.
+    /// The first voter changes the configuration: first to a joint configuration, then to the
+    /// target configuration.
     Members { epoch: u64, configuration: Configuration },
     /// Like [`LinkMessage::Touch`]. Legacy members cannot read it.
     Touch { letter: Bytes },
@@ -35,12 +36,13 @@ pub(crate) struct Report {
     pub(crate) round: u16,
     /// The last epoch whose history the member has.
     pub(crate) epoch: u64,
-    /// The runs of log entries that were written in the same epoch, as (epoch, last index),
-    /// starting from the first entry that the member could send.
+    /// The log, summarized as runs of entries that were written in the same epoch. Each run is
+    /// (epoch, last index). The first run marks the oldest entry that the member could send.
     pub(crate) runs: Vec<(u64, u64)>,
     /// Whether the member has lost its disk, and therefore does not count toward quorums.
     pub(crate) is_lost: bool,
-    /// Whether a snapshot is about to replace the member's state, so that it cannot take part.
+    /// Whether a snapshot is about to replace the member's state. If so, the member cannot take
+    /// part in the next epoch.
     pub(crate) fetches: bool,
     /// The configuration according to the member's log.
     pub(crate) configuration: Configuration,
@@ -51,7 +53,8 @@ impl Report {
         self.runs.last().map_or(0, |(_, last)| *last)
     }
 
-    /// The last entry that both logs share; `None` if it is older than the reports go back.
+    /// The last entry that both logs share; `None` if that entry is older than the runs in the
+    /// reports.
     pub(crate) fn common(&self, other: &Report) -> Option<u64> {
         let mut index = self.last().min(other.last());
         loop {
@@ -59,13 +62,14 @@ impl Report {
             if one.0 == two.0 {
                 return Some(index);
             }
-            // The entry from the later epoch cannot be in the other log.
+            // The two logs have entries from different epochs at this index. The entry with the
+            // later epoch cannot be in the other log.
             let later = if one.0 > two.0 { one } else { two };
             index = later.1?;
         }
     }
 
-    /// The epoch of an entry, and the last entry before those of this epoch.
+    /// The epoch of an entry, and the index of the last entry before that epoch.
     fn run(&self, index: u64) -> Option<(u64, Option<u64>)> {
         let at = self.runs.iter().position(|(_, last)| *last >= index)?;
         // The first run is a single entry, and its predecessors are unknown.
@@ -94,8 +98,8 @@ pub(crate) enum LinkMessage {
         history: u64,
         from: NodeId,
     },
-    /// An announcement: settings, the UDP offer and the sender's condition. Each side sends it
-    /// before anything else.
+    /// An announcement: the sender's settings, its offer to use UDP, and its health. Each side
+    /// sends it before anything else.
     Alike {
         settings: Vec<String>,
         is_back: bool,
@@ -106,8 +110,8 @@ pub(crate) enum LinkMessage {
         is_back: bool,
     },
     /// A catch-up request from a member that is too far behind to take part in an epoch. If the
-    /// sender's whole log is committed, `behind` holds its last index and that entry's epoch. The
-    /// receiver responds with the entries after that index if it has them, and with a snapshot
+    /// sender's whole log is committed, `behind` holds the index and the epoch of its last entry.
+    /// The receiver responds with the entries after that index if it has them, and with a snapshot
     /// otherwise.
     Fetch {
         behind: Option<(u64, u64)>,
@@ -118,8 +122,8 @@ pub(crate) enum LinkMessage {
         entries: Vec<Entry>,
         is_all: bool,
     },
-    /// Announces a snapshot, whose bytes follow on the connection. No further message is part of
-    /// the transfer.
+    /// Announces a snapshot, whose bytes follow on the connection. The transfer involves no other
+    /// messages.
     State(State),
     /// The nodes that may be in a ring. Each side sends it when the connection is ready and
     /// whenever the set changes. All members must allow the same nodes, or they never agree on a
@@ -128,12 +132,13 @@ pub(crate) enum LinkMessage {
         members: Members,
         is_back: bool,
     },
-    /// The sessions that the sender's clients have kept alive, for the first voter.
+    /// The sessions that the sender's clients have kept alive. Sent to the first voter.
     Touch {
         letter: Bytes,
     },
-    /// `Fetch` or `Touch` from the member that has accepted the connection, or `Entries` or `State`
-    /// from the member that has dialled it. Legacy members cannot read it.
+    /// A message in the opposite of its usual direction: `Fetch` or `Touch` from the member that
+    /// accepted the connection, or `Entries` or `State` from the member that dialled it. Legacy
+    /// members cannot read it.
     Reversed(Box<LinkMessage>),
 }
 
@@ -141,12 +146,12 @@ pub(crate) enum LinkMessage {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Members {
     /// The log index of `decided`, the last configuration that the member knows to be committed.
-    /// Without this, a member that was offline could continue with nodes that were removed in the
-    /// meantime.
+    /// Without the index, a member that was offline could not tell that its configuration is
+    /// outdated, and could continue with removed nodes.
     pub(crate) index: u64,
     pub(crate) decided: Configuration,
-    /// The same members, plus those added by an uncommitted reconfiguration, which a quorum may
-    /// need.
+    /// The members of `decided`, plus those that an uncommitted reconfiguration adds. A quorum may
+    /// need the added members.
     pub(crate) with_added: Configuration,
 }
 

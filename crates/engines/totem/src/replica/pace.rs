@@ -1,12 +1,13 @@
 //! Takes a slow member out of the ring, since a ring is as slow as its slowest member.
 //!
-//! The ring itself notices only a member that makes no progress at all. The other members cannot
-//! determine which one delays the token, so each member measures its own stalls: slow fsyncs, and
-//! timers that fire late. A member that is stalled for much of the time withdraws from the ring,
-//! provided that the others are a quorum and are not slow themselves. It returns when it has
-//! recovered, or at once if the others stop serving.
+//! The ring itself notices only a member that makes no progress at all. From the outside, it is
+//! impossible to tell which member delays the token, so each member measures its own stalls: slow
+//! fsyncs, and timers that fire late. A member that is stalled for much of the time withdraws from
+//! the ring, provided that the others are a quorum and are not slow themselves. The member returns
+//! when it has recovered, or at once if the others stop serving.
 //!
-//! Withdrawing looks like a partition to the protocol, so safety does not depend on this module.
+//! To the protocol, a withdrawal looks like a network partition, so safety does not depend on this
+//! module.
 
 use super::Replica;
 use super::announcements::Announcement;
@@ -47,10 +48,11 @@ impl Condition {
 /// This member's measurements of itself.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Pace {
-    /// The stalls that count against this member.
+    /// The stalls that decide whether this member withdraws.
     long: Stalls,
-    /// Like `long`, but also counts delays that reach only half the stall threshold. A member
-    /// withdraws only in favour of members that are clearly faster.
+    /// Like `long`, but also counts shorter delays, from half the stall threshold upwards. These
+    /// stalls decide whether this member announces itself as `Strained`. The lower threshold
+    /// ensures that other members withdraw only if this member is clearly faster than they are.
     short: Stalls,
     /// The record whose fsync is being timed, and when it was written.
     syncing: Option<(Lsn, Time)>,
@@ -79,8 +81,9 @@ impl Stalls {
     }
 
     /// Adds a stall that ends now. A slow fsync may also delay a timer, so overlapping stalls count
-    /// once. A single stall is capped so that it cannot fill the bucket: the ring has either
-    /// survived that stall or already excluded this member.
+    /// once. Each stall is capped, so that one stall alone cannot fill the bucket. Withdrawing
+    /// after one stall would not help: the ring has either survived the stall or already excluded
+    /// this member.
     fn add(&mut self, since: Time, now: Time, timing: &Timing) {
         let stalled = now.since(since.max(self.at)).min(timing.token);
         *self = Stalls { level: (self.level(now) + stalled).min(timing.stuck), at: now };
@@ -117,8 +120,9 @@ impl Pace {
         delay >= long
     }
 
-    /// The duration of the next withdrawal. A disk that is slow only under load looks healthy while
-    /// its member is out, so a member that soon has to withdraw again stays out twice as long.
+    /// The duration of the next withdrawal. The duration doubles if the member has to withdraw
+    /// again soon after its return. This handles a disk that is slow only under load, and therefore
+    /// looks healthy during a withdrawal.
     fn next_absence(&self, now: Time, timing: &Timing) -> Duration {
         let recent = self.last_absence.filter(|(_, ended)| now.since(*ended) < timing.quarantine);
         recent.map_or(timing.stuck, |(lasted, _)| (lasted * 2).min(timing.quarantine))
@@ -132,8 +136,8 @@ impl Replica {
         self.pace.warning.take()
     }
 
-    /// Withdraws or returns if necessary, and announces this member's condition. Runs with each
-    /// heartbeat.
+    /// Withdraws from the ring or returns to it if necessary, and announces this member's
+    /// condition. Runs with each heartbeat.
     pub(super) fn review_pace(&mut self, now: Time, out: &mut Vec<Output>) {
         let timing = self.config.timing;
         self.pace.waited(self.pace.heartbeat_at, now, &timing);
@@ -175,7 +179,7 @@ impl Replica {
         !catches_up && self.others_are(Condition::Prompt)
     }
 
-    /// Whether the other members whose condition is at least `least` form a quorum.
+    /// Whether a quorum can be formed from the other members whose condition is `least` or better.
     fn others_are(&self, least: Condition) -> bool {
         self.log.configuration().1.is_quorum(|node| {
             matches!(self.announcement_of(node), Some(Announcement::Current(_, is)) if *is >= least)

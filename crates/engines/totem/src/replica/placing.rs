@@ -1,5 +1,5 @@
-//! Maps the ring's packets to log entries and journal records. This lets the ring learn which
-//! packets are durable, and the log learn which entries all members have.
+//! Maps the ring's packets to log entries and journal records. The mapping tells the ring which
+//! packets are durable, and tells the log which entries have reached all members.
 
 use base::Lsn;
 use std::collections::VecDeque;
@@ -11,9 +11,9 @@ pub(super) struct Placing {
     seen: u64,
     /// The last packet reported to the ring as stored.
     told: u64,
-    /// The last journal record of each packet that is not durable yet.
+    /// For each packet that is not durable yet, its last journal record.
     writing: VecDeque<(Lsn, u64)>,
-    /// The entries that not all members have yet, as (packet, last index).
+    /// The entries that have not reached all members yet, as (packet, last index).
     entries: VecDeque<(u64, u64)>,
 }
 
@@ -48,8 +48,8 @@ impl Placing {
         is_news.then_some(stored)
     }
 
-    /// Given that all members have the packets up to `upto`, returns the last log index that newly
-    /// became safe.
+    /// Records that all members have the packets up to `upto`. Returns the last log index that has
+    /// become safe as a result.
     pub(super) fn safe(&mut self, upto: u64) -> Option<u64> {
         let mut last = None;
         while let Some((_, index)) = self.entries.pop_front_if(|(packet, _)| *packet <= upto) {

@@ -1,7 +1,8 @@
 //! How the service's items get into the log.
 //!
-//! Items that the service proposes together share one ring message, which becomes one log entry on
-//! every member. The cost of the log, the journal and its checksums is thus paid once per batch.
+//! Items that the service proposes together share one ring message. On every member, that message
+//! becomes one log entry. The overhead of the log, the journal and the journal's checksums is thus
+//! paid once per batch.
 
 use super::epochs::Phase;
 use super::{Replica, frames};
@@ -48,11 +49,11 @@ impl Replica {
         self.append(epoch, Payload::Items(items), own.map(|(context, _)| context), out);
     }
 
-    /// Recovers the `Context` of an entry in the epoch's history that this member proposed itself.
-    /// This is needed if other members delivered the entry before the last ring broke, but this
-    /// member did not. The service must learn that the entry is in the log, or it would propose the
-    /// items again. A ring preserves each sender's order, so only the oldest pending proposal can
-    /// match.
+    /// Recovers the `Context` of an entry in the epoch's history, if this member proposed the
+    /// entry. This case arises if other members delivered the entry before the last ring broke, but
+    /// this member did not. The service must learn that the entry is in the log, or it would
+    /// propose the items again. A ring preserves each sender's order, so only the oldest pending
+    /// proposal can match.
     pub(super) fn recognize(&mut self, payload: &Payload) -> Option<Context> {
         let Payload::Items(items) = payload else { return None };
         let own = self.proposed.pop_front_if(|(_, proposed)| proposed == items)?;
@@ -60,8 +61,8 @@ impl Replica {
     }
 }
 
-/// The number of leading proposals that share one entry, and their size in bytes. An entry stores
-/// only the `Context` of its first item, so the contexts must be consecutive.
+/// How many proposals from the start of the list share one entry, and their size in bytes. An entry
+/// stores only the `Context` of its first item, so the contexts must be consecutive.
 fn together(proposals: &[Proposal]) -> (usize, usize) {
     let (mut count, mut size) = (0, 0);
     for proposal in proposals {

@@ -1,8 +1,8 @@
 //! Linearizable reads.
 //!
-//! For each read, the ring confirms that all its members are still in it and have everything that
-//! was sent before the read. No other ring can have committed anything by then, so the read can be
-//! served from the local log.
+//! For each read, the ring confirms two things: all its members are still in the ring, and they
+//! have received everything that was sent before the read. This proves that no other ring has
+//! committed anything, so the read can be served from the local log.
 
 use super::Replica;
 use super::epochs::Phase;
@@ -56,8 +56,8 @@ impl Replica {
 
     pub(super) fn confirmed(&mut self, now: Time, number: u64, out: &mut Vec<Output>) {
         let Reads { waiting, asked, .. } = &mut self.reads;
-        // Between two epochs of one ring, this member does not learn of commits. The next epoch
-        // repeats the request.
+        // Between two epochs of one ring, this member does not learn of commits, so a confirmation
+        // cannot be used. The next epoch repeats the request.
         let is_in_epoch = matches!(self.phase, Phase::Primary(_));
         if !is_in_epoch || asked.take_if(|asked| *asked == number).is_none() {
             return;

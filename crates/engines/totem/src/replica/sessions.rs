@@ -1,9 +1,9 @@
 //! Reports of live sessions, which each member sends to the first voter.
 //!
 //! A report is sent through the ring, because the ring can keep working while the direct connection
-//! is blocked. If only that connection were used, the member would keep serving clients while the
-//! first voter expires their sessions. The report is also sent on the direct connection, where it
-//! does not queue behind proposals and where legacy members expect it.
+//! to the first voter is blocked. If reports used only the direct connection, the member would keep
+//! serving clients while the first voter expires their sessions. The report is also sent on the
+//! direct connection, where it does not queue behind proposals and where legacy members expect it.
 
 use super::Replica;
 use super::message::{LinkMessage, RingMessage};
@@ -42,7 +42,8 @@ impl Replica {
         }
     }
 
-    /// An ensemble with an identity has no legacy members.
+    /// Whether reports are sent through the ring. Legacy members cannot read such reports, so this
+    /// requires an ensemble with an identity, which never has legacy members.
     fn reports_in_ring(&self) -> bool {
         self.links.admission.identity().is_some()
     }

@@ -1,16 +1,16 @@
 //! The settings that affect how the service executes requests, and on which all members must
 //! therefore agree.
 //!
-//! The service records these settings in the log and in its snapshots. Entries that a legacy
-//! release wrote precede the first such record; the settings that apply to them are called the
-//! *origin*. A member that starts on such data can take the origin only from its configuration
-//! file, which may have been edited after the entries were written. Members therefore compare
-//! origins when they connect, and the member with the weaker evidence adopts the other member's
-//! origin.
+//! The service records these settings in the log and in its snapshots. Legacy releases did not
+//! record them, so the entries that such a release wrote come before the first record of settings.
+//! The settings that apply to those entries are called the *origin*. A member that starts on such
+//! data can take the origin only from its configuration file, but an operator may have edited the
+//! file after the entries were written. Members therefore compare origins when they connect, and
+//! the member with the weaker evidence adopts the other member's origin.
 //!
-//! Invariants: connected members have the same origin. A member takes another origin only before it
-//! has delivered anything. Once the settings may have changed, legacy members are disconnected,
-//! because they would ignore the change.
+//! Invariants: connected members have the same origin. A member adopts a different origin only if
+//! it has not delivered anything yet. Legacy members are disconnected if any setting may have
+//! changed, because they would ignore the change.
 
 use super::Replica;
 use super::announcements::Announcement;
@@ -61,8 +61,8 @@ pub(super) struct Agreement {
     pub(super) own: Settings,
     /// The commit index when this member started.
     decided_at_start: u64,
-    /// The file settings of legacy members. They are kept after a disconnect, because a member
-    /// whose settings differ is disconnected immediately.
+    /// The settings in the configuration files of legacy members. These settings are kept after a
+    /// disconnect, because a member whose settings differ is disconnected immediately.
     legacy_files: SortedMap<NodeId, Vec<String>>,
     refuses_legacy: bool,
     /// See [`Replica::take_files_changed`].
@@ -82,8 +82,7 @@ impl Replica {
         self.settings.own = Settings { origin: file.clone(), file, evidence: Evidence::File };
     }
 
-    /// The origin: the settings that apply to requests that precede the log's first record of
-    /// settings.
+    /// The origin: the settings that apply to requests until the log first records settings.
     #[must_use]
     pub fn origin(&self) -> &[String] {
         &self.settings.own.origin
@@ -133,9 +132,9 @@ impl Replica {
         ))
     }
 
-    /// Whether [`Replica::file_settings`] may have changed since the last call. That can happen
-    /// within an epoch: a restarted member can join a ring over UDP while its dead connection still
-    /// holds the announcement from before the restart.
+    /// Whether [`Replica::file_settings`] may have changed since the last call. The file settings
+    /// can change even within an epoch: a restarted member can join a ring over UDP while this
+    /// member still has the announcement from that member's old, dead connection.
     pub fn take_files_changed(&mut self) -> bool {
         std::mem::take(&mut self.settings.files_changed)
     }
@@ -158,8 +157,9 @@ impl Replica {
                 if members.is_member(from) {
                     files.insert(from, file.clone());
                 }
-                // A single legacy member's file may have been edited, so only a quorum of equal
-                // files is stronger evidence.
+                // An operator may have edited the file of a single legacy member. A legacy member's
+                // file therefore counts as stronger evidence only if a quorum of members has the
+                // same file.
                 let is_quorum = members.is_quorum(|node| files.get(&node) == Some(file));
                 (file, if is_quorum { Evidence::Log } else { Evidence::File })
             }
@@ -187,8 +187,8 @@ impl Replica {
                 return Err(TOO_OLD.to_owned());
             }
             Announcement::Legacy(file) => &[file, &self.config.alike[..]].concat(),
-            // The peer reads this member's origin before any datagram, and adopts it or
-            // disconnects.
+            // The peer has weaker evidence. It receives this member's origin before it receives any
+            // datagram, and then either adopts that origin or disconnects.
             Announcement::Current(settings, _) if settings.evidence < own.evidence => return Ok(()),
             Announcement::Current(settings, _) => &settings.origin,
         };

@@ -1,13 +1,14 @@
 //! State transfer: how a member that is far behind installs another member's snapshot.
 //!
-//! 1. The member journals where its log will begin. That record takes effect only once the snapshot
-//!    is durable, so a crash leaves either the old log or the whole new state.
+//! 1. The member writes a journal record with the position at which its new log will begin. That
+//!    record takes effect only once the snapshot is durable, so a crash leaves either the old log
+//!    or the whole new state.
 //! 2. The host receives the snapshot on the connection, installs it, and reports when it is
 //!    durable.
 //! 3. The member fetches, in batches, the entries that were committed in the meantime. The other
 //!    members keep those entries in memory and continue to accept writes.
-//! 4. The member asks all members of the ring to report again. It now lacks few entries, and takes
-//!    part in the next epoch.
+//! 4. The member asks all members of the ring to send their reports again. By now it lacks only a
+//!    few entries, so it takes part in the next epoch.
 
 use super::epochs::Phase;
 use super::message::{LinkMessage, RingMessage, State};
@@ -77,8 +78,8 @@ impl Replica {
         self.send_on_link(link, LinkMessage::Entries { first, entries, is_all }, out);
     }
 
-    /// Applies [`LinkMessage::Entries`], unless it responds to an outdated request. The log must not
-    /// change once this member has reported it.
+    /// Appends the entries of a [`LinkMessage::Entries`], unless the message responds to an
+    /// outdated request. The log must not change after this member has described it in a report.
     pub(super) fn catch_up(
         &mut self,
         (first, entries, is_all): (u64, Vec<Entry>, bool),
@@ -101,7 +102,7 @@ impl Replica {
 
     /// Sends this member's snapshot to another member. A snapshot includes only committed entries,
     /// so this member need not be in an epoch. Waiting for an epoch could deadlock, because the
-    /// next epoch may need the other member to have the snapshot.
+    /// next epoch may be unable to begin until the other member has the snapshot.
     fn send_state(&mut self, link: LinkId, out: &mut Vec<Output>) {
         if self.log.committed() == 0 {
             return; // the requester will retry
@@ -134,8 +135,9 @@ impl Replica {
         let is_behind = matches!(self.phase, Phase::Behind(_));
         if index <= self.log.committed() || !is_behind {
             if is_behind {
-                // A snapshot that was in flight during the reports has since arrived or been lost.
-                // The other members' logs may now have all missing entries.
+                // A snapshot was in flight when the members reported, and has since arrived or been
+                // lost. Request new reports, because the other members' logs may now hold all
+                // entries that this member lacks.
                 self.submit_to_ring(now, &RingMessage::Again);
             }
             return Err(format!("the state at {index} is not needed"));

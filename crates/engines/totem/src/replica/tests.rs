@@ -35,8 +35,8 @@ fn an_item_as_large_as_a_frame_is_applied_in_order_with_small_ones() {
     cluster.assert_all(&["a", &large, "b"]);
 }
 
-/// Member 2 lacks a packet from member 3, so it does not deliver its own item before the ring
-/// breaks. Member 1 does deliver the item, and supplies the item to the next ring.
+/// Member 2 lacks a packet from member 3, so member 2 does not deliver its own item before the ring
+/// breaks. Member 1 does deliver that item, and brings it into the next ring.
 #[test]
 fn an_item_that_only_others_had_when_the_ring_broke_counts_once() {
     let mut cluster = Cluster::of(3);

@@ -5,9 +5,10 @@
 //! Two members use UDP while their offers match, so operators can change the transport with a
 //! rolling restart.
 //!
-//! Invariant: a UDP datagram is accepted only while its sender's offers keep arriving. Otherwise a
-//! member with different settings or a different history could join the ring, and the sessions of a
-//! member with stalled connections would expire while it still serves them.
+//! Invariant: a UDP datagram is accepted only while its sender's offers keep arriving. Without this
+//! rule, a member with different settings or a different history could join the ring. Also, a
+//! member whose connections have stalled would keep serving its clients while their sessions
+//! expire.
 //!
 //! A UDP datagram starts with the sender's id: 8 bytes, little-endian.
 
@@ -95,7 +96,7 @@ impl Udp {
 }
 
 impl Replica {
-    /// Opens the ports. Those that are open stay as they are.
+    /// Opens the ports that are not open yet.
     pub(super) fn listen(&self, out: &mut Vec<Output>) {
         let listen = |channel| Output::Listen { channel, addresses: self.config.listen.clone() };
         out.push(listen(replication::PEERS));
@@ -148,8 +149,8 @@ impl Replica {
         if self.udp.offers.insert(from, now).is_none()
             && let Some(link) = self.links.either(from)
         {
-            // This member's last offer may have arrived before the peer's port was open. Without a
-            // new offer, the peer would drop the following datagrams.
+            // This member's last offer may have arrived before the peer's port was open. Repeat the
+            // offer, or the peer would drop this member's next datagrams.
             self.send_announcement(link, out);
         }
         if let Transport::Group(address) = &self.config.transport {
@@ -181,8 +182,9 @@ impl Replica {
         self.send_each(members, datagram, out);
     }
 
-    /// Sends a datagram to all connected members. It takes the same path as tokens and is never
-    /// multicast, because members that agree on a ring must be able to pass its token.
+    /// Sends a datagram to all connected members. The datagram is never multicast, and takes the
+    /// same path as a token. If members can agree on a ring through these datagrams, they can
+    /// therefore also pass the ring's token.
     pub(super) fn announce(&mut self, datagram: &Bytes, out: &mut Vec<Output>) {
         if !self.pace.is_withdrawn() {
             self.send_each(self.connected(), datagram, out);
@@ -226,9 +228,10 @@ impl Replica {
 
 /// The start of the outlet ids, far from the ids of connections.
 const OUTLETS_FROM: u64 = 1 << 62;
-/// An offer expires after this many offer intervals without a repetition.
+/// An offer expires if it is not repeated within this many offer intervals.
 const OFFERS_MISSED_MAX: u32 = 4;
-/// The maximum size of a datagram sent over UDP. With the sender id, the encryption overhead and
-/// the IPv6 headers, it fills an Ethernet frame. Larger datagrams use the connection, for example
-/// retransmitted packets of a member without UDP.
+/// The maximum size of a datagram sent over UDP. Together with the sender id, the encryption
+/// overhead and the IPv6 headers, such a datagram fills an Ethernet frame. Larger datagrams are
+/// sent on the connection. One example is a retransmitted packet whose original sender does not use
+/// UDP.
 const UDP_MAX: usize = 1388;

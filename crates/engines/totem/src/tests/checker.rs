@@ -6,13 +6,14 @@ use base::NodeId;
 use sorted::{SortedMap, SortedSet};
 use std::fmt;
 
-/// Identifies a message: its sender, the sender's run, and its number in that run.
+/// Identifies a message by three numbers: its sender, the sender's run (which increases with each
+/// restart), and the message's number in that run.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Name(pub(super) u64, pub(super) u64, pub(super) u64);
 
 impl Name {
-    /// The message with this name. It includes its size, so that a lost or duplicated fragment is
-    /// detected.
+    /// The text of the message with this name. The text includes its own size, so that a lost or
+    /// duplicated fragment is detected.
     pub(super) fn text(self, size: usize) -> Vec<u8> {
         let mut text = format!("{}.{}.{}.{size}/", self.0, self.1, self.2).into_bytes();
         text.resize(text.len() + size, b'x');
@@ -36,8 +37,8 @@ impl fmt::Debug for Name {
     }
 }
 
-/// The packet that completes a message, and the message's index among those that the packet
-/// completes.
+/// A message's position: the packet that completes the message, and the message's index among all
+/// messages that end in that packet.
 type MessagePosition = (u64, usize);
 
 /// A member's transitional configuration when it leaves a ring.
@@ -76,8 +77,8 @@ pub(super) struct Checker {
     places: SortedMap<RingId, SortedMap<MessagePosition, Name>>,
     /// The messages that each ring delivered before it broke. This sequence has no gaps.
     order: SortedMap<RingId, Vec<(MessagePosition, Name)>>,
-    /// For each pair of successive rings, the messages that a member which installed both rings
-    /// delivered in between.
+    /// For each pair of successive rings, the messages that a member of both rings delivered
+    /// between installing the first and installing the second.
     between: SortedMap<(RingId, RingId), (Vec<Name>, Farewell)>,
     /// The highest safe mark that any member has reported in each ring.
     safe: SortedMap<RingId, u64>,
@@ -85,7 +86,7 @@ pub(super) struct Checker {
     /// ring broke.
     left: SortedMap<RingId, Vec<(usize, usize)>>,
     /// The causal history of each message: its sender's ring, and the number of messages that the
-    /// sender had delivered in it.
+    /// sender had delivered in that ring.
     causes: SortedMap<Name, (RingId, usize)>,
     gone: SortedMap<RingId, Vec<Gone>>,
     questions: SortedMap<u64, Question>,
@@ -101,7 +102,7 @@ struct Question {
     ring: RingId,
     /// Whether one of the ring's members was already in a later ring.
     is_broken: bool,
-    /// The largest number of the ring's messages that any member had delivered.
+    /// The largest number of messages that any member had delivered in the ring.
     delivered: usize,
 }
 
@@ -243,9 +244,9 @@ impl Checker {
             let farewell = life.farewell.take().expect("a ring is left before the next one begins");
             let is_in = |member: &NodeId| members.contains(member);
             assert!(farewell.members.iter().all(is_in), "{farewell:?} goes to {members:?}");
-            // The messages that a member delivers before it leaves a ring must also be delivered by
-            // the members of its transitional configuration, even if they continue without that
-            // member.
+            // If a member delivers a message before it leaves a ring, all members of its
+            // transitional configuration must deliver that message too. This holds even if they
+            // later continue without the member that delivered it.
             let (me, mine) = (id(node), life.here.iter().copied().collect::<SortedSet<Name>>());
             let gone = self.gone.entry(life.ring).or_default();
             for (other, together, theirs) in gone.iter() {

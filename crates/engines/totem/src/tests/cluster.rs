@@ -23,7 +23,7 @@ pub(super) struct Host {
     reserved: u64,
     /// The number of starts.
     pub(super) run: u64,
-    /// The current ring, and the last packet of it that the member has stored.
+    /// The current ring, and the last packet that the member has stored in that ring.
     pub(super) stored: (RingId, u64),
     paused_until: Time,
     pub(super) clock: Clock,
@@ -91,7 +91,7 @@ pub(super) struct Cluster {
     asked: u64,
     pub(super) confirmed: Vec<u64>,
     tokens: SortedMap<RingId, LastToken>,
-    /// The bytes of packets that each visit of a token has sent.
+    /// For each visit of a token, the total size of the packets sent, in bytes.
     pub(super) visits: Vec<usize>,
 }
 

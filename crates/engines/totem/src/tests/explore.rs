@@ -1,7 +1,7 @@
-//! Exhaustive exploration of a small system: three members, two messages, and a few faults at any
-//! moment. Datagrams arrive in sending order unless one is delayed, which also counts as a fault.
-//! The number of faults thus bounds the search, and every execution within the bound is run to its
-//! end.
+//! Exhaustive exploration of a small system: three members, two messages, and a few faults that may
+//! occur at any moment. Datagrams arrive in sending order unless one is delayed, and a delay also
+//! counts as a fault. The number of faults thus bounds the search, and every execution within the
+//! bound is run to its end.
 
 use super::checker::{Checker, Name};
 use super::cluster::id;
@@ -173,8 +173,8 @@ impl Small {
     }
 }
 
-/// Explores all executions with at most these faults. Returns the number of states and of final
-/// states.
+/// Explores all executions with at most these faults. Returns the total number of states, and the
+/// number of final states.
 fn explore(stores: bool, faults: Faults) -> (usize, usize) {
     let (mut seen, mut ends) = (SortedSet::new(), 0);
     let mut worlds = vec![Small::new(stores, faults)];

@@ -124,8 +124,8 @@ fn permanently_lost_commit_token_leads_to_a_ring_with_a_larger_number() {
 #[test]
 fn duplicate_commit_token_does_not_start_the_ring_early() {
     let mut cluster = with_a_new_member();
-    // The representative gets the token back twice, while the next member still waits for the
-    // second rotation.
+    // The representative gets the commit token back, followed by a duplicate. The next member is
+    // still waiting for the second rotation.
     let mut count = 0;
     cluster.filter = Some(Box::new(move |from, to, message| {
         if let Message::Token(token) = message {

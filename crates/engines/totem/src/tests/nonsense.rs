@@ -1,5 +1,6 @@
-//! A faulty member that violates the protocol. The others need not make sense of its messages, but
-//! they must not crash, use unbounded memory, or become unavailable to healthy members.
+//! A faulty member that violates the protocol. The other members need not interpret its messages
+//! meaningfully, but they must not crash, use unbounded memory, or become unavailable to healthy
+//! members.
 
 use crate::frames::MEMBERS_MAX;
 use crate::message::{Commit, Mark, Message, Packet, Past, Token};

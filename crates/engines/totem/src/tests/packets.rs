@@ -37,8 +37,9 @@ fn packet_that_only_its_sender_has_is_retransmitted() {
     assert_eq!((resent, cluster.member(1).figures().rings), (1, 1));
 }
 
-/// A ring in which the other members lack a packet from node 0, but have one later packet from each
-/// other node. Returns the names of the missing message and of the later ones.
+/// A ring in which node 0 has sent a packet that all other members lack. Each of the other members
+/// has then sent one packet, and these later packets have arrived. Returns the names of the missing
+/// message and of the later messages.
 fn with_a_gap() -> (Cluster, Vec<Name>, Vec<Vec<Name>>) {
     let mut cluster = Cluster::together(5, 1);
     cluster.lose(usize::MAX, |from, _, message| from == 0 && is_packet(message));

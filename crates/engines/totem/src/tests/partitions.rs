@@ -222,8 +222,8 @@ fn idle_rings_merge_even_if_the_first_announcements_are_lost() {
     }
 }
 
-/// A one-way link makes both sides ban each other for longer and longer. After the link is repaired,
-/// the ban ends earlier on the side with the faster clock.
+/// While a link works in only one direction, the two sides ban each other for longer and longer.
+/// After the link is repaired, the ban ends earlier on the side with the faster clock.
 #[test]
 fn rings_that_have_banned_each_other_merge_although_their_clocks_drift() {
     for (fast, deaf) in (0..3).flat_map(|fast| (0..3).map(move |deaf| (fast, deaf))) {

@@ -192,8 +192,8 @@ fn message_never_waits_for_the_hold_time() {
 fn confirmation_needs_a_full_rotation_after_the_request() {
     for from in 0..3 {
         let mut cluster = Cluster::together(3, 1);
-        // The token is on its way to the confirming member, and the others continue without that
-        // member.
+        // While the token is on its way to the member that is asked to confirm the ring, that
+        // member is partitioned from the others.
         let comes = |cluster: &Cluster| cluster.member(from).passed == cluster.now;
         cluster.run_until(ms(100), comes);
         cluster.run(Duration::from_micros(90));

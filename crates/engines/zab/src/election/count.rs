@@ -14,9 +14,8 @@ pub(crate) fn supporters(votes: &Votes, heard: &ReceivedVote) -> SortedSet<NodeI
     votes.iter().filter(|(_, vote)| vote.agrees(heard)).map(|(node, _)| *node).collect()
 }
 
-/// Whether `leader`, which other members report as their leader, itself confirms that it leads.
-/// Without this check, this member could follow a leader whose failure the others have not detected
-/// yet.
+/// Whether `leader` itself confirms that it leads, as other members have reported. Without this
+/// check, this member could follow a leader whose failure the others have not detected yet.
 pub(crate) fn leader_knows(core: &Core, votes: &Votes, leader: NodeId, round: i64) -> bool {
     if leader == core.me {
         return core.round == round;

@@ -1,11 +1,11 @@
 //! The vote of a member that starts without any data.
 //!
-//! Such a member cannot know whether it is new, or has lost entries that it acknowledged. In the
-//! second case it could elect a lagging member, and so cause the loss of entries that only a third
-//! member still has. The empty member therefore abstains once it learns that the ensemble has a
+//! Such a member cannot know whether it is new, or has lost entries that it acknowledged. If it has
+//! lost entries, its vote could elect a lagging member. Entries that survive only on a third member
+//! would then be lost. The empty member therefore abstains once it learns that the ensemble has a
 //! history. The exception is an election in which all other voters take part, because the best
 //! surviving history then wins. An abstaining member still follows a leader that the others have
-//! elected, and votes as usual when it has synchronized.
+//! elected, and votes as usual after it has synchronized.
 //!
 //! Deviation: ZooKeeper counts the vote.
 
@@ -31,14 +31,16 @@ impl EmptyVoter {
         if heard.is_looking() {
             self.present.insert(from, (heard.vote != Vote::NONE).then_some(heard.round));
         }
-        // An epoch without entries is no evidence of a history if this member has promised an
-        // epoch: it may be the epoch that this member was helping to establish.
+        // A vote for an epoch without entries does not prove that a history exists if this member
+        // has already promised an epoch. The vote's epoch may be the same one that this member was
+        // helping to establish.
         let Vote { epoch, zxid, .. } = heard.vote;
         let shows_history = epoch > 0 && (zxid.counter() > 0 || core.accepted_epoch == 0);
         shows_history && !std::mem::replace(&mut self.has_seen_history, true)
     }
 
-    /// Whether this member must abstain: it then sends no vote, and its promise does not count.
+    /// Whether this member must abstain. An abstaining member sends no vote, and its promise does
+    /// not count.
     pub(super) fn abstains(&self, core: &Core) -> bool {
         // A voter whose last vote is from an earlier round does not count as present, because that
         // vote has not been compared with this member's.

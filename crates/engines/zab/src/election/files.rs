@@ -1,14 +1,15 @@
 //! Elections while the members' configuration files list different voters.
 //!
 //! Without `reconfigEnabled`, operators scale an ensemble by editing the files and doing a rolling
-//! restart. Quorums of the old and the new list need not intersect: two of three and three of five
-//! could each elect a leader. However, every notification carries its sender's list, so a member
-//! knows the lists of all connected voters and respects them:
+//! restart. Quorums of the old and the new voter list need not intersect. For example, while three
+//! voters grow to five, two members with the old list could elect one leader, and three members
+//! with the new list could elect another. However, every notification carries its sender's list. A
+//! member therefore knows the lists of all connected voters, and applies these rules:
 //!
 //! - It adopts a vote only if the candidate is a voter in all lists.
 //! - It does not decide an election while the connected members that disagree with its vote form a
-//!   quorum of another list. Nor does it decide while a voter with another list has a different
-//!   leader.
+//!   quorum of another list. It also does not decide while a voter with another list has a
+//!   different leader.
 //! - It follows an existing leader if that leader's followers are a quorum of the leader's own
 //!   list.
 //!
@@ -42,7 +43,7 @@ impl OtherFiles {
         self.0.iter().map(|(peer, theirs)| difference(ours, *peer, theirs))
     }
 
-    /// Whether this member is a voter in all lists, so that all voters can follow it.
+    /// Whether `member` is a voter in all lists, so that all voters can follow it.
     pub(crate) fn all_list(&self, member: NodeId) -> bool {
         self.0.values().all(|file| file.is_voter(sid(member)))
     }
@@ -61,8 +62,8 @@ impl OtherFiles {
 }
 
 impl Core {
-    /// Records the voter list from a notification. Returns whether the list differs from this
-    /// member's in a way that was not known before.
+    /// Records the voter list from a notification. Returns whether this reveals a new difference
+    /// from this member's list.
     pub(crate) fn note_file(&mut self, from: NodeId, text: &str, out: &mut Vec<Output>) -> bool {
         if self.reconfig || !self.ensemble.is_voter(from) {
             return false;

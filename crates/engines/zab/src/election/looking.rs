@@ -20,7 +20,7 @@ use wire::quorum::ServerState;
 pub(crate) struct Looking {
     /// The best vote seen so far, which this member sends to the others.
     proposal: Vote,
-    /// When the election began. Its duration is reported once a leader is found.
+    /// When the election began. The election's duration is reported once a leader is found.
     began: Time,
     /// The last vote of each voter in this round, including this member's own. Votes from members
     /// that already have a leader are included if they are for this round.
@@ -41,7 +41,7 @@ pub(crate) struct Looking {
     /// agrees.
     decide_at: Option<Time>,
     empty: EmptyVoter,
-    /// For each voter whose file lists different voters and that already has a leader: that leader.
+    /// For each voter that already has a leader and whose file lists different voters: that leader.
     led_elsewhere: SortedMap<NodeId, NodeId>,
 }
 
@@ -170,7 +170,8 @@ impl Looking {
                 }
                 let abstains = self.empty.abstains(core);
                 let (me, settled) = (core.me, self.heard_settled(core, from, heard));
-                // The others may have elected this member without knowing of the conflicting files.
+                // The other members may have elected this member without knowing that the
+                // configuration files conflict.
                 let may_lead = |decided: &Decided| {
                     decided.vote.leader != me || !self.could_split(core, mesh, &decided.supporters)
                 };
@@ -231,13 +232,15 @@ impl Looking {
     /// Moves a member that has no vote of its own into the latest round of any connected voter, and
     /// makes it echo the best vote of that round.
     ///
-    /// A voter that knows of a later configuration may need this member for its quorum, and would
-    /// otherwise wait for its vote indefinitely. Two rules prevent this member from switching
+    /// Such a member must vote, because a voter that knows of a later configuration may need it for
+    /// a quorum and would otherwise wait indefinitely. Two rules prevent this member from switching
     /// rounds endlessly:
-    /// - It considers the last votes of all voters together, not each message on arrival. Otherwise
-    ///   two voters that cannot reach each other would pull it back and forth.
+    /// - It considers the last votes of all voters together, instead of reacting to each message as
+    ///   it arrives. Otherwise it would switch back and forth between the rounds of two voters that
+    ///   cannot reach each other.
     /// - It returns to an earlier round only after a delay. Otherwise two members without a vote
-    ///   would chase each other's rounds as fast as the network delivers their messages.
+    ///   would keep switching to each other's rounds, as fast as the network delivers their
+    ///   messages.
     ///
     /// Deviation: ZooKeeper never returns to an earlier round.
     fn join_voters(&mut self, core: &mut Core, mesh: &mut Mesh, now: Time, out: &mut Vec<Output>) {
@@ -269,13 +272,13 @@ impl Looking {
         self.propose(core, mesh, out);
     }
 
-    /// Counts the vote of a member that already has a leader. This member follows that leader if a
-    /// quorum of the committed configuration reports it and the leader itself confirms that it
-    /// leads.
+    /// Counts the vote of a member that already has a leader. This member follows that leader on
+    /// two conditions: a quorum of the committed configuration reports the same leader, and the
+    /// leader itself confirms that it leads.
     ///
-    /// A later configuration that only this member has seen is not consulted, because its quorum
-    /// may require this member itself. Deviation: ZooKeeper requires a quorum of both
-    /// configurations, and then never joins.
+    /// This member may have seen a later configuration that no other member has. It does not wait
+    /// for a quorum of that configuration, because such a quorum may need its own vote. Deviation:
+    /// ZooKeeper requires a quorum of both configurations, so in this case its member never joins.
     fn heard_settled(
         &mut self,
         core: &mut Core,
@@ -323,8 +326,8 @@ impl Looking {
             supporters.contains(voter) || *voter == core.me || mesh.is_out_of_reach(*voter)
         });
         // In an ensemble of two voters with an oracle, a member that has just started may lack
-        // entries that the other voter committed alone. It therefore gives that voter time to start
-        // too. Deviation: ZooKeeper proceeds immediately and loses those entries.
+        // entries that the other voter committed alone. This member therefore gives the other voter
+        // time to start too. Deviation: ZooKeeper proceeds immediately and loses those entries.
         let is_new = core.elected == Vote::NONE && !core.ensemble.is_quorum(&supporters);
         let latest = match nobody_else {
             _ if is_new => now.max(self.began + core.limits.sync_time()),
@@ -334,8 +337,8 @@ impl Looking {
         self.decide_at = Some(self.decide_at.map_or(latest, |at| at.min(latest)));
     }
 
-    /// Whether members with a different file have, or could elect, a leader other than the proposed
-    /// one.
+    /// Whether members with a different configuration file have a leader other than the proposed
+    /// one, or could elect such a leader.
     fn could_split(&self, core: &Core, mesh: &Mesh, supporters: &SortedSet<NodeId>) -> bool {
         let has_other_leader = |(voter, leader): (&NodeId, &NodeId)| {
             core.other_files.differs(*voter) && *leader != self.proposal.leader
@@ -351,9 +354,9 @@ impl Looking {
     }
 }
 
-/// Whether the candidate in this vote may lead. The candidate must be a voter. If the candidate is
-/// this member, this member must also be able to vote for itself. If it cannot, the received vote
-/// predates the loss of its disk, and the member would lead with an empty history. Deviation:
+/// Whether the candidate in this vote may lead. The candidate must be a voter. A vote for this
+/// member counts only if this member can also vote for itself. If it cannot, the vote dates from
+/// before this member lost its disk, and this member would lead with an empty history. Deviation:
 /// ZooKeeper accepts such a vote.
 fn may_win(core: &Core, vote: &Vote) -> bool {
     core.ensemble.is_voter(vote.leader) && (vote.leader != core.me || Vote::own(core) != Vote::NONE)

@@ -55,7 +55,7 @@ enum Stage {
     Ready(NodeId),
 }
 
-/// The connections to another member, and the message to send on the next one.
+/// The connections to another member, and the message to send on the next connection.
 #[derive(Clone, Debug, Default, Hash)]
 struct Peer {
     /// The connection that carries votes.
@@ -69,7 +69,8 @@ struct Peer {
     called_from: Option<Addresses>,
     /// Whether the last connection was lost or could not be established.
     failed: bool,
-    /// When this member last responded to the peer while itself looking. See [`Mesh::answer`].
+    /// When this member last responded to the peer while this member was looking. See
+    /// [`Mesh::answer`].
     answered: Option<Time>,
 }
 
@@ -179,8 +180,9 @@ impl Mesh {
         }
     }
 
-    /// Responds to a looking member, if there is a connection to it. If `pause` is set, at most one
-    /// response is sent per pause; the member retransmits its vote anyway.
+    /// Responds to a looking member. If there is no connection to that member, dials it instead. If
+    /// `pause` is set, responses are at least `pause` apart. Skipping a response is harmless,
+    /// because the member retransmits its vote.
     pub(crate) fn answer(
         &mut self,
         core: &mut Core,
@@ -250,8 +252,8 @@ impl Mesh {
         }
         if sid(to) > sid(core.me) {
             // The peer has the larger id and will connect back. If the peer was marked unreachable,
-            // it stays marked until it does connect back, because the process that accepted this
-            // connection may be about to exit.
+            // keep the mark until the peer has actually connected, because the process that
+            // accepted this connection may be about to exit.
             self.links.remove(&link);
             out.push(Output::Close { link });
         } else {
@@ -343,8 +345,8 @@ impl Mesh {
         }
     }
 
-    /// Reads the peer's opening message. Returns its id if this connection carries votes from now
-    /// on.
+    /// Reads the peer's opening message. Returns the peer's id if this connection carries votes
+    /// from now on.
     fn name(&mut self, core: &mut Core, link: LinkId, out: &mut Vec<Output>) -> Option<NodeId> {
         let found = self.links.get_mut(&link)?;
         let opening = match found.inbound.next(opening_len) {

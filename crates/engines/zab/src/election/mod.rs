@@ -9,8 +9,9 @@
 //! member 3   3 (5, 9)                                   3: all agree, and 3 leads
 //! ```
 //! The winner has the best history in the quorum, so it does not need to fetch entries. Safety does
-//! not depend on this: a wrongly elected member fails to gather a quorum in discovery. Deviation:
-//! an election does not wait for better votes once every reachable voter has voted.
+//! not depend on electing the right member: a wrongly elected member fails to gather a quorum in
+//! discovery. Deviation: an election does not wait for better votes once every reachable voter has
+//! voted.
 
 mod count;
 mod empty;

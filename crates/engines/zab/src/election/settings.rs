@@ -1,9 +1,9 @@
 //! Compares the members' settings, which are sent as a suffix of election notifications.
 //!
 //! Settings change only at startup, and a starting member exchanges notifications with all voters.
-//! The suffix consists of `name=value` lines, their length in four bytes, and a magic number. In a
-//! notification it precedes the ensemble's identity. ZooKeeper ignores the suffix and sends none,
-//! so its settings are not compared.
+//! The suffix consists of `name=value` lines, their total length (four bytes), and a magic number.
+//! In a notification, the suffix precedes the ensemble's identity. ZooKeeper ignores the suffix and
+//! sends none, so the settings of a ZooKeeper server are not compared.
 
 use crate::core::Core;
 use base::NodeId;

@@ -20,8 +20,8 @@ impl Vote {
     pub(crate) const NONE: Vote =
         Vote { leader: node(i64::MIN), zxid: Zxid(i64::MIN), epoch: i64::MIN };
 
-    /// A member's vote for itself. It has none if it is not a voter, if its state is unusable, or
-    /// if it has lost its disk and thus its promises.
+    /// A member's vote for itself. A member has no vote if it is not a voter, if its state is
+    /// unusable, or if it has lost its disk and thus its promises.
     pub(crate) fn own(core: &Core) -> Vote {
         if !core.ensemble.am_voter() || core.wants_snapshot || core.is_lost {
             return Vote::NONE;
@@ -30,10 +30,10 @@ impl Vote {
         Vote { leader: core.me, zxid, epoch }
     }
 
-    /// Whether this vote is better than `other`, comparing by epoch, then last zxid, then id. This
-    /// vote never wins if its candidate has zero weight or is missing from some voter's file. If
-    /// the candidate of `other` is missing from a file, `other` loses against an equal history
-    /// regardless of id.
+    /// Whether this vote is better than `other`, comparing by epoch, then last zxid, then id. There
+    /// are two exceptions. This vote never wins if its candidate has zero weight or is missing from
+    /// some voter's configuration file. And this vote wins regardless of the ids if the histories
+    /// are equal and only the other candidate is missing from a file.
     pub(crate) fn beats(&self, other: &Vote, core: &Core) -> bool {
         let is_listed = |vote: &Vote| core.other_files.all_list(vote.leader);
         let rank = |vote: &Vote| (vote.epoch, vote.zxid, is_listed(vote), sid(vote.leader));
@@ -48,7 +48,8 @@ pub(crate) struct ReceivedVote {
     /// The sender's round. Votes of looking members are compared only within the same round.
     pub(crate) round: i64,
     pub(crate) state: State,
-    /// The message version. Old members send 0, and their epochs cannot be compared.
+    /// The message version. Members of old releases send 0, and the epochs in their votes cannot be
+    /// compared.
     pub(crate) version: i32,
 }
 

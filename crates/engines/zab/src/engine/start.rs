@@ -1,5 +1,5 @@
-//! The calls with which a host starts the engine, passes in its settings and the service's state,
-//! and queries its relation to the ensemble.
+//! The calls with which a host starts the engine, passes in the settings and the service's state,
+//! and queries how the member relates to its ensemble.
 
 use super::{Role, Zab};
 use crate::config::{Config, Durable};

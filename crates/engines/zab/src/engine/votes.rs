@@ -36,7 +36,8 @@ impl Zab {
     }
 
     /// Closes the connection to a member of another ensemble. A notification is sent first, so that
-    /// the peer also logs the reason, or joins this ensemble if its own identity is only tentative.
+    /// the peer can log the reason too. If the peer's identity is only tentative, the notification
+    /// makes the peer join this ensemble instead.
     fn refuse_foreign_member(
         &mut self,
         link: LinkId,
@@ -73,8 +74,8 @@ impl Zab {
         if is_voter && heard.is_looking() {
             self.looking.insert(from, heard);
         }
-        // A looking member expects a response. However, a voter sends queries only to voters. So if
-        // this member is not a voter, a voter's message is itself a response and needs none.
+        // A looking member normally expects a response. The exception is a message from a voter to
+        // a non-voter. Voters query only other voters, so such a message is already a response.
         let asks = heard.is_looking() && (!is_voter || self.core.ensemble.is_voter(self.core.me));
         if asks {
             let message = notification(&self.core, &vote, round, state);
@@ -106,9 +107,10 @@ impl Zab {
     }
 
     /// During an election, adopts a later configuration that another member reports as committed.
-    /// Deviation: a configuration older than the one in this member's state is ignored. Otherwise a
-    /// removed member that starts with version 0 could adopt the older configuration from a member
-    /// that missed the reconfiguration, and the two could elect a leader under it.
+    /// Deviation: this member ignores a configuration that is older than the one in its service's
+    /// state. Otherwise a removed member that starts with configuration version 0 could adopt an
+    /// outdated configuration from a member that missed the reconfiguration. These two members
+    /// could then elect a leader under the outdated configuration.
     fn adopt(&mut self, text: &str, now: Time, out: &mut Vec<Output>) {
         if !self.core.reconfig || !matches!(self.role, Role::Looking(_)) {
             return;

@@ -17,7 +17,7 @@ impl Leading {
     /// Persists and sends the service's proposals. Invalid proposals are rejected individually.
     ///
     /// # Errors
-    /// If the epoch has run out of zxids, so that a new one must begin.
+    /// If the epoch has run out of zxids. A new epoch must then begin.
     pub(crate) fn propose(
         &mut self,
         core: &mut Core,
@@ -59,11 +59,12 @@ impl Leading {
         }
     }
 
-    /// Commits the entries that a quorum has on disk. A reconfiguration is committed on its own,
-    /// because later entries need a quorum of only the new configuration.
+    /// Commits the entries that a quorum has on disk. A reconfiguration entry is committed
+    /// separately from the entries after it, because those entries need a quorum of the new
+    /// configuration only.
     ///
     /// # Errors
-    /// If a configuration takes effect that designates another leader.
+    /// If a new configuration takes effect and designates another leader.
     pub(super) fn decide(&mut self, core: &mut Core, out: &mut Vec<Output>) -> Result<(), Lost> {
         if let Some(designated) = self.successor.take() {
             core.designate(sid(designated));
@@ -123,7 +124,8 @@ impl Leading {
         Err(format!("the new configuration makes {designated_leader} the leader"))
     }
 
-    /// The followers that have the entry `at` on disk, sorted by history, longest first.
+    /// The followers that have the entry with the zxid `at` on disk. Those with the longest history
+    /// come first.
     pub(super) fn best(&self, at: Zxid) -> Vec<NodeId> {
         let have = self.learners.values().filter(|l| l.counts() && l.acknowledged >= at);
         let mut best: Vec<(Zxid, NodeId)> = have.map(|l| (l.acknowledged, l.node)).collect();

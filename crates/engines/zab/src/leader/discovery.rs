@@ -1,9 +1,9 @@
 //! Discovery: a quorum promises to take part in an epoch that no earlier leader has used.
 //!
-//! The leader receives FOLLOWERINFO with the largest epoch that each voter has promised, and sends
-//! LEADERINFO with a larger one. Once a quorum has sent ACKEPOCH, no earlier leader can commit
-//! anything, because every quorum includes at least one of these voters. Source: Junqueira, Reed,
-//! Serafini, "Zab", DSN 2011, phase 1.
+//! Each voter sends FOLLOWERINFO with the largest epoch that it has promised. The leader responds
+//! with LEADERINFO, which proposes a larger epoch. Once a quorum has sent ACKEPOCH, no earlier
+//! leader can commit anything, because every quorum includes at least one of these voters. Source:
+//! Junqueira, Reed, Serafini, "Zab", DSN 2011, phase 1.
 
 use super::handshake::{identity_of, leader_info, read_epoch_ack, read_info};
 use super::peers::{Stage, taken_over};
@@ -45,8 +45,8 @@ impl Leading {
             core.foreseen = core.foreseen.max(accepted);
         }
         if self.is_established() && accepted > self.epoch && core.ensemble.is_voter(who) {
-            // The voter has promised a later epoch, so it cannot join this one. Record its promise,
-            // so that this leader steps down and a later epoch begins.
+            // The voter has promised a later epoch, so it cannot join this leader. Record its
+            // promise, so that this leader steps down and a later epoch begins.
             self.outdated = Some((who, accepted));
         }
         if self.phase > Phase::Discovery {
@@ -62,8 +62,8 @@ impl Leading {
         Ok(())
     }
 
-    /// Replaces the old connection of a member that reconnects. If the old connection is still
-    /// active, two servers have the same id, and the new connection is rejected.
+    /// Replaces the old connection of a member that reconnects. An old connection that is still
+    /// active means that two servers have the same id. In that case the new connection is rejected.
     fn take_over(
         &mut self,
         core: &Core,
@@ -142,8 +142,8 @@ impl Leading {
         let who = learner.node;
         if let Some(epoch) = epoch {
             let standing = (i64::from(epoch), last);
-            // A history that ends at the start of this leader's current epoch is a prefix of the
-            // leader's history.
+            // A learner whose history ends at the start of this leader's current epoch is not
+            // ahead: its history is a prefix of the leader's.
             let is_start = standing == (self.initial.0, epoch_start(self.initial.0));
             if standing > self.initial && !is_start {
                 let (own_epoch, own_last) = self.initial;
@@ -163,7 +163,7 @@ impl Leading {
         Ok(())
     }
 
-    /// Ends discovery, once a quorum has promised the epoch, this member included.
+    /// Ends discovery, once a quorum that includes this member has promised the epoch.
     pub(super) fn agree(&mut self, core: &mut Core, now: Time, out: &mut Vec<Output>) {
         let Phase::Promising(own) = self.phase else { return };
         if !core.history.is_durable(own) {

@@ -27,8 +27,8 @@ pub(crate) fn read_info(core: &Core, packet: &Packet<'_>) -> Result<(LearnerInfo
             info.protocol_version
         ));
     }
-    // Check only a confirmed identity. A learner replaces its tentative identity with this
-    // member's.
+    // Check the learner's identity only if it is confirmed. A learner with a tentative identity
+    // replaces it with this member's.
     core.check_identity(identity_of(packet).filter(|theirs| theirs.is_confirmed()))?;
     let accepted = i64::from(Zxid(packet.zxid).epoch());
     if accepted >= EPOCH_MAX {
@@ -81,8 +81,8 @@ pub(crate) fn read_history_ack(packet: &Packet<'_>, epoch: i64) -> Result<(), St
 }
 
 impl Learner {
-    /// Records that the learner, whose history ended at `from`, has been sent everything up to
-    /// `upto`.
+    /// Records that the learner has been sent everything up to the zxid `upto`. Before that, its
+    /// history ended at the zxid `from`.
     pub(crate) fn was_sent(&mut self, plan: Plan, from: Zxid, upto: Zxid, out: &mut Vec<Output>) {
         let method = method_of(plan);
         self.stage = Stage::Synced;

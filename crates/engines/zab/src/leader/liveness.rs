@@ -1,6 +1,6 @@
 //! How a leader detects failed or slow learners, and the loss of its quorum.
 //!
-//! The leader steps down as soon as the remaining followers no longer form a quorum with it. A
+//! The leader steps down as soon as it and its remaining followers are no longer a quorum. A
 //! partitioned leader thus stops serving while the other members elect a new one.
 
 use super::peers::Stage;
@@ -62,8 +62,9 @@ impl Leading {
         self.decide_alone(core, out)
     }
 
-    /// Handles a change in the oracle's decision. If permission is withdrawn, this leader may lose
-    /// its quorum. If it is granted, the leader stops waiting for the other voter and proceeds.
+    /// Handles a change in the oracle's decision. If the oracle no longer lets this leader continue
+    /// alone, the leader may lose its quorum. If the oracle now allows it, the leader stops waiting
+    /// for the other voter and proceeds.
     pub(crate) fn oracle_changed(
         &mut self,
         core: &mut Core,

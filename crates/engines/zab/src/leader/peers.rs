@@ -38,8 +38,8 @@ pub(crate) struct Learner {
     pub(crate) pings: VecDeque<u64>,
     /// The round of the last ping that the learner responded to. See `reads`.
     pub(crate) ponged: u64,
-    /// A proposal that the learner must acknowledge within `syncLimit`, and when that timer
-    /// started.
+    /// A proposal that the learner must acknowledge within `syncLimit`, and the time at which that
+    /// timeout started.
     pub(crate) mark: Option<(Zxid, Time)>,
 }
 
@@ -103,8 +103,8 @@ pub(crate) fn link_of(learners: &Learners, node: NodeId) -> Option<LinkId> {
     learners.iter().find(|(_, learner)| named(learner)).map(|(link, _)| *link)
 }
 
-/// Whether the concurrency limit for the kind of transfer that `plan` needs (snapshot or DIFF) has
-/// been reached. If so, an observer must wait.
+/// Whether too many transfers of the kind that `plan` needs (snapshot or DIFF) are already in
+/// progress. If so, an observer must wait.
 pub(crate) fn is_full(core: &Core, learners: &Learners, plan: Plan) -> bool {
     let is_state = match plan {
         Plan::Snap => true,
@@ -121,8 +121,8 @@ pub(crate) fn is_full(core: &Core, learners: &Learners, plan: Plan) -> bool {
 /// Finds the old connection of a reconnecting member, which the new connection replaces.
 ///
 /// # Errors
-/// If another server uses the same id: either it is this member's own id, or the old connection
-/// received data within the given time.
+/// If another server uses the same id. That is the case if the id is this member's own, or if the
+/// old connection received data within the given time.
 pub(crate) fn taken_over(
     core: &Core,
     learners: &Learners,

@@ -1,9 +1,10 @@
 //! Decides when a read may be served. A linearizable read must see all earlier commits, and a
 //! `sync` request must see all earlier proposals.
 //!
-//! A linearizable read records the last committed zxid and then waits for a round of pings. If a
-//! quorum responds to pings that were sent after the read arrived, no later leader had been
-//! established by then. Reads that arrive while a round is in flight share the next round.
+//! A linearizable read records the last committed zxid and then waits for a round of pings. The
+//! pings must be sent after the read arrived. If a quorum responds to them, this proves that no
+//! later leader was established when the read arrived. Reads that arrive while a round is in flight
+//! share the next round.
 
 use super::peers::Stage;
 use super::{Leading, Phase};
@@ -18,8 +19,8 @@ use wire::quorum::{PacketKind, put_packet};
 /// Invariant: answered <= round.
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Reads {
-    /// Pending `sync` requests. Each waits until its zxid is committed. That zxid is the last one
-    /// that had been proposed when the request arrived.
+    /// Pending `sync` requests, each with the last zxid that had been proposed when the request
+    /// arrived. A request waits until its zxid is committed.
     proposed: VecDeque<(Context, Zxid)>,
     /// Pending linearizable reads, each with a zxid and a ping round. Once a quorum has responded
     /// to that round, any member that has applied the zxid can serve the read.
@@ -75,7 +76,7 @@ impl Leading {
         }
         self.answer_rounds(core, out);
         let reads = &self.reads;
-        // No read is waiting for a round in flight, so the next round can start.
+        // Start the next round only if no read is still waiting for the round in flight.
         if reads.rounds.front().is_some_and(|read| read.2 > reads.round) {
             self.ping(core, out);
             self.answer_rounds(core, out);

@@ -1,4 +1,5 @@
-//! The choice between DIFF, TRUNC and SNAP: a function of two histories.
+//! The choice between DIFF, TRUNC and SNAP. It depends only on the histories of the leader and the
+//! learner.
 //!
 //! ```text
 //! leader's entries           learner's end   choice
@@ -7,8 +8,8 @@
 //!                            (1,9)           SNAP: a TRUNC must not cross an epoch
 //!                            (1,3)           the log on the disk, or else SNAP
 //! ```
-//! Source: ZooKeeper's `LearnerHandler.syncFollower`, whose rules apply except where they send a
-//! snapshot to a learner that lacks only a few entries. See [`choose`].
+//! Source: ZooKeeper's `LearnerHandler.syncFollower`. This module follows its rules, but avoids
+//! snapshots for learners that lack only a few entries. See [`choose`].
 
 use base::Zxid;
 
@@ -24,7 +25,8 @@ pub(crate) enum Plan {
         /// The first entry that the learner lacks.
         from: usize,
     },
-    /// The learner truncates its log to `to`, then gets the entries starting at `from`.
+    /// The learner truncates its log after the zxid `to`, then gets the entries starting at the
+    /// index `from`.
     Trunc {
         /// The last entry that the leader and the learner have in common.
         to: Zxid,
@@ -42,13 +44,15 @@ pub(crate) enum Plan {
 /// leader's entries that count as committed, without gaps. `before` is the zxid just before them,
 /// if known. `last` is the end of the leader's history.
 ///
-/// Deviations: these learners are synchronized incrementally, where ZooKeeper sends a snapshot.
-/// - A learner that ends at `before`. The members of a new ensemble therefore exchange no
-///   snapshots.
-/// - A learner that ends between `before` and the first entry. `before` is treated as an entry.
-/// - A learner that ends at the start of an epoch that is later than all of `entries`. The leader
-///   of that epoch was established, so every later leader has that leader's history. Nothing was
-///   committed in that epoch.
+/// Deviations: in the cases below, ZooKeeper sends a snapshot, whereas this function synchronizes
+/// the learner incrementally.
+/// - A learner whose history ends at `before`. Because of this rule, the members of a new ensemble
+///   exchange no snapshots.
+/// - A learner whose history ends between `before` and the first entry. `before` is treated as an
+///   entry.
+/// - A learner whose history ends at the start of an epoch that is later than all of `entries`.
+///   That epoch had an established leader, so every later leader has the history up to the epoch's
+///   start. Nothing was committed in the epoch itself.
 pub(crate) fn choose(
     p: Zxid,
     before: Option<Zxid>,

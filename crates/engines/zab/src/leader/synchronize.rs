@@ -2,8 +2,9 @@
 //! established.
 //!
 //! In a single step, the leader chooses DIFF, TRUNC or SNAP, sends the missing entries, and starts
-//! forwarding new entries to the learner. A learner therefore misses nothing, whenever it joins.
-//! Source: Junqueira, Reed, Serafini, "Zab", DSN 2011, phase 2.
+//! forwarding new entries to the learner. No entry can be proposed in between, so a learner misses
+//! nothing, regardless of when it joins. Source: Junqueira, Reed, Serafini, "Zab", DSN 2011, phase
+//! 2.
 
 use super::handshake::read_history_ack;
 use super::peers::{Learner, Stage, is_full};
@@ -57,7 +58,7 @@ impl Leading {
 
     /// Whether a learner must wait because a snapshot would discard log entries that may be
     /// committed. If the other learners do not form a quorum in time, the leader needs this learner
-    /// and sends the snapshot anyway.
+    /// and sends it the snapshot anyway.
     fn must_wait(&self, core: &Core, p: Zxid, plan: Plan) -> bool {
         plan == Plan::Snap && self.voids(core, p) && !self.is_late
     }
@@ -174,8 +175,8 @@ impl Leading {
         self.synchronize_all(core, out);
     }
 
-    /// The candidates for leader under a configuration that takes effect with this epoch, best
-    /// first. All of them have the whole history.
+    /// The candidates for leader, best first, if a new configuration takes effect with this epoch.
+    /// All candidates have the whole history.
     fn candidates(&self, core: &Core) -> Vec<NodeId> {
         let mut candidates = self.best(core.history.last());
         candidates.extend(self.installed.iter().copied().filter(|node| *node != core.me));
@@ -197,8 +198,8 @@ pub(crate) struct SyncTarget {
     pub(crate) epoch: i64,
 }
 
-/// Whether an observer's `Ack` of `NewLeader` proves, under this plan, that the observer has the
-/// whole history on disk. ZooKeeper's observers acknowledge a DIFF before logging it. They
+/// Whether an observer's `Ack` of `NewLeader` proves that the observer has the whole history on
+/// disk. This depends on the plan. ZooKeeper's observers acknowledge a DIFF before logging it. They
 /// acknowledge a SNAP or TRUNC only after storing a snapshot that includes all entries sent during
 /// synchronization.
 fn is_safe_for_observers(plan: Plan, count: usize) -> bool {
@@ -227,9 +228,9 @@ pub(crate) fn choose_with_log<'l>(
     let recent = core.history.entries().range(..decided);
     let first = recent.clone().next().map(|entry| entry.at);
     let min = first.unwrap_or(last);
-    // The log connects to the entries in memory without a gap if it holds the first of them, or the
-    // entry just before that one. If no entries are in memory, as after a start from a snapshot
-    // alone, the log must reach the end of the history.
+    // There must be no gap between the log and the entries in memory. So the log must hold either
+    // the first entry in memory or the entry just before it. After a start from a snapshot alone,
+    // no entries are in memory. In that case the log must reach the end of the history.
     let holds = |(at, _): &(Zxid, Item)| *at >= min || *at == core.history.before();
     let joins = log.iter().any(holds);
     let is_before = |at: Zxid| first.map_or(at <= last, |first| at < first);
@@ -300,8 +301,8 @@ pub(crate) fn decided_by_quorum(core: &Core) -> (Zxid, usize) {
 }
 
 /// The zxid up to which the history is sent to learners as committed, and the number of in-memory
-/// entries up to that zxid. Before the leader is established, its whole history is sent as
-/// committed, because its quorum is about to commit all of it.
+/// entries up to that zxid. A leader that is not established yet sends its whole history as
+/// committed, because its quorum is about to commit all entries.
 fn decided(core: &Core, phase: Phase) -> (Zxid, usize) {
     let entries = core.history.entries();
     if phase == Phase::Broadcast {
@@ -312,8 +313,8 @@ fn decided(core: &Core, phase: Phase) -> (Zxid, usize) {
     }
 }
 
-/// The zxid up to which the service has certainly applied the history, because it is both delivered
-/// and durable.
+/// The zxid up to which the history is both delivered and durable. The service has certainly
+/// applied these entries.
 fn applied(core: &Core) -> Zxid {
     core.history.committed().min(core.history.synced())
 }

@@ -1,4 +1,5 @@
-//! A learner that serves clients: it logs and acknowledges each proposal, and applies it on commit.
+//! A learner that serves clients: it logs and acknowledges each proposal, and applies the proposal
+//! when it is committed.
 
 use super::{Learning, Lost, activation, data_of, is_observer};
 use crate::core::Core;
@@ -44,7 +45,8 @@ impl Learning {
                 out.push(Output::HeartbeatDue { link: self.link });
                 Ok(())
             }
-            // Only Quorate's leaders send a REQUEST, as the response to a linearizable read.
+            // A leader sends a REQUEST packet only if it runs Quorate. The packet is the response
+            // to a linearizable read.
             PacketKind::Revalidate | PacketKind::Sync | PacketKind::Request => {
                 if let Some(observers) = &mut self.observers
                     && observers.answered(frame, packet, out)
@@ -69,7 +71,8 @@ impl Learning {
     }
 
     /// Activates a configuration. The member leaves the learner role if the configuration
-    /// designates another leader, or changes the leader's addresses or this member's own role.
+    /// designates another leader, changes the leader's addresses, or changes this member's own
+    /// role.
     fn activate(
         &mut self,
         core: &mut Core,
@@ -89,7 +92,8 @@ impl Learning {
         ))
     }
 
-    /// Commits the next entry. If it is a reconfiguration, `designated` is the leader from now on.
+    /// Commits the next entry. If the entry is a reconfiguration, the member `designated` leads
+    /// from now on.
     fn commit(
         &mut self,
         core: &mut Core,

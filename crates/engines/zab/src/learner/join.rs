@@ -310,9 +310,10 @@ impl Learning {
 
     /// Handles UPTODATE: the leader is established, so its whole history is committed.
     ///
-    /// A snapshot is fuzzy: it may include some of the entries committed during the transfer, but
-    /// not others. This member therefore applies all of them before it serves clients. Deviation:
-    /// ZooKeeper serves first, and can expose such a mixed state.
+    /// A snapshot is fuzzy: it may include only some of the entries that were committed during the
+    /// transfer. This member therefore applies all entries received during synchronization before
+    /// it serves clients. Deviation: ZooKeeper starts serving first, so its clients can see such a
+    /// mixed state.
     fn up_to_date(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         self.stage = Stage::Active;
         let observes = is_observer(core); // the new configuration may change the role
@@ -321,8 +322,8 @@ impl Learning {
         // A configuration that the leader has only proposed takes effect when it is committed.
         // Deviation: ZooKeeper activates it immediately, and reports it to others as committed.
         let decided = core.history.last().max(epoch_start(self.epoch));
-        // NEWLEADER carries only the latest configuration, so the committed one may have to be
-        // taken from the history.
+        // NEWLEADER carries only the latest configuration. If that configuration is uncommitted,
+        // the committed one has to be taken from the history.
         if let Some(membership) = core.latest_decided(self.configuration.take(), decided) {
             core.activate(membership, out);
         }
@@ -346,9 +347,10 @@ impl Learning {
     }
 }
 
-/// Whether joining this leader could lose a standalone server's data. That is the case if this
-/// member has a standalone history, and nothing shows that the leader's history includes it. The
-/// standalone server acknowledged those entries to clients, although no quorum has them.
+/// Whether joining this leader could lose data that this member wrote as a standalone server. That
+/// is the case if nothing shows that the leader's history includes this member's standalone
+/// entries. The standalone server acknowledged those entries to clients, although no quorum has
+/// them.
 fn would_lose_standalone_data(core: &Core) -> bool {
     let (epoch, last) = core.standing();
     let elected = core.elected.zxid;

@@ -1,7 +1,8 @@
 //! The observer master: a follower that serves observers, to take load off the leader.
 //!
-//! It sends the observers its own history, and then each entry on commit (INFORM). It relays their
-//! requests to the leader, and the responses back.
+//! The follower first sends each observer its own history, and then sends each new entry when the
+//! entry is committed (INFORM). It relays the observers' requests to the leader, and the responses
+//! back.
 //!
 //! Invariants: an observer receives only committed entries, in order and without gaps. An observer
 //! that is ahead of this follower waits for the follower to catch up, and never truncates its log.
@@ -40,7 +41,7 @@ pub(crate) struct ObserverMaster {
     /// Requests that were relayed to the leader and await a response.
     asked: PendingRequests,
     /// The sessions that have been active on observers since this follower last responded to the
-    /// leader's ping, each with its timeout in ms.
+    /// leader's ping. Each session is stored with its timeout in ms.
     touched: SortedMap<i64, i32>,
 }
 

@@ -1,7 +1,7 @@
 //! Proposals received during synchronization that are not in the log yet.
 //!
-//! Invariant: the proposals have no gaps, and the first `decided` of them are committed, because
-//! commits arrive in proposal order.
+//! Invariant: the proposals have no gaps. Commits arrive in proposal order, so the committed
+//! proposals are a prefix of the queue. `decided` is the length of that prefix.
 
 use super::Lost;
 use crate::history::follows;
@@ -18,7 +18,8 @@ pub(super) struct Queue {
 }
 
 impl Queue {
-    /// Adds a proposal. The first one must follow `after`, the end of the history.
+    /// Adds a proposal. `after` is the end of the history, and the first proposal in the queue must
+    /// directly follow it.
     pub(super) fn push(&mut self, after: Zxid, at: Zxid, item: Item) -> Result<(), Lost> {
         match self.last {
             Some(last) if !follows(last, at) => {
@@ -52,7 +53,7 @@ impl Queue {
         self.items.pop_front()
     }
 
-    /// Removes the oldest proposal. No committed proposals may be left.
+    /// Removes the oldest proposal. The caller must first remove all committed proposals.
     pub(super) fn pop(&mut self) -> Option<(Zxid, Item)> {
         base::test_assert!(self.decided == 0, "decided ones come first");
         self.items.pop_front()

@@ -1,4 +1,5 @@
-//! Invalid input from a peer: its link is closed with one event, and other members are unaffected.
+//! Invalid input from a peer: the member closes the link and emits one event, and other members are
+//! unaffected.
 
 use super::harness::{Cluster, Harness, ensemble_text, packet};
 use super::{at, ms, z};
@@ -102,7 +103,7 @@ fn wrong_zxid_in_newleader_ack_is_rejected() {
     }
 }
 
-/// Joins the scripted member 1 as a follower of 3.
+/// Makes the scripted member 1 join leader 3 as a follower.
 fn follower(cluster: &mut Cluster) -> LinkId {
     let link = cluster.learner(1, 3, PacketKind::FollowerInfo);
     cluster.promised_before(1, link, z(1, 1));

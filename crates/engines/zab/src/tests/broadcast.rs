@@ -29,8 +29,8 @@ fn survivors_keep_a_prefix_of_pipelined_proposals() {
     }
 }
 
-/// The Zab paper's counterexample for Paxos: P1 has A and B in flight, and Paxos could keep B but
-/// lose A.
+/// The scenario that the Zab paper uses to show that Paxos is not enough. The primary P1 has the
+/// proposals A and B in flight, and Paxos could keep B but lose A.
 #[test]
 fn no_later_entry_of_a_primary_is_kept_without_the_earlier_one() {
     let mut cluster = Cluster::of(3);
@@ -113,8 +113,8 @@ fn leader_with_silent_followers_steps_down_within_sync_limit() {
     assert_eq!(cluster.status(3).role, PeerState::Looking, "syncLimit is 10 s");
 }
 
-/// The leader's own disk is the last to become durable. By then, the follower that completed the
-/// leader's quorum has crashed.
+/// The leader's own write becomes durable last. By then, the follower that completed the leader's
+/// quorum has crashed.
 #[test]
 fn leader_that_lost_its_quorum_before_it_was_established_steps_down() {
     let mut cluster = Cluster::empty(&ensemble_text(3, 0));

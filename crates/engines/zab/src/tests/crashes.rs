@@ -32,8 +32,9 @@ fn ensemble(way: Way) -> Cluster {
     cluster
 }
 
-/// Member 2 has lost its disk and restarted. Member 1 has promised the epoch of leader 3, and no
-/// later write of member 1 becomes durable. `hold` delays the synchronization of member 2.
+/// Member 2 has lost its disk and restarted. Member 1 has promised the epoch of leader 3, and none
+/// of member 1's later writes becomes durable. The closure `hold` delays the synchronization of
+/// member 2.
 fn after_a_loss(hold: impl FnOnce(&mut Cluster)) -> Cluster {
     let mut cluster = ensemble(Way::Diff);
     cluster.lose_disk(2);
@@ -47,14 +48,14 @@ fn after_a_loss(hold: impl FnOnce(&mut Cluster)) -> Cluster {
     cluster
 }
 
-/// Asserts that members 1 and 2 form a quorum only if 2 has recovered all entries (`has_all`).
-/// Otherwise member 1 must not have entered a new epoch.
+/// Asserts that members 1 and 2 form a quorum only if member 2 has recovered all entries
+/// (`has_all`). Otherwise asserts that member 1 has not entered a new epoch.
 fn are_a_quorum(cluster: &Cluster, has_all: bool, after: usize) {
     assert_eq!(cluster.leader(), has_all.then_some(2), "after {after} steps");
     assert_eq!(cluster.epochs(1).1 > 1, has_all, "after {after} steps");
 }
 
-/// Restarts 3 and asserts that all members have every acknowledged entry.
+/// Restarts member 3 and asserts that all members have every acknowledged entry.
 fn nothing_is_lost(mut cluster: Cluster) {
     cluster.heal();
     cluster.restart(3);
@@ -65,7 +66,8 @@ fn nothing_is_lost(mut cluster: Cluster) {
 }
 
 /// Member 2 loses its disk, and with it the promises and entries that it had acknowledged. Member 1
-/// never had those entries, so it must not form a quorum with 2 until 2 has recovered all of them.
+/// never had those entries, so the two must not form a quorum until member 2 has recovered all of
+/// them.
 #[test]
 fn member_with_lost_disk_votes_only_after_installing_an_epoch() {
     let mut came_back = [false, false];

@@ -30,8 +30,8 @@ fn zk_2845_logged_but_uncommitted_entries_are_not_hidden() {
     assert_eq!(cluster.on_disk(3), ["a"]);
 }
 
-/// A learner got a plain DIFF although its last zxid only fell within the range of the leader's
-/// entries and matched none of them.
+/// A learner got a plain DIFF because its last zxid was within the range of the leader's entries,
+/// although no entry of the leader had that zxid.
 #[test]
 fn zk_1154_a_zxid_in_range_is_looked_up() {
     let mut cluster = Cluster::empty(&ensemble_text(3, 0));
@@ -222,7 +222,8 @@ fn zk_3104_proposals_during_a_snapshot_transfer_are_not_missed() {
     cluster.assert_all(&["a", "b", "c"]);
 }
 
-/// A follower's cache of recent entries had a gap, which it passed on when it became leader.
+/// A follower's cache of recent entries had a gap. When the follower became leader, it passed the
+/// gap on to its learners.
 #[test]
 fn zk_4925_leader_restored_from_a_snapshot_serves_no_gap() {
     let mut cluster = Cluster::of(3);

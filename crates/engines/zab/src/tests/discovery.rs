@@ -50,7 +50,7 @@ fn follower_that_is_ahead_is_rejected() {
     );
 }
 
-/// A real member 3 that peers 1 and 2 elected.
+/// An ensemble in which the scripted peers 1 and 2 have elected the real member 3.
 fn led_by_3() -> Cluster {
     let mut cluster = Cluster::empty(&ensemble_text(3, 0));
     cluster.play(1);
@@ -191,7 +191,8 @@ fn restarted_leader_proposes_a_larger_epoch() {
     assert_eq!(cluster.epochs(3), (2, 2));
 }
 
-/// Two real members, 4 and 5, that both lead because the scripted peers voted for both.
+/// An ensemble in which the real members 4 and 5 both lead, because the scripted peers voted for
+/// both.
 fn two_leaders() -> Cluster {
     let mut cluster = Cluster::empty(&ensemble_text(5, 0));
     (1..=3).for_each(|id| cluster.play(id));

@@ -169,7 +169,8 @@ fn better_vote_may_arrive_during_the_finalize_wait() {
     assert_eq!((status.role, status.leader), (PeerState::Following, Some(base::NodeId(3))));
 }
 
-/// A real observer 3 among the scripted participants 1 and 2, and its links to them.
+/// An ensemble in which member 3 is a real observer and members 1 and 2 are scripted participants.
+/// Also returns the observer's links to them.
 fn observing() -> (Cluster, [broadcast::LinkId; 2]) {
     let mut cluster = Cluster::empty(&ensemble_text(2, 1));
     [1, 2].into_iter().for_each(|id| cluster.play(id));

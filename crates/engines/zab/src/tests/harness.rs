@@ -1,10 +1,10 @@
 //! ZAB's implementation of `sim_kit::cluster::Harness`.
 //!
-//! ZAB uses the kit's connections and write buffer, but not its `Cluster`: ZAB's log holds entries
-//! instead of slots, it listens on three ports, and it streams snapshots as bytes. All events run in
-//! one FIFO order, unless a test delays one direction of a link, or a disk. The harness checks that
-//! all members apply the same order, and that no packet is sent until the records that it
-//! acknowledges are durable.
+//! ZAB uses the kit's connections and write buffer, but not the kit's `Cluster`, for three reasons:
+//! ZAB's log holds entries instead of slots, a member listens on three ports, and snapshots are
+//! streamed as bytes. All events run in FIFO order, unless a test delays a disk or one direction of
+//! a link. The harness checks that all members apply the same order, and that no packet is sent
+//! until the records that it acknowledges are durable.
 
 mod control;
 mod decode;
@@ -75,8 +75,8 @@ struct Fetching {
     bytes: Vec<u8>,
 }
 
-/// The configuration text of an ensemble: participants 1 to `voters`, followed by `observers`
-/// observers.
+/// The configuration text of an ensemble. The first `voters` ids, starting at 1, are participants,
+/// and the next `observers` ids are observers.
 pub(super) fn ensemble_text(voters: u64, observers: u64) -> String {
     let line = |id: u64| {
         let role = if id > voters { "observer" } else { "participant" };

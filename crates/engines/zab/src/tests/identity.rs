@@ -1,4 +1,5 @@
-//! The identity of an ensemble, and members of other ensembles at a member's address.
+//! The identity of an ensemble, and what happens if a server of another ensemble takes over a
+//! member's address.
 
 use super::harness::{Cluster, Harness, ensemble_text};
 use super::{ms, z};
@@ -23,7 +24,8 @@ fn identified() -> Cluster {
     cluster
 }
 
-/// Replaces a member by one of another ensemble, whose history would win any election.
+/// Replaces a member with a server of another ensemble. That server's history would win any
+/// election.
 fn replace_by_stranger(cluster: &mut Cluster, id: u64) {
     cluster.replace_disk(id);
     cluster.prepare_disk(id, (9, 9), &[(z(9, 1), "foreign")]);

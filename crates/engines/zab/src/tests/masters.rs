@@ -157,7 +157,7 @@ fn observer_ahead_of_its_master_waits_and_is_not_truncated() {
     cluster.play(4);
     cluster.hold(3, 1, QUORUM);
     cluster.propose(3, &["a", "b"]);
-    // The observer has received entries from member 2 that follower 1 does not have yet.
+    // From member 2, the observer has received entries that follower 1 does not have yet.
     let link = played(&mut cluster, 1, z(1, 2));
     let kinds =
         |cluster: &Cluster| cluster.received(4, link).into_iter().map(|(kind, _)| kind).collect();
@@ -215,7 +215,8 @@ fn responses_are_relayed_to_the_requester() {
     cluster.play(4);
     let link = played(&mut cluster, 1, 0);
     cluster.ack(4, link, z(1, 0));
-    // The observer sends requests before and after those of the follower's own service.
+    // The observer sends one request before the follower's own service does, and another one
+    // afterwards.
     cluster.send(4, link, &[request(7, OpCode::Sync), question(7)].concat());
     let own = [request(8, OpCode::Sync), question(8), request(8, OpCode::SetData)].concat();
     cluster.input(1, Input::Forward { letter: own.into() });

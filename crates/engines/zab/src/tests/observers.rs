@@ -87,8 +87,8 @@ fn observer_does_not_keep_a_leader_without_quorum_in_office() {
     cluster.elect();
 }
 
-/// Two scripted observers have connected to the last of three voters, which synchronizes only by
-/// snapshot, one at a time.
+/// Two scripted observers have connected to the leader, which is the last of three voters. The
+/// leader synchronizes only by snapshot, one learner at a time.
 fn two_want_a_state() -> (Cluster, [broadcast::LinkId; 2]) {
     let mut cluster = Cluster::empty(&ensemble_text(3, 2));
     cluster.setup.limits.force_snapshot = true;

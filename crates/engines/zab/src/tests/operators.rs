@@ -48,7 +48,8 @@ fn an_empty_member_does_not_elect_a_lagging_one() {
     cluster.assert_all(&["a", "b"]);
 }
 
-/// Of five voters, 3 and 4 decide the election with the help of 1, which stalls before it promises.
+/// There are five voters. Members 3 and 4 decide the election with the vote of member 1. Member 1
+/// then stalls before it promises the epoch.
 #[test]
 fn the_promise_of_an_empty_member_does_not_count() {
     let mut cluster = serving(5);

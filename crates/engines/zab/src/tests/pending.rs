@@ -14,7 +14,8 @@ fn ensemble(size: u64) -> Cluster {
 }
 
 /// Only leader 3 has logged a reconfiguration. The other members continue without that entry in a
-/// new epoch. Member 3 then stores their snapshot, and none of its later writes is durable.
+/// new epoch. Member 3 then stores their snapshot, but nothing that it writes afterwards becomes
+/// durable.
 fn with_a_dropped_reconfiguration() -> Cluster {
     let mut cluster = ensemble(3);
     cluster.propose(3, &["a"]);
@@ -65,7 +66,8 @@ fn a_learner_that_joins_during_a_reconfiguration_activates_the_one_before() {
         (cluster.setup.reconfig, cluster.setup.limits.force_snapshot) = (true, force_snapshot);
         cluster.start_all();
         assert_eq!(cluster.elect(), 5);
-        // Member 1 has decided its election, so it learns no configuration from notifications.
+        // Member 1 finishes its election before the reconfigurations, so it cannot learn of them
+        // from notifications.
         cluster.crash(1);
         cluster.hold(1, 5, QUORUM);
         cluster.restart(1);

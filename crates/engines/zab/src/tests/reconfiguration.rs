@@ -9,7 +9,7 @@ use trace::SyncMethod;
 use wire::quorum::PeerState;
 use wire::quorum::{LearnerInfo, PacketKind, ServerState};
 
-/// An ensemble of `size` whose configuration has its first version.
+/// An ensemble of `size` members whose configuration has been assigned its first version.
 fn changeable(size: u64) -> Cluster {
     let mut cluster = Cluster::empty(&ensemble_text(size, 0));
     cluster.setup.reconfig = true;
@@ -197,9 +197,9 @@ fn an_observer_becomes_a_participant() {
     assert_eq!(cluster.state(3)[1..], ["a"], "2 and 3 are a quorum");
 }
 
-/// Participants 1 and 3 have logged a reconfiguration in which observer 2 replaces 1, but no member
-/// knows that it is committed. Members 1 and 3 restart, so 2 is in a later election round than they
-/// are.
+/// Participants 1 and 3 have logged a reconfiguration in which observer 2 replaces member 1. No
+/// member knows that the reconfiguration is committed. Members 1 and 3 restart, so member 2 is in a
+/// later election round than they are.
 #[test]
 fn observer_unaware_of_its_promotion_votes_when_needed() {
     let mut cluster = Cluster::empty(&format!("{}{}", members(&[1, 3]), observer(2)));
@@ -223,8 +223,8 @@ fn observer_unaware_of_its_promotion_votes_when_needed() {
     assert_eq!(cluster.state(2)[2..], ["b"], "2 and 3 are a quorum");
 }
 
-/// Leader 3 has logged a reconfiguration that promotes an observer. That observer voted for 3, but
-/// does not know about the reconfiguration.
+/// Leader 3 has logged a reconfiguration that promotes an observer. That observer voted for member
+/// 3, but does not know about the reconfiguration.
 fn led_by_3_with_an_observer() -> (Cluster, LinkId) {
     let mut cluster = Cluster::empty(&format!("{}{}", members(&[1, 3]), observer(2)));
     cluster.setup.reconfig = true;
@@ -273,8 +273,8 @@ fn an_observer_that_has_everything_is_sent_nothing_and_counts() {
     assert_eq!(cluster.leaders(), [0; 0], "or it does not");
 }
 
-/// All voters have logged the removal of 3, but none knows that it is committed. Then 3 is elected
-/// again.
+/// All voters have logged the removal of member 3, but none knows that the removal is committed.
+/// Then member 3 is elected again.
 #[test]
 fn a_leader_that_completes_its_own_removal_hands_over() {
     let mut cluster = Cluster::empty(&format!("{}{}", members(&[1, 2, 3]), observer(4)));
@@ -321,7 +321,7 @@ fn configuration_without_its_log_entry_is_discarded() {
     cluster.crash(2);
     cluster.hold_disk(1);
     cluster.reconfigure(3, &members(&[1, 2]));
-    // 2 learns of the configuration from NEWLEADER, and its disk stores nothing after that.
+    // Member 2 learns of the configuration from NEWLEADER, and its disk stores nothing after that.
     cluster.hold_disk(2);
     cluster.restart(2);
     cluster.run(ms(1_000));
@@ -383,8 +383,9 @@ fn removed_member_ignores_an_outdated_configuration() {
     cluster.restart_with_file(2, &text, shown);
     cluster.run(ms(60_000));
     assert_eq!(cluster.leader(), None, "they are no quorum of what is in force");
-    // An election under the old configuration would also end without a leader, because the winner
-    // activates the newer one from its log. So check that no such election took place.
+    // It is not enough to check that there is no leader. An election under the old configuration
+    // would also end without one, because the winner activates the newer configuration from its
+    // log. So check that no such election took place.
     assert_eq!(cluster.version(2), 0, "member 2 keeps the configuration from its file");
     assert!(cluster.version(1) < shown, "member 1 was not synchronized");
     cluster.restart(3);

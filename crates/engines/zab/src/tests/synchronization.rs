@@ -211,8 +211,8 @@ fn proposal_may_commit_between_newleader_and_uptodate() {
     assert_eq!(cluster.state(1), ["a", "b"]);
 }
 
-/// A snapshot taken during writes includes some of the entries committed meanwhile, but not all. A
-/// client that read it could see a later write without an earlier one.
+/// A snapshot taken during writes includes only some of the entries committed meanwhile. A client
+/// that read from such a snapshot could see a later write without an earlier one.
 #[test]
 fn follower_serves_only_after_applying_commits_from_synchronization() {
     let (mut cluster, link) = following(&[
@@ -276,7 +276,8 @@ fn partitioned_former_leader_needs_no_snapshot() {
     cluster.assert_all(&["a"]);
 }
 
-/// A leader whose disk lags keeps in memory the entries that only its followers have on disk.
+/// If the leader's disk lags, some entries are on the followers' disks only. The leader must keep
+/// those entries in memory.
 #[test]
 fn snapshot_from_a_leader_with_a_slow_disk_misses_nothing() {
     let mut cluster = Cluster::empty(&ensemble_text(5, 0));

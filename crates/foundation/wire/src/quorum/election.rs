@@ -1,8 +1,8 @@
 //! The protocol on election connections: an opening message, and then notifications.
 //!
 //! The connecting side sends its id and its election addresses, and gets no response. Then both
-//! sides send messages, each a length followed by a notification with the sender's vote.
-//! Source: ZooKeeper's `QuorumCnxManager` and `FastLeaderElection`.
+//! sides send messages. Each message consists of a length and a notification with the sender's
+//! vote. Source: ZooKeeper's `QuorumCnxManager` and `FastLeaderElection`.
 
 use super::address::{self, Address, split_host};
 use super::packet::put_sized;
@@ -24,7 +24,8 @@ pub enum OpeningForm {
     Bare,
     /// An id and one address.
     V1,
-    /// An id and any number of addresses, from members with several addresses enabled.
+    /// An id and any number of addresses. Sent by members that are configured to allow several
+    /// addresses.
     V2,
 }
 
@@ -36,7 +37,7 @@ impl OpeningForm {
 /// Why the first message on an election connection is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpeningError {
-    /// The message starts with neither an id nor a known version.
+    /// The message does not start with an id or a known version.
     #[error("unknown election protocol version {0}")]
     UnknownVersion(i64),
     /// The addresses are empty, or longer than [`ADDRESSES_SIZE_MAX`].
@@ -121,7 +122,8 @@ impl Encode for Opening {
 /// The length in bytes of the opening at the start of `bytes`; `None` if more bytes are needed.
 ///
 /// # Errors
-/// As soon as the bytes cannot be the start of a valid opening.
+/// If the bytes cannot be the start of a valid opening. The error is returned without waiting for
+/// more bytes.
 pub fn opening_len(bytes: &[u8]) -> Result<Option<usize>, OpeningError> {
     const HEAD_SIZE: usize = 20;
     let mut r = Reader::new(bytes);
@@ -143,7 +145,8 @@ pub fn opening_len(bytes: &[u8]) -> Result<Option<usize>, OpeningError> {
 /// prefix; `None` if more bytes are needed.
 ///
 /// # Errors
-/// [`Error::BadLength`] as soon as the length is outside 1 to [`MESSAGE_SIZE_MAX`].
+/// [`Error::BadLength`] if the length is outside 1 to [`MESSAGE_SIZE_MAX`]. The error is returned
+/// without waiting for the rest of the message.
 #[inline]
 pub fn message_len(bytes: &[u8]) -> Result<Option<usize>, Error> {
     let Some(length) = bytes.first_chunk().map(|head| i32::from_be_bytes(*head)) else {
@@ -208,8 +211,8 @@ pub struct Notification<'a> {
     pub peer_epoch: i64,
     /// [`NOTIFICATION_VERSION`], or a lower version from older members.
     pub version: i32,
-    /// The text of the sender's configuration. `None` from members older than 3.5, and if the text
-    /// is not UTF-8, in which case it is ignored.
+    /// The text of the sender's configuration. `None` if the sender is older than ZooKeeper 3.5.
+    /// Text that is not UTF-8 is ignored, and also yields `None`.
     pub config: Option<&'a str>,
 }
 
@@ -249,8 +252,8 @@ impl<'a> Notification<'a> {
 }
 
 impl Encode for Notification<'_> {
-    /// Writes the form with a configuration from version 2 on, and the 40-byte form for earlier
-    /// versions.
+    /// Writes the notification. From version 2 on it uses the form with a configuration, and for
+    /// earlier versions the 40-byte form.
     fn encode(&self, out: &mut Vec<u8>) {
         Writer::new(out)
             .int(self.state.number())

@@ -6,7 +6,8 @@ use crate::{OpCode, Txn, TxnHeader, TxnRecord};
 
 /// The name under which a member stores the text of the committed configuration.
 pub const CONFIGURATION: &str = "configuration";
-/// The name for the text of a configuration that was proposed and is not known to be committed.
+/// The name under which a member stores a configuration that was proposed but is not known to be
+/// committed.
 pub const NEXT_CONFIGURATION: &str = "configuration.next";
 
 /// Whether a transaction is a reconfiguration. Checks only the opcode, which is cheap enough to do

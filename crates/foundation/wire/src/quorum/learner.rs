@@ -36,8 +36,9 @@ impl LearnerInfo {
         LearnerInfo { server_id, protocol_version: PROTOCOL_VERSION, config_version }
     }
 
-    /// Reads the current form of 20 bytes, and the old ones of 12 (no configuration) and 8 (no
-    /// protocol version). `None` for null data, from a learner that does not identify itself.
+    /// Reads the current 20-byte form, and also the old forms of 12 bytes (no configuration) and 8
+    /// bytes (no protocol version). Returns `None` for null data, which comes from a learner that
+    /// does not identify itself.
     ///
     /// # Errors
     /// [`Error::Truncated`] if there are fewer than 8 bytes.
@@ -220,8 +221,8 @@ pub fn put_touch(out: &mut Vec<u8>, session_id: i64, timeout_ms: i32) {
     put_int(out, timeout_ms);
 }
 
-/// The commit of a reconfiguration: the data of [`PacketKind::CommitAndActivate`] and, including
-/// the transaction, of [`PacketKind::InformAndActivate`].
+/// The commit of a reconfiguration. It is the data of [`PacketKind::CommitAndActivate`], and of
+/// [`PacketKind::InformAndActivate`], where it also includes the transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Activation<'a> {
     /// The member that leads from now on.

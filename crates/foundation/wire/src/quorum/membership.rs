@@ -4,10 +4,10 @@
 //! appears in the configuration znode, in notifications and in the leader's NEWLEADER packet. The
 //! configuration file holds the same text without the version.
 //!
-//! Without groups, a quorum is a majority of the participants. With groups, it needs more than half
-//! of the weight in each of a majority of the groups. Every member of a group has a weight and is
-//! in only one group. If there are groups, every participant is in one.
-//! Source: `QuorumPeerConfig`, `QuorumMaj` and `QuorumHierarchical` of ZooKeeper.
+//! Without groups, a quorum is a majority of the participants. With groups, a quorum needs a
+//! majority of the groups, and more than half of the weight within each of those groups. Every
+//! member of a group has a weight and is in only one group. If there are groups, every participant
+//! is in one. Source: `QuorumPeerConfig`, `QuorumMaj` and `QuorumHierarchical` of ZooKeeper.
 
 use super::problem::{MembershipError, Problem, Rules};
 use super::server::{PeerType, Server};
@@ -205,7 +205,7 @@ impl Membership {
             }
             self.hierarchy.get_or_insert_default().weights.insert(id, weight);
         } else if key == "version" {
-            // A negative version could not be parsed again after printing.
+            // Reject a negative version, because it could not be parsed again after printing.
             let version = i64::from_str_radix(value, 16).ok().filter(|version| *version >= 0);
             self.version = version.ok_or_else(|| Problem::NotANumber(value.to_owned()))?;
         } else {
@@ -290,9 +290,9 @@ impl fmt::Display for Hierarchy {
     }
 }
 
-/// Sorts ids in the order in which a Java hash table that holds them would iterate. For small ids,
-/// that order is ascending. Ids in the same bucket keep their input order here, whereas ZooKeeper
-/// lists them in the order in which it parsed them.
+/// Sorts ids into the iteration order of a Java hash table that holds them. For small ids, that
+/// order is ascending. Ids in the same bucket keep their input order here, whereas ZooKeeper lists
+/// them in the order in which it parsed them.
 fn table_order(ids: impl Iterator<Item = i64>) -> Vec<i64> {
     let mut ids: Vec<i64> = ids.collect();
     // A table starts with 16 buckets and doubles when it is more than three quarters full.

@@ -5,10 +5,10 @@
 //! election port, each connection starts with an [`Opening`], after which either side sends
 //! length-prefixed [`Notification`]s.
 //!
-//! The functions that end in `_len` find the end of the first message in a stream, and reject it at
-//! the first invalid byte. A [`Membership`] lists the members, and both kinds of connection carry
-//! its text form.
-//! Source: ZooKeeper's quorum protocol as of 3.4 to 3.10.
+//! The functions whose names end in `_len` find the end of the first message in a stream. They
+//! return an error as soon as they see an invalid byte. A [`Membership`] lists the members, and
+//! both kinds of connection carry its text form. Source: ZooKeeper's quorum protocol as of 3.4 to
+//! 3.10.
 
 mod address;
 mod election;

@@ -8,7 +8,8 @@ use super::packet::{AuthIds, put_ids};
 use crate::Id;
 use jute::{Error, Reader, Writer};
 
-/// An ordered request, without the client's identities, which are encoded after the fixed fields.
+/// An ordered request. The struct does not include the client's identities; they are encoded after
+/// the fixed fields.
 ///
 /// ```text
 /// asker  member  session  cxid  op  time  seen  digest  ids         body
@@ -28,9 +29,9 @@ pub struct OrderedRequest<'a> {
     pub op: i32,
     /// The submitting member's wall-clock time in ms, used as the timestamp of new znodes.
     pub time: i64,
-    /// The zxid of a transaction that the submitting member had already applied, and that member's
-    /// tree digest after the transaction; (0, 0) if absent. Every member must have had the same
-    /// digest at that zxid.
+    /// A sample for the digest check: a zxid that the submitting member had already applied, and
+    /// that member's tree digest at the zxid. All members are expected to have had the same digest
+    /// at that zxid. (0, 0) if there is no sample.
     pub seen: (i64, u64),
     /// The operation's arguments. For a client's write, the request bytes after the header.
     pub body: &'a [u8],
@@ -41,7 +42,8 @@ pub struct OrderedRequest<'a> {
 pub enum Asker {
     /// A client with a global session.
     Client,
-    /// A client with a local session, which only its own member knows.
+    /// A client with a local session. Only the member that the client is connected to knows the
+    /// session.
     LocalClient,
     /// The member itself, because a session or a znode has expired.
     Member,

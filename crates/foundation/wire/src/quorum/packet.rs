@@ -1,9 +1,8 @@
 //! Packets between a leader and a learner: a type, a zxid, data, and a client's identities.
 //!
 //! A packet stream has no framing, so the end of a packet must be computed from its length fields.
-//! All packets except forwarded requests have null identities, so two integers suffice to find
-//! their end.
-//! Source: `QuorumPacket` of ZooKeeper's `zookeeper.jute`.
+//! Only forwarded requests carry identities. For all other packets, reading two integers is enough
+//! to find the end. Source: `QuorumPacket` of ZooKeeper's `zookeeper.jute`.
 
 use crate::Id;
 use jute::{Encode, Error, Reader, put_buffer, put_int, put_long};
@@ -48,7 +47,8 @@ macro_rules! packet_kinds {
 
 packet_kinds! {
     /// From a learner to the leader: a client's write or sync, as [`super::ForwardedRequest`]. The
-    /// leader proposes the write, and the learner replies to the client once it is committed.
+    /// leader proposes the write, and the learner replies to the client once the write is
+    /// committed.
     Request = 1,
     /// From the leader to a follower: a transaction in log format. The follower writes it to disk
     /// but does not apply it yet.
@@ -61,16 +61,16 @@ packet_kinds! {
     /// follower applies it. Commits arrive in proposal order.
     Commit = 4,
     /// From the leader to every learner, twice per tick, with the leader's last zxid. The learner
-    /// responds with the same zxid and its recently active sessions, [`super::Touches`], so that
-    /// the leader does not expire them.
+    /// responds with the same zxid and its recently active sessions ([`super::Touches`]), so that
+    /// the leader does not expire those sessions.
     Ping = 5,
     /// From a learner to the leader, when a client has reconnected to that learner: a request to
     /// validate the session, [`super::Revalidate`]. The leader responds with
     /// [`super::RevalidateReply`].
     Revalidate = 6,
-    /// From the leader to a learner: the learner may reply to its oldest pending `sync` request.
-    /// Before this packet, the leader has sent the learner every transaction that was proposed
-    /// before that request.
+    /// From the leader to a learner: the learner may reply to its oldest pending `sync` request. By
+    /// now the leader has sent the learner every transaction that was proposed before the `sync`
+    /// request.
     Sync = 7,
     /// From the leader to an observer: a committed transaction. It combines `Proposal` and
     /// `Commit`, because observers do not acknowledge proposals.
@@ -84,13 +84,14 @@ packet_kinds! {
     NewLeader = 10,
     /// From a follower to the leader, as the first packet of a connection. The data is
     /// [`super::LearnerInfo`], and the zxid holds the highest epoch that the follower has promised.
-    /// The new epoch will be higher than that of every follower in the quorum.
+    /// The leader chooses a new epoch that is higher than those promised by the followers in its
+    /// quorum.
     FollowerInfo = 11,
-    /// From the leader to a learner: a quorum has the leader's history, so all of it is committed.
-    /// The learner applies it and starts serving clients.
+    /// From the leader to a learner: a quorum has the leader's history, so the whole history is
+    /// committed. The learner applies the history and starts serving clients.
     UpToDate = 12,
     /// From the leader to a learner: the learner's history is a prefix of the leader's. The missing
-    /// transactions follow as proposals, up to the zxid.
+    /// transactions follow as proposals, up to this packet's zxid.
     Diff = 13,
     /// From the leader to a learner: the learner has entries that were never committed. It
     /// truncates its log after the zxid, and the rest follows as with `Diff`.
@@ -101,16 +102,17 @@ packet_kinds! {
     Snap = 15,
     /// From an observer to the leader: as [`PacketKind::FollowerInfo`].
     ObserverInfo = 16,
-    /// From the leader to a learner, when a quorum of voters has connected: the new epoch, in the
-    /// zxid.
+    /// From the leader to a learner, when a quorum of voters has connected. The zxid holds the new
+    /// epoch.
     LeaderInfo = 17,
-    /// From a learner to the leader: it has promised the epoch, and will not follow a leader of an
-    /// older one. The zxid is the learner's last zxid, from which the leader chooses `Diff`,
-    /// `Trunc` or `Snap`. The data is the epoch of the learner's history, or -1 if it had already
-    /// promised this epoch.
+    /// From a learner to the leader: the learner has promised the epoch, and will not follow a
+    /// leader of an older epoch. The zxid is the learner's last zxid, which the leader uses to
+    /// choose `Diff`, `Trunc` or `Snap`. The data is the epoch of the learner's history, or -1 if
+    /// the learner had already promised the leader's epoch.
     AckEpoch = 18,
     /// From the leader to an observer, in place of `Inform`: the transaction changes the
-    /// configuration. As [`PacketKind::CommitAndActivate`], and with the transaction itself.
+    /// configuration. The data is the same as in [`PacketKind::CommitAndActivate`], followed by the
+    /// transaction itself.
     InformAndActivate = 19,
 }
 
@@ -253,9 +255,9 @@ impl Encode for AuthIds<'_> {
 /// if the packet has no identities.
 ///
 /// # Errors
-/// [`Error::BadLength`] as soon as the bytes cannot be the start of a packet of at most `limit`
-/// bytes. The error holds the offending length, which belongs to the data, the identity list or a
-/// string.
+/// [`Error::BadLength`] as soon as it is clear that the packet is invalid or longer than `limit`
+/// bytes. The error holds the offending length field, which belongs to the data, the identity list
+/// or a string.
 #[inline]
 pub fn packet_len(bytes: &[u8], limit: usize) -> Result<Option<usize>, Error> {
     let Some(after_data) = field_end(bytes, HEAD_SIZE, limit.saturating_sub(4))? else {

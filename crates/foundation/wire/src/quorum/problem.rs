@@ -1,7 +1,8 @@
 //! Errors in the text of a configuration, and the settings that affect validation.
 //!
-//! Source: `QuorumPeerConfig` and `PrepRequestProcessor` of ZooKeeper. For each problem, a reconfig
-//! client receives the error code that corresponds to the exception that ZooKeeper throws.
+//! Source: `QuorumPeerConfig` and `PrepRequestProcessor` of ZooKeeper. If a reconfig request has
+//! one of these problems, the client receives the error code for the exception that ZooKeeper would
+//! throw.
 
 use crate::ErrorCode;
 

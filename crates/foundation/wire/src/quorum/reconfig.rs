@@ -1,12 +1,13 @@
-//! Computes the result of a reconfiguration: either members join and leave, or all are replaced.
+//! Computes the result of a reconfiguration. A reconfiguration either adds and removes individual
+//! members, or replaces the whole member list.
 //!
 //! This module performs the checks that need only the configuration, in ZooKeeper's order. The
 //! caller must check the rest: that reconfiguration is enabled, that no other reconfiguration is in
 //! progress, that the version matches the client's, that a quorum of the new members is synced, and
-//! that the ACL permits the request.
-//! Source: `PrepRequestProcessor` of ZooKeeper. Deviations: hosts are compared as text, whereas
-//! ZooKeeper compares the resolved addresses. After members join, servers with ids of 8 or more may
-//! be listed in a different order than in ZooKeeper, whose hash table has grown.
+//! that the ACL permits the request. Source: `PrepRequestProcessor` of ZooKeeper. Deviations: hosts
+//! are compared as text, whereas ZooKeeper compares the resolved addresses. After members join,
+//! ZooKeeper may list servers with ids of 8 or more in a different order, because its hash table
+//! has grown.
 
 use super::address::Address;
 use super::membership::{Membership, number};
@@ -20,7 +21,7 @@ impl Membership {
     /// The version is unchanged.
     ///
     /// # Errors
-    /// The client receives the problem's [`Problem::error_code`].
+    /// The problem with the request. The client receives its [`Problem::error_code`].
     pub fn with_joiners_leavers(
         &self,
         joining: Option<&str>,
@@ -47,7 +48,7 @@ impl Membership {
     /// breaks. The version is taken from the text.
     ///
     /// # Errors
-    /// The client receives the problem's [`Problem::error_code`].
+    /// The problem with the request. The client receives its [`Problem::error_code`].
     pub fn from_new_members(members: &str, rules: &Rules) -> Result<Membership, MembershipError> {
         let next = Membership::parse(&members.replace(',', "\n"), rules)?;
         next.check_voters(rules)?;

@@ -1,9 +1,10 @@
 //! One server of an ensemble, as `server.N` describes it.
 //!
-//! The format is one or more `host:port:port[:role]` joined by `|`, then `;` and the client
-//! address, then `;` and the TLS client address. It is printed as ZooKeeper prints it: with sorted
-//! hosts, and always with the role and the host of each client address.
-//! Source: `QuorumPeer.QuorumServer` of ZooKeeper.
+//! The format has three parts, separated by `;`. The first part is one or more
+//! `host:port:port[:role]`, joined by `|`. The second is the client address, and the third is the
+//! TLS client address. A server is printed as ZooKeeper prints it: the hosts are sorted, the role
+//! is always included, and so is the host of each client address. Source: `QuorumPeer.QuorumServer`
+//! of ZooKeeper.
 
 use super::address::{Address, Bracketed, parse_address, split_host};
 use super::problem::{Problem, Rules};

@@ -28,14 +28,14 @@ pub enum PeerState {
 pub struct Status {
     /// The member's role.
     pub role: PeerState,
-    /// The leader that it follows; itself if it leads.
+    /// The leader that this member follows. A leader names itself.
     pub leader: Option<NodeId>,
-    /// The member from which it gets the entries: its leader, or the follower that serves this
-    /// observer; itself if it leads.
+    /// The member from which this member gets the entries. Normally that is the leader, but an
+    /// observer may be served by a follower instead. A leader names itself.
     pub master: Option<NodeId>,
-    /// Whether it is a follower that serves observers.
+    /// Whether this member is a follower that serves observers.
     pub serves_observers: bool,
-    /// Whether its service may serve clients.
+    /// Whether this member's service may serve clients.
     pub serving: bool,
     /// Whether a quorum has agreed on the leader and histories are being synchronized.
     pub synchronizing: bool,

@@ -1,6 +1,6 @@
 //! Curator's layout: `BASE/SERVICE/ID`, with the JSON of a `ServiceInstance` as data.
 //!
-//! The name of a service that Spring Cloud registers can contain slashes. The parent znodes of
+//! Spring Cloud may register a service under a name that contains slashes. The parent znodes of
 //! instances can hold arbitrary data: Curator writes a client's address there.
 
 use crate::bridge::plan::{Found, Node, Seen, keep};
@@ -61,8 +61,8 @@ pub(crate) fn write(instance: &view::Instance) -> Option<Node> {
     let mut written = Instance::new(name, &id)
         .at(instance.address(), instance.service.port)
         .payload(payload.unwrap_or(Json::Null));
-    // The znode outlives the session of the agent that writes it, so that another agent can take
-    // over.
+    // Use the static service type, because the znode outlives the session of the agent that writes
+    // it. The znode must persist so that another agent can take over the bridge.
     written.service_type = ServiceType::Static;
     // Spring Cloud needs the URI spec to build an address.
     written.uri_spec = Some(UriSpec::new("{scheme}://{address}:{port}"));

@@ -49,7 +49,7 @@ fn found(interface: &str, url: &Url<'_>) -> Result<Found, String> {
         keep(&mut service, &format!("{PREFIX}{}", key.replace('.', "_")), value);
     }
     // A restarted provider has a different URL but is the same instance, so the id uses only the
-    // stable parts.
+    // parts of the URL that survive a restart.
     let group = match parameter("group") {
         "" => String::new(),
         group => format!("{group}/"),
@@ -86,7 +86,7 @@ pub(crate) fn write(instance: &view::Instance) -> Option<Node> {
         parameters.insert(key.to_owned(), value.to_owned());
     }
     let is_plain = |text: &str| !text.contains(['&', ';', '=']);
-    // Dubbo cannot write parameters with these characters either.
+    // Drop parameters that contain separator characters. Dubbo cannot write them either.
     parameters.retain(|key, value| is_plain(key) && is_plain(value));
     let parameters: Vec<String> =
         parameters.iter().map(|(key, value)| format!("{key}={value}")).collect();

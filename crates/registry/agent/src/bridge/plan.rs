@@ -78,8 +78,8 @@ pub const ORIGIN: &str = "bridged-from";
 /// Compares the znodes of a target with the registered instances. Each registered instance has a
 /// flag that says whether clients should use it.
 ///
-/// An instance that exists on both sides, with the same service, address and port, is left
-/// unchanged on both.
+/// If an instance exists on both sides with the same service, address and port, the plan changes
+/// neither side.
 #[must_use]
 pub fn plan<'a>(
     target: &Target,
@@ -168,7 +168,7 @@ fn writes(
 /// for Consul's clients, or if the service already has the maximum number of pairs.
 pub(crate) fn keep(service: &mut Service, key: &str, value: &str) {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == '-';
-    // One pair is reserved for the `ORIGIN` key.
+    // Leave room for one more pair, which has the `ORIGIN` key.
     let has_room = service.meta.len() + 1 < PAIRS_MAX && value.len() <= VALUE_MAX;
     if has_room && !key.is_empty() && key.len() <= KEY_MAX && key.chars().all(is_plain) {
         service.meta.insert(key.to_owned(), value.to_owned());

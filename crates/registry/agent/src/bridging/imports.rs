@@ -1,8 +1,8 @@
 //! Imports the instances of an ensemble into the registry.
 //!
-//! Imported instances are registered on an agentless host that is named after the target. Their
-//! health therefore depends only on their checks, not on the agent that registered them, and the
-//! next bridging agent can take them over.
+//! Imported instances are registered on a host that has no agent and is named after the target.
+//! Because that host has no agent, the health of the instances depends only on their checks, not on
+//! the agent that registered them. It also lets the next agent that runs the bridge take them over.
 //!
 //! When a znode disappears, the bridge cannot know whether the program exited or only lost its
 //! session. The bridge therefore first marks the instance critical instead of deregistering it.
@@ -76,7 +76,7 @@ fn is_long_gone(instance: &Instance, wall: WallTime) -> bool {
     })
 }
 
-/// Deregisters this agent's imports that another agent has taken over.
+/// Deregisters the instances that this agent imported and that another agent has since taken over.
 pub(super) fn give_up(registry: &mut Registry, now: Time, out: &mut Vec<Output>, target: &Target) {
     for (id, instance) in there(registry, target) {
         let key = Key::Service(target.to_string(), id);
@@ -86,7 +86,7 @@ pub(super) fn give_up(registry: &mut Registry, now: Time, out: &mut Vec<Output>,
     }
 }
 
-/// Deregisters the imports of bridges that this agent is no longer configured with.
+/// Deregisters the instances imported by bridges that are no longer in this agent's configuration.
 pub(super) fn forget_all_but(
     registry: &mut Registry,
     now: Time,
@@ -106,7 +106,7 @@ pub(crate) fn is_target(value: &Value) -> bool {
     matches!(value, Value::Node(node) if node.meta.contains_key(BRIDGE) && node.address.is_empty())
 }
 
-/// The instances of a target that any agent has registered, by id.
+/// The instances that any agent has imported from a target, by id.
 fn there(registry: &mut Registry, target: &Target) -> SortedMap<String, Arc<Instance>> {
     let (_, host) = registry.node(&target.to_string());
     let instances = host.into_iter().flat_map(|host| host.instances);

@@ -1,8 +1,9 @@
-//! Plans the copies that each side of the bridge needs of the other side's instances.
+//! Plans which instances each side of the bridge must copy from the other side.
 //!
-//! A copy is on a node of its own, such as `web-1-consul` or `web-1-quorate`. Under the original
-//! name, Consul's servers and agents would remove it when a host has just moved. The node's metadata
-//! marks it as a copy, so that it is never copied back. One check sums up the original's health.
+//! A copy is registered on a separate node, such as `web-1-consul` or `web-1-quorate`. If the copy
+//! used the original node name, Consul's servers and agents would remove it just after the original
+//! host migrated. Metadata on the separate node marks that node as a copy, so that the bridge never
+//! copies it back. Each copy has one check, which summarizes the health of the original.
 
 use crate::clock::wall_time;
 use base::Time;
@@ -22,7 +23,7 @@ pub(super) struct Catalog {
     copies: Instances,
 }
 
-/// By the name of the copy's node, and by ID.
+/// Instances, indexed by the name of the node that holds their copies, and then by ID.
 type Instances = SortedMap<String, SortedMap<String, Copied>>;
 
 /// The parts of an instance that the bridge copies.
@@ -72,7 +73,8 @@ impl Catalog {
     pub(super) fn of_consul(entries: Vec<Entry>) -> Catalog {
         let mut catalog = Catalog::default();
         for Entry { node, service, checks } in entries {
-            // Consul's servers and the proxies of its mesh are of no use on the other side.
+            // Skip Consul's own servers and its service mesh proxies, which are of no use on the
+            // other side.
             if service.service == "consul" || !service.kind.is_empty() {
                 continue;
             }
@@ -117,7 +119,8 @@ impl Catalog {
                     (false, true) => Status::Warning,
                     (false, false) => Status::Critical,
                 };
-                // The nodes of other bridges have no address, and Consul requires one.
+                // Consul requires every node to have an address. The nodes that other bridges
+                // register have none, so use a placeholder.
                 let host =
                     if node.node.address.is_empty() { "0.0.0.0" } else { &node.node.address };
                 let copied = Copied {

@@ -1,7 +1,7 @@
-//! The janitor cleans up after agents that have failed or left. One elected agent does this for
-//! all.
+//! The janitor cleans up after agents that have failed or left. One elected agent is the janitor
+//! for all agents.
 //!
-//! Correctness does not depend on there being only one janitor, since each write is conditional on
+//! It is harmless if several agents act as janitor at once, because each write is conditional on
 //! the state that was read.
 
 use super::operations::unsigned;
@@ -48,8 +48,9 @@ impl Ensemble {
         self.make_folders(client, &[]).await?;
         let guard = client.leadership(&self.0.layout.janitor()).take().await?;
         loop {
-            // Read `held` before the live sessions. A session that is created between the two reads
-            // then appears as alive, so its locks are not released by mistake.
+            // List the `held` znodes before the live sessions. In this order, a session that is
+            // created between the two reads appears as alive, so its locks are not released by
+            // mistake.
             let held = client.children(&self.0.layout.all_held()).await?;
             let sessions = self.0.layout.sessions();
             let (alive, mut change) = client.children_watched(&sessions).await?;

@@ -1,5 +1,6 @@
-//! Drives the [`SessionKeeper`]: shows that this agent is present, tells the keeper which sessions it
-//! is responsible for, and performs its requests.
+//! Drives the [`SessionKeeper`]. This module creates the presence znode, which shows that this
+//! agent is connected. It also tells the keeper which sessions to manage, and performs the keeper's
+//! requests.
 
 use super::operations::PIPELINE_MAX;
 use super::{Ensemble, EnsembleError, PAUSE};
@@ -13,17 +14,18 @@ use std::convert::Infallible;
 use std::sync::{MutexGuard, PoisonError};
 
 impl Ensemble {
-    /// Lock order: the host's lock comes before this one.
+    /// Lock order: take the host's lock before the keeper's.
     pub(super) fn keeper(&self) -> MutexGuard<'_, SessionKeeper> {
         self.0.keeper.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The znode that shows this agent's presence for as long as the client's session lasts.
+    /// The path of this agent's presence znode, which exists for as long as the ZooKeeper session
+    /// of `client` lasts.
     pub(super) fn presence(&self, client: &Client) -> String {
         self.0.layout.presence(&self.0.me, client.identity().session_id)
     }
 
-    /// Creates that znode, and its parents.
+    /// Creates this agent's presence znode and its parents.
     pub(super) async fn attend(&self, client: &Client) -> Result<(), EnsembleError> {
         self.make_folders(client, &[]).await?;
         for (path, mode) in
@@ -41,7 +43,7 @@ impl Ensemble {
     pub(super) async fn keep_sessions(self) {
         let host = &self.0.host;
         loop {
-            // Waiting at most `PAUSE` also bounds the time in which an outage goes unnoticed.
+            // Wait at most `PAUSE`, so that an outage of the ensemble is noticed within that time.
             let deadline = self.keeper().deadline();
             let within = deadline.map_or(PAUSE, |deadline| deadline.since(host.now()).min(PAUSE));
             let due = host.ask(within, |registry, is_over| {
@@ -57,7 +59,8 @@ impl Ensemble {
                 () = self.0.has_sessions.notified() => continue,
             };
             match self.perform(&steps).await {
-                // Each pass looks at all sessions, so let the next requests accumulate.
+                // Each pass scans all sessions, so pause briefly to let the next requests
+                // accumulate.
                 Ok(()) => tokio::time::sleep(PAUSE / 20).await,
                 Err(EnsembleError::Client(Error::Closed)) => return,
                 Err(_) => {
@@ -69,7 +72,8 @@ impl Ensemble {
     }
 
     async fn perform(&self, steps: &[Step]) -> Result<(), EnsembleError> {
-        // Do not wait for a connection: the decisions would be outdated by then.
+        // Do not wait for a connection: by the time it is established, the keeper's decisions would
+        // be outdated.
         let client = self.client()?;
         if !client.status().is_connected() {
             return Err(Error::Unreachable.into());
@@ -99,8 +103,8 @@ impl Ensemble {
         Ok(())
     }
 
-    /// On each connection, shows this agent's presence, resumes its sessions, and campaigns for the
-    /// reaper's role.
+    /// After each connection to the ensemble, creates this agent's presence znode, resumes the
+    /// agent's sessions, and campaigns to become the reaper.
     pub(super) async fn attend_and_reap(self) {
         loop {
             let Err(error) = self.serve_connection().await;
@@ -113,8 +117,9 @@ impl Ensemble {
         }
     }
 
-    /// If the previous release created a session on this node, its znode is ephemeral and is about to
-    /// expire with the old process. Replaces that znode with a persistent one.
+    /// Replaces a session's ephemeral znode with a persistent one, if an agent of the previous
+    /// release created the session on this node. Otherwise the znode would soon disappear, when the
+    /// ZooKeeper session of the old agent process expires.
     async fn adopt(
         &self,
         client: &Client,
@@ -138,7 +143,9 @@ impl Ensemble {
     async fn serve_connection(&self) -> Result<Infallible, EnsembleError> {
         let (client, host) = (self.connected().await?, &self.0.host);
         self.attend(&client).await?;
-        // A second agent with the same name lacks the checks of the first, and would end its sessions.
+        // Wait until this agent has joined the cluster and no other agent has its name. If two
+        // agents had the same name, the second would end the first agent's sessions, because it
+        // lacks the checks that those sessions depend on.
         while host.with_registry(|registry, _, _| registry.is_partial())
             || host.with_members(swim::Swim::is_name_taken)
         {
@@ -155,7 +162,8 @@ impl Ensemble {
                 client.children_watched(&self.0.layout.sessions()).await?;
             let ids: SortedSet<String> =
                 names.iter().filter_map(|name| Layout::named(name)).collect();
-            // A session without an agent is read again, because an upgraded agent may adopt it.
+            // Do not cache a session that names no agent, because an upgraded agent may still adopt
+            // it.
             sessions.retain(|id, session| ids.contains(id) && !session.agent.is_empty());
             names.retain(|name| Layout::named(name).is_some_and(|id| !sessions.contains_key(&id)));
             let new = self.listed(&client, names, &Which::All).await?;

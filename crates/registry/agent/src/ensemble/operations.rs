@@ -14,7 +14,8 @@ enum Asked {
 }
 
 impl Ensemble {
-    /// Executes operations atomically. A stepwise deletion repeats until no key is left.
+    /// Executes operations atomically. A deletion that proceeds in steps is repeated until no key
+    /// is left.
     pub(super) async fn run(
         &self,
         operations: &[Operation],
@@ -40,7 +41,8 @@ impl Ensemble {
         for attempt in 1..=ATTEMPTS_MAX {
             let plan = self.plan(client, operations, is_stale).await?;
             // After several attempts, accept a list that is not a consistent snapshot. That is safe
-            // because the list reports the index of its first read.
+            // because the response carries the index of the first read. The client's next blocking
+            // query passes that old index, and so returns the newer data.
             let is_enough = operations.len() == 1 && attempt >= READS_MAX;
             if let Some(outcome) = self.commit(client, plan, is_enough).await? {
                 return Ok(outcome);
@@ -112,7 +114,7 @@ impl Ensemble {
         Ok(())
     }
 
-    /// Commits a plan. `None` after a conflict, in which case the caller must plan again.
+    /// Commits a plan. Returns `None` after a conflict, and the caller must then make a new plan.
     async fn commit(
         &self,
         client: &Client,
@@ -142,8 +144,8 @@ impl Ensemble {
         }
     }
 
-    /// Creates missing parent znodes. The parents of keys are containers, which are deleted after
-    /// their last key.
+    /// Creates missing parent znodes. The parents of keys are container znodes, which the ensemble
+    /// deletes when their last key is gone.
     pub(super) async fn make_folders(
         &self,
         client: &Client,
@@ -254,10 +256,10 @@ pub(super) fn unsigned(number: i64) -> u64 {
     u64::try_from(number).unwrap_or(0)
 }
 
-/// How many attempts are made before conflicts fail the request.
+/// How many attempts may end in a conflict before the request fails.
 const ATTEMPTS_MAX: usize = 50;
-/// How many times a list is read before an inconsistent result, which mixes data from before and
-/// after a concurrent write, is accepted.
+/// How many times a list is read before an inconsistent result is accepted. Such a result mixes
+/// data from before and after a concurrent write.
 const READS_MAX: usize = 4;
 /// The maximum number of reads in flight for one client request.
 pub(super) const PIPELINE_MAX: usize = 64;

@@ -1,4 +1,4 @@
-//! The requests for Consul's sessions, each of which is a persistent znode.
+//! Executes requests that concern Consul's sessions. Each session is a persistent znode.
 
 use super::operations::{PIPELINE_MAX, unsigned};
 use super::{CONNECT_MAX, Ensemble, EnsembleError, REQUEST_MAX};
@@ -26,12 +26,14 @@ impl Ensemble {
         if let Some(complaint) = complaint {
             return Err(EnsembleError::Check(complaint));
         }
-        // The task continues if the client disconnects, so that no session is left without a keeper.
+        // Use a separate task, which continues even if the client disconnects. Otherwise the new
+        // session could be left without a keeper.
         let (ensemble, client, session) = (self.clone(), client.clone(), session.clone());
         let task = tokio::spawn(boxed(async move {
             let id = new_id();
             let created = ensemble.write_session(&client, &id, &session).await;
-            // After an error the session may exist all the same.
+            // Give the session to the keeper even after an error, because the session may have been
+            // created anyway.
             ensemble.keeper().keep(ensemble.0.host.now(), &id, &session);
             ensemble.0.has_sessions.notify_one();
             created.map(|()| id)
@@ -48,8 +50,9 @@ impl Ensemble {
         let data = Bytes::from(serde_json::to_vec(session).expect("all keys are texts"));
         let layout = &self.0.layout;
         let create = || {
-            // Without this agent's presence, the reaper would end the session at once. The second
-            // znode keeps the session's data for the cleanup after the session has ended.
+            // Require that this agent's presence znode exists: without it, the reaper would end the
+            // new session at once. The `held` znode keeps a copy of the session's data, which is
+            // needed to clean up after the session has ended.
             let all = Transaction::new()
                 .check(&self.presence(client), None)
                 .create(&layout.session(id), data.clone(), Mode::Persistent)
@@ -80,7 +83,8 @@ impl Ensemble {
         Ok(if_there(found.await)?.map(parse))
     }
 
-    /// Ends a session, if its znode has this version. Its locks have been released when this returns.
+    /// Ends a session if its znode has this version. The session's locks are released before the
+    /// call returns.
     pub(super) async fn end_session(
         &self,
         client: &Client,
@@ -92,7 +96,8 @@ impl Ensemble {
         self.free(client, id).await
     }
 
-    /// Ends all sessions of an agent. If that fails, they end as if the agent had crashed.
+    /// Ends all sessions of an agent. If that fails, the sessions end later, in the same way as
+    /// after a crash of the agent.
     pub(super) async fn end_all(&self, agent: &str) {
         let ended = async {
             let (client, (_, all)) =
@@ -142,7 +147,7 @@ impl Ensemble {
         Ok(renewed.map(|stat| (id.to_owned(), session, unsigned(stat.czxid))))
     }
 
-    /// Lists sessions, along with the index of the most recent creation or end of any session.
+    /// Lists sessions. Also returns the index at which any session was last created or ended.
     pub(super) async fn sessions(
         &self,
         which: &Which,

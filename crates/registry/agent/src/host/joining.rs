@@ -1,4 +1,4 @@
-//! Joins other agents by address, and recognizes an address that belongs to Consul.
+//! Joins other agents by address, and detects if Consul listens at such an address instead.
 
 use super::Host;
 use crate::ports::with_port;
@@ -37,7 +37,7 @@ impl Host {
         }
     }
 
-    /// Advice for the operator if Consul listens at an address that this agent is to join.
+    /// Advice for the operator if this agent was told to join an address at which Consul listens.
     pub(crate) async fn advice(&self, name: &str) -> Option<String> {
         let address = self.resolve(name).await.ok()?.into_iter().next()?;
         is_consul(address).await.then(|| advice(address))
@@ -47,8 +47,9 @@ impl Host {
         Ok(lookup_host(with_port(name, self.0.pool.port())).await?.collect())
     }
 
-    /// Waits until a seed is a member, and logs if it turns out to be Consul instead. Gossip keeps
-    /// trying that address, because its host may move to Quorate.
+    /// Waits until a seed has become a member, and logs a message if Consul turns out to listen at
+    /// the seed's address. Gossip keeps trying that address, because its host may migrate to
+    /// Quorate.
     async fn diagnose(self, seed: SocketAddr) {
         let mut pause = Duration::from_secs(1);
         loop {
@@ -71,14 +72,15 @@ fn advice(address: SocketAddr) -> String {
     )
 }
 
-/// Whether memberlist, Consul's gossip library, listens at an address. It responds to an encrypted
-/// message that it cannot read with an error message, which is plain, compressed or encrypted.
+/// Whether memberlist, Consul's gossip library, listens at an address. The probe sends an encrypted
+/// message that memberlist cannot read. Memberlist responds with an error message, which may be
+/// plain, compressed or encrypted.
 async fn is_consul(address: SocketAddr) -> bool {
     const ENCRYPTED: u8 = 10;
     const ERROR_TYPES: [u8; 3] = [13, 9, ENCRYPTED];
     let first_byte = async {
         let mut stream = TcpStream::connect(address).await?;
-        // To an agent these bytes are a frame of ten bytes. Its response, if any, is empty.
+        // A Quorate agent reads these bytes as a frame of ten bytes, and sends nothing back.
         stream.write_all(&[ENCRYPTED, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0, 0, 0]).await?;
         stream.read_u8().await
     };

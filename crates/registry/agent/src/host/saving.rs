@@ -8,7 +8,7 @@ use std::time::Duration;
 /// Which changes must be saved now.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Urgency {
-    /// Registrations and changes of a check's status. The renewal of a TTL can wait.
+    /// Save registrations and changes of a check's status. The renewal of a TTL can wait.
     Records,
     Everything,
 }
@@ -72,8 +72,8 @@ impl Host {
     }
 }
 
-/// The interval between saves. It can be long, because other agents have copies of everything
-/// except this agent's own records, which are saved immediately.
+/// The interval between saves of the whole state. It can be long: this agent's own records are
+/// saved immediately, and other agents have copies of everything else.
 const SAVE_EVERY: Duration = Duration::from_secs(10);
-/// The minimum time between two saves that no client waits for.
+/// The minimum time between two background saves, for which no client is waiting.
 const PAUSE: Duration = Duration::from_secs(1);

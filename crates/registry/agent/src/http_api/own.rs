@@ -54,7 +54,8 @@ impl HttpApi {
         Ok(json(&self.0.host.with_registry(|registry, _, _| why::summarize(registry, &rules))))
     }
 
-    /// If a request is for the keyring, requires the access that it needs.
+    /// Checks that the token of a keyring request has the required access. Requests to other
+    /// endpoints always pass this check.
     pub(super) fn allow_keyring(&self, request: &Request<'_>) -> Result<(), Answer> {
         if request.path != KEYRING {
             return Ok(());
@@ -82,7 +83,8 @@ impl HttpApi {
             (method, _) => return Err(Answer::text(405, &format!("method {method} not allowed"))),
         };
         if self.0.centres.depends_on_gateway() {
-            // Changing the keys only locally would cut this datacenter off from the others.
+            // Fail the request: changing the keys only in this datacenter would cut it off from the
+            // others.
             return Err(Answer::text(500, "no agent with WAN access responds"));
         }
         let is_asked = order == Order::List;
@@ -100,5 +102,6 @@ fn json<T: Serialize>(value: &T) -> Answer {
 pub(super) const KEYRING: &str = "/v1/operator/keyring";
 /// The endpoint of [`HttpApi::explain`]. The service name follows this prefix.
 const WHY: &str = "/v1/quorate/why/";
-/// The numbers of every service's instances, which would otherwise take a request for each service.
+/// The endpoint that returns the instance counts of all services. Without it, a client would need
+/// one request per service.
 const SERVICES: &str = "/v1/quorate/services";

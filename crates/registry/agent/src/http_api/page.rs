@@ -1,5 +1,5 @@
-//! Serves the console's registry view at `/ui`. It is read-only, and has the rights of the token
-//! that the user enters.
+//! Serves the console's view of the registry at `/ui`. The view is read-only, and uses the
+//! permissions of the token that the user enters.
 
 use super::HttpApi;
 use console::{Console, Exchange, Upstream};

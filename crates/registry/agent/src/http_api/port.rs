@@ -24,7 +24,7 @@ impl HttpApi {
         *self.0.config.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(config.clone());
     }
 
-    /// Why `block_endpoints` forbids a request, in Consul's words.
+    /// The error message, in Consul's wording, if `block_endpoints` forbids a request.
     pub(super) fn blocked(&self, method: &str, target: &str) -> Option<&'static str> {
         let config = self.config();
         let matches = || Request::new(method, target, b"").is_ok_and(|it| is_blocked(&config, &it));
@@ -50,7 +50,8 @@ impl Express for HttpApi {
             return false;
         }
         match self.ask(&request, &mut Vec::new()) {
-            // A large response is better sent from the cache without a copy.
+            // The fast path copies the body, so take it only for small responses. The regular path
+            // sends a large body from the cache without copying it.
             Ok(answer) if answer.body.len() <= COPIED_MAX => {
                 reply.add(answer.status, headers(&config, &answer), &answer.body);
                 true
@@ -76,8 +77,8 @@ async fn serve(
     let method = parts.method.clone();
     let all = parts.headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
     let token = web::token(all).map(str::to_owned);
-    // Drop the remaining request parts now. They keep the connection's buffer allocated, which adds
-    // up when thousands of clients are waiting.
+    // Drop the rest of the request now, because it keeps the connection's buffer allocated. Those
+    // buffers use a lot of memory when thousands of clients are waiting.
     drop(parts);
     let config = face.config();
     let answer = match face
@@ -101,7 +102,7 @@ async fn serve(
     response
 }
 
-/// Why `allow_write_http_from` forbids a request, in Consul's words.
+/// The error message, in Consul's wording, if `allow_write_http_from` forbids a request.
 fn restricted(config: &Http, method: &str, client: IpAddr) -> Option<&'static str> {
     let (writers, is_read) =
         (&config.allow_write_http_from, ["GET", "HEAD", "OPTIONS"].contains(&method));
@@ -109,12 +110,14 @@ fn restricted(config: &Http, method: &str, client: IpAddr) -> Option<&'static st
     (!is_allowed).then_some("Access is restricted")
 }
 
-/// Compares the decoded path, because the routes do.
+/// Whether the request's path is blocked. It compares the decoded path, because routing uses the
+/// decoded path too.
 fn is_blocked(config: &Http, request: &Request<'_>) -> bool {
     config.block_endpoints.iter().any(|start| request.path.starts_with(start))
 }
 
-/// The headers of a response, followed by those configured ones that the response does not have.
+/// The headers of a response, followed by the configured headers that the response does not set
+/// itself.
 fn headers<'a>(config: &'a Http, answer: &'a Answer) -> impl Iterator<Item = (&'a str, &'a str)> {
     let own = answer.headers.iter().map(|(name, value)| (*name, &**value));
     let configured = config.response_headers.iter().map(|(name, value)| (&**name, &**value));

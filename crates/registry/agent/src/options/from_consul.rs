@@ -6,8 +6,9 @@ use consul_config::{Config, Port};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 impl Options {
-    /// The options for a configuration. `host_name` is the default node name. The caller adds
-    /// [`keys`](Options::keys) and [`login`](Options::login), which come from further files.
+    /// The options for a configuration. `host_name` is the default node name. The caller fills in
+    /// [`keys`](Options::keys) and [`login`](Options::login), because their values come from
+    /// separate files.
     ///
     /// # Errors
     /// If a bridge is invalid.

@@ -49,7 +49,7 @@ fn convert(from: &Expression, normalized: &Normalized, lines: &Lines) -> Result<
     Ok(Node { position: lines.position(offset), value })
 }
 
-/// The key and labels for which `normalize` wrote an index.
+/// Looks up the original key and labels that `normalize` replaced with an index.
 fn names<'a>(key: &ObjectKey, normalized: &'a Normalized) -> Option<&'a [(String, usize)]> {
     let index = usize::try_from(key.as_expr()?.as_number()?.as_u64()?).ok()?;
     normalized.keys.get(index).map(Vec::as_slice)

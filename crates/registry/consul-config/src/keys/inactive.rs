@@ -1,4 +1,4 @@
-//! The rows of the keys that do not work, each with the reason.
+//! The rows of the unsupported keys, each with the reason why it is not supported.
 //!
 //! A row for a block covers all keys inside the block.
 

@@ -1,9 +1,10 @@
-//! The rows of the keys that work. Each names the field that stores the key's value.
+//! The rows of the supported keys. Each row names the field that stores the key's value.
 
 use super::{Effect, Key};
 use crate::slot::Slot;
 
-/// A row: the names, the kind of slot with its field and limits, and the meaning.
+/// Builds a row from the key's names, the kind of slot with its field and limits, and a
+/// description.
 macro_rules! key {
     ($names:literal, $slot:ident($($field:ident).+ $(, $limit:expr)*), $text:literal) => {
         Key::new($names, Effect::Works(|d| Slot::$slot(&mut d.$($field).+ $(, $limit)*)), $text)

@@ -2,7 +2,8 @@
 
 use sorted::SortedMap;
 
-/// A set of rules, each of which grants or denies access to the resources with a name or a prefix.
+/// A set of rules. Each rule grants or denies access to resources, which it selects by exact name
+/// or by prefix.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Policy(pub(super) SortedMap<(Resource, Scope, String), Access>);
 
@@ -32,8 +33,8 @@ pub(super) enum Scope {
     Prefix,
 }
 
-/// What a rule allows. Each of the first three includes the ones before it. If several policies have
-/// the same rule, the greatest value wins.
+/// What a rule allows. `Write` includes `List`, and `List` includes `Read`. If several policies
+/// have a rule for the same resource, the variant that is declared later in this enum wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Access {
     /// Reading.
@@ -47,7 +48,7 @@ pub enum Access {
 }
 
 impl Policy {
-    /// A policy that allows the same for all resources.
+    /// A policy that grants the same access to all resources.
     #[must_use]
     pub fn everything(access: Access) -> Policy {
         let rule =
@@ -55,7 +56,8 @@ impl Policy {
         Policy(RESOURCES.iter().map(rule).collect())
     }
 
-    /// The policy of a Consul service identity: register one service, and discover all.
+    /// The policy of a Consul service identity: the token may register one service, and discover
+    /// all services.
     #[must_use]
     pub fn of_service(name: &str) -> Policy {
         let mut policy = Policy::default();
@@ -83,8 +85,8 @@ impl Policy {
         policy
     }
 
-    /// Adds the rule `WORD "NAME" { policy = "ACCESS" }`, or `WORD = "ACCESS"` without a name. A
-    /// rule for a feature that agents lack, such as `event`, is valid and has nothing to protect.
+    /// Adds the rule `WORD "NAME" { policy = "ACCESS" }`, or `WORD = "ACCESS"` if there is no name.
+    /// A rule for a feature that agents lack, such as `event`, is accepted and has no effect.
     ///
     /// # Errors
     /// What is wrong with the rule.

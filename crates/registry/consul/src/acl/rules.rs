@@ -1,7 +1,7 @@
-//! The merged policies of one token, which decide each access.
+//! Decides what a token may access, based on its merged policies.
 //!
-//! As in Consul, a rule for the exact name wins, then the rule with the longest matching prefix,
-//! and then the default policy.
+//! As in Consul, a rule for the exact name takes precedence. Next comes the rule with the longest
+//! matching prefix, and last the default policy.
 
 use super::policy::{Access, Policy, RESOURCES, Resource, Scope};
 use crate::contract::Answer;
@@ -26,7 +26,7 @@ pub struct Rules {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Table {
     exact: SortedMap<String, Access>,
-    /// The longest prefix first. The last entry is the empty prefix.
+    /// The prefix rules, longest prefix first. The last entry is the empty prefix.
     prefixes: Vec<(String, Access)>,
 }
 
@@ -51,7 +51,8 @@ impl Rules {
                 Scope::Prefix => table.prefixes.push((name, access)),
             }
         }
-        // Of two prefixes of one name, the longer one sorts later.
+        // If two prefixes match the same name, the longer one sorts later. Reverse the order, so
+        // that the longer prefix comes first.
         tables.iter_mut().for_each(|table| table.prefixes.reverse());
         let catalog = [Resource::Node, Resource::Service].map(|it| &tables[it as usize]);
         let digest = Sha256::digest(format!("{catalog:?}"));
@@ -60,7 +61,8 @@ impl Rules {
         Rules { name: name.to_owned(), tables, view }
     }
 
-    /// The rules of requests while access control is off, and of the operator's own files.
+    /// Rules that allow everything. They apply to all requests while access control is off, and
+    /// always to the operator's own files.
     #[must_use]
     pub fn unrestricted() -> &'static Arc<Rules> {
         static ALL: LazyLock<Arc<Rules>> =
@@ -95,7 +97,7 @@ impl Rules {
             .ok_or_else(|| self.denial(resource, access, name))
     }
 
-    /// Requires write access to every key that could have this prefix.
+    /// Requires write access to all keys with this prefix, including keys that do not exist yet.
     pub(crate) fn require_all_keys(&self, prefix: &str) -> Result<(), Refusal> {
         let table = &self.tables[Resource::Key as usize];
         let prefixes = table.prefixes.iter().map(|(name, access)| (name, access));
@@ -106,7 +108,8 @@ impl Rules {
         Err(self.denial(Resource::Key, Access::Write, prefix))
     }
 
-    /// Clients match on the beginning of this text, which is Consul's.
+    /// The error for denied access. Its text is Consul's, because clients match on the beginning of
+    /// it.
     fn denial(&self, resource: Resource, access: Access, name: &str) -> Refusal {
         let (token, kind) = (&self.name, RESOURCES[resource as usize].0);
         let access = format!("{access:?}").to_lowercase();
@@ -121,14 +124,15 @@ impl Rules {
         &self.name
     }
 
-    /// Equal for tokens that may read the same nodes and services. 0 if the token may read all.
+    /// A hash that is equal for tokens that may read the same nodes and services. It is 0 if the
+    /// token may read all of them.
     pub(crate) fn view(&self) -> u64 {
         self.view
     }
 }
 
-/// A name as rules compare it. The catalog ignores the case of services and nodes, so a rule that did
-/// not could be bypassed with another spelling.
+/// Normalizes a name for comparison with rules. The catalog ignores the case of service and node
+/// names. Rules must ignore it too, or a client could bypass a rule with another spelling.
 fn folded(resource: Resource, name: &str) -> Cow<'_, str> {
     let folds = matches!(resource, Resource::Service | Resource::Node);
     if folds && name.chars().any(char::is_uppercase) {

@@ -273,7 +273,7 @@ impl Parser<'_> {
         }
     }
 
-    /// Parses a string: in `"` with escapes, or raw in `` ` ``.
+    /// Parses a string: either in double quotes with escapes, or in backticks without escapes.
     fn quoted(&mut self) -> Result<String, Wrong> {
         let start = self.at;
         let mut chars = self.rest().char_indices();

@@ -46,7 +46,7 @@ fn expressions_hold_or_do_not() {
         (r#"Checks.Status != "passing""#, true),
         (r#"Checks.Status == "critical""#, false),
         ("Checks is empty", false),
-        // A missing map key equals no value, not even the empty string.
+        // A missing map key is not equal to any value, not even to the empty string.
         (r#"Service.Meta.zone == """#, false),
         (r#"Service.Meta.zone != "a""#, true),
         (r#"Service.Meta.zone matches ".*""#, false),

@@ -75,8 +75,8 @@ impl Draft<'_> {
             return wrong("missing session".to_owned());
         }
         let (hold, delay) = (self.layout.hold(session, key), self.layout.delay(key));
-        // Request all reads before returning on the first missing one, so that they are sent
-        // together.
+        // Request all reads before `?` returns early for data that has not been read yet. This way,
+        // the reads are sent together.
         let before = self.entry(key);
         let owner = self.other(self.layout.session(session));
         let (held, pause) = (self.hold(&hold, key), self.other(delay.clone()));
@@ -145,7 +145,7 @@ impl Draft<'_> {
         Ok(self.write(key, Record { value, flags, locks, session: String::new() }))
     }
 
-    /// Deletes the znode that records that a session holds a key.
+    /// Deletes the znode that records a session's lock on a key.
     fn let_go(&mut self, key: &str, session: &str) -> Found<()> {
         let hold = self.layout.hold(session, key);
         if self.hold(&hold, key)?.is_some() {
@@ -162,8 +162,8 @@ impl Draft<'_> {
         Ok(())
     }
 
-    /// Deletes keys without reading them. The znodes that record their locks are cleaned up when
-    /// the sessions end.
+    /// Deletes keys without reading them. If a key is locked, the znode that records the lock stays
+    /// until the session ends.
     fn delete_all(&mut self, prefix: &str, is_stepwise: bool) -> Found<Vec<String>> {
         let names = self.names(prefix)?;
         let mut size = 0;

@@ -15,8 +15,9 @@ use std::ops::Bound;
 pub(crate) struct Draft<'a> {
     pub(crate) layout: &'a Layout,
     view: &'a View,
-    /// The reads that are still needed: directories first, then the rest. Directories go first
-    /// because a directory's version validates only data that was read after the directory.
+    /// The reads that are still needed: directories first, then the rest. The order matters: a
+    /// directory's version can prove that data is unchanged only if the data was read after the
+    /// directory.
     missing: (Vec<Read>, Vec<Read>),
     keys: SortedMap<String, Slot>,
     /// The znodes that are not keys.
@@ -50,7 +51,8 @@ struct Other {
 pub(crate) struct State {
     /// The znode's version, for conditional writes. It restarts at 0 when the znode is recreated.
     pub(crate) version: i32,
-    /// The zxid of the last change. A plan without writes is validated by reading this value again.
+    /// The zxid of the last change. To validate a plan that has no writes, the host reads this
+    /// value again.
     pub(crate) modified: u64,
 }
 
@@ -65,7 +67,7 @@ pub(crate) enum Stop {
 /// The changes of a finished draft.
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
-    /// The znodes that must exist, in the given state if one is specified.
+    /// The znodes that must exist. If an entry has a state, the znode must also be in that state.
     pub(crate) proof: Vec<(String, Option<State>)>,
     pub(crate) writes: Vec<Write>,
     /// The directories above the changed keys.
@@ -129,9 +131,10 @@ impl<'a> Draft<'a> {
     }
 
     /// Makes the plan depend on the deepest existing directory above a key or prefix. While that
-    /// directory's version is unchanged, nothing below it has changed. This validates only data
-    /// that was read after the directory. `seen` is the position of the data's read among all
-    /// reads. If this returns false, the caller must read the data again.
+    /// directory's version is unchanged, nothing below the directory has changed. This protects
+    /// only data that was read after the directory. To check that, the method needs `seen`, which
+    /// is the position of the data in the order of all reads. Returns false if the caller must read
+    /// the data again.
     fn guard(&mut self, prefix: &str, seen: Option<u64>) -> bool {
         let mut deepest = None;
         let mark = self.layout.folder_mark();
@@ -157,7 +160,8 @@ impl<'a> Draft<'a> {
 
     /// Discards all changes.
     fn undo(&mut self) {
-        // Keys that were not read are covered by their directory's version.
+        // Keys that were not read need no check of their own, because their directory's version
+        // shows whether they changed.
         let is_read = |slot: &Slot| slot.before.as_ref().is_none_or(|node| node.version != ANY);
         self.keys.retain(|_, slot| is_read(slot));
         for slot in self.keys.values_mut() {
@@ -227,7 +231,8 @@ impl<'a> Draft<'a> {
         slot.now = None;
     }
 
-    /// Deletes an existing key at any version, unless an operation has already accessed it.
+    /// Deletes an existing key regardless of its version. Does nothing if an earlier operation has
+    /// already accessed the key.
     pub(crate) fn remove_unread(&mut self, key: &str) {
         let any = Node { version: ANY, ..Node::default() };
         let slot = Slot { before: Some(any), now: None, is_changed: true };
@@ -250,8 +255,8 @@ impl<'a> Draft<'a> {
         Ok(other.now.clone().map(|data| Node { data, ..node() }))
     }
 
-    /// Reads the znode that records that a session holds a key. This znode must not have been read
-    /// before the key.
+    /// Reads the znode that records a session's lock on a key. If that znode was read before the
+    /// key's znode, this method requests it again.
     pub(crate) fn hold(&mut self, path: &str, key: &str) -> Found<Option<Node>> {
         let at = |path: &str| self.view.node(path).map(|(at, _)| at);
         if at(path) < at(&self.layout.key(key)) {
@@ -273,8 +278,9 @@ impl<'a> Draft<'a> {
         })
     }
 
-    /// Returns all changes and the index of the data read, or the reads that are still needed. If
-    /// an operation failed, there are no changes, and the proof covers everything that was read.
+    /// Returns all changes and the index of the data that was read. If more reads are needed,
+    /// returns those reads instead. If an operation failed, there are no changes, and `proof` lists
+    /// everything that was read.
     pub(crate) fn finish(mut self, has_failed: bool) -> Result<(Changes, u64), Vec<Read>> {
         if has_failed {
             self.undo();

@@ -1,12 +1,12 @@
 //! Converts any string to a znode name and back.
 //!
-//! ZooKeeper rejects some characters and names. Those, and the few characters that have a meaning
-//! in this layout, are percent-encoded as in a URL: `%` and two hex digits per byte. Most names are
-//! unchanged.
+//! ZooKeeper rejects some characters and names. These are percent-encoded as in a URL, with `%` and
+//! two hex digits per byte. So are the few characters that have a special meaning in this layout.
+//! Most names are unchanged.
 
 use std::fmt::Write;
 
-/// The znode name for a string, which may be empty.
+/// The znode name for a string. The string may be empty.
 pub(crate) fn escape(text: &str) -> String {
     if text.is_empty() {
         return EMPTY.to_owned();
@@ -47,7 +47,8 @@ fn digit(byte: u8) -> Option<u8> {
     char::from(byte).to_digit(16).and_then(|digit| u8::try_from(digit).ok())
 }
 
-/// Whether ZooKeeper accepts a character in names and it has no special meaning here.
+/// Whether a character needs no escape: ZooKeeper accepts it in names, and it has no special
+/// meaning here.
 fn is_plain(letter: char) -> bool {
     let is_taken = matches!(letter, ' '..='~' | '\u{a0}'..='\u{d7ff}');
     is_taken && !matches!(letter, '%' | '/' | FOLDER)

@@ -41,7 +41,7 @@ impl Layout {
     }
 
     /// Whether a key or prefix is within the limits. The number of slashes is limited because each
-    /// slash adds a directory, and each write of a key updates all of its directories.
+    /// slash adds a directory, and writing a key updates every directory above it.
     #[must_use]
     pub fn takes(key: &str) -> bool {
         key.len() <= KEY_MAX_BYTES
@@ -55,7 +55,7 @@ impl Layout {
         let marks = format!("{}/marks", self.root);
         let below = [self.keys(), self.sessions(), self.all_held(), self.delays(), marks];
         let marks = (0..MARKS).map(|number| self.numbered(number)).chain([self.folder_mark()]);
-        // The clock is last, so if it exists, all the other znodes do.
+        // The clock znode is created last, so if it exists, all the other znodes exist too.
         above.chain([self.root.clone()]).chain(below).chain(marks).chain([self.clock()]).collect()
     }
 
@@ -132,19 +132,19 @@ impl Layout {
         format!("{}/{}", self.sessions(), escape(id))
     }
 
-    /// The parent of the held locks of all sessions.
+    /// The parent znode under which the locks of all sessions are recorded.
     #[must_use]
     pub fn all_held(&self) -> String {
         format!("{}/held", self.root)
     }
 
-    /// The parent of one session's held locks. It outlives the session.
+    /// The parent znode under which one session's locks are recorded. It outlives the session.
     #[must_use]
     pub fn held(&self, id: &str) -> String {
         format!("{}/{}", self.all_held(), escape(id))
     }
 
-    /// The znode that records that a session holds a key.
+    /// The znode that records a session's lock on a key.
     pub(crate) fn hold(&self, id: &str, key: &str) -> String {
         format!("{}/{}", self.held(id), escape(key))
     }
@@ -166,21 +166,21 @@ impl Layout {
         format!("{}/{}", self.delays(), escape(key))
     }
 
-    /// The znode that serves as the ensemble's clock: an agent writes it, and reads the time from
-    /// its modification time.
+    /// The znode that serves as the ensemble's clock. To learn the time, an agent writes this znode
+    /// and reads its modification time.
     #[must_use]
     pub fn clock(&self) -> String {
         format!("{}/clock", self.root)
     }
 
     /// The parent of the znodes that show which agents are connected. It is not part of
-    /// [`base`](Layout::base), because the previous release did not create it.
+    /// [`base`](Layout::base), because it is missing in a layout that the previous release created.
     #[must_use]
     pub fn agents(&self) -> String {
         format!("{}/agents", self.root)
     }
 
-    /// The znode that shows that an agent is connected, with this ZooKeeper session.
+    /// The presence znode, which shows that an agent is connected through this ZooKeeper session.
     #[must_use]
     pub fn presence(&self, agent: &str, connection: i64) -> String {
         format!("{}/{}@{connection:x}", self.agents(), escape(agent))

@@ -15,7 +15,8 @@ pub enum Operation {
         value: Bytes,
         /// An opaque number for the client's own use.
         flags: u64,
-        /// The modify index that the key must have: 0 if it must not exist, `None` for any.
+        /// The modify index that the key must have. 0 means that the key must not exist, and `None`
+        /// accepts any index.
         index: Option<u64>,
     },
     /// Writes a value if the session acquires the lock or already holds it.
@@ -57,8 +58,8 @@ pub enum Operation {
     DeleteAll {
         /// The prefix.
         prefix: String,
-        /// Whether to delete only as many keys as fit in one request. The outcome then lists their
-        /// names.
+        /// Whether to delete only as many keys as fit in one request. The outcome then lists the
+        /// names of the deleted keys.
         is_stepwise: bool,
     },
     /// Requires that a key has this modify index.
@@ -67,7 +68,8 @@ pub enum Operation {
     CheckSession(String, String),
     /// Requires that the key does not exist.
     CheckAbsent(String),
-    /// Releases the lock on a key, if a session that has ended still holds it.
+    /// Releases a key's lock after this session has ended, provided that the session still holds
+    /// the lock.
     Free {
         /// The key.
         key: String,

@@ -6,7 +6,7 @@ use crate::kv::operation::{Entry, Failure, Operation};
 use crate::kv::view::{Read, View};
 use bytes::Bytes;
 
-/// The writes that execute a list of operations, and their outcome.
+/// The writes that implement a list of operations, and the outcome of those operations.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
     /// The writes to apply in one transaction, in this order. A rejected write means a conflict:
@@ -16,9 +16,9 @@ pub struct Plan {
     /// and its last change must have the given zxid; `None` accepts any zxid. If the validation
     /// fails, a concurrent write has made the result inconsistent.
     pub proof: Vec<(String, Option<u64>)>,
-    /// The directories that the writes need, each after its parent. If a write fails for a missing
-    /// znode, write [`Layout::folder_mark`], create the missing directories, and read everything
-    /// again.
+    /// The directories that the writes need, each after its parent. If a write fails because a
+    /// znode is missing, write [`Layout::folder_mark`], create the missing directories, and read
+    /// everything again.
     pub folders: Vec<String>,
     outcome: Outcome,
 }
@@ -80,7 +80,8 @@ impl Layout {
             let proof = proof.map(|(path, state)| (path, state.map(|state| state.modified)));
             return Ok(Plan { writes: Vec::new(), proof: proof.collect(), folders, outcome });
         }
-        // The checks go first, because a later check would see the effects of the writes.
+        // Put the checks before the writes. A check that came after a write would see the effect of
+        // that write.
         let check = |(path, state): (_, Option<State>)| {
             Write::Check(path, state.map(|state| state.version))
         };

@@ -57,7 +57,7 @@ impl Record {
     }
 }
 
-/// The maximum length of the id of a session that holds a lock. Agents generate shorter ids.
+/// The maximum length of the session id in a locked key's header. Agents generate shorter ids.
 pub(crate) const SESSION_MAX_BYTES: usize = 255;
 const HEAD: u8 = 0;
 const HEAD_SIZE: usize = 18;

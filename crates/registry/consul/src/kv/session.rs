@@ -12,8 +12,9 @@ pub struct Session {
     pub name: String,
     /// The host whose agent has created the session.
     pub node: String,
-    /// That agent's [id](Session::agent_id). Empty if an agent of the previous release has created the
-    /// session. Its znode is then ephemeral, and ends with that agent's process.
+    /// The [id](Session::agent_id) of the agent that created the session. It is empty if that agent
+    /// ran the previous release. The session's znode is then ephemeral, and disappears with that
+    /// agent's process.
     pub agent: String,
     /// The lock delay in milliseconds: how long the session's keys cannot be locked after it ends.
     pub delay_ms: u64,

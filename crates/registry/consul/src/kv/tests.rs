@@ -8,7 +8,8 @@ use crate::kv::{Entry, Layout, Node, Operation, Outcome, Plan, View};
 use bytes::Bytes;
 use tree::Tree;
 
-/// Runs operations, retrying until they commit. Every directory is created with its parents.
+/// Runs operations, retrying until they commit. Missing directories are created along with their
+/// parents.
 fn run(tree: &mut Tree, operations: &[Operation]) -> Outcome {
     loop {
         let plan = plan(tree, operations);

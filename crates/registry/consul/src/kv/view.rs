@@ -29,7 +29,7 @@ pub enum Read {
     Clock,
 }
 
-/// The results of the reads so far. Add the result of each [`Read`] in the order in which the
+/// The results of the reads so far. Add the results of the [`Read`]s in the order in which the
 /// ensemble returned them.
 #[derive(Clone, Debug, Default)]
 pub struct View {

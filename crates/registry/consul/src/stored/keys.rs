@@ -99,8 +99,8 @@ impl Stored {
             },
             Form::Names { start, separator } => {
                 let names = up_to(&outcome.names, *start, separator);
-                // The root prefix always exists, so listing an empty root returns an empty list
-                // instead of 404.
+                // The root prefix always exists, so listing it in an empty store returns an empty
+                // list instead of 404.
                 if names.is_empty() && *start > 0 {
                     return missing();
                 }
@@ -126,8 +126,8 @@ fn alone(body: Bytes) -> Answer {
     Answer { status: 200, headers, body }
 }
 
-/// Truncates each name after the first separator that occurs beyond its first `start` bytes, and
-/// removes duplicates. `names` must be sorted.
+/// Truncates each name after its first separator, and removes duplicates. The search for the
+/// separator begins at the byte offset `start`. `names` must be sorted.
 fn up_to<'n>(names: &'n [String], start: usize, separator: &str) -> Vec<&'n str> {
     let cut = |name: &'n String| {
         let found = if separator.is_empty() { None } else { name[start..].find(separator) };

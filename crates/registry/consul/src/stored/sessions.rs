@@ -139,7 +139,8 @@ impl Stored {
         self.json(200, &Created { id })
     }
 
-    /// The response to a request to end a session. It is the same if the session had already ended.
+    /// The response to a request to end a session. The response is the same even if the session had
+    /// already ended.
     #[must_use]
     pub fn ended(&self) -> Answer {
         self.json(200, &true)

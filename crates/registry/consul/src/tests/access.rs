@@ -21,7 +21,7 @@ fn policy(rules: &str) -> Policy {
     policy
 }
 
-/// An agent with the services `web` and `db`, and with the token `t` that has these rules.
+/// An agent with the services `web` and `db`. Its token `t` has the given rules.
 fn agent(rules: &str) -> Agent {
     let mut agent = Agent::with_services();
     agent.put("/v1/agent/service/register", r#"{"Name":"db","Check":{"TTL":"9s"}}"#);

@@ -642,8 +642,8 @@ fn health_of_own_instances() {
     );
 }
 
-/// If most hosts of a service appear to fail at once, the fault probably lies with this agent, so
-/// it keeps offering their instances.
+/// If most hosts of a service appear to fail at once, the fault probably lies with this agent. The
+/// agent therefore keeps offering the instances on those hosts.
 #[test]
 fn guarded_instances_are_offered_as_passing() {
     let mut agent = Agent::new();

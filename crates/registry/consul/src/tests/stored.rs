@@ -1,4 +1,5 @@
-//! Tests of requests for keys, sessions and locks: the tasks that they become, and their responses.
+//! Tests of requests for keys, sessions and locks. They check which task each request is parsed
+//! into, and the response.
 
 use super::{Agent, header, text};
 use crate::kv::{Entry, Failure, Operation, Outcome, Session};
@@ -56,7 +57,7 @@ fn a_request_becomes_an_operation() {
     }
 }
 
-/// Clients parse these bodies as failed operations.
+/// Error responses in the format that clients parse as failed operations.
 const SIT: &str = r#"{"Results":null,"Errors":[{"OpIndex":0,"What":"unknown KV verb \"sit\""}]}"#;
 const SET: &str = r#"{"Results":null,"Errors":[{"OpIndex":1,"What":"Must provide key"}]}"#;
 

@@ -85,8 +85,8 @@ fn edns_is_answered_by_edns() {
     assert!(newer.starts_with("BADVERS qr rd\n"), "{newer}");
 }
 
-/// Valid queries with a few mutated bytes get either no response or a well-formed response within
-/// the size limit.
+/// Mutates a few bytes of valid queries. The server must either not respond, or send a well-formed
+/// response within the size limit.
 #[test]
 fn no_bytes_make_it_panic() {
     let names = ["web.service.consul SRV", "a.node.consul ANY", "1.0.0.10.in-addr.arpa PTR"];

@@ -320,8 +320,8 @@ fn instances_are_shuffled_in_each_response() {
     let mut firsts = [0; 5];
     for _ in 0..400 {
         let reply = world.send(Transport::Tcp, &super::world::query("web.service.consul SRV"));
-        // Read the low byte of the first SRV record's port. It follows the question and that
-        // record's header, priority and weight.
+        // Read the low byte of the first SRV record's port. The port comes after the question, and
+        // after the record's header, priority and weight.
         firsts[usize::from(reply.unwrap()[12 + 24 + 12 + 5])] += 1;
     }
     assert!(firsts[0] == 0 && firsts[1..].iter().all(|count| (60..140).contains(count)));

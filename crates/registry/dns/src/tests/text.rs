@@ -3,8 +3,8 @@
 use std::fmt::Write;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-/// Formats a message: the response code with the flags, the question, and the records of each
-/// section in alphabetical order.
+/// Formats a message: the response code with the flags, then the question, then each section. The
+/// records within a section are sorted alphabetically.
 pub(super) fn text(message: &[u8]) -> String {
     let mut reader = Reader { message, at: 12 };
     let (flags, mut high) = (u16::from_be_bytes([message[2], message[3]]), 0);

@@ -135,7 +135,7 @@ impl Model {
         let row = known.history.iter().rev();
         let failures = row.clone().take_while(fails).count() as u32;
         let successes = row.take_while(|status| !fails(status)).count() as u32;
-        // A streak that includes the first run meets any threshold.
+        // If all runs so far have had the same outcome, the thresholds do not apply.
         let all = known.history.len() as u32;
         let failures = if failures == all { u32::MAX } else { failures };
         let successes = if successes == all { u32::MAX } else { successes };

@@ -1,4 +1,5 @@
-//! Tests of gRPC checks, against servers that implement the health protocol and some that do not.
+//! Tests of gRPC checks, against servers that implement the health protocol and against servers
+//! that do not.
 
 use super::{check, check_briefly, check_within, secure, serve, tls};
 use bytes::Bytes;

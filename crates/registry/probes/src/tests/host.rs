@@ -1,4 +1,4 @@
-//! A test host that executes the runs that [`Checks`] schedules, as an agent does.
+//! A test host that behaves like an agent: it executes the runs that [`Checks`] schedules.
 
 use super::{http, serve};
 use crate::{Trust, run};

@@ -1,9 +1,10 @@
 //! Conflict resolution when several agents have a record with the same key.
 //!
 //! A provider that loses its connection registers again, possibly with another agent. Until the
-//! first agent drops the instance, both agents have a record (a claim) for it. Callers see only one
-//! claim: the claims of live agents take precedence, and among those the last writer wins. An agent
-//! that takes over a key gives its record a higher version than the record it replaces.
+//! first agent drops the instance, both agents have a record for it. Each such record is called a
+//! claim. Callers see only one claim: the claims of live agents take precedence, and among those
+//! the last writer wins. An agent that takes over a key gives its record a higher version than the
+//! record it replaces.
 
 use crate::model::{Key, Value};
 use crate::owner::Packed;
@@ -26,7 +27,7 @@ impl Claim {
     }
 }
 
-/// The competing claims for each key that several agents claim.
+/// The competing claims, for each key that has more than one claim.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Rivals {
     claims: SortedMap<Key, Vec<Claim>>,
@@ -84,7 +85,7 @@ impl Rivals {
 }
 
 fn best<'c>(key: &Key, rivals: &'c [Claim], is_alive: impl Fn(&str) -> bool) -> Option<&'c Claim> {
-    // A host's own agent knows better than an external registration.
+    // If the host's own agent has a claim, ignore external registrations.
     let has_own = rivals.iter().any(|claim| *claim.owner == *key.node());
     let rivals = rivals.iter().filter(|claim| !has_own || *claim.owner != *EXTERNAL);
     rivals.max_by_key(|claim| (is_alive(&claim.owner), claim.version, &claim.owner))

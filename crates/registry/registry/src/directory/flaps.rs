@@ -21,7 +21,7 @@ impl Flaps {
         *self = Flaps { weight, at: now };
     }
 
-    /// Whether a healthy instance must stay out of the offered instances because it flaps. Damping
+    /// Whether a healthy instance must be withheld from callers because it is flapping. Damping
     /// starts when the failure count reaches `max`, and ends when the count has decayed to half of
     /// `max`.
     pub(super) fn must_damp(
@@ -42,7 +42,7 @@ impl Flaps {
         self.weight(now, half_life) < FAILURE / 4
     }
 
-    /// The current count. It halves every half-life, and falls linearly in between.
+    /// The current count. It halves with each half-life, and decreases linearly within a half-life.
     fn weight(&self, now: Time, half_life: Duration) -> u32 {
         let (passed, half_life) = (now.since(self.at).as_millis(), half_life.as_millis().max(1));
         let halved =

@@ -1,9 +1,10 @@
 //! The instances of one service, and which of them are offered to callers.
 //!
-//! A verdict is an instance's apparent health. If the hosts of too many instances fall silent at
-//! once, the mass-failure guard overrides their verdicts, because a partition between this agent and
-//! those hosts is more likely than a real failure. The guard never overrides an instance's own
-//! checks. This module never removes an instance on its own; only the owner can deregister it.
+//! A verdict is an instance's apparent health. If the hosts of too many instances become
+//! unreachable at once, a partition between this agent and those hosts is more likely than a real
+//! failure. The mass-failure guard then overrides the verdicts of those instances. The guard never
+//! overrides an instance's own checks. This module never removes an instance by itself; only the
+//! instance's owner can deregister it.
 
 use super::flaps::Flaps;
 use super::spellings::Spellings;
@@ -99,7 +100,7 @@ impl Group {
     }
 
     /// Whether callers may still need an instance. True if the mass-failure guard is active, or if
-    /// no other instance of the service might work and this one might.
+    /// this is the only instance of the service that might work.
     pub(super) fn is_needed(&self, place: &EntryId) -> bool {
         let is_of_use = |verdict: Verdict| verdict.is_good() || verdict.by == Source::Silence;
         let mut of_use = self.members.iter().filter(|(_, member)| is_of_use(member.verdict));
@@ -123,7 +124,8 @@ impl Group {
         };
         member.built = None;
         let before = member.verdict;
-        // An instance whose checks failed does not become usable by vanishing along with them.
+        // If an instance with failing checks vanishes together with those checks, keep the failing
+        // verdict. Otherwise the instance would count as possibly working.
         if verdict.by == Source::Silence && before.by == Source::Provider && !before.is_good() {
             verdict = before;
         }
@@ -255,7 +257,7 @@ impl Group {
         view
     }
 
-    /// The cached form of an instance, if it was built since its last change.
+    /// The cached view of an instance, if the view was built after the instance last changed.
     pub(super) fn built(&self, place: &EntryId) -> Option<&Arc<Instance>> {
         self.members.get(place).and_then(|member| member.built.as_ref())
     }

@@ -18,8 +18,8 @@ pub(super) struct Host {
     pub(super) record: Option<Claim>,
     pub(super) instances: SortedMap<Arc<str>, Entry>,
     pub(super) checks: SortedMap<Arc<str>, CheckEntry>,
-    /// The check IDs by instance ID, including instances that are not registered yet. The host's
-    /// own checks are under the key "".
+    /// The IDs of each instance's checks, by instance ID. An instance can have an entry before it
+    /// is registered. The host's own checks are under the key "".
     links: SortedMap<Arc<str>, Box<[Arc<str>]>>,
     pub(super) created: u64,
     pub(super) modified: u64,
@@ -161,7 +161,8 @@ impl Host {
         Arc::clone(self.view.insert(Arc::new(view)))
     }
 
-    /// The checks of an instance, or of the host if `of` is "", as callers see them.
+    /// The checks of an instance as callers see them. If `of` is "", returns the host's checks
+    /// instead.
     pub(super) fn check_views(&self, of: &str) -> Vec<CheckView> {
         let views = self.checks_of(of).filter_map(|(id, entry)| entry.view(id));
         let mut views: Vec<CheckView> = views.collect();

@@ -88,9 +88,9 @@ impl Directory {
         (self.checks_index, checks)
     }
 
-    /// The version of the record that an agent other than `owner` has for this key. Returns 0 if
-    /// there is no such record, or if its version is higher than any well-behaved agent could
-    /// reach.
+    /// If an agent other than `owner` has a record for this key, returns that record's version.
+    /// Returns 0 if there is no such record, or if its version is higher than any well-behaved
+    /// agent could reach.
     pub(crate) fn rival(&self, key: &Key, owner: &str) -> u64 {
         let rival = self.claim(key).filter(|claim| &*claim.owner != owner);
         rival.map(|claim| claim.version).filter(|version| *version < VERSION_MAX / 2).unwrap_or(0)

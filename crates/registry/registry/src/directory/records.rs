@@ -1,4 +1,4 @@
-//! Turns replicated records into hosts, instances and checks, and removes them again.
+//! Applies replicated records to the directory: adds and removes hosts, instances and checks.
 
 use super::claims::Claim;
 use super::group::{EntryId, Group};
@@ -104,7 +104,8 @@ impl Directory {
         };
         let group = self.services.entry(Arc::clone(&name)).or_default();
         self.touched.names |= group.spellings.add(&service);
-        // The old record is counted until now, so that an update with the same tags changes nothing.
+        // Count the new record's tags before subtracting the old record's tags. In this order, an
+        // update with the same tags is not reported as a change.
         replaced.inspect(|old| self.untag(old));
         let modified = self.index;
         let mark = self.mark_of(&place, &name);
@@ -182,10 +183,11 @@ impl Directory {
         }
     }
 
-    /// Expires records that disappeared without being deleted. Their agent may have lost its disk
-    /// and may be about to register them again, so they first get a grace period. After that period
-    /// an instance counts as lost, and after a second period it is removed. Removal is postponed
-    /// while the mass-failure guard is active, or if the instance is the last of its service.
+    /// Expires records that disappeared without being deleted. Their agent may have lost its saved
+    /// state and may be about to register them again, so they first get a grace period. After that
+    /// period an instance counts as lost, and after a second period it is removed. Removal is
+    /// postponed while the mass-failure guard is active, or if the instance is the last of its
+    /// service.
     pub(super) fn drop_vanished(&mut self, now: Time) {
         let max = self.health.vanished_max;
         let due = self.vanished.iter().filter(|(_, vanished)| vanished.since + max <= now);

@@ -1,10 +1,11 @@
-//! The names under which a service's instances are registered, which differ only in case, and the
-//! tags of the instances with each name.
+//! The spellings of a service's name, and the tags that go with each spelling. Instances of one
+//! service may be registered under names that differ in case.
 
 use crate::model::Service;
 use sorted::{SortedMap, SortedSet};
 
-/// For each name, how many instances have it, and how many of those have each tag.
+/// For each spelling of the name: the number of instances that use the spelling, and how many of
+/// those instances have each tag.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Spellings(SortedMap<String, (u32, SortedMap<String, u32>)>);
 

@@ -15,8 +15,8 @@ pub struct Reason {
     pub who: String,
     /// The reported condition.
     pub says: Says,
-    /// When the condition began, by the queried agent's clock. `None` if the time is unknown, and
-    /// for checks, which carry their own time.
+    /// When the condition began, by the queried agent's clock. `None` if the time is unknown. It is
+    /// also `None` for a check, because a check carries its own timestamp.
     pub since: Option<Time>,
 }
 

@@ -11,9 +11,9 @@ enum Step {
     Write(u8, u8),
     Delete(u8),
     Collect,
-    /// A replica receives a rumour of the last write, or pulls a delta of limited size from the
-    /// owner or from another replica.
+    /// A replica receives the rumour of the last write.
     Hear(usize),
+    /// A replica pulls a delta of limited size from the owner or from another replica.
     Merge(usize, usize, usize),
 }
 
@@ -35,7 +35,8 @@ fn live(owner: &Owner) -> SortedMap<Packed, (u64, Packed)> {
     records.collect()
 }
 
-/// Merges a delta of at most `room` bytes from `from` into `to`.
+/// Merges a delta from the replica `from` into the replica `to`. `room` limits the size of the
+/// delta, in bytes.
 fn merge(from: &Owner, to: &mut Owner, mut room: usize) {
     let have = to.have("o");
     if let Some(delta) = from.since("o", &have, &mut room) {
@@ -104,8 +105,8 @@ proptest! {
 
     #[test]
     fn merging_is_commutative_associative_and_idempotent(mut steps in steps()) {
-        // Leave out rumours: they can deliver records beyond a replica's version, which do not
-        // count and are not relayed.
+        // Leave out rumours. A rumour can deliver records whose versions are above the replica's
+        // own version, and merges neither count nor relay such records.
         steps.retain(|step| !matches!(step, Step::Hear(_)));
         let all = run(&steps);
         let (a, b, c) = (&all[1], &all[2], &all[3]);
@@ -119,8 +120,8 @@ proptest! {
         }
         let state = |owner: &Owner| {
             let mut live = live(owner);
-            // Ignore keys that were written after the replica's version: for those it has either no
-            // value or an older value.
+            // Ignore keys whose latest write has a version above the replica's version. For those
+            // keys, the replica has either no value or an older value.
             let latest = |key: &Packed| all[0].get(key).map_or(u64::MAX, |record| record.version);
             live.retain(|key, _| latest(key) <= owner.version());
             (owner.version(), live)

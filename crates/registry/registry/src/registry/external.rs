@@ -1,4 +1,5 @@
-//! The operations on [shared records](crate::shared): external nodes, and forcing agents to leave.
+//! The operations on [shared records](crate::shared): registering external nodes, and forcing
+//! agents to leave.
 
 use super::{Registry, changed};
 use crate::contract::{Output, Topic};
@@ -24,8 +25,8 @@ impl Registry {
         self.share(now, records, self.clock(now), out)
     }
 
-    /// Turns this agent's own records with these keys into external records. Any other write of
-    /// such a record supersedes them.
+    /// Turns this agent's own records with these keys into external records. They get the lowest
+    /// timestamp, so any other external write of the same key supersedes them.
     pub fn make_external(&mut self, now: Time, keys: &[Key], out: &mut Vec<Output>) {
         let (superseded, keys): (Vec<Key>, Vec<Key>) =
             keys.iter().cloned().partition(|key| self.shared.knows(key));
@@ -57,7 +58,8 @@ impl Registry {
         if new > 0 && self.shared.len() + new > RECORDS_MAX {
             return Err(Refused::Records);
         }
-        // The writes replace any ordinary records of this agent, which then no longer count.
+        // The shared writes replace this agent's ordinary records with the same keys, so stop
+        // counting those records against its limits.
         let keys: Vec<Key> = records.iter().map(|(key, _)| key.clone()).collect();
         self.provider.deregister(self.replica.own(), &keys);
         self.write_shared(now, writes, out);
@@ -86,9 +88,10 @@ impl Registry {
         self.shared.records()
     }
 
-    /// Removes the records of an agent that is not alive, on all agents, including those that are
-    /// down now. With `hides`, [`is_hidden`](Registry::is_hidden) becomes true for it. The agent
-    /// can still rejoin. Returns `false`, and does nothing, if the agent is alive.
+    /// Removes the named agent's records from all agents, including agents that are currently down.
+    /// If `hides` is set, [`is_hidden`](Registry::is_hidden) becomes true for the removed agent.
+    /// The removed agent can still rejoin. If the named agent is alive, this method does nothing
+    /// and returns `false`.
     pub fn prune(&mut self, now: Time, name: &str, hides: bool, out: &mut Vec<Output>) -> bool {
         if name == self.name() || self.replica.alive().contains(name) {
             return false;
@@ -113,8 +116,9 @@ impl Registry {
         self.replica.catalogue().get(name).is_some() || self.replica.alive().contains(name)
     }
 
-    /// Starts to hand this agent's records over to its peers, before it leaves. Ordinary anti-entropy
-    /// waits for rumours and backs off, which can take longer than an agent may delay its exit.
+    /// Starts to hand this agent's records over to its peers before the agent leaves. Ordinary
+    /// anti-entropy is too slow for this: it first waits for rumours and it backs off, so it can
+    /// take longer than the agent may delay its exit.
     pub fn begin_handover(&mut self, now: Time, out: &mut Vec<Output>) {
         if let Some(until) = &mut self.unreplicated {
             *until = now + REPLICATION_MAX;
@@ -122,8 +126,8 @@ impl Registry {
         }
     }
 
-    /// Whether this agent has written a shared record that possibly no peer has yet. An agent should
-    /// not leave then.
+    /// Whether this agent has written a shared record that may not have reached any peer yet. The
+    /// agent should not leave while this is true.
     #[must_use]
     pub fn has_unreplicated_writes(&self, now: Time) -> bool {
         !self.replica.alive().is_empty() && self.unreplicated.is_some_and(|until| now < until)
@@ -144,8 +148,8 @@ impl Registry {
         self.take(now, changes)
     }
 
-    /// Schedules a search for shared records without a live holder. Agents with later names wait
-    /// longer, so that usually only one agent copies a record.
+    /// Schedules a search for shared records without a live holder. Agents whose names sort later
+    /// wait longer, so that usually only one agent copies a record.
     pub(super) fn plan_tending(&mut self, now: Time) {
         if self.shared.is_empty() || self.is_tending_soon {
             return;
@@ -171,13 +175,15 @@ impl Registry {
                 self.is_tending_soon = false;
             }
         }
-        // This agent's ordinary record takes precedence, so another agent must be the holder.
+        // Do not overwrite an ordinary record of this agent that has the same key. The ordinary
+        // record takes precedence, so another agent must hold the shared record.
         writes.retain(|(key, ..)| ordinary(self.replica.own(), key).is_none());
         if !writes.is_empty() {
             let changes = self.replica.write(&writes, out);
             changed(self.take(now, changes), out);
         }
-        // Purging a pruned agent changes the state outside of the replica's own inputs.
+        // Purging a pruned agent changes the state without an input to the replica, so report the
+        // new hash here.
         self.replica.report_hash(out);
     }
 
@@ -188,8 +194,8 @@ impl Registry {
     }
 }
 
-/// How long the first agent waits before it copies a record. The next two agents wait twice as
-/// long, the next four three times, and so on.
+/// How long the first agent in name order waits before it copies a record. The next two agents wait
+/// twice as long, the next four agents three times as long, and so on.
 const TENDING_STEP: Duration = Duration::from_secs(1);
 /// The interval between searches when nothing changes. These searches expire old markers.
 const TENDING_MAX: Duration = Duration::from_secs(600);

@@ -2,8 +2,8 @@
 //! those buckets, and then exchanges those owners' records.
 //!
 //! The exchange is push-pull, so it is enough if one of the two agents can connect to the other.
-//! Owners are served round-robin: an owner with many records delays the others by at most one
-//! message.
+//! The owners take turns in sending their records, so an owner with many records delays the other
+//! owners by at most one message.
 
 use super::Replica;
 use crate::catalogue::{Catalogue, Change, bucket};
@@ -29,7 +29,7 @@ pub(super) struct AntiEntropy {
 
 #[derive(Clone, Copy, Debug)]
 struct Peer {
-    /// When its hash began to differ, or when all buckets were last compared.
+    /// When the peer's hash began to differ from ours, or when all buckets were last compared.
     since: Time,
     /// The earliest time for the next round.
     next: Time,
@@ -43,7 +43,8 @@ struct Comparison {
     peer: Arc<str>,
     /// Owners for which the peer has newer records, each with the peer's generation and version.
     wants: VecDeque<(Arc<str>, (u64, u64))>,
-    /// Owners for which the peer lacks records, each with how much the peer already has.
+    /// Owners for which the peer lacks records. Each entry says how much of that owner's state the
+    /// peer already has.
     gives: VecDeque<(Arc<str>, Known)>,
     /// Owners that the peer should purge.
     buried: Vec<(Arc<str>, u64)>,
@@ -120,8 +121,8 @@ impl Replica {
         }
     }
 
-    /// Starts a round with one peer now. From then on every hash mismatch starts one, in case that
-    /// peer does not respond.
+    /// Starts a round with one peer immediately. That peer might not respond, so from now on every
+    /// hash mismatch also starts a round.
     pub(crate) fn hand_over(&mut self, out: &mut Vec<Output>) {
         self.is_handing_over = true;
         if let Some(peer) = self.alive().first().cloned() {
@@ -361,8 +362,8 @@ impl Known {
         Known { generation, collected, version }
     }
 
-    /// Represents an owner that the peer has purged as if the peer had all of its records, so that
-    /// none are pushed.
+    /// The state to assume for an owner that the peer has purged. It pretends that the peer has all
+    /// of the owner's records, so that this agent pushes none of them.
     fn all_of(generation: u64) -> Known {
         Known { generation, collected: u64::MAX, version: u64::MAX }
     }
@@ -383,7 +384,8 @@ impl Known {
 const COMPARISONS_MAX: usize = 2;
 /// Maximum number of owners per request. With 20-byte names they take 40 KiB.
 const WANTS_MAX: usize = 1000;
-/// How many times the backoff doubles after unproductive rounds: to about a minute by default.
+/// How many times the backoff doubles after rounds that change nothing. With the default settings,
+/// the backoff grows to about a minute.
 const BACKOFF_DOUBLINGS_MAX: u32 = 6;
 /// Once the hashes have differed for this many `settle` periods, all buckets are compared, even
 /// those that are still changing.

@@ -1,8 +1,8 @@
 //! Purges long-dead agents, permanently and on every agent.
 //!
-//! Each agent purges a dead owner when its retention time ends, and remembers the purge for another
-//! `dead_max`. Peers learn of the purge through anti-entropy, so two agents cannot keep restoring
-//! the dead owner's records to each other.
+//! Each agent purges a dead owner when the owner's retention time ends, and then remembers the
+//! purge for the duration `dead_max`. Peers learn of the purge through anti-entropy. This keeps two
+//! agents from endlessly restoring the dead owner's records to each other.
 
 use super::{Replica, Timer};
 use crate::catalogue::Change;
@@ -30,7 +30,8 @@ pub(super) struct Dead {
 struct Absence {
     since: Time,
     has_left: bool,
-    /// The membership has never mentioned this owner, and it has not been reported as missing yet.
+    /// Whether the owner has never appeared in the membership, and has not been reported as missing
+    /// yet.
     is_unnamed: bool,
 }
 
@@ -127,8 +128,8 @@ impl Replica {
         }
     }
 
-    /// Handles a peer's purge of an owner. This agent purges the owner too, unless it sees the
-    /// owner alive or knows a later generation of the owner.
+    /// Handles a peer's report that it has purged an owner. This agent purges the owner too, unless
+    /// it sees the owner alive or knows a later generation of the owner.
     pub(super) fn apply_purge(
         &mut self,
         now: Time,
@@ -143,8 +144,9 @@ impl Replica {
         }
     }
 
-    /// Handles an operator's decision that an agent will not return. If that is this agent itself,
-    /// it moves to a later generation, which the decision does not cover.
+    /// Handles an operator's decision that an agent will not return. If the decision is about this
+    /// agent, this agent switches to a later generation, so that the decision no longer applies to
+    /// it.
     pub(crate) fn prune(
         &mut self,
         now: Time,

@@ -1,8 +1,8 @@
 //! Distinguishes lasting differences from those that in-flight rumours are about to resolve.
 //!
 //! Under constant change, two agents never have exactly the same state. Anti-entropy therefore
-//! compares only the buckets that have been stable on both sides for a while. If those differ, a
-//! rumour was lost.
+//! compares only the buckets that have been stable on both sides for a while. If such a bucket
+//! differs between the two agents, a rumour was lost.
 
 use crate::catalogue::Catalogue;
 use base::Time;

@@ -10,8 +10,8 @@ const MINUTE: Duration = Duration::from_secs(60);
 
 fn plain(_: &mut Config) {}
 
-/// Time within which anti-entropy repairs a lost rumour on all agents: the settle time, a ping to
-/// the right peer, and one round.
+/// The time within which anti-entropy repairs a lost rumour on all agents. It covers the settle
+/// time, the wait for a ping to a peer that has the record, and one anti-entropy round.
 const REPAIR: Duration = Duration::from_secs(15);
 
 #[test]
@@ -68,7 +68,8 @@ fn rumours_alone_are_enough_if_none_is_lost() {
         network.run(SECOND / 10);
     }
     assert!(network.settle(SECOND) < SECOND);
-    // States differ briefly, and a few short requests show that no repair is needed.
+    // The agents' states differ briefly. This may cause only a few short requests, which find that
+    // no repair is needed.
     let (bytes, count) = (network.asked.0 - asked.0, network.asked.1 - asked.1);
     assert!(count < 15 && bytes < 400 * count, "{count} questions, {bytes} bytes");
 }

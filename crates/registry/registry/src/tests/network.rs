@@ -1,5 +1,5 @@
-//! A few agents in one process, on a seeded network that loses, delays and duplicates messages and
-//! can be partitioned.
+//! Runs a few agents in one process, on a simulated network with seeded randomness. The network
+//! loses, delays and duplicates messages, and can be partitioned.
 //!
 //! It simulates the gossip layer: each rumour may or may not reach each agent, pings carry hashes,
 //! requests get a response or time out, and the membership detects a partition after two seconds.
@@ -17,10 +17,11 @@ pub(super) struct Network {
     pub(super) agents: Vec<Option<Registry>>,
     pub(super) now: Time,
     pub(super) rng: Rng,
-    /// The blocked links, and the shares of rumours that are lost and duplicated. Its latencies are
-    /// not used.
+    /// The blocked links, and the rates at which rumours are lost and duplicated. The latency
+    /// settings of `PacketNet` are not used.
     pub(super) net: PacketNet,
-    /// Pairs (from, to) where `from` cannot connect, though datagrams pass.
+    /// Pairs of agents in which the first cannot open a connection to the second, although
+    /// datagrams get through.
     pub(super) closed: SortedSet<(usize, usize)>,
     hashes: Vec<u64>,
     events: Queue<Event>,
@@ -133,7 +134,8 @@ impl Network {
         self.perform(agent, out);
     }
 
-    /// Delivers a membership change about agent `about` to agent `to`.
+    /// Tells the agent numbered `to` that the membership state of the agent numbered `about` has
+    /// changed.
     pub(super) fn tell(&mut self, to: usize, about: usize, presence: Presence) {
         self.give(to, Input::Member { name: name(about), presence });
     }
@@ -152,7 +154,7 @@ impl Network {
         }
     }
 
-    /// Cuts one direction only, which the membership does not detect.
+    /// Cuts a link in one direction only. The membership does not detect such a cut.
     pub(super) fn cut_link(&mut self, from: usize, to: usize, is_cut: bool) {
         if is_cut {
             self.net.blocked.insert((from, to));

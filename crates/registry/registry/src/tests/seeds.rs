@@ -84,7 +84,7 @@ fn step(network: &mut Network) {
                 network.deregister(agent, &key);
             }
         }
-        // A host without an agent, which any agent may register.
+        // Register an instance on a host that has no agent. Any agent may do that.
         15 => network.register(agent, &[instance("printer", "ipp", "print")]),
         16 => {
             let (sides, is_cut) = (network.rng.below(agents) as usize, network.rng.percent(60));

@@ -105,8 +105,8 @@ fn restart_supersedes_the_previous_generation() {
     let again = Claim { record: record("b", 2, 0).into(), state: State::Alive, accusation: None };
     lab.receive_claim(again);
     assert_eq!(lab.state("b"), Some(State::Alive));
-    // A claim about an earlier run of this member, whose generation is higher because its clock was
-    // ahead.
+    // A claim about an earlier run of this member. That run had a higher generation, because the
+    // clock was ahead at the time.
     let earlier =
         Claim { record: record("me", 9, 17).into(), state: State::Dead, accusation: None };
     lab.receive_claim(earlier);

@@ -64,7 +64,7 @@ fn random_sample_is_distinct_and_skips_the_exception() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
-    /// The order of changes does not matter for the digest, and neither do suspicions.
+    /// Neither the order of changes nor suspicions affect the digest.
     #[test]
     fn equal_tables_have_equal_digests(
         states in proptest::collection::vec(0..4_u8, 1..40),

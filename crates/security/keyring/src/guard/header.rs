@@ -3,9 +3,10 @@
 //! ```text
 //! | "QDG" | form 1 | mark 4 | sender 8 | incarnation 8 | salt 8 | counter 8 | message | proof |
 //! ```
-//! Numbers are big-endian. `mark` identifies the group and the key. `form` selects the trailing
-//! `proof` of integrity and origin: 1 means a CRC-32C of all preceding bytes, and 2 means the
-//! AES-256-GCM tag.
+//! The number after a field's name is its size in bytes. Integers are big-endian. `mark` identifies
+//! the group and the key. The trailing `proof` protects the datagram's integrity and origin, and
+//! `form` says which kind of proof it is. If `form` is 1, the proof is a CRC-32C of all preceding
+//! bytes. If it is 2, the proof is the AES-256-GCM tag.
 
 use super::Start;
 use base::NodeId;

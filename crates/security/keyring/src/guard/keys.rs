@@ -1,10 +1,10 @@
 //! Derives the keys for a group's datagrams from the cluster's shared keys.
 //!
-//! AES-GCM is broken if one key encrypts two datagrams with the same nonce. The counter is the
-//! nonce, and each run of each member has its own keys, so members need not coordinate their
-//! counters. A key is used for 2^23 datagrams, which is QUIC's limit for datagrams of 64 KiB (RFC
-//! 9001, appendix B). Within that limit, an attacker can distinguish the ciphertext from random
-//! data with a probability of at most 2^-57.
+//! AES-GCM becomes insecure if one key encrypts two datagrams with the same nonce. The nonce is the
+//! sender's datagram counter. Each run of each member has its own keys, so members need not
+//! coordinate their counters. A key is used for 2^23 datagrams, which is QUIC's limit for datagrams
+//! of 64 KiB (RFC 9001, appendix B). Within that limit, an attacker can distinguish the ciphertext
+//! from random data with a probability of at most 2^-57.
 
 use super::header::{Form, Header, MARK};
 use crate::keyring::Keyring;
@@ -18,8 +18,8 @@ pub(super) struct Secrets {
     changes: u64,
     group: Salt,
     pub(super) form: Form,
-    /// The secrets, of which the first is used for encryption. Never empty: without keys there is
-    /// still one secret, which provides the group's identifier (`mark`).
+    /// The secrets; the first is used for encryption. The list is never empty. Even without keys
+    /// there is one secret, which provides the group's identifier (`mark`).
     all: Vec<Secret>,
 }
 

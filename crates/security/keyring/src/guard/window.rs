@@ -44,7 +44,7 @@ fn bit(counter: u64) -> u64 {
 }
 
 const WORDS: usize = 64;
-/// How many counters a datagram may lag behind the newest datagram and still be accepted. Networks
-/// reorder by only tens of datagrams; this span also suffices if a member receives on two sockets
-/// and reads one later than the other.
+/// How far a datagram's counter may lag behind the newest counter before the datagram is rejected.
+/// A network reorders datagrams by only tens of positions. This span is also large enough if a
+/// member receives on two sockets and reads one later than the other.
 pub(super) const SPAN: u64 = (WORDS as u64 - 1) * 64;

@@ -117,7 +117,7 @@ impl<'a> Tokens<'a> {
         }
     }
 
-    /// Up to three octal digits, at most 377.
+    /// Reads an octal escape of up to three digits, with a value of at most octal 377.
     fn octal(&mut self, first: char) -> char {
         let mut number = first.to_digit(8).unwrap_or(0);
         for _ in 0..2 {

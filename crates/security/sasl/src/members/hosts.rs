@@ -1,8 +1,9 @@
-//! The hosts of an ensemble's members, which distinguish member principals from other principals.
+//! The hosts of an ensemble's members. A principal's host shows whether the principal belongs to a
+//! member.
 //!
-//! Any holder of a ticket can authenticate. As in ZooKeeper, only a principal `service/host@REALM`
-//! with a member's host is authorized, regardless of its service and realm. Deviation: the set of
-//! hosts follows reconfigurations, and host names are case-insensitive.
+//! Any holder of a ticket can authenticate. As in ZooKeeper, a principal `service/host@REALM` is
+//! authorized only if its host is a member's host; its service and realm do not matter. Deviation:
+//! the set of hosts follows reconfigurations, and host names are case-insensitive.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, PoisonError, RwLock};

@@ -35,7 +35,8 @@ fn make(name: &str, issuer: Option<&Holder>, change: Change) -> Holder {
     }
 }
 
-/// The certificates from the peer's own up to a self-signed one. Each issues the one before it.
+/// Builds a chain that starts with the peer's certificate and ends with a self-signed one. Each
+/// certificate is issued by the next.
 fn chain(changes: &[Change]) -> Vec<Holder> {
     let mut chain: Vec<Holder> = Vec::new();
     for (depth, change) in changes.iter().enumerate().rev() {
@@ -45,8 +46,8 @@ fn chain(changes: &[Change]) -> Vec<Holder> {
     chain
 }
 
-/// The handshake results for a client and for a server with this key store, as seen by a peer that
-/// trusts `trusted`.
+/// Runs two handshakes with this key store, once as a client and once as a server. Returns both
+/// results, as seen by a peer whose trust store is `trusted`.
 async fn verdicts(key_store: &str, trusted: &str) -> [String; 2] {
     let directory = tempfile::tempdir().unwrap();
     let store = |name: &str, text: &str| {

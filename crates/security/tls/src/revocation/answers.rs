@@ -32,8 +32,8 @@ impl<T: Clone + Send + Sync + 'static> ResponseCache<T> {
         ResponseCache { known: Mutex::default(), max }
     }
 
-    /// The result of this query; `None` if the runtime shuts down first. If all callers stop
-    /// waiting, `ask` still completes, so that later callers get the cached result.
+    /// The result of this query; `None` if the runtime shuts down first. The future `ask` runs to
+    /// completion even if all callers stop waiting, so that later callers get the cached result.
     pub(crate) async fn get(
         &self,
         question: Vec<u8>,

@@ -1,8 +1,9 @@
-//! A minimal HTTP client for single requests whose responses are signed and need no encryption.
+//! A minimal HTTP client for single requests. It has no TLS, because the responses are signed and
+//! need no encryption.
 //!
-//! It uses HTTP/1.0, which implies an unchunked body and a closed connection afterwards. OCSP
-//! responders accept HTTP/1.0, because OpenSSL uses it too. Redirects are not followed, so that the
-//! client connects only to URLs that a CA has signed.
+//! The client uses HTTP/1.0, so the body is not chunked and the server closes the connection
+//! afterwards. OCSP responders accept HTTP/1.0, because OpenSSL uses it too. Redirects are not
+//! followed, so that the client connects only to URLs that a CA has signed.
 
 use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};

@@ -88,8 +88,8 @@ fn end_of_signed(list: &[u8], link: &Link, now: u64) -> Result<u64, String> {
     Ok(end.unix_duration().as_secs())
 }
 
-/// Whether a CRL with this scope covers the certificate. A CA may split its CRL into partitions,
-/// and the wrong partition would report a revoked certificate as good.
+/// Whether a CRL with this scope covers the certificate. A CA may split its CRL into partitions.
+/// Consulting the wrong partition would make a revoked certificate appear valid.
 fn covers(scope: &[u8], certificate: &X509Certificate<'_>) -> der::Result<bool> {
     let scope = Scope::from_der(scope)?;
     if scope.own_only && certificate.is_ca() || scope.authorities_only && !certificate.is_ca() {
@@ -189,6 +189,6 @@ impl<'a> Scope<'a> {
     }
 }
 
-/// The error for a CRL from another CA. It is expected in a file with the CRLs of several CAs, so
-/// any other error is reported in preference to it.
+/// The error for a CRL from another CA. This error is normal if a file holds the CRLs of several
+/// CAs, so it is reported only if there is no other error.
 const OTHER_ISSUER: &str = "it was issued by another CA";

@@ -140,8 +140,9 @@ pub(crate) enum Reason {
     AttributeAuthorityCompromise = 10,
 }
 
-/// Parses all layers of a response, and returns the number of certificate statuses in it. For the
-/// fuzzer: each parsed layer must re-encode without growing.
+/// Parses all layers of a response, and returns the number of certificate statuses in it. This
+/// function exists for the fuzzer. It also checks that each parsed layer can be encoded again
+/// without growing.
 ///
 /// # Errors
 /// If the bytes are not a valid response.

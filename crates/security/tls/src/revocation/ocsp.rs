@@ -1,8 +1,9 @@
 //! Builds the OCSP request for one certificate, and validates the response (RFC 6960).
 //!
-//! A response is used only if it is signed by the certificate's issuer or by a responder that the
-//! issuer has authorized, it is about this certificate, and the current time is within its validity
-//! period. Any other response results in an error message for the operator.
+//! A response is used only if it meets three conditions. It is signed by the certificate's issuer,
+//! or by a responder that the issuer has authorized. It is about this certificate. And the current
+//! time is within its validity period. Any other response results in an error message for the
+//! operator.
 
 use super::answers::Answer;
 use super::message::{
@@ -107,8 +108,8 @@ impl OcspQuery {
 }
 
 impl CertificateId<'_> {
-    /// Whether `self` and `other` identify the same certificate. The hash parameters are ignored,
-    /// because they have two encodings.
+    /// Whether `self` and `other` identify the same certificate. The parameters of the hash
+    /// algorithm are ignored, because they can be encoded in two ways.
     fn means(&self, other: &CertificateId<'_>) -> bool {
         self.hash.id == other.hash.id
             && self.issuer_name == other.issuer_name
@@ -123,8 +124,7 @@ fn verdict(status: &Status<'_>, now: u64) -> Result<Answer<Verdict>, String> {
         let begin = status.this_update.to_date_time();
         return Err(format!("its response is not valid before {begin}: is a clock wrong?"));
     }
-    // Without `nextUpdate`, a response is valid only as long as its age is within the allowed clock
-    // skew.
+    // A response without `nextUpdate` expires at `thisUpdate`, plus the allowed clock skew.
     let end = status.next_update.as_ref().unwrap_or(&status.this_update);
     if seconds(end) + SKEW < now {
         return Err(format!("its response expired at {}", end.to_date_time()));
@@ -155,7 +155,7 @@ pub(crate) fn responder(certificate: &CertificateDer<'_>) -> Option<String> {
 /// The maximum number of certificates in a response that are tried as the signer. There is usually
 /// one.
 const SIGNERS_MAX: usize = 4;
-/// The access method that marks an OCSP responder among a certificate's other URLs.
+/// The OID that identifies an OCSP responder's URL among the other URLs in a certificate.
 const BY_OCSP: &str = "1.3.6.1.5.5.7.48.1";
 const NOT_SIGNED: &str = "its response is signed neither by the CA that issued the certificate nor \
                           by a responder that this CA has authorized";

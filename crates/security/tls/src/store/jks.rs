@@ -3,8 +3,8 @@
 //! All numbers are big-endian. A header (magic, version, number of entries) is followed by the
 //! entries: private keys with their certificates, and trusted certificates. The file ends with a
 //! SHA-1 digest of the password and all preceding bytes. A private key is encrypted with a
-//! keystream of SHA-1 digests. Each digest covers the password and the previous digest, starting
-//! from a salt.
+//! keystream of SHA-1 digests. The first of these digests covers the password and a salt; each
+//! later one covers the password and the previous digest.
 //!
 //! Invariant: the digest is verified before any entry is read, and no length field makes the reader
 //! allocate more than the size of the file.

@@ -1,8 +1,8 @@
 //! PEM: certificates and private keys as text between `BEGIN` and `END` markers.
 //!
-//! Operators concatenate such files and paste them into other files. The markers therefore need not
-//! be on their own lines, any text may appear between blocks, and the order of blocks does not
-//! matter.
+//! Operators concatenate such files and paste them into other files, so the parser is lenient. The
+//! markers need not be on their own lines, any text may appear between blocks, and the order of
+//! blocks does not matter.
 
 use super::{Contents, KeyEntry};
 use base64::Engine;
@@ -58,7 +58,8 @@ pub fn pem_blocks(bytes: &[u8]) -> Result<Vec<(String, Vec<u8>)>, String> {
     String::from_utf8_lossy(bytes).split("-----BEGIN ").skip(1).map(block).collect()
 }
 
-/// In a `TRUSTED CERTIFICATE`, OpenSSL's own settings follow the certificate.
+/// Extracts the certificate from a block. In a `TRUSTED CERTIFICATE` block, OpenSSL's own settings
+/// follow the certificate.
 fn certificate(der: Vec<u8>) -> CertificateDer<'static> {
     let first = SliceReader::new(&der).and_then(|mut reader| AnyRef::decode(&mut reader)?.to_der());
     first.unwrap_or(der).into()
@@ -73,13 +74,15 @@ fn decrypt(der: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, String>
         let key = key.filter(|it| it.encryption_algorithm.pbes2().is_some()).ok_or(WEAK_CIPHER)?;
         key.decrypt(password).ok().map(|key| key.as_bytes().to_vec())
     };
-    // A wrong password gives valid padding once in 256 times.
+    // Check that the result is a key, because a wrong password gives valid padding once in 256
+    // times.
     let key = key.filter(|key| PrivateKeyInfoRef::try_from(&key[..]).is_ok());
     let key = key.ok_or("the private key cannot be decrypted: the password is wrong")?;
     Ok(PrivatePkcs8KeyDer::from(key).into())
 }
 
-/// `PBE-SHA1-3DES` (RFC 7292, appendix C), which guides for Java recommend.
+/// Decrypts a key that is encrypted with `PBE-SHA1-3DES` (RFC 7292, appendix C). Guides for Java
+/// recommend this scheme.
 fn decrypt_triple_des(encrypted: &EncryptedKey<'_>, password: &str) -> Option<Vec<u8>> {
     let Pkcs12PbeParams { salt, iterations } = encrypted.scheme.parameters.decode_as().ok()?;
     let derive = |kind, bytes| {
@@ -102,7 +105,8 @@ struct Scheme<'a> {
     parameters: AnyRef<'a>,
 }
 
-/// The limit on private keys per file, because each key is tried with each certificate.
+/// The maximum number of private keys per file. A limit is needed because each key is tried with
+/// each certificate.
 const KEYS_MAX: usize = 16;
 const WEAK_CIPHER: &str = "the private key is encrypted with a cipher other than AES and 3DES: \
      convert it with openssl pkcs8 -topk8 -v2 aes256";

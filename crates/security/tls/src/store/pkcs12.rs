@@ -1,7 +1,7 @@
 //! PKCS#12 files, as `keytool` and OpenSSL write them.
 //!
-//! As in Java, a certificate is trusted only if it has Java's trust attribute. OpenSSL can set that
-//! attribute from version 3.2 on (`-jdktrust anyExtendedKeyUsage`).
+//! As in Java, a certificate is trusted only if it has Java's trust attribute. OpenSSL 3.2 and
+//! later can set that attribute (`-jdktrust anyExtendedKeyUsage`).
 
 use super::{Contents, KeyEntry};
 use p12_keystore::{KeyStore, KeyStoreEntry, Pkcs12ImportPolicy};

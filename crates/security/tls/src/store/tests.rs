@@ -1,4 +1,5 @@
-//! Tests with stores of every format that `keytool` and OpenSSL created, and with corrupt stores.
+//! Tests that read stores of every format, and corrupt stores. The valid stores were created with
+//! `keytool` and OpenSSL.
 
 use super::{Contents, jks, pem, pkcs12, read};
 use base64::Engine;

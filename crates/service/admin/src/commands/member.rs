@@ -119,8 +119,8 @@ fn phase(status: &Status) -> &'static str {
     }
 }
 
-/// The member's ensemble status; `None` unless it has a quorum. As in ZooKeeper, a read-only server
-/// does not show its ensemble.
+/// The member's ensemble status; `None` unless the member is part of a quorum. As in ZooKeeper, a
+/// read-only server does not show its ensemble.
 fn ensemble_status(facts: &Facts) -> Option<&Status> {
     facts.status().filter(|_| facts.mode() != Some(Mode::ReadOnly))
 }

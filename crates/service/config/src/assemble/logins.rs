@@ -1,8 +1,8 @@
 //! Builds the SASL authentication settings, for clients and between servers.
 //!
 //! Users and their passwords are in the JAAS file named by `java.security.auth.login.config`. As in
-//! ZooKeeper, the server does not start if it cannot read the file, and runs without client SASL
-//! authentication if the file has no section for clients.
+//! ZooKeeper, the server does not start if it cannot read the file. If the file has no section for
+//! clients, the server runs without SASL authentication for clients.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -38,8 +38,8 @@ pub(super) fn logins(
 }
 
 fn read(settings: &mut Settings, outside: &Environment<'_>, setting: &Setting) -> Option<File> {
-    // Java also accepts a `file:` URL, and a leading `=` that makes this the only JAAS file. Strip
-    // both.
+    // Java accepts two prefixes: `file:`, as in a URL, and `=`, which makes this the only JAAS
+    // file. Strip both.
     let path = setting.entry.value.trim_start_matches('=');
     let path =
         path.strip_prefix("file:").map_or(path, |path| path.strip_prefix("//").unwrap_or(path));
@@ -129,8 +129,9 @@ fn reject(settings: &mut Settings, file: &File, at: &Section, wrong: String, all
     settings.errors.push(Error::Malformed { at, wrong, allowed: allowed.to_owned() });
 }
 
-/// Whether members authenticate to each other with SASL. Also checks the dependencies between the
-/// keys: a member that does not authenticate is rejected by members that require authentication.
+/// Whether members authenticate to each other with SASL. Also checks that the keys are consistent
+/// with each other, because members that require authentication would reject a member that does not
+/// authenticate.
 fn members_need_logins(settings: &mut Settings) -> bool {
     for (key, needed) in
         [(SERVER_KEY, ENABLE_KEY), (LEARNER_KEY, ENABLE_KEY), (SERVER_KEY, LEARNER_KEY)]

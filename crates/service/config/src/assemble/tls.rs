@@ -32,8 +32,8 @@ pub(super) fn tls(settings: &mut Settings, listen: Option<Listen>, has_others: b
     }
 }
 
-/// Reads the keys that exist both for clients and between servers. `reload` is the key that enables
-/// reloading of changed certificate files.
+/// Reads the keys that exist in two variants, one for client connections and one for connections
+/// between servers. `reload` is the key that enables reloading of changed certificate files.
 fn certificates(settings: &mut Settings, prefix: &str, reload: &str) -> Certificates {
     let key = |suffix: &str| format!("{prefix}{suffix}");
     let is_between_servers = prefix == "ssl.quorum.";
@@ -86,9 +86,9 @@ pub(super) fn store(settings: &Settings, name: &str) -> Option<Store> {
     })
 }
 
-/// Returns the enabled TLS versions. As in ZooKeeper, `enabledProtocols` lists them. Without that
-/// setting, an explicit `protocol` applies: for clients it is the only version (`ClientX509Util`),
-/// and between members it is the highest version (`SSLContextAndOptions`).
+/// Returns the enabled TLS versions. As in ZooKeeper, `enabledProtocols` lists them. If that key is
+/// not set but `protocol` is, `protocol` names the only version for clients (`ClientX509Util`), and
+/// the highest version between members (`SSLContextAndOptions`).
 pub(super) fn versions(settings: &mut Settings, prefix: &str) -> Vec<Version> {
     let name = format!("{prefix}enabledProtocols");
     let Some(listed) = list(settings, &name) else {

@@ -105,7 +105,8 @@ fn port(settings: &Settings, name: &str) -> Option<u16> {
 
 const ADMIN_SERVER: &str = "admin.enableServer";
 const PROMETHEUS: &str = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
-/// Providers that open no port. Their metrics are always available through `mntr`.
+/// The metrics providers that do not open a port. Their metrics are always available through
+/// `mntr`.
 const WITHOUT_PORT: [&str; 2] = [
     "org.apache.zookeeper.metrics.impl.DefaultMetricsProvider",
     "org.apache.zookeeper.metrics.impl.NullMetricsProvider",

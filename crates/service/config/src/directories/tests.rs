@@ -1,5 +1,5 @@
-//! Tests which directory is chosen, given the directories that ZooKeeper 3.8 used for the same
-//! file.
+//! Tests which directory Quorate chooses. The candidates are the directories that ZooKeeper 3.8
+//! used for the same configuration file.
 
 use expect_test::{Expect, expect};
 use proptest::prelude::*;
@@ -43,8 +43,8 @@ fn directory_with_the_database_is_chosen() {
     use Holds::{Database, MyId, Nothing};
     for folder in [WRITTEN, OF_ZOOKEEPER, IN_ASCII] {
         assert_eq!(chosen(FILE, &[(folder, Database)]), Path::new(folder));
-        // The directory with the literal name may exist too, because the start script creates it
-        // for a file of its own.
+        // The directory with the literal name may exist too, because the start script creates it to
+        // store one of the script's own files.
         let others = [(WRITTEN, Nothing), (OF_ZOOKEEPER, MyId), (folder, Database)];
         let others: Vec<_> = others.into_iter().rev().collect();
         assert_eq!(chosen(FILE, &others), Path::new(folder));

@@ -57,9 +57,9 @@ pub(super) fn engine(settings: &mut Settings, committed: &Membership) -> Engine 
     }
 }
 
-/// Returns the write quorum size. A size above the number of voters is normally an error. If a
-/// reconfiguration may have removed voters, the server starts anyway, and a write then needs all
-/// voters.
+/// Returns the write quorum size. A size above the number of voters is normally an error. But if
+/// the ensemble has been reconfigured, voters may have been removed. The server then starts with a
+/// warning, and a write needs all voters.
 fn write_quorum(settings: &mut Settings, committed: &Membership) -> Option<u16> {
     let wanted = settings.int_if_set("quorate.paxos.writeQuorum")?;
     let voters = committed.voters().count();
@@ -78,9 +78,9 @@ fn write_quorum(settings: &mut Settings, committed: &Membership) -> Option<u16> 
     None
 }
 
-/// Keys that apply only to ZAB, each with the reason that the warning gives for other engines. In a
-/// reason, `{}` is replaced by the engine's name. `syncLimit` is not listed, because every
-/// ensemble's file has it.
+/// Keys that apply only to ZAB. If another engine is used, such a key causes a warning with the
+/// reason listed here. In a reason, `{}` is replaced by the engine's name. `syncLimit` is not
+/// listed, because every ensemble's file has it.
 const OF_ZAB: &[(&str, &str)] = &[
     ("observerMasterPort", "with {} observers replicate from the leader"),
     ("fastleader.minNotificationInterval", ELECTIONS),

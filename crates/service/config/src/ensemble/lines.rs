@@ -74,7 +74,8 @@ pub(super) fn of_server(lines: &[Entry], id: i64) -> Option<&Entry> {
 /// Validates a single line. Returns the server if it is a server line.
 fn check(line: &Entry, rules: &Rules) -> Result<Option<Server>, String> {
     if !line.key.starts_with("server.") {
-        // A group or weight line alone does not form an ensemble, which is not an error here.
+        // A group or weight line is parsed on its own here, so do not require that it forms an
+        // ensemble.
         let rules = Rules { standalone: true, ..*rules };
         return match Membership::from_entries([(line.key.as_str(), line.value.as_str())], &rules) {
             Ok(_) | Err(MembershipError { problem: Problem::NoWeight(_), .. }) => Ok(None),

@@ -42,7 +42,7 @@ fn check_notifications(settings: &mut Settings) {
     }
 }
 
-/// Reads a timeout in ticks that is required in an ensemble's configuration file.
+/// Reads a timeout, given in ticks, that an ensemble's configuration file must set.
 fn ticks(
     settings: &mut Settings,
     file: Option<&Arc<str>>,

@@ -1,7 +1,8 @@
 //! Keys that define and tune ensembles.
 //!
 //! A key that would change how quorums are formed or how members communicate is refused if Quorate
-//! lacks the feature. A standalone server ignores ensemble tuning keys without a warning.
+//! lacks the feature. A standalone server ignores the keys that only tune an ensemble, and does not
+//! warn about them.
 
 use super::Disposition::{Honoured, Inert};
 use super::Fallback::{Derived, Is, Unset};

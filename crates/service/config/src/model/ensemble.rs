@@ -12,7 +12,7 @@ use wire::quorum::{Membership, PeerType, Rules, Server};
 /// The settings of a member of an ensemble.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Ensemble {
-    /// The engine that orders writes, with the settings that are Quorate extensions.
+    /// The engine that orders writes, and those of its settings that are Quorate extensions.
     pub engine: Engine,
     /// This server's id (`myid`). The committed configuration includes a server with this id.
     pub me: NodeId,
@@ -28,8 +28,8 @@ pub struct Ensemble {
     /// started without a file.
     pub files: Option<Files>,
     /// Whether the peer ports listen on all addresses of the machine, not just those in this
-    /// server's line (`quorumListenOnAllIPs`). Use it on a machine that is reached through an
-    /// address that is not its own.
+    /// server's line (`quorumListenOnAllIPs`). Use it if peers reach the machine through an address
+    /// that the machine does not have itself.
     pub listen_on_all_addresses: bool,
     /// Whether observers persist their state (`syncEnabled`, `observer.syncEnabled`). Otherwise
     /// they fetch it from the ensemble at each start, and write only configurations to disk.
@@ -38,10 +38,10 @@ pub struct Ensemble {
     /// connect to a follower, which takes load off the leader. If it is `None`, they connect to the
     /// leader.
     pub observer_port: Option<u16>,
-    /// The file in which an external arbiter (the oracle) records whether this server may continue
-    /// without the other voter of a two-voter ensemble (`oraclePath`). The file begins with `1` if
-    /// the server may continue. With `None` both voters are always required. The oracle must never
-    /// authorize both servers.
+    /// For an ensemble of two voters: the file in which an external arbiter (the oracle) records
+    /// whether this server may continue without the other voter (`oraclePath`). The file begins
+    /// with `1` if the server may continue. With `None` both voters are always required. The oracle
+    /// must never authorize both servers.
     pub oracle: Option<PathBuf>,
     /// Whether TCP keepalive is on for connections between members (`tcpKeepAlive`).
     pub tcp_keepalive: bool,
@@ -55,12 +55,13 @@ pub struct Ensemble {
     /// writes.
     pub leader_serves: bool,
     /// Whether a leader always sends a snapshot to a lagging member, however small the lag
-    /// (`forceSnapshotSync`). This is meant for tests and repairs: each restart of a member costs a
-    /// state transfer.
+    /// (`forceSnapshotSync`). This is meant only for tests and repairs, because each restart of a
+    /// member then costs a state transfer.
     pub force_snapshot: bool,
-    /// The maximum amount of on-disk log that a leader sends to a member instead of a snapshot, as
-    /// a fraction (0 to 1) of the snapshot size (`snapshotSizeFactor`). 0 means no limit. With
-    /// `None` the leader never sends log entries from disk.
+    /// The maximum amount of on-disk log that a leader sends to a lagging member; if the member
+    /// needs more, the leader sends a snapshot. The value is a fraction (0 to 1) of the snapshot
+    /// size (`snapshotSizeFactor`). 0 means no limit. With `None` the leader never sends log
+    /// entries from disk.
     pub log_per_snapshot: Option<f64>,
     /// The maximum number of concurrent snapshot transfers (`leader.maxConcurrentSnapSyncs`). Only
     /// observers are made to wait, because followers may be needed for a quorum.
@@ -89,8 +90,8 @@ impl Ensemble {
         !self.observers_keep && self.role() == PeerType::Observer
     }
 
-    /// Whether this server is a voter in the committed configuration, which may not include it at
-    /// all.
+    /// Whether this server is a voter in the committed configuration; false if that configuration
+    /// does not include this server.
     #[must_use]
     pub fn votes(&self) -> bool {
         self.committed.is_voter(self.me.0.cast_signed())
@@ -103,16 +104,17 @@ impl Ensemble {
     }
 }
 
-/// The engine of an ensemble, with the settings that are Quorate extensions.
+/// The engine of an ensemble, and those of its settings that are Quorate extensions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Engine {
     /// The protocol. It must be the same on all members.
     pub kind: EngineKind,
-    /// The cluster name (`quorate.cluster`). All engines except ZAB reject members and data of a
-    /// cluster with a different name, so an address that points to the wrong cluster does no harm.
+    /// The cluster name (`quorate.cluster`). All engines except ZAB reject members and data that
+    /// belong to a cluster with a different name. An address that points to the wrong cluster
+    /// therefore does no harm.
     pub cluster: String,
     /// Whether this server stays out of the ensemble until `reconfig` adds it (`quorate.join`). Set
-    /// it on a server that joins a running ensemble, with any engine except ZAB.
+    /// this on a server that joins a running ensemble, unless the engine is ZAB.
     pub joins: bool,
     /// The maximum clock drift between members, in percent (`quorate.leaseDriftPercent`). If set,
     /// the leader serves linearizable reads under its lease. With `None` such reads cost a round of
@@ -156,13 +158,13 @@ pub struct Times {
     /// long enough to transfer the largest state, or the member times out every time and never
     /// joins. With Raft it limits how long a state transfer may stall.
     pub init_ticks: u32,
-    /// The number of ticks without a message after which a ZAB leader and a member that has joined
-    /// it disconnect from each other (`syncLimit`). It is at least 1, and must be longer than any
-    /// pause of a healthy process or disk.
+    /// A ZAB leader and a member that has joined it disconnect after this many ticks without a
+    /// message (`syncLimit`). The value is at least 1, and must be longer than any pause of a
+    /// healthy process or disk.
     pub sync_ticks: u32,
-    /// How long a new ZAB leader keeps waiting for a quorum once one of the voters that elected it
-    /// has started another election (`leader.maxTimeToWaitForEpoch`). With `None` the normal
-    /// timeout for gathering a quorum applies.
+    /// How long a new ZAB leader keeps waiting for a quorum after a member that voted for it has
+    /// started another election (`leader.maxTimeToWaitForEpoch`). With `None` the normal timeout
+    /// for gathering a quorum applies.
     pub disloyal_wait: Option<Duration>,
     /// The maximum delay before a member retries connecting to its leader
     /// (`leaderConnectDelayDuringRetryMs`).

@@ -46,7 +46,7 @@ pub struct MemberLogins {
     /// Whether peers must authenticate (`quorum.auth.serverRequireSasl`).
     pub required: bool,
     /// How this member authenticates to its peers (`quorum.auth.learner.saslLoginContext`); `None`
-    /// if it does not (`quorum.auth.learnerRequireSasl`).
+    /// if it does not authenticate (`quorum.auth.learnerRequireSasl`).
     pub own: Option<OwnLogin>,
 }
 

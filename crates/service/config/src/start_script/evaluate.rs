@@ -1,9 +1,9 @@
 //! Evaluates the assignments of a script and tracks which values are unknown.
 //!
 //! A value that only a shell could compute is unknown, and so is every value derived from it. A
-//! conditional assignment (inside `if`, after `&&`) does not change a variable that holds JVM
-//! flags. A warning is issued if `-D` flags could be lost this way, but not for options that only
-//! tune a JVM.
+//! conditional assignment (inside `if`, after `&&`) to a variable that holds JVM flags is skipped.
+//! In both cases, a warning is issued if `-D` flags could be lost. Options that only tune a JVM
+//! cause no warning.
 //!
 //! Limits: a value has at most [`VALUE_MAX_BYTES`], and at most [`COPIED_MAX_BYTES`] are copied
 //! between values.
@@ -209,7 +209,7 @@ impl<'a> Shell<'a> {
         (self.copies_left > 0).then(|| value.clone())
     }
 
-    /// Warns about flags that are skipped because they are partly unknown.
+    /// Warns about flags that are skipped because part of their text is unknown.
     fn warn_of_unknown(&mut self, name: &str, pieces: &[Piece]) {
         for word in flags::split(pieces).into_iter().filter(|word| !word.is_whole) {
             if could_set_a_property(&word) {
@@ -292,9 +292,9 @@ fn known(pieces: &[Piece]) -> Vec<Piece> {
 
 /// The maximum size of a variable's value; real values have a few hundred bytes.
 const VALUE_MAX_BYTES: usize = 64 * 1024;
-/// The maximum number of bytes copied between variables, including memory overhead. Beyond the
-/// limit, values are unknown. Without this limit a short script could double a value many times.
-/// Real scripts need a few KiB.
+/// The maximum number of bytes copied between variables, including memory overhead. Once the limit
+/// is reached, copied values count as unknown. Without this limit a short script could double a
+/// value many times. Real scripts need a few KiB.
 const COPIED_MAX_BYTES: usize = 1024 * 1024;
 /// The memory overhead of a piece, excluding its text.
 const PIECE_BYTES: usize = size_of::<Piece>();

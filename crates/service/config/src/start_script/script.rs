@@ -1,4 +1,5 @@
-//! Splits a shell script into commands, recording their words and whether they run unconditionally.
+//! Splits a shell script into commands. For each command, it records the words and whether the
+//! command runs unconditionally.
 //!
 //! The parser covers only the grammar that assignments need. Quotes, comments and line
 //! continuations are handled as in a shell. `$NAME`, `${NAME}` and `${NAME:-text}` are variables;
@@ -32,8 +33,8 @@ pub(super) struct Command {
     pub(super) brackets: i32,
 }
 
-/// Returns the commands of a script, and the line at which parsing stopped if it did not reach the
-/// end.
+/// Returns the commands of a script. If parsing stopped before the end, also returns the line at
+/// which it stopped.
 pub(super) fn commands(text: &str) -> (Vec<Command>, Option<u32>) {
     let mut reader = Reader { rest: text, line: 1 };
     let (mut commands, mut command) = (Vec::new(), Command::default());

@@ -3,8 +3,8 @@
 use super::*;
 use crate::keys::Key;
 
-/// Returns a valid sample value for the key. It is neither the default nor a value that is accepted
-/// without a warning although the key is not implemented.
+/// Returns a valid sample value for the key. The sample differs from the default. It also differs
+/// from the key's `unless` value, which causes no warning even if the key is unimplemented.
 fn sample(key: &Key) -> String {
     let text = match key.kind {
         Kind::Text if key.name == "authProvider.*" => SASL_PROVIDER,

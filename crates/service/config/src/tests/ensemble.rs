@@ -1,4 +1,5 @@
-//! Tests when server lines form an ensemble, which settings it gets, and what is refused.
+//! Tests which server lines form an ensemble, which settings the ensemble gets, and what is
+//! refused.
 
 use sorted::SortedMap;
 use std::path::PathBuf;

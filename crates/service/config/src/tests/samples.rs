@@ -1,5 +1,5 @@
-//! Tests realistic files (`testdata/zoo-cfg`). A file that ZooKeeper accepts must be accepted, with
-//! a warning wherever a setting is lost.
+//! Tests realistic files (`testdata/zoo-cfg`). Quorate must accept every file that ZooKeeper
+//! accepts, and must warn about each setting in the file that it does not honour.
 
 use std::path::PathBuf;
 

@@ -48,7 +48,7 @@ types! {
         Unavailable,
     }
 
-    /// How the console was started. Without a required access token, all other fields are empty.
+    /// How the console was started. If `needsToken` is true, all other fields are empty.
     #[derive(Default, Serialize)]
     struct About {
         /// Whether the page must ask for an access token first.
@@ -57,7 +57,8 @@ types! {
         allows_writes: bool,
         /// The connect string. Without one there are no ensemble, tree, session and lock views.
         servers: Option<String>,
-        /// The agents' URLs. Calls name an agent by its index. Without one there is no registry view.
+        /// The agents' URLs. Calls name an agent by its index. If the list is empty, there is no
+        /// registry view.
         agents: Vec<String>,
         /// The transaction server's URL. Without one there is no transaction view.
         tx: Option<String>,

@@ -13,7 +13,7 @@ types! {
         summary: String,
         /// Why there is no quorum, and anything else that needs attention.
         problems: Vec<String>,
-        /// How to give the console more data.
+        /// Advice on settings that would let the console show more data.
         hints: Vec<String>,
         members: Vec<Member>,
         /// Newest first.
@@ -35,7 +35,8 @@ types! {
     /// A server. A value is `null` if the server does not report it.
     #[derive(Default, Serialize)]
     struct Member {
-        /// Its entry in `--server`. `null` for a member that is missing there, and so is not polled.
+        /// The member's entry in `--server`; `null` if it is not listed there. An unlisted member
+        /// is not polled.
         address: Option<String>,
         /// Its `myid`.
         id: Option<String>,
@@ -44,7 +45,7 @@ types! {
         detail: Option<String>,
         /// When it last responded.
         seen_at: Option<u64>,
-        /// Whether the last poll failed, so that the values below are from `seenAt`.
+        /// Whether the last poll failed. If so, the values below date from `seenAt`.
         is_stale: bool,
         /// Whether the ensemble keeps accepting writes while this member restarts; `null` if unknown.
         may_restart: Option<bool>,
@@ -55,7 +56,8 @@ types! {
         zxid: Option<String>,
         /// The number of transactions by which it is behind the leader.
         lag: Option<u64>,
-        /// The mean latency of requests since the previous poll. For ZooKeeper: since its start.
+        /// The mean request latency since the previous poll. A ZooKeeper server reports the mean
+        /// since it started.
         latency_ms: Option<f64>,
         connections: Option<u64>,
         outstanding: Option<u64>,
@@ -105,7 +107,8 @@ types! {
         /// The new leader's id or address.
         leader: String,
         cause: String,
-        /// The time without service, if a member that served before reports it.
+        /// How long the service was unavailable. Only a member that was serving before the election
+        /// can report this.
         unavailable_ms: Option<u64>,
     }
 }

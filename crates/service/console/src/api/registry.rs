@@ -1,4 +1,5 @@
-//! The JSON of the registry view. It shows what one agent knows; in a partition, agents differ.
+//! The JSON of the registry view. The view shows the state of one agent; during a network
+//! partition, other agents may have a different state.
 
 use super::tree::Value;
 use serde::{Deserialize, Serialize};
@@ -23,13 +24,13 @@ types! {
         services: Vec<ServiceSummary>,
     }
 
-    /// The numbers of a service's instances.
+    /// A service with its instance counts.
     #[derive(Serialize, Deserialize)]
     struct ServiceSummary {
         name: String,
         tags: Vec<String>,
         instances: usize,
-        /// Those that clients get.
+        /// The number of instances that are offered to clients.
         offered: usize,
         passing: usize,
         warning: usize,
@@ -66,8 +67,8 @@ types! {
         weights: Weights,
         overrides: Overrides,
         is_in_maintenance: bool,
-        /// The index of the agent on the instance's host, which `setMaintenance` needs; `null` if the
-        /// console was not started with that agent.
+        /// The index of the agent that runs on the instance's host; `null` if the console was not
+        /// started with that agent. `setMaintenance` needs this index.
         own_agent: Option<usize>,
     }
 
@@ -106,7 +107,7 @@ types! {
         warning: u16,
     }
 
-    /// The overrides on a service or an instance. More than one is a conflict.
+    /// The overrides on a service or an instance. More than one override means a conflict.
     #[derive(Default, Serialize)]
     struct Overrides {
         all: Vec<Override>,
@@ -217,7 +218,7 @@ types! {
         context: String,
     }
 
-    /// Writes or deletes a key, if it still has this index.
+    /// Writes or deletes a key, if its modify index is still `modifyIndex`.
     #[derive(Deserialize)]
     struct SetKey {
         agent: usize,

@@ -10,13 +10,13 @@ types! {
         offset: usize,
     }
 
-    /// The sessions, those with the most ephemeral znodes first.
+    /// The sessions, sorted by their number of ephemeral znodes, highest first.
     #[derive(Serialize)]
     struct Sessions {
         sessions: Vec<Session>,
         /// The number of sessions that match the filter.
         total: usize,
-        /// What is missing, and how to get it.
+        /// Messages that say which data is missing, and how to get it.
         hints: Vec<String>,
     }
 
@@ -60,10 +60,11 @@ types! {
         kind: String,
     }
 
-    /// The parents of ephemeral sequential znodes, those with the most contenders first.
+    /// The parents of ephemeral sequential znodes, sorted by their number of contenders, highest
+    /// first.
     #[derive(Serialize)]
     struct Locks {
-        /// Each has only its holders and its first waiter.
+        /// Each lock lists only its holders and its first waiter.
         locks: Vec<Lock>,
         total: usize,
         hints: Vec<String>,
@@ -80,7 +81,7 @@ types! {
         contenders: Vec<Contender>,
     }
 
-    /// The recipe that the contenders' names show.
+    /// The client recipe, as inferred from the names of the contenders' znodes.
     #[derive(Copy, Eq, Serialize)]
     enum LockKind {
         Lock,
@@ -104,7 +105,7 @@ types! {
         since: i64,
         session: String,
         client: Option<String>,
-        /// The start of the znode's data, in which clients name themselves.
+        /// The first bytes of the znode's data, where clients store their own name.
         label: String,
     }
 }

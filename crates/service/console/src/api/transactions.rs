@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 types! {
-    /// Everything that needs time or an operator.
+    /// The transactions that are in doubt: each will either finish later or needs an operator.
     #[derive(Serialize)]
     struct InDoubt {
         /// Oldest first.
@@ -23,9 +23,9 @@ types! {
         /// The statements that wait for its locks.
         blocked: Vec<Blocked>,
         steps: Vec<Step>,
-        /// The report of a conflict between its outcome and a database.
+        /// A report that a database contradicts the transaction's outcome.
         report: Option<String>,
-        /// What `resolve` accepts for it.
+        /// The resolutions that `resolve` accepts for this transaction.
         resolutions: Vec<Resolution>,
     }
 
@@ -74,7 +74,8 @@ types! {
     /// The arguments of `quorate tx resolve`.
     #[derive(Copy, Eq, Serialize, Deserialize)]
     enum Resolution {
-        /// Commits its prepared branches. If a branch was never prepared, the others commit alone.
+        /// Commits the transaction's prepared branches. If one branch was never prepared, the other
+        /// branches commit without it.
         Commit,
         /// Rolls back its prepared branches.
         Abort,

@@ -37,7 +37,7 @@ types! {
     /// The data of a znode or key.
     #[derive(Serialize, Deserialize)]
     struct Value {
-        /// The text, or with the format `binary` the bytes in Base64.
+        /// The text, or the bytes in Base64 if the format is `binary`.
         content: String,
         format: Format,
         /// Whether the stored bytes are `content` compressed with gzip.
@@ -68,7 +68,7 @@ types! {
         path: String,
         /// The previous page's `next`.
         after: Option<String>,
-        /// Lists only names that contain this text, in any case.
+        /// Lists only names that contain this text, ignoring case.
         filter: String,
     }
 
@@ -100,12 +100,13 @@ types! {
         znodes: u64,
     }
 
-    /// The children with the most descendants. Counting loads the server, so the page must not poll it.
+    /// The children with the most descendants. Counting puts load on the server, so the page must
+    /// not poll this result.
     #[derive(Serialize)]
     struct Largest {
         /// At most 50, largest first.
         subtrees: Vec<Subtree>,
-        /// Whether all children were counted within the time limit, and could be read.
+        /// Whether every child could be read and was counted within the time limit.
         is_complete: bool,
     }
 
@@ -116,11 +117,11 @@ types! {
         znodes: u64,
     }
 
-    /// Starts or continues a search. A call works for about half a second.
+    /// Starts or continues a search. Each call searches for about half a second.
     #[derive(Deserialize)]
     struct Search {
         path: String,
-        /// The text to find, in any case.
+        /// The text to find, ignoring case.
         text: String,
         in_names: bool,
         in_values: bool,
@@ -173,7 +174,8 @@ types! {
         created: u64,
         changed: u64,
         unchanged: u64,
-        /// The number of existing znodes with another value, which stay because `overwrite` is off.
+        /// The number of existing znodes whose value differs but is kept, because `overwrite` is
+        /// off.
         kept: u64,
     }
 
@@ -209,12 +211,13 @@ types! {
         aversion: i32,
     }
 
-    /// Deletes a subtree for up to two seconds. The page repeats the call until nothing remains.
+    /// Deletes znodes of a subtree; one call runs for up to two seconds. The page repeats the call
+    /// until nothing remains.
     #[derive(Deserialize)]
     struct Delete {
         path: String,
-        /// The number of znodes that the user has confirmed, less those deleted since. The call fails
-        /// with a conflict if the subtree is larger.
+        /// The number of znodes that the user agreed to delete, minus those deleted by earlier
+        /// calls. The call fails with a conflict if the subtree is larger.
         znodes: u64,
     }
 

@@ -1,4 +1,4 @@
-//! Asks one member for its status: with `qsts`, or else with the words that ZooKeeper has.
+//! Asks one member for its status with `qsts`, or else with ZooKeeper's own four-letter words.
 
 use crate::api::ensemble::Role;
 use crate::servers::{Answer, Server};
@@ -13,9 +13,10 @@ pub(crate) struct Report {
     pub(crate) status: MemberStatus,
     /// Whether the status is from `qsts`.
     pub(crate) is_native: bool,
-    /// The mean since the server's start, from `srvr`.
+    /// The mean request latency since the server started, from `srvr`.
     pub(crate) mean_latency_ms: Option<f64>,
-    /// The words that would give more data, but are missing from the whitelist.
+    /// The four-letter words that would give more data, but are missing from the server's
+    /// whitelist.
     pub(crate) refused: Vec<&'static str>,
 }
 
@@ -38,7 +39,8 @@ impl Report {
     /// The number of transactions up to the leader's zxid that the member has not applied.
     pub(crate) fn lag_behind(&self, head: Zxid) -> Option<u64> {
         let own = self.zxid()?;
-        // A member that serves has all earlier epochs, but its zxid changes only with a write.
+        // A member that is serving has applied all transactions of earlier epochs. Its zxid may
+        // still be from an earlier epoch, because the zxid changes only with a write.
         let has_earlier_epochs = matches!(self.role(), Role::Follower | Role::Observer);
         match own.epoch().cmp(&head.epoch()) {
             Ordering::Equal => Some(head.counter().saturating_sub(own.counter()).into()),
@@ -64,8 +66,10 @@ pub(super) async fn probe(server: &Server, before: Option<Report>) -> Result<Rep
 
 async fn ask(server: &Server, before: Report) -> io::Result<Report> {
     let mut report = Report::default();
-    // ZooKeeper logs a warning for an unknown word, so only a Quorate server gets `qsts`. A server
-    // that does not serve hides its version; it gets the word unless it is known as ZooKeeper.
+    // Avoid sending `qsts` to ZooKeeper, which logs a warning for an unknown word. The version in
+    // `srvr` shows whether the server is Quorate. A server that is not serving does not report its
+    // version. The console sends `qsts` to such a server, unless an earlier poll identified it as
+    // ZooKeeper.
     let srvr = if before.is_native { None } else { Some(server.ask(Word::Srvr, &[]).await?) };
     match &srvr {
         Some(Answer::Text(text)) if text.contains("\nMode: ") => read_srvr(text, &mut report),
@@ -86,7 +90,8 @@ async fn ask(server: &Server, before: Report) -> io::Result<Report> {
             Answer::NotServing | Answer::UnknownWord => {}
         }
     }
-    // Without a quorum `conf` is refused, just when the id and the voters matter most.
+    // Keep the id and the voters from the previous poll. They matter most when there is no quorum,
+    // but the server then refuses `conf`.
     (report.status.id, report.status.membership) = (before.status.id, before.status.membership);
     if report.status.role.is_none() {
         return Ok(report);

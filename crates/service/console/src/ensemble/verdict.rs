@@ -1,7 +1,7 @@
 //! Answers "is the ensemble healthy, and may I restart this member now?" from the last poll.
 //!
-//! The advice errs on the safe side. A voter counts as in sync only if no evidence says otherwise,
-//! and a member that the console cannot reach never counts.
+//! The advice errs on the safe side. A voter counts as in sync only if no evidence says otherwise.
+//! A member that the console cannot reach never counts as in sync.
 
 mod roster;
 #[cfg(test)]
@@ -53,7 +53,7 @@ fn row(polled: &Polled) -> Member {
     };
     let Some((seen_at, report @ Report { status, .. })) = &polled.last else { return base };
     let sample = polled.samples.back().filter(|sample| sample.at == *seen_at);
-    // Without a quorum, only `qsts` has numbers.
+    // A member without a quorum reports its counters only through `qsts`.
     let known = |number| (report.is_native || status.role.is_some()).then_some(number);
     Member {
         seen_at: Some(*seen_at),
@@ -82,7 +82,7 @@ fn short_version(version: &str) -> String {
     }
 }
 
-/// Why a member that responds does not serve or vote.
+/// The reason why a reachable member does not serve or vote.
 fn detail(report: &Report) -> Option<String> {
     let (status, mut parts) = (&report.status, Vec::new());
     if matches!(report.role(), Role::NotServing | Role::ReadOnly) {
@@ -158,7 +158,7 @@ fn summary(members: &[Member], roster: &Roster, problems: &[String]) -> (Health,
     }
 }
 
-/// Evidence that the addresses are not one ensemble.
+/// Returns evidence that the polled addresses do not belong to a single ensemble.
 fn conflicts(state: &State) -> Vec<String> {
     let with_role = |role| state.members.iter().filter(move |it| it.role() == role);
     let identity = |it: &Polled| it.fresh()?.status.identity.clone();
@@ -231,7 +231,8 @@ fn list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
 }
 
 const CONFLICT: &str = "The members contradict each other.";
-/// The members are polled a few milliseconds apart, so a busy follower always seems to lag a little.
+/// The lag that is still considered normal. The members are polled a few milliseconds apart, so a
+/// busy follower always seems to lag a little.
 const LAG_MAX: u64 = 20_000;
 /// A log file grows in steps of 64 MiB, and a snapshot needs room too.
 const FREE_BYTES_MIN: u64 = 512 << 20;

@@ -33,7 +33,8 @@ pub(crate) async fn key(user: &User<'_>, wanted: Named) -> Result<Key> {
     })
 }
 
-/// Uses a transaction, because that carries binary values as text.
+/// Writes or deletes a key through the transaction endpoint, which accepts binary values as Base64
+/// text.
 pub(crate) async fn set_key(user: &User<'_>, wanted: SetKey) -> Result<Nothing> {
     let number =
         |text: &str| text.parse::<u64>().map_err(|_| invalid(format!("{text:?} is no number")));

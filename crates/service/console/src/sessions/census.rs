@@ -1,5 +1,6 @@
-//! Collects all sessions with `cons` and `dump`. These words are costly, so all users share a
-//! result for some seconds, and the console sends them only while a user looks at sessions.
+//! Takes a census (a list of all sessions) with the four-letter words `cons` and `dump`. Both are
+//! expensive, so all users share one result for a few seconds, and the console sends the words only
+//! while a user is viewing sessions.
 
 use crate::access::User;
 use crate::api::ensemble::Role;
@@ -13,7 +14,7 @@ use sorted::SortedMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// The last census. The lock is held during a refresh, so that only one runs.
+/// The last census. The lock is held during a refresh, so that only one refresh runs at a time.
 #[derive(Default)]
 pub(crate) struct Cache(tokio::sync::Mutex<Option<(Instant, Arc<Census>)>>);
 
@@ -44,7 +45,8 @@ impl Census {
             ensemble::poll(console).await;
         }
         let reports = console.monitor.reports();
-        // Every member knows all ephemeral znodes. The leader has the most other work.
+        // Every member knows all ephemeral znodes, so avoid sending `dump` to the leader, which is
+        // the busiest.
         let serving = reports.iter().filter(|(_, report)| report.role() != Role::NotServing);
         let dumper = serving.min_by_key(|(_, report)| report.role() == Role::Leader);
         let is_large = dumper.is_some_and(|(_, it)| it.status.ephemerals > Some(DUMP_MAX));
@@ -88,8 +90,9 @@ impl Census {
         census
     }
 
-    /// Listing an entry occupies a server for some microseconds. This keeps that time far below
-    /// one percent, where it would raise the 99th percentile of the latency.
+    /// How long the census is reused. A server needs a few microseconds to list each entry, so the
+    /// lifetime grows with the number of entries. This keeps listings far below one percent of the
+    /// server's time. At one percent, they would raise the server's 99th percentile latency.
     fn lifetime(&self) -> Duration {
         let entries = self.sessions.len() + self.ephemerals.values().map(Vec::len).sum::<usize>();
         LIFETIME_MIN.max(LIFETIME_PER_ENTRY * u32::try_from(entries).unwrap_or(u32::MAX))
@@ -163,7 +166,8 @@ pub(crate) fn parse_words(text: &str) {
 
 const LIFETIME_MIN: Duration = Duration::from_secs(5);
 const LIFETIME_PER_ENTRY: Duration = Duration::from_micros(1_500);
-/// The largest number of ephemeral znodes or watches that the console lets a server list.
+/// The console asks a server to list its ephemeral znodes or watches only if there are at most this
+/// many.
 pub(super) const DUMP_MAX: u64 = 200_000;
 
 #[cfg(test)]

@@ -37,7 +37,7 @@ pub(crate) async fn locks(user: &User<'_>, Filter { text, offset }: Filter) -> R
     }
     let mut descriptions = Vec::new();
     for (listing, path, mut names) in listings {
-        // The census is too old to tell who holds a lock now.
+        // Prefer a fresh listing, because the census is too old to tell who holds a lock now.
         if let Some(listing) = listing {
             match listing.await {
                 Err(Error::NoAuth | Error::NoNode) => names.clear(),
@@ -55,7 +55,7 @@ pub(crate) async fn locks(user: &User<'_>, Filter { text, offset }: Filter) -> R
     Ok(Locks { locks, total, hints: census.hints.clone() })
 }
 
-/// Reads the queue from the tree, so it needs no four-letter word.
+/// Reads the lock's queue from the tree, without using a four-letter word.
 pub(crate) async fn lock(user: &User<'_>, AtPath { path }: AtPath) -> Result<Lock> {
     let (client, census) = (user.client().await?, Cache::get(user).await?);
     let (_, stat) = client.acl(&path).await.map_err(at(&path))?;
@@ -69,7 +69,8 @@ pub(crate) async fn lock(user: &User<'_>, AtPath { path }: AtPath) -> Result<Loc
     describe(&client, &census, path, names, |_| ROWS).await
 }
 
-/// Sends its requests at once. `shown` maps the number of holders to the number of contenders.
+/// Describes a lock and its contenders. The requests are sent immediately, before the future is
+/// polled. `shown` takes the number of holders and returns how many contenders to list.
 fn describe<'a>(
     client: &Client,
     census: &'a Census,
@@ -87,7 +88,8 @@ fn describe<'a>(
         let mut contenders = Vec::new();
         for (place, (name, call)) in names.into_iter().zip(calls).enumerate() {
             let (data, stat) = match call.await {
-                // A holder that is unreadable or has just left must not make a waiter the holder.
+                // Skip a contender that is unreadable or has just left. The others keep their
+                // places, so a waiter is not shown as the holder.
                 Err(Error::NoNode | Error::NoAuth) => continue,
                 result => result.map_err(at(&path))?,
             };
@@ -105,7 +107,8 @@ fn describe<'a>(
     }
 }
 
-/// The marks are those of Curator and kazoo, which Quorate's recipes use too.
+/// Infers the recipe from substrings of the names. Curator, kazoo and Quorate's recipes use these
+/// substrings.
 fn kind(names: &[String]) -> LockKind {
     let has = |mark: &str| names.iter().any(|name| name.contains(mark));
     match () {
@@ -123,7 +126,8 @@ fn sequence(name: &str) -> Option<i32> {
     split_sequential(name).map(|(_, number)| number)
 }
 
-/// The list of locks reads a queue from the tree if its parent has at most this many children.
+/// When it lists all locks, the console rereads a lock's queue from the tree only if the lock has
+/// at most this many children.
 const REREAD_MAX: i32 = 20_000;
 const CONTENDERS_MAX: i32 = 100_000;
 const LABEL_BYTES: usize = 200;

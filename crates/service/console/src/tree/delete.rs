@@ -1,4 +1,4 @@
-//! Deletes a subtree in steps, and never more znodes than the user has confirmed.
+//! Deletes a subtree in steps. It never deletes more znodes than the user has confirmed.
 
 use super::listing::BATCH;
 use super::{Listing, join};
@@ -41,7 +41,8 @@ struct Deletion {
 impl Deletion {
     /// Returns whether nothing remains.
     async fn run(&mut self, top: String) -> Result<bool> {
-        // The last path is the deepest. All but the first are known to have had children.
+        // A stack of znodes that could not be deleted yet because they had children. The last one
+        // is the deepest.
         let mut parents = self.remove(&[top]).await?;
         while let Some(parent) = parents.last().cloned() {
             let children = self.client.exists(&parent).await.map_err(at(&parent))?;
@@ -64,7 +65,8 @@ impl Deletion {
         Ok(true)
     }
 
-    /// Deletes those of the znodes that have no children, and returns the others.
+    /// Deletes each znode in `paths` that has no children, and returns the znodes that do have
+    /// children.
     async fn remove(&mut self, paths: &[String]) -> Result<Vec<String>> {
         if self.deleted + paths.len() as u64 > self.confirmed {
             return Err(FailureKind::Conflict.because("a client is creating znodes in the subtree"));

@@ -1,7 +1,8 @@
-//! Lists children without harming the server.
+//! Lists children without overloading the server.
 //!
-//! A small parent is listed whole and sorted. A large one is listed in [pages](Page), which only
-//! Quorate servers offer. From other servers the console fetches at most [`WHOLE_MAX`] names.
+//! The children of a small parent are listed all at once, and sorted. The children of a large
+//! parent are listed in [pages](Page), which only Quorate servers offer. From other servers the
+//! console fetches at most [`WHOLE_MAX`] names.
 
 use super::{existing, join};
 use crate::access::User;
@@ -18,10 +19,10 @@ pub(crate) struct Listing {
     pub(crate) parent: String,
     /// The number of children when the listing began.
     total: i32,
-    /// The last names that were listed. If the very last is deleted, an earlier one locates the
-    /// next page.
+    /// The most recently listed names. The next page starts after the last of them that still
+    /// exists.
     recent: Vec<String>,
-    /// Whether the first batch had all names, sorted.
+    /// Whether all names were fetched in a single batch, and sorted.
     is_sorted: bool,
     pub(crate) is_done: bool,
 }
@@ -80,8 +81,9 @@ fn last(names: &[String]) -> &[String] {
     &names[names.len().saturating_sub(RECENT)..]
 }
 
-/// A position is the last name in a sorted listing. In an unsorted one it is the recent names, each
-/// after a slash.
+/// Returns a page of children. In a sorted listing, the cursor (`after` and `next`) is the last
+/// name on the page. In an unsorted listing, the cursor consists of the most recently listed names,
+/// each preceded by a slash.
 pub(crate) async fn children(user: &User<'_>, wanted: ListChildren) -> Result<Children> {
     let ListChildren { path, after, filter } = wanted;
     let (client, filter, began) = (user.client().await?, filter.to_lowercase(), Instant::now());
@@ -135,7 +137,8 @@ async fn describe(client: &Client, parent: &str, names: Vec<String>) -> Result<V
     Ok(children)
 }
 
-/// Counts one subtree at a time, because a server visits all of its znodes for that.
+/// Finds the largest subtrees. It counts them one at a time, because a server visits every znode of
+/// a subtree to count it.
 pub(crate) async fn largest(user: &User<'_>, AtPath { path }: AtPath) -> Result<Largest> {
     let (client, began) = (user.client().await?, Instant::now());
     let mut listing = Listing::new(&path, existing(&client, &path).await?.num_children);
@@ -148,7 +151,7 @@ pub(crate) async fn largest(user: &User<'_>, AtPath { path }: AtPath) -> Result<
             }
         }
     }
-    // If the time runs out, the children that are most likely large have been counted.
+    // Count the subtrees that are likely to be large first, in case the time runs out.
     children.stable_sort_by_key(|child| std::cmp::Reverse(child.num_children));
     let mut subtrees = Vec::new();
     for child in children {
@@ -171,7 +174,7 @@ pub(crate) async fn largest(user: &User<'_>, AtPath { path }: AtPath) -> Result<
 
 /// The number of children that the page shows at once.
 const PAGE: usize = 200;
-/// The number of names per request, and of requests in flight.
+/// The number of names per request, and also the number of requests in flight.
 pub(super) const BATCH: usize = 1_000;
 const RECENT: usize = 16;
 const LARGEST: usize = 50;

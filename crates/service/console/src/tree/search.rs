@@ -1,4 +1,4 @@
-//! Searches names and values, a short step for each call of the page.
+//! Searches names and values. Each call from the web page continues the search for a short time.
 
 use super::existing;
 use super::walk::{Visit, Walk};
@@ -17,14 +17,14 @@ pub(crate) struct Searches(Mutex<VecDeque<Paused>>);
 
 struct Paused {
     id: String,
-    /// The walk has this login's session.
+    /// The login whose session the walk uses.
     login: Option<String>,
     since: Instant,
     walk: Walk,
 }
 
 impl Searches {
-    /// Forgets abandoned searches, which keep their sessions open.
+    /// Drops abandoned searches, which would otherwise keep their sessions open.
     pub(crate) fn expire(&self) {
         lock(&self.0).retain(|paused| paused.since.elapsed() < PAUSE_MAX);
     }

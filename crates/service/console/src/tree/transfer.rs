@@ -17,8 +17,8 @@ use sorted::SortedMap;
 #[serde(deny_unknown_fields)]
 pub(crate) struct File {
     format: String,
-    /// The znodes by their paths below the top, whose own path is empty. In this order a parent
-    /// precedes its children.
+    /// The znodes, keyed by their path relative to the subtree's root. The root's key is empty. In
+    /// key order, a parent precedes its children.
     znodes: SortedMap<String, Entry>,
 }
 
@@ -70,7 +70,8 @@ pub(crate) async fn copy(user: &User<'_>, CopyTree { from, to }: CopyTree) -> Re
     apply(user, writes).await.map(|()| counts)
 }
 
-/// Returns the subtree and the number of its ephemeral znodes. Fails rather than omit anything else.
+/// Returns the subtree without its ephemeral znodes, and the number of ephemeral znodes omitted.
+/// Fails if any other znode cannot be read.
 async fn read(user: &User<'_>, top: &str) -> Result<(File, u64)> {
     let (client, chroot) = (user.client().await?, &user.servers()?.connect.chroot);
     if client.descendant_count(top).await.map_err(at(top))? >= ZNODES_MAX as u64 {
@@ -132,7 +133,8 @@ pub(crate) fn parse_file(text: &str) -> Result<File> {
     Ok(file)
 }
 
-/// Checks the whole file, so that a mistake in it changes nothing.
+/// Plans the writes of an import. The whole file is checked first, so that an invalid file changes
+/// nothing.
 async fn plan(
     user: &User<'_>,
     top: &str,

@@ -1,4 +1,4 @@
-//! Reads a subtree in batches, with memory that does not grow with its size.
+//! Reads a subtree in batches. Memory use does not grow with the size of the subtree.
 
 use super::{Listing, join};
 use crate::api::access::{Failure, FailureKind};
@@ -6,7 +6,8 @@ use crate::failure::{Result, at};
 use quorate_client::{Bytes, Client, Error, Stat, Status};
 use tokio::sync::watch;
 
-/// A walk in progress. It misses or includes znodes that change meanwhile.
+/// A walk in progress. Znodes that are created or deleted during the walk may or may not be
+/// visited.
 pub(super) struct Walk {
     client: Client,
     status: watch::Receiver<Status>,
@@ -50,7 +51,8 @@ impl Walk {
     /// The next batch, which may be empty. A parent comes before its children.
     pub(super) async fn next(&mut self) -> Result<Vec<Visit>> {
         let visits = if self.unread.is_empty() { self.list().await } else { self.read().await }?;
-        // Another server pages a large parent in another order, so the walk would skip children.
+        // Fail after a reconnection. The client may now be connected to another server, which lists
+        // a large parent's children in a different order, so the walk would skip some of them.
         if self.status.has_changed().unwrap_or(true) {
             return Err(FailureKind::Unavailable.because("the connection was lost; start again"));
         }
@@ -109,5 +111,6 @@ impl Walk {
     }
 }
 
-/// Each response can have a megabyte, and other clients of the server wait behind a burst.
+/// Limits bursts of reads. Each response can be a megabyte, and the server's other clients have to
+/// wait for the burst.
 const IN_FLIGHT_MAX: usize = 64;

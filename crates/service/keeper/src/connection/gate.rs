@@ -3,8 +3,9 @@
 //!
 //! Writes go to the member immediately, even if earlier reads are waiting, so that the writes of a
 //! pipelining client share a batch. A read between two writes runs after the first write is applied
-//! and before the second. There is one exception: while a linearizable read waits for its read
-//! index, later writes are held too, because they could otherwise be applied before that read runs.
+//! and before the second. There is one exception to submitting writes immediately: while a
+//! linearizable read waits for its read index, later writes are held back. Otherwise those writes
+//! could be applied before the read runs.
 //!
 //! The bodies of waiting requests share one buffer, so a waiting request needs no allocation.
 
@@ -57,8 +58,8 @@ enum Kind {
     /// A read. It runs once it is the oldest request and the read index round numbered `round` has
     /// completed. A `round` of 0 means that the read needs no read index.
     Read { ids: Ids, round: u64 },
-    /// A write that is not submitted yet, because too many earlier reads are waiting or one of them
-    /// waits for a read index.
+    /// A write that is not submitted yet. Either too many earlier reads are waiting, or an earlier
+    /// read is waiting for a read index.
     Held(Ids),
 }
 
@@ -138,8 +139,8 @@ impl Connection {
         self.gate.keep(op, xid, now, kind, body);
     }
 
-    /// Queues a linearizable read and requests a read index from the member. Later reads share that
-    /// read index request until the member has picked it up.
+    /// Queues a linearizable read and requests a read index from the member. Until the member has
+    /// picked up that request, later reads share it.
     pub(super) fn keep_linearizable_read(
         &mut self,
         op: OpCode,
@@ -157,8 +158,8 @@ impl Connection {
         self.gate.keep(op, xid, desk.now, kind, body);
     }
 
-    /// Handles the member's response to the oldest [`Ask::ReadIndex`]: the tree now contains every
-    /// write that the reads waiting for it must see.
+    /// Handles the member's response to the oldest [`Ask::ReadIndex`]. The tree now contains every
+    /// write that the reads waiting for this response must see.
     pub fn confirmed(&mut self, desk: &mut Desk<'_>) {
         self.gate.confirmed = self.gate.asked.min(self.gate.confirmed + 1);
         self.drain_gate(desk);
@@ -182,7 +183,8 @@ impl Connection {
     /// reads.
     ///
     /// If a later write was already submitted, the reads must run now, because that write may be
-    /// applied next. Otherwise the reads are paused while the client is not reading its replies.
+    /// applied next. If no later write was submitted, the reads stay paused for as long as the
+    /// client is not consuming its replies.
     pub(super) fn drain_gate(&mut self, desk: &mut Desk<'_>) {
         while let Some(front) = self.gate.waiting.front() {
             match front.kind {
@@ -240,7 +242,8 @@ impl Connection {
     }
 }
 
-/// A read's share of [`READS_AHEAD_MAX`]. One multiRead can return as much data as many reads.
+/// How much a read counts towards [`READS_AHEAD_MAX`]. One multiRead can return as much data as
+/// many reads.
 fn weight(op: OpCode) -> usize {
     if op == OpCode::MultiRead { READS_AHEAD_MAX + 1 } else { 1 }
 }
@@ -252,7 +255,7 @@ const WAITING_MAX: usize = 2048;
 const BODIES_MAX_BYTES: usize = 4 << 20;
 /// The buffer capacity that an idle connection keeps for bodies.
 const BODIES_KEPT_BYTES: usize = 4096;
-/// The maximum number of waiting reads that a write may overtake on its way to the member. The
-/// replies to those reads are built when the write is applied, even if the client is not reading
-/// its socket, so their number must be bounded.
+/// A write is submitted ahead of at most this many waiting reads. The limit bounds memory: those
+/// reads must run before the write is applied, so their replies are buffered even if the client is
+/// not reading its socket.
 const READS_AHEAD_MAX: usize = 64;

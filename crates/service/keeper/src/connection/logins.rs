@@ -1,8 +1,8 @@
 //! SASL authentication: the token exchange that proves a client's identity.
 //!
 //! Tokens are answered on arrival, ahead of waiting requests. Each connection gets only one
-//! exchange. If the exchange fails, the connection is closed, unless `allowSaslFailedClients` lets
-//! the client stay without the identity.
+//! exchange. If the exchange fails, the connection is closed. With `allowSaslFailedClients` the
+//! client stays connected instead, but does not get the identity.
 
 use super::{Connection, Desk, Reply, Then};
 use crate::Config;

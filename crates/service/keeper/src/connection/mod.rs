@@ -1,15 +1,15 @@
 //! One client connection: the handshake, requests, replies and watch events.
 //!
-//! A connection does no I/O. It has two users, which never run at the same time. Its own task
-//! passes in frames and takes the bytes to send ([`Connection::receive`],
+//! A connection does no I/O. It has two callers, which never run at the same time. The connection's
+//! own task passes in frames and takes the bytes to send ([`Connection::receive`],
 //! [`Connection::take_output`]). The member answers writes and delivers events
 //! ([`Connection::answer`], [`Connection::notify`]).
 //!
 //! Guarantees:
 //! - Replies are sent in request order.
 //! - A read runs after the earlier writes of its session, and before the later ones.
-//! - A watch event is sent before any reply that shows its change. Both are appended to the same
-//!   outbox while the tree cannot change.
+//! - A watch event is sent before any reply that reflects the change that triggered the event. Both
+//!   are appended to the same outbox while the tree cannot change.
 //! - A linearizable read sees every write that was acknowledged before the read arrived.
 
 mod gate;
@@ -43,8 +43,8 @@ enum Phase {
     Fresh,
     /// The client has requested a session. Nothing more is read until the request is answered.
     Establishing {
-        /// Whether the connect request had the read-only flag. Only then does the response state
-        /// whether this server is read-only.
+        /// Whether the connect request contained the read-only field. Only in that case does the
+        /// response say whether this server is read-only.
         read_only_known: bool,
     },
     /// The session is open, and requests are read.
@@ -110,15 +110,15 @@ pub struct Connection {
     login: LoginState,
     /// The read level that the session has requested, if any.
     read_level: ReadLevel,
-    /// Whether the session's reads are linearizable, and so wait until a quorum has confirmed the
-    /// leader.
+    /// Whether the session's reads are linearizable. Such a read waits until a quorum has confirmed
+    /// the leader.
     reads_linearizably: bool,
     /// The requests that are not answered yet.
     gate: Gate,
     /// Replies and events that are not sent yet, as frames.
     outbox: Vec<u8>,
-    /// The length of the outbox prefix that may be sent; `None` if nothing is held back. The held
-    /// part starts with a reply whose result is not confirmed yet.
+    /// How many bytes at the start of the outbox may be sent; `None` if nothing is held back. The
+    /// held part starts with a reply whose result is not confirmed yet.
     held_from: Option<usize>,
     last_heard: Time,
     /// The statistics that `cons` shows.
@@ -162,9 +162,9 @@ impl Connection {
         self.remote
     }
 
-    /// Adds an identity that the client has proved to the host, for example with its TLS
-    /// certificate: scheme `x509`, and the subject in Java's format (RFC 2253). It applies to all
-    /// later requests.
+    /// Adds an identity that the client has proved to the host. For a TLS certificate, for example,
+    /// the scheme is `x509` and the id is the subject in Java's format (RFC 2253). The identity
+    /// applies to all later requests.
     pub fn identify(&mut self, config: &Config, id: Id) {
         config.auth.identify(id, Arc::make_mut(&mut self.ids));
     }
@@ -239,7 +239,8 @@ impl Connection {
         self.held_from.unwrap_or(self.outbox.len()) > 0
     }
 
-    /// Swaps the bytes to send with `empty`, whose allocation is reused for later output.
+    /// Hands the bytes to send to the caller, by swapping the output buffer with `empty`. The
+    /// allocation of `empty` is reused for later output.
     pub fn take_output(&mut self, empty: &mut Vec<u8>) {
         empty.clear();
         std::mem::swap(&mut self.outbox, empty);
@@ -385,7 +386,7 @@ impl Connection {
 pub struct Reply {
     /// The request's xid.
     pub xid: i32,
-    /// The zxid in the header, from which the client tracks the last zxid it has seen.
+    /// The zxid in the header. The client uses it to track the last zxid it has seen.
     pub zxid: Zxid,
     /// The error code; 0 for success.
     pub err: i32,
@@ -411,7 +412,7 @@ impl Reply {
 }
 
 /// Backpressure limit: when this many bytes of replies are waiting to be sent, no more requests are
-/// read. It is enough to fill any socket buffer several times.
+/// read. This amount is enough to fill any socket buffer several times.
 pub const OUTBOX_PAUSE_BYTES: usize = 1 << 20;
 /// When more than this many bytes of replies and events are waiting to be sent, the connection is
 /// closed, because its client is not reading.

@@ -12,8 +12,8 @@ use wire::{
 
 /// The decoded operations of a multiRead.
 enum MultiReadOps<'a> {
-    /// All operations are reads. They run up to the first null path, which ZooKeeper detects only
-    /// when it reaches that read.
+    /// All operations are reads. They are run in order until one has a null path, because ZooKeeper
+    /// detects a null path only when it reaches that read.
     Reads(Vec<(OpCode, Option<Cow<'a, str>>)>),
     /// All operations are writes, which is an error. ZooKeeper detects it only when it runs the
     /// first operation.

@@ -1,8 +1,9 @@
-//! A session requests linearizable reads with an `addAuth` of the scheme `reads`. Every client
-//! library has this request, and repeats it after a reconnect.
+//! A session requests linearizable reads by sending `addAuth` with the scheme `reads`. Every client
+//! library supports `addAuth`, and repeats it after a reconnect.
 //!
-//! The request carries no credentials, so it adds no identity. Clients repeat their `addAuth`
-//! requests in any order, so the strongest level wins and a later request cannot lower it.
+//! The request carries no credentials, so it adds no identity. Clients may repeat their `addAuth`
+//! requests in any order. To make the result independent of the order, the strongest level wins,
+//! and a later request cannot lower it.
 
 use super::{Connection, Desk, Reply};
 use crate::Config;
@@ -16,7 +17,7 @@ pub(super) enum ReadLevel {
     Unsaid,
     /// Reads show what this member has applied.
     Local,
-    /// Reads show every write that was acknowledged to any client before they arrived.
+    /// A read shows every write that was acknowledged to any client before the read arrived.
     Linearizable,
 }
 

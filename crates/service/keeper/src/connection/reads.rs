@@ -381,5 +381,6 @@ fn count(n: usize) -> i32 {
 
 /// The size in bytes of an encoded count or length.
 const LENGTH_SIZE: usize = 4;
-/// The zxid of the events that are synthesized for changes that a client missed.
+/// The zxid in replayed watch events, which report changes that a client missed while it was
+/// disconnected.
 const REPLAYED: i64 = -1;

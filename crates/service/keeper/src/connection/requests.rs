@@ -14,7 +14,8 @@ enum Route {
     Immediate,
     /// Answered from the tree, after the earlier writes of its session.
     Read,
-    /// Like `Read`, but the reply shows znodes, so it is linearizable if the session requests that.
+    /// Like `Read`, but the reply contains znode state, so the read is linearizable if the session
+    /// has requested linearizable reads.
     ReadNodes,
     /// Submitted to the member for ordering.
     Write,
@@ -55,8 +56,8 @@ fn route(op: OpCode, alone: bool) -> Route {
         | OpCode::CloseSession
         | OpCode::Sync => Route::Write,
         // `CreateSession` and `DeleteContainer` are internal to the server. ZooKeeper accepts them
-        // from clients, which lets a client delete znodes without permission or confuse its own
-        // state.
+        // from clients, so there a client can delete znodes without permission, or make its own
+        // state inconsistent.
         OpCode::Error | OpCode::Check | OpCode::CreateSession | OpCode::DeleteContainer => {
             Route::Refused
         }

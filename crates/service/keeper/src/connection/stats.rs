@@ -1,5 +1,5 @@
-//! Per-connection statistics for `cons` and the metrics: since the connection was accepted
-//! ([`Stats`]), and since the driver last collected them ([`Tally`]).
+//! Per-connection statistics for `cons` and the metrics. [`Stats`] covers the time since the
+//! connection was accepted, and [`Tally`] the time since the driver last collected the counters.
 
 use super::Reply;
 use base::{Time, Zxid};
@@ -49,7 +49,7 @@ pub struct Tally {
     pub auth_failures: u64,
     /// Reads that were answered immediately on arrival.
     pub reads_at_once: u64,
-    /// The times from arrival to reply of the reads that had to wait.
+    /// For reads that had to wait, the times from their arrival to their replies.
     pub reads_waited: Latency,
     /// The times from the arrival of writes to their replies.
     pub writes: Latency,

@@ -1,14 +1,15 @@
 //! The active role: with an engine that orders requests, every member proposes its own clients'
 //! requests, and there is no primary.
 //!
-//! Every member, including this one, executes a request when it is delivered (`requests`). This
-//! module therefore checks nothing that could change before delivery. Only this member knows its
-//! connections, its local sessions and its clock, so it writes the facts that depend on them into
-//! the request.
+//! Every member, including this one, executes a request when it is delivered (see the `requests`
+//! module). This module therefore does not check any condition that could change before delivery.
+//! Executing a request also needs some facts about this member's connections, local sessions or
+//! clock. Other members cannot know those facts, so this member writes them into the request.
 //!
-//! The engine begins a new view whenever a member joins or is lost. An earlier proposal that is not
-//! delivered by then is never delivered on any member. The outcome of every request is therefore
-//! known. This member proposes the undelivered requests again, and its clients notice only a delay.
+//! The engine begins a new view whenever a member joins or is lost. A proposal that was not
+//! delivered before the new view is never delivered on any member. The outcome of every request is
+//! therefore known. This member proposes the undelivered requests again, and its clients notice
+//! only a delay.
 
 use super::batch::{Batch, BatchSize};
 use super::inflight::Inflight;
@@ -118,8 +119,8 @@ impl Active {
         ends.filter(|_| self.keeps_time)
     }
 
-    /// Sets whether this member is responsible for expiry. A member that takes over knows only the
-    /// activity of its own clients, so every session's timeout restarts.
+    /// Sets whether this member is responsible for expiry. When a member takes over this duty, it
+    /// restarts every session's timeout, because it knows only the activity of its own clients.
     pub(super) fn keep_time(&mut self, service: &mut Service, keeps_time: bool, now: Time) {
         if keeps_time && !self.keeps_time {
             service.sessions.restart_timeouts(now);
@@ -245,13 +246,13 @@ impl Active {
         }
         if op == OpCode::Sync {
             // Report the client's activity now, because lock holders treat the reply to a `sync` as
-            // proof that the session is alive. The next periodic report would be lost if this
-            // member failed first.
+            // proof that the session is alive. Waiting for the next periodic report would be
+            // unsafe, because this member could fail before sending it.
             if let Some(known) = service.sessions.get(session).filter(|_| !self.keeps_time) {
                 put_touch(&mut out.touches, session.0, timeout_ms(known.timeout));
             }
-            // The `sync` must also see the writes that other members proposed, so only the engine
-            // knows the read index.
+            // The `sync` must also see the writes that other members proposed, so ask the engine
+            // for a read index.
             return self.inflight.sync(origin, ReadLevel::Linearizable, body, out);
         }
         if let Some(trail) = &mut service.trail {
@@ -300,8 +301,8 @@ impl Active {
         self.finish(service, batch, out);
     }
 
-    /// Proposes to open a session, or to resume one here if `renews` is set. The session belongs to
-    /// this member once the request is delivered.
+    /// Proposes to open a session or, if `renews` is set, to resume one on this member. The session
+    /// belongs to this member once the request is delivered.
     fn hold(
         &mut self,
         service: &Service,
@@ -357,8 +358,8 @@ impl Active {
         self.finish(service, batch, out);
     }
 
-    /// Proposes a settings record, either the initial one or a change, unless a record of the same
-    /// kind is in flight. Only the member that expires sessions proposes changes.
+    /// Proposes a settings record: either the initial record or a change. Does nothing if a record
+    /// of the same kind is in flight. Only the member that expires sessions proposes changes.
     pub(super) fn propose_settings(
         &mut self,
         service: &Service,

@@ -21,7 +21,7 @@ pub struct Section<'a> {
     pub watches: &'a mut Watches,
     /// The connections.
     pub clients: &'a mut dyn Clients,
-    /// Collects the requests that connections submit when a reply unblocks them.
+    /// Collects the requests that a connection submits after a reply has unblocked it.
     pub submissions: &'a mut Submissions,
     /// The service's messages and requests for the engine.
     pub outgoing: &'a mut Outgoing,
@@ -34,7 +34,8 @@ impl Keeper {
     /// that requested it.
     ///
     /// # Panics
-    /// If `item` is not a transaction. The log contains nothing else, so the member must stop.
+    /// If `item` is not a transaction. The log should contain only transactions, so the member must
+    /// then stop.
     pub fn apply(&mut self, section: &mut Section<'_>, at: Zxid, item: &[u8]) {
         let record = TxnRecord::decode(item).expect("the order holds transactions only");
         assert_eq!(record.header.zxid, at.0, "a transaction stands where it says it does");
@@ -122,8 +123,8 @@ impl Keeper {
         }
     }
 
-    /// Finds the client that waits for this transaction, if it is connected to this member. Replies
-    /// that must be sent before that client's reply become ready.
+    /// Finds the client that waits for this transaction, if the client is connected to this member.
+    /// Any replies that must precede this client's reply are queued for sending.
     fn take(&mut self, record: &TxnRecord<'_>) -> Option<ReplyTarget> {
         let ready = &mut self.service.ready;
         match &mut self.role {
@@ -277,7 +278,7 @@ impl Keeper {
         }
         if err == ErrorCode::SessionMoved.number() {
             // The client has moved to another member. Close the old connection without a reply,
-            // which the client would mistake for a reply from its new member.
+            // because the client would mistake a reply for one from its new member.
             return section.clients.with(origin.connection, &mut |c| c.close());
         }
         let ends = origin.op == OpCode::CloseSession && err == 0;
@@ -291,7 +292,7 @@ impl Keeper {
         }
     }
 
-    /// Runs `step` on the connection, if it still exists; returns whether it does.
+    /// Runs `step` on the connection, if it still exists. Returns whether the connection exists.
     fn with_desk(
         &self,
         section: &mut Section<'_>,
@@ -330,8 +331,8 @@ fn notify(
     }
 }
 
-/// The error of a multi as a whole. The only such error is that its session has moved to another
-/// member.
+/// The error code for a multi as a whole. There is only one such error: the session has moved to
+/// another member.
 fn moved(results: &[OpResult]) -> i32 {
     const MOVED: i32 = ErrorCode::SessionMoved.number();
     if results.iter().any(|result| result.err == MOVED) { MOVED } else { ErrorCode::Ok.number() }

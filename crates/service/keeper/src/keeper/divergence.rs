@@ -1,10 +1,10 @@
 //! Detects that this member's tree has diverged from the other members' trees, and stops serving.
 //!
 //! With a primary, every transaction carries the digest that the tree must have after it. Without a
-//! primary, every request carries a recent digest of the member that proposed it. A mismatch does
-//! not show which of the two members is wrong, so each member that sees a mismatch proposes a
-//! *report* of its own digest at that position. A member has diverged if a quorum agrees on a
-//! digest that differs from its own.
+//! primary, every request carries a recent tree digest from the member that proposed the request. A
+//! mismatch does not show which of the two members is wrong, so each member that sees a mismatch
+//! proposes a *report* of its own digest at that position. A member has diverged if a quorum agrees
+//! on a digest that differs from its own.
 
 use super::{Keeper, Moment, Section, Serving};
 use base::{SessionId, WallTime, Zxid};
@@ -28,7 +28,7 @@ pub(super) struct Divergence {
     checked: Seen,
     /// Digests that differ from this member's, each with the members that reported it.
     dissent: SortedMap<Seen, BTreeSet<u8>>,
-    /// The entry of `dissent` that has gained a member since the last call of
+    /// The entry of `dissent` that another member has reported since the last call of
     /// [`Keeper::check_dissent`].
     grown: Option<Seen>,
     /// The latest position for which this member has proposed a report.
@@ -136,9 +136,9 @@ impl Keeper {
     }
 }
 
-/// Extracts the digest from a request that is a digest report. A report is encoded as a request to
-/// close a nonexistent session, so it yields an error transaction even on releases that do not know
-/// reports.
+/// Returns the digest in a request, if the request is a digest report. A report is encoded as a
+/// request to close a nonexistent session. It therefore yields an error transaction on every
+/// member, even on a member whose release does not support reports.
 #[inline]
 fn read_report(request: &OrderedRequest<'_>) -> Option<Seen> {
     let is_report = request.session_id == SessionId::NONE.0

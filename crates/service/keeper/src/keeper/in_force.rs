@@ -1,9 +1,10 @@
-//! Tracks and changes the settings in force, for engines with which every member executes requests.
+//! Tracks and changes the settings in force. This applies to ensembles in which every member
+//! executes requests.
 //!
 //! The first settings entry in the log records the ensemble's original settings. The settings
 //! change when the configuration files of all members of a view agree on new values; the member
-//! that expires sessions then proposes the change. That member checks the files when a view begins,
-//! and whenever the engine learns more about them.
+//! that expires sessions then proposes the change. That member compares the files when a view
+//! begins, and whenever the engine learns more about their contents.
 //!
 //! Invariant: between two settings entries, every member executes requests under the same settings.
 
@@ -17,8 +18,8 @@ use std::sync::Arc;
 use trace::Level;
 use tree::Tree;
 
-/// The members of a view, each with the [`Config::rules`] of its configuration file if known. Empty
-/// if the engine does not report its members.
+/// The members of a view, each with the [`Config::rules`] from its configuration file, if those are
+/// known. Empty if the engine does not report its members.
 pub type Files = BTreeMap<NodeId, Option<Vec<String>>>;
 
 /// The settings in force, and the settings in the members' files.
@@ -37,7 +38,7 @@ pub(super) struct InForce {
     needs_review: bool,
     /// The last warning, so that it is not repeated in each view.
     warned: Option<String>,
-    /// The latest notice of each log level that the host has not taken yet.
+    /// For each log level, the latest notice that the host has not taken yet.
     notices: SortedMap<Level, String>,
 }
 
@@ -63,8 +64,8 @@ impl InForce {
         self.needs_review = true;
     }
 
-    /// Whether clients may reconfigure the ensemble. They may not if the file of any member
-    /// disables reconfiguration, because that member would not follow the change.
+    /// Whether clients may reconfigure the ensemble. They may not if any member's file disables
+    /// reconfiguration, because that member would not adopt the new membership.
     pub(super) fn allows_reconfig(&self) -> bool {
         let disabled = format!("{RECONFIG}=false");
         let mut files = self.files.iter().flat_map(|files| files.values().flatten());
@@ -73,8 +74,9 @@ impl InForce {
 }
 
 impl Keeper {
-    /// Puts the settings recorded in a tree into force. Call it when the member starts and when its
-    /// tree is replaced. `origin` applies if the tree has no settings record.
+    /// Puts into force the settings that are recorded in a tree. Call it when the member starts and
+    /// when its tree is replaced. If the tree has no settings record, the initial settings `origin`
+    /// apply.
     pub fn load_settings(&mut self, tree: &mut Tree, origin: &[String]) {
         let recorded = Recorded::of_lines(tree.settings());
         let rules = recorded.as_ref().map_or(origin, Recorded::current);
@@ -101,8 +103,9 @@ impl Keeper {
         self.service.in_force.unknown.as_deref()
     }
 
-    /// Sets the members of the view that [`Keeper::become_active`] has begun or is about to begin;
-    /// `None` if the engine has already left that view.
+    /// Sets the members of the current view, with the settings in their files. The current view is
+    /// the one that [`Keeper::become_active`] has begun or is about to begin. Pass `None` if the
+    /// engine has already left that view.
     pub fn set_files(&mut self, files: Option<Files>) {
         (self.service.in_force.files, self.service.in_force.needs_review) = (files, true);
     }

@@ -1,9 +1,10 @@
 //! The in-flight requests of a member that proposes its clients' writes itself.
 //!
-//! One queue holds the requests in the order in which they were prepared. It also holds requests
-//! from other sources, which have no client to reply to. `sync` requests and linearizable reads are
-//! tracked separately, and wait for the engine to report a read index.
-//! Invariant: every request ahead of a write in the queue is answered before that write is applied.
+//! One queue holds the requests in the order in which they were prepared. The queue also holds
+//! requests that did not come from this member's clients, and so need no reply here. `sync`
+//! requests and linearizable reads are tracked separately, and wait for the engine to report a read
+//! index. Invariant: every request ahead of a write in the queue is answered before that write is
+//! applied.
 
 use super::outgoing::Outgoing;
 use super::reads::Reads;
@@ -36,8 +37,9 @@ enum Entry {
     Proposed { context: Context, origin: ReplyTarget },
     /// Has no log entry, and waits until all earlier requests are answered.
     Answer { origin: ReplyTarget, err: i32 },
-    /// A `sync` request from a client of this member; it corresponds to the oldest such request in
-    /// [`Syncs`]. It waits for all earlier requests, and until its read index is applied.
+    /// A `sync` request from a client of this member. Its details are in [`Syncs`], which keeps the
+    /// same order as this queue. The request waits until all earlier requests are answered and its
+    /// read index is applied.
     Sync { origin: ReplyTarget },
 }
 
@@ -96,8 +98,8 @@ impl Inflight {
         self.entries.push_back(Entry::Sync { origin });
     }
 
-    /// Replaces the proposals with these contexts by error replies, which are sent in request
-    /// order. The proposals are not in the log and will not be proposed again.
+    /// Replaces the proposals whose contexts are in `refused` with error replies. The replies are
+    /// sent in request order. The proposals are not in the log and will not be proposed again.
     pub(super) fn refuse(&mut self, refused: &SortedSet<Context>, err: ErrorCode) {
         for entry in &mut self.entries {
             if let Entry::Proposed { context, origin } = entry

@@ -1,5 +1,5 @@
-//! Local sessions: only this member knows them, and it opens, renews and closes them without the
-//! other members. Their writes are ordered like all other writes.
+//! Local sessions. Only this member knows them, and it opens, renews and closes them without
+//! involving the other members. The writes of a local session are ordered like all other writes.
 //!
 //! A local session that creates an ephemeral znode is upgraded: a transaction that is ordered
 //! before the create makes the session global. A member that leaves its role drops its local
@@ -149,8 +149,9 @@ impl Service {
     }
 
     /// Like `admit`, for a session that is not global. The session may be local to this member or
-    /// to the replica that sent the request. A replica checks its own local sessions, but only this
-    /// member can know that the session has since moved here and ended.
+    /// to the replica that sent the request. A replica validates its own local sessions. But it may
+    /// not know that a session has since moved to this member and ended, so this function checks
+    /// for that case.
     #[cold]
     fn admit_local(&mut self, session: SessionId, owner: Owner) -> Admission {
         let expired = Err(ErrorCode::SessionExpired);
@@ -169,10 +170,9 @@ impl Service {
     }
 }
 
-/// The global sessions that ended most recently. A replica may still have a request of such a
-/// session in flight. Without this list, the primary would assume that the session is local to that
-/// replica, and accept the request.
-/// Deviation: ZooKeeper accepts such a request.
+/// The global sessions that ended most recently. A request of such a session may still be in flight
+/// from a replica. Without this list, the primary would assume that the unknown session is local to
+/// that replica, and accept the request. Deviation: ZooKeeper accepts such a request.
 #[derive(Debug, Default)]
 pub(super) struct Ended {
     ids: FxHashSet<SessionId>,
@@ -196,8 +196,8 @@ impl Ended {
     }
 }
 
-/// The number of ended sessions to remember: more than can end while a request is in flight between
-/// members.
+/// The number of ended sessions to remember. It exceeds the number of sessions that can end while
+/// one request travels between members.
 const ENDED_MAX: usize = 1 << 14;
 
 /// The member that assigned the session's id.

@@ -1,11 +1,10 @@
 //! Messages between the services of members, in ZooKeeper's packet format: the requests that
 //! replicas forward to the primary, and the primary's responses.
 //!
-//! A forwarded request is prepared like one from a directly connected client, with the identities
-//! in the message, but no client on the primary waits for it. No client can make a replica send an
-//! invalid message. Such a message is therefore the replica's fault, and the primary closes the
-//! link to it.
-//! Source: ZooKeeper's `LearnerHandler`, `Leader` and `Follower`.
+//! The primary prepares a forwarded request like one from its own clients, using the identities in
+//! the message. No client on the primary waits for the result. No client input can cause a replica
+//! to send an invalid message. An invalid message is therefore the replica's fault, and the primary
+//! closes the link to that replica. Source: ZooKeeper's `LearnerHandler`, `Leader` and `Follower`.
 
 use super::batch::Batch;
 use super::outgoing::{InvalidMessage, Outgoing};
@@ -43,9 +42,10 @@ impl Keeper {
     /// are ignored.
     ///
     /// Messages that a replica sent after a `sync` request are held until that request is answered
-    /// ([`Keeper::freed`]). ZooKeeper's replicas accept the results of writes and syncs only in the
-    /// order in which they forwarded them. If a later write committed before the sync response was
-    /// sent, all further requests of that replica would be blocked permanently.
+    /// ([`Keeper::freed`]). The reason is that ZooKeeper's replicas expect the results of writes
+    /// and syncs in the order in which they forwarded the requests. If a later write committed
+    /// before the sync response was sent, all further requests of that replica would be blocked
+    /// permanently.
     pub fn forwarded(
         &mut self,
         tree: &Tree,
@@ -74,8 +74,8 @@ impl Keeper {
         primary.finish(batch, out);
     }
 
-    /// Takes the messages that were held for a sync that is now answered. The caller must pass them
-    /// to [`Keeper::forwarded`] before any messages that arrived later.
+    /// Takes the messages that were held until a sync was answered, and are now released. The
+    /// caller must pass them to [`Keeper::forwarded`] before any messages that arrived later.
     pub fn freed(&mut self) -> Vec<Message> {
         let Serving::Primary(primary) = &mut self.role else { return Vec::new() };
         let Primary { held, inflight, .. } = &mut **primary;
@@ -138,9 +138,9 @@ impl Primary {
         match packet.kind() {
             Some(PacketKind::Request) => {
                 let request = ForwardedRequest::decode(&mut data)?;
-                // A read index request that an observer master has relayed for an observer cannot
-                // be answered directly. It is ordered like any failed write instead, and the error
-                // transaction, which all members see, serves as the response.
+                // Answer a read index request directly only if it is the replica's own. If the
+                // replica has relayed the request for an observer, order it like any failed write.
+                // All members see the resulting error transaction, which serves as the response.
                 if let Some(question) = ReadIndexRequest::of(&request, packet.auth_ids.as_ref())
                     && question.is_of(message.node)
                 {
@@ -194,7 +194,8 @@ impl Primary {
             | OpCode::Multi
             | OpCode::Reconfig
             | OpCode::CloseSession
-            // ZooKeeper's replicas forward these two from clients. They fail here.
+            // ZooKeeper's replicas forward the next two operations when a client sends them. Both
+            // fail here.
             | OpCode::Check
             | OpCode::DeleteContainer => {
                 self.propose(service, head, ids, moment, batch, |p, out| p.write(op, body, out));
@@ -206,8 +207,9 @@ impl Primary {
                 let timeout_ms = Reader::new(body).int()?;
                 self.create_session(service, from, head, timeout_ms, moment, batch);
             }
-            // The session's owner is not checked here. If the client has moved, it finds out from
-            // its replica, which sees no further writes of the session.
+            // The primary does not check the session's owner for a `sync`. If the session has moved
+            // to another member, it is left to the replica to tell the client; that replica sees no
+            // further writes of the session.
             OpCode::Sync => out.reads.push(self.inflight.syncs.of_link(ReadLevel::Proposed, from)),
             OpCode::Error
             | OpCode::Exists

@@ -16,8 +16,8 @@ pub struct Outgoing {
     /// Messages to the services of replicas, each with the link to send it on.
     pub answers: Vec<(LinkId, Bytes)>,
     /// Session activity, in the format of [`crate::Keeper::heartbeat`]. It must reach the member
-    /// that expires sessions before `reads` are answered. Used only when every member executes
-    /// requests.
+    /// that expires sessions before the requests in `reads` are answered. Used only when every
+    /// member executes requests.
     pub touches: Vec<u8>,
     /// Read index requests. The responses go to [`crate::Keeper::read_ready`].
     pub reads: Vec<(Context, ReadLevel)>,

@@ -53,14 +53,14 @@ pub(super) struct Head {
 }
 
 impl Head {
-    /// Creates the head for a transaction that no client of this member waits for.
+    /// Creates the `Head` for a transaction that no client of this member is waiting for.
     pub(super) fn unasked(session: SessionId, xid: i32, op: OpCode, owner: Owner) -> Head {
         Head { connection: ConnectionId::NONE, session, xid, op, owner }
     }
 }
 
 impl Primary {
-    /// A primary whose next transaction follows `last`, which is already applied.
+    /// Creates a primary. `last` is the last applied zxid, and the next transaction follows it.
     pub(super) fn new(config: &Config, last: Zxid, now: Time) -> Primary {
         Primary {
             changes: Changes::default(),

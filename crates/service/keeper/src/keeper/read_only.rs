@@ -1,12 +1,11 @@
 //! Read-only mode: a member that has had no quorum for a long time serves its current state to
 //! clients that accept a read-only server.
 //!
-//! Sessions are local to the member, and end with the mode: a client that moves to a writable
-//! server starts a new session. A global session cannot be resumed here; the rest of the ensemble
-//! keeps or expires it.
-//! Source: ZooKeeper's `ReadOnlyZooKeeperServer` and `ReadOnlyRequestProcessor`. Deviation: local
-//! sessions are granted even if `localSessionsEnabled` is off. ZooKeeper grants no sessions in that
-//! case.
+//! In this mode, sessions are local to the member, and they end when the mode ends. A client that
+//! moves to a writable server starts a new session. A global session cannot be resumed here; the
+//! rest of the ensemble decides whether it lives or expires. Source: ZooKeeper's
+//! `ReadOnlyZooKeeperServer` and `ReadOnlyRequestProcessor`. Deviation: local sessions are granted
+//! even if `localSessionsEnabled` is off. ZooKeeper grants no sessions in that case.
 
 use super::{Keeper, Ready, ReplyTarget, Service, Serving};
 use crate::Access;
@@ -23,7 +22,7 @@ impl Keeper {
         matches!(self.role, Serving::ReadOnly)
     }
 
-    /// Reports that the engine is looking for a leader. If that takes long enough, this member
+    /// Reports that the engine is looking for a leader. If the search takes too long, this member
     /// enters read-only mode.
     pub fn looks_for_others(&mut self, now: Time) {
         if self.diverged_at().is_some() {

@@ -2,12 +2,12 @@
 //! to any client before the read arrived.
 //!
 //! The position of the last such write is the read index. The primary's engine determines it in a
-//! round trip to a quorum (a round), both for the primary's own clients and for replicas. All reads
-//! that arrive while a round is in flight share the next round.
+//! round trip to a quorum, called a round. It does so both for the primary's own clients and for
+//! replicas. All reads that arrive while a round is in flight share the next round.
 //!
-//! A replica asks for the read index by forwarding a request that belongs to no session and can
-//! only fail. A Quorate primary recognizes the request by a special authentication identity, and
-//! responds with the read index. A ZooKeeper primary orders an error transaction instead. That
+//! A replica asks for the read index by forwarding a dummy request, which belongs to no session and
+//! always fails. A Quorate primary recognizes the request by a special authentication identity, and
+//! responds with the read index. A ZooKeeper primary instead commits an error transaction. That
 //! works too, because the transaction follows all previously acknowledged writes.
 //!
 //! Invariant: a read is released by a round that began after the read arrived.
@@ -68,18 +68,19 @@ impl Reads {
     }
 }
 
-/// A replica's read index request. `session_id` and `number` match the response to the request.
+/// A replica's read index request. The response is matched to the request by `session_id` and
+/// `number`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ReadIndexRequest {
-    /// The session id in the request. No real session has this id, and neither another member nor a
-    /// later role of this member uses it.
+    /// The session id in the request. No real session has this id. It is unique to this member and
+    /// its current role.
     pub(super) session_id: i64,
     /// The sequence number of the request, counted since this member entered its current role.
     pub(super) number: i32,
 }
 
 impl ReadIndexRequest {
-    /// Appends the message to the primary.
+    /// Appends this request to the messages for the primary.
     pub(super) fn put(self, messages: &mut Vec<u8>) {
         let mut body = Vec::new();
         // No znode has this path, and it is invalid in any request.
@@ -103,7 +104,7 @@ impl ReadIndexRequest {
             .then_some(ReadIndexRequest { session_id: request.session_id, number: request.cxid })
     }
 
-    /// Whether the request is from `node` itself, and not relayed by `node` for an observer. The
+    /// Whether `node` made this request itself, rather than relaying it for an observer. The
     /// session id begins with the requesting member's id.
     pub(super) fn is_of(self, node: NodeId) -> bool {
         self.session_id.to_be_bytes()[0] == node.0.to_le_bytes()[0]
@@ -120,7 +121,7 @@ impl ReadIndexRequest {
         Bytes::from(message)
     }
 
-    /// Whether these numbers identify this request.
+    /// Whether `session_id` and `number` identify this request.
     pub(super) fn is_answered_by(self, session_id: i64, number: i32) -> bool {
         self == ReadIndexRequest { session_id, number }
     }

@@ -7,14 +7,14 @@ use std::sync::Arc;
 use tree::Tree;
 use wire::quorum::OrderedRequest;
 
-/// Applies logged requests to the tree, as every member does. They are executed under the settings
-/// recorded in the tree and the log; the settings in `config` apply only if there is no such
-/// record. Afterwards the tree has no settings record and interprets `ephemeralOwner` values
-/// according to `config`, so the tree can be migrated to any engine.
+/// Executes logged requests on the tree, as every member does. The requests run under the settings
+/// that are recorded in the tree and the log; the settings in `config` are used only if there is no
+/// such record. Afterwards the settings record is removed, and the tree interprets `ephemeralOwner`
+/// values according to `config`. The tree can then be migrated to any engine.
 ///
 /// # Errors
-/// The position of the first item that is not a request or needs a later release. The tree contains
-/// all earlier items.
+/// The position of the first item that cannot be executed, because it is not a request or because
+/// it needs a later release. The tree contains all earlier items.
 pub fn replay(
     config: &Arc<Config>,
     tree: &mut Tree,

@@ -1,4 +1,5 @@
-//! The replica role: forwards its clients' writes, and replies when it applies them.
+//! The replica role. A replica forwards its clients' writes to the primary, and replies to the
+//! clients when it applies those writes.
 //!
 //! Messages to the primary stay in order on the link, and so do the resulting transactions. When
 //! the link is lost the role ends, and the outcome of forwarded requests is unknown.
@@ -120,7 +121,7 @@ impl Replica {
         self.begin_round(out);
     }
 
-    /// Whether these numbers identify the read index request in flight.
+    /// Whether `session_id` and `number` identify the read index request in flight.
     fn is_answer(&self, session_id: i64, number: i32) -> bool {
         let is_it = |question: ReadIndexRequest| question.is_answered_by(session_id, number);
         self.reads.is_in_flight() && self.question.is_some_and(is_it)
@@ -216,7 +217,7 @@ impl Replica {
     }
 
     /// Asks the primary to revalidate a session that a client wants to resume. Only the primary
-    /// knows whether it is alive.
+    /// knows whether the session is alive.
     fn renew(
         &mut self,
         session: SessionId,

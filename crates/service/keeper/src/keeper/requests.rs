@@ -1,11 +1,11 @@
 //! Request execution for engines that order requests instead of transactions: each request is
 //! executed when it is delivered.
 //!
-//! Every member does this, whatever its role, in the same way that a primary prepares a request
-//! before proposing it. The resulting transaction is applied immediately.
-//! Invariant: all members produce the same transaction. It therefore depends only on the tree, the
-//! request and the settings in the log; never on this member's configuration file, clock,
-//! connections or requests in flight.
+//! Every member executes every request, whatever its role. A member executes a request in the same
+//! way as a primary prepares one, and then applies the resulting transaction immediately.
+//! Invariant: all members produce the same transaction. To ensure this, the transaction depends
+//! only on the tree, the request and the settings in the log. It never depends on this member's
+//! configuration file, clock, connections or requests in flight.
 
 use super::{Access, Keeper, Ready, ReplyTarget, Section, Serving, millis};
 use crate::prepare::{Changes, Preparation};
@@ -57,7 +57,8 @@ impl Keeper {
     /// the engine's deliveries.
     ///
     /// # Panics
-    /// If `item` is not a request. The log contains nothing else, so the member must stop.
+    /// If `item` is not a request. The log should contain only requests, so the member must then
+    /// stop.
     pub fn deliver(
         &mut self,
         section: &mut Section<'_>,
@@ -151,7 +152,8 @@ impl Keeper {
         self.service.ready.extend(waiting.map(|connection| Ready::LetGo { connection }));
     }
 
-    /// Reports a request's events for operators, only on the member whose client sent the request.
+    /// Reports the operator events that a request has produced. Only the member whose client sent
+    /// the request reports them.
     fn pass_reports(&mut self, is_own: bool, section: &Section<'_>) {
         if self.worked_out.events.is_empty() {
             return;
@@ -316,9 +318,9 @@ fn refused(op: i32) -> Result<OpCode, ErrorCode> {
 ///
 /// The request carries the membership that its proposer knew, because before the first
 /// reconfiguration each member's tree may show a different membership. A newer membership from the
-/// log takes precedence. Members can disagree about which members are connected, so only the
-/// proposer checks whether enough of them are (`vetting`). The check here is only that the current
-/// members include a quorum of the new configuration.
+/// log takes precedence. Only the proposer checks that enough members are connected (see the
+/// `vetting` module), because members can disagree about which of them are connected. The only
+/// check here is that the current members include a quorum of the new configuration.
 fn members<'a>(tree: &Tree, op: i32, body: &'a [u8]) -> Option<(Option<Members>, &'a [u8])> {
     let mut reader = Reader::new(body);
     let known = reader.buffer().ok()?.and_then(|text| Membership::of_text(text, true));

@@ -85,13 +85,14 @@ fn put_stat(result: &OpResult, out: &mut Vec<u8>) {
     }
 }
 
-/// Appends the path at the start of a record, so that the reply matches the log.
+/// Appends the path that is stored at the start of a record, so that the path in the reply matches
+/// the log.
 fn put_path_of(body: &[u8], out: &mut Vec<u8>) {
     let path = Reader::new(body).string().ok().flatten();
     put_string(out, &path.unwrap_or_default());
 }
 
-/// Appends the reply to a sync, which is its path.
+/// Appends the reply to a sync. The reply consists of the request's path.
 pub(super) fn put_synced(path: &PathRequest<'_>, out: &mut Vec<u8>) {
     put_buffer(out, path.path.as_deref().map(str::as_bytes));
 }

@@ -19,8 +19,8 @@ pub(super) struct SessionActivity {
 }
 
 impl SessionActivity {
-    /// Records that the session has lost its connection, on which it was last active at
-    /// `last_heard`.
+    /// Records that the session has lost its connection. `last_heard` is when the client was last
+    /// active on that connection.
     pub(super) fn left(&mut self, session: SessionId, timeout: Duration, last_heard: Time) {
         if last_heard >= self.told {
             self.left.push((session, timeout));

@@ -63,9 +63,9 @@ impl Service {
         self.ready.push(Ready::Established { connection, session, timeout_ms });
     }
 
-    /// Closes the old connection of a session that reconnects. The session may have been on another
-    /// member in the meantime, and writes still queued on the old connection must not be ordered
-    /// after the writes that the client made on that member.
+    /// Closes the old connection of a session that reconnects. In the meantime the client may have
+    /// made writes through another member. Writes that are still queued on the old connection must
+    /// not be ordered after those.
     pub(super) fn leave_before(&mut self, session: SessionId, connection: ConnectionId, now: Time) {
         let sessions = if self.is_local(session) { &mut self.locals } else { &mut self.sessions };
         let before = sessions.get(session).and_then(|liveness| liveness.connection);

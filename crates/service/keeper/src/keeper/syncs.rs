@@ -5,11 +5,11 @@
 //! from replicas are answered by messages, in arrival order across all replicas. Read index
 //! requests are answered the same way, in their own queue.
 //!
-//! A replica can complete a sync when it receives the primary's response, or earlier, when a write
-//! that it forwarded after the sync is delivered. Either event proves that the replica has caught
-//! up. A ZooKeeper follower, however, always waits for the result of the request that it forwarded
-//! first. So after a sync arrives on a link, the primary processes no later messages from that link
-//! until it has sent the sync response.
+//! After a sync arrives on a link, the primary processes no later messages from that link until it
+//! has sent the sync response. ZooKeeper followers need this, because they always wait for the
+//! result of the oldest request that they forwarded. A Quorate replica does not need it. If a write
+//! that the replica forwarded after the sync is delivered first, the replica treats the sync as
+//! complete, because the delivery proves that the replica has caught up.
 
 use super::outgoing::Outgoing;
 use super::reads::ReadIndexRequest;
@@ -33,8 +33,8 @@ struct Sync<T> {
     context: Context,
     /// The zxid that must be applied first, once the engine has reported it.
     at_least: Option<Zxid>,
-    /// The data needed to respond: the request body of a client of this member, or the replica's
-    /// link.
+    /// The data needed to respond. For a client of this member it is the request body; for a
+    /// replica it is the link.
     asker: T,
 }
 
@@ -86,8 +86,8 @@ impl Syncs {
         self.own.pop_front().expect("the in-flight queue has as many entries").asker
     }
 
-    /// Records the engine's read index. A sync that is no longer queued was already completed by a
-    /// later request.
+    /// Records the engine's read index for a request. Does nothing if the request is a sync that a
+    /// later request has already completed and removed from the queue.
     pub(super) fn must_see(&mut self, context: Context, at_least: Zxid) {
         fn note<T>(syncs: &mut VecDeque<Sync<T>>, context: Context, at_least: Zxid) {
             if let Some(sync) = syncs.iter_mut().find(|sync| sync.context == context) {

@@ -1,10 +1,10 @@
 //! Checks a reconfiguration against the running members, before an active member proposes it.
 //!
-//! The log does not record which members are running, so the members that execute the request
-//! cannot check this. The proposer checks it, and marks a request that fails the check with a
-//! different operation number. The request is still ordered, so that its client gets the error in
-//! request order and the audit log records it. Older releases do not know the number, so they fail
-//! the request too.
+//! The log does not record which members are running, so this check cannot be made when the request
+//! is executed. The proposer makes the check instead, and marks a failing request by giving it a
+//! different operation number. The marked request is still ordered, so that its client gets the
+//! error in request order and the audit log records the attempt. Older releases do not know that
+//! operation number, so they reject the request too.
 
 use super::in_force::InForce;
 use crate::prepare::next_members;
@@ -14,8 +14,8 @@ use jute::{Decode, Reader};
 use wire::ReconfigRequest;
 use wire::quorum::{Membership, OrderedRequest};
 
-/// Returns the reconfiguration request to propose in the current view, marked if it fails the
-/// check.
+/// Returns the reconfiguration request to propose in the current view. If the request fails the
+/// check, it is marked as failed.
 #[cold]
 pub(super) fn vetted(in_force: &InForce, item: &Item) -> Item {
     let (request, ids) = OrderedRequest::decode(item).expect("this member has written it");

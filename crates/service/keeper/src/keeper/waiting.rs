@@ -128,6 +128,5 @@ fn is_outcome(txn: &Txn<'_>, op: OpCode) -> bool {
     }
 }
 
-/// The maximum number of spare queues, enough for this many sessions with requests in flight at
-/// once.
+/// The maximum number of spare queues. Each session with requests in flight uses one queue.
 const SPARE_MAX: usize = 1 << 10;

@@ -3,10 +3,9 @@
 //!
 //! There is one entry per change, in transaction order, and an index from each path to its latest
 //! entry. Paths are stored in one buffer, so a change allocates nothing once the buffers have
-//! grown.
-//! Invariants: the index points to the last entry of a path, and only to existing entries; an entry
-//! is removed when its transaction is applied; for a path without an entry, the tree is
-//! authoritative.
+//! grown. There are three invariants. The index points only to existing entries, and always to the
+//! last entry of a path. An entry is removed when its transaction is applied. For a path without an
+//! entry, the tree is authoritative.
 
 use crate::Config;
 use base::Zxid;
@@ -24,13 +23,14 @@ use wire::{Acl, ErrorCode, StatPersisted};
 pub(crate) struct Pending {
     pub(crate) stat: StatPersisted,
     pub(crate) children: i64,
-    /// The size of the data in bytes. For a znode loaded from the tree it is 0 unless quotas are
-    /// enforced, since nothing else needs it.
+    /// The size of the data in bytes. Only quota enforcement needs the size, so for a znode loaded
+    /// from the tree it is 0 unless quotas are enforced.
     pub(crate) data_size: i64,
     pub(crate) acl: AclState,
     /// The znode's contribution to the tree digest; 0 if digests are disabled.
     pub(crate) digest: u32,
-    /// The digest of everything but the stat, from which a new digest can be computed.
+    /// The digest of everything except the stat. When the stat changes, the new digest is computed
+    /// from this value.
     pub(crate) prefix: Prefix,
     /// The znode's location in the tree, if it exists there.
     pub(crate) hint: Option<NodeHint>,
@@ -194,8 +194,9 @@ impl Changes {
         })
     }
 
-    /// Records that the znode will be `node` after transaction `zxid`. `old_digest` is the znode's
-    /// previous contribution to the digest, and `place` is the result of looking up its path.
+    /// Records `node` as the state of the znode after transaction `zxid`. `old_digest` is the
+    /// znode's previous contribution to the digest, and `place` is the result of looking up its
+    /// path.
     pub(crate) fn put(
         &mut self,
         tree: &Tree,
@@ -242,7 +243,8 @@ impl Changes {
     pub(crate) fn applied(&mut self, zxid: Zxid) {
         let mut count = 0;
         for entry in self.entries.iter().take_while(|entry| entry.zxid <= zxid) {
-            // Match by number only, because the index may point to a later entry of the path.
+            // Remove the path from the index only if the index points to this entry, and not to a
+            // later change of the same path.
             let number = self.first + count as u64;
             let hash = entry.before.hash;
             if let Ok(found) = self.latest.find_entry(hash, |other| *other == number) {
@@ -343,8 +345,8 @@ impl Changes {
     }
 }
 
-/// The index in `entries` of the entry with this number, given that the first entry has the number
-/// `first`.
+/// Converts an entry's sequence number to its index in `entries`. `first` is the sequence number of
+/// the first entry.
 fn at(first: u64, number: u64) -> usize {
     usize::try_from(number - first).expect("fewer entries than bytes of memory")
 }
@@ -360,8 +362,7 @@ fn canonical(path: &str) -> &str {
     if path == "/" { "" } else { path }
 }
 
-/// How many bytes the paths of applied changes may occupy in `paths` before those bytes are
-/// removed.
+/// The paths of applied changes are removed from `paths` once they occupy this many bytes.
 const PATHS_KEPT_BYTES: usize = 64 << 10;
 /// An index with a larger capacity is dropped instead of cleared.
 const INDEX_CLEARED_MAX: usize = 256;

@@ -74,7 +74,7 @@ impl Preparation<'_> {
     ///
     /// The parent's counter is at its maximum, and transactions can never decrease it. If the last
     /// number were reused after its znode was deleted, two clients could hold the same lock.
-    /// ZooKeeper does reuse the last number, and returns this error only while the znode with that
+    /// ZooKeeper does reuse the last number; it returns this error only while a znode with that
     /// number exists.
     #[cold]
     fn refuse_number(&mut self, parent: &str) -> ErrorCode {
@@ -98,10 +98,10 @@ impl Preparation<'_> {
         if !ttl_fits {
             return Err(ErrorCode::BadArguments);
         }
-        // The operation and the flags can contradict each other. ZooKeeper then logs a record that
-        // its own apply step cannot handle, or creates a different kind of znode than it reported.
-        // Here a container is created if either the operation or the flags request one, and a TTL
-        // znode only if both request it.
+        // The operation and the flags can contradict each other. In that case ZooKeeper either logs
+        // a record that it cannot apply itself, or creates a different kind of znode than it
+        // reports. Quorate creates a container if either the operation or the flags request one,
+        // and a TTL znode only if both request it.
         if op == OpCode::CreateTtl && !mode.ttl {
             return Err(ErrorCode::BadArguments);
         }

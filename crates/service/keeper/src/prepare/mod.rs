@@ -37,7 +37,7 @@ pub(crate) struct Preparation<'a> {
     /// The time that is written into znodes.
     pub(crate) time: WallTime,
     pub(crate) session: SessionId,
-    /// Whether this session's requests are accepted from the member that sent this one.
+    /// Whether the session may send requests through the member that this request came from.
     pub(crate) session_state: Result<(), ErrorCode>,
     /// Whether the session may also create ephemeral znodes.
     pub(crate) ephemeral_state: Result<(), ErrorCode>,
@@ -104,9 +104,9 @@ impl Preparation<'_> {
         self.changes.get(self.tree, path, self.config)
     }
 
-    /// Like `node`, for a path that was not validated. If the znode exists, its path is valid,
-    /// because every create validates its path. Only the empty path must still be rejected, because
-    /// it would resolve to the root.
+    /// Like `node`, for a path that was not validated. Validation is unnecessary: every create
+    /// validates its path, so an invalid path matches no znode. The exception is the empty path,
+    /// which would resolve to the root and must be rejected.
     #[inline]
     fn named(&mut self, path: &str) -> Outcome<(Pending, IndexSlot)> {
         let found = self.node(path);

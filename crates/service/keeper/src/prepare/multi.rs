@@ -59,8 +59,8 @@ impl Preparation<'_> {
         }
     }
 
-    /// The error for a create that cannot be decoded. If the only problem is a null path, invalid
-    /// flags are reported first.
+    /// The error for a create that cannot be decoded. If decoding fails only because the path is
+    /// null, and the flags are invalid too, the error for the flags is returned.
     fn malformed_create(&self, op: OpCode, body: &[u8]) -> ErrorCode {
         let mut r = Reader::with_length_max(body, self.config.field_size_max);
         let mut without_path = || -> Result<CreateRequest<'_>, Error> {

@@ -1,7 +1,7 @@
 //! reconfig: the primary turns a reconfiguration request into the text of the next configuration.
 //!
-//! The zxid of the transaction is the configuration's version. As in ZooKeeper, the znode's own
-//! version is not incremented: it stays -1.
+//! The zxid of the transaction is the configuration's version. As in ZooKeeper, the data version of
+//! the configuration znode is not incremented: it stays -1.
 
 use super::{Outcome, Preparation, WRITE, put, size};
 use tree::CONFIG_PATH;

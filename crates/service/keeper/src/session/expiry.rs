@@ -7,9 +7,9 @@
 //! ```
 //! Client activity does not move a session to another bucket; the connection only records the time
 //! of the activity. When a bucket is due, the member looks up that time for each session in the
-//! bucket, so individual requests cause no expiry work for the member. Replicas report their
-//! clients' activity to the primary.
-//! Invariant: every open session that is not closing is in exactly one bucket.
+//! bucket. Individual requests therefore cause no expiry work for the member. Replicas report their
+//! clients' activity to the primary. Invariant: every open session that is not closing is in
+//! exactly one bucket.
 
 use base::{ConnectionId, SessionId, Time};
 use broadcast::LinkId;
@@ -20,8 +20,8 @@ use std::time::Duration;
 use wire::ErrorCode;
 
 /// The member that a session's requests must arrive from. Requests from any other member are
-/// rejected: the client has moved, and those old requests could be reordered with the requests that
-/// it sends through its new member.
+/// rejected, because they are left over from before the client moved. If they were accepted, they
+/// could be ordered after the requests that the client sends through its new member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owner {
     /// A connection of this member.
@@ -186,9 +186,9 @@ impl Expiry {
         }
     }
 
-    /// Records that the session's connection has closed, with the client last active at
-    /// `last_heard`. Ignored if the session is on another connection; otherwise returns the
-    /// session's record.
+    /// Records that the session's connection has closed, and returns the session's record.
+    /// `last_heard` is when the client was last active. Does nothing if the session is already on
+    /// another connection.
     pub fn detach(
         &mut self,
         session: SessionId,
@@ -247,9 +247,10 @@ impl Expiry {
                 if let Some(Some(heard)) = heard {
                     liveness.last_heard = liveness.last_heard.max(heard);
                 }
-                // A closed connection is about to report its last activity, so wait one tick. Wait
-                // only once: the connection may have sent its report before the session was tracked
-                // on it, and then no report will arrive.
+                // The session's connection has closed and is about to report the client's last
+                // activity, so postpone expiry by one tick. Postpone it only once, because the
+                // report may never arrive: the connection may have sent it before this tracker knew
+                // the session.
                 let awaits_word = heard == Some(None) && !liveness.awaits_word;
                 liveness.awaits_word = awaits_word;
                 let bucket = if awaits_word {

@@ -1,9 +1,10 @@
-//! Tracks which member holds a session, with an engine that orders requests.
+//! Tracks which member holds a session. This is used with engines that order requests.
 //!
 //! All members must agree on the holder, including a member that starts from a snapshot or a state
 //! transfer. Snapshots and state transfers use ZooKeeper's format, in which a session is only an id
-//! and a timeout. The timeout therefore encodes the holder: its low bits contain the member and a
-//! move counter. As a result, the timeout can be about a second longer than the client requested.
+//! and a timeout. The holder is therefore encoded in the timeout, whose low bits contain the
+//! member's id and a count of the session's moves. As a result, the timeout can be about a second
+//! longer than the client requested.
 
 /// The encoded timeout of a session that `member` now holds. `before` is the session's previous
 /// timeout, if it already existed.
@@ -23,8 +24,8 @@ pub(crate) fn holder(timeout_ms: i32) -> u8 {
 }
 
 const MEMBER_BITS: u32 = 8;
-/// The move counter wraps at four. It shows whether a request to close the session was proposed
-/// before or after the session moved.
+/// The mask for the counter of a session's moves, which wraps at four. The counter shows whether a
+/// request to close the session was proposed before or after the session moved.
 const TURNS: i32 = 0b11;
 /// The number of distinct combinations of member and move counter.
 const MARKS: i32 = (TURNS + 1) << MEMBER_BITS;

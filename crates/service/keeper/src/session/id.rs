@@ -11,8 +11,8 @@ pub struct SessionIds {
 }
 
 impl SessionIds {
-    /// Creates a generator whose ids contain the start time `started`. This is wall time, because a
-    /// monotonic clock, which ZooKeeper uses, may reset on a reboot.
+    /// Creates a generator whose ids contain the start time `started`. The start time is wall time.
+    /// ZooKeeper uses a monotonic clock, but such a clock may reset on a reboot.
     #[must_use]
     pub fn new(server_id: u8, started: WallTime) -> SessionIds {
         let time = ((started.0 as u64) << 24) >> 8;

@@ -1,12 +1,13 @@
 //! Sessions as this member sees them: ids, passwords and expiry.
 //!
 //! If there is a primary, only the primary expires sessions. A replica reports its active sessions
-//! with each heartbeat, and asks the primary before it resumes a session on a new connection. The
-//! primary tracks each session's owner: itself, or the link to a replica. It rejects the session's
-//! requests from any other source, and the client connection that sent them is closed.
+//! with each heartbeat, and asks the primary before resuming a session on a new connection. The
+//! primary tracks each session's owner, which is either the primary itself or the link to a
+//! replica. The primary rejects the session's requests from any other source, and the client
+//! connection that sent them is closed.
 //!
-//! Without a primary, the log records which member holds a session, encoded in the session's
-//! timeout.
+//! Without a primary, the log records which member holds a session. That member is encoded in the
+//! session's timeout.
 
 mod expiry;
 mod holder;

@@ -16,7 +16,7 @@ pub(super) struct Ensemble {
     /// The messages and deliveries in flight from the primary to each replica, in order.
     pub(super) mail: Vec<VecDeque<Downstream>>,
     /// The read index requests to the primary's engine, each with the zxid that was proposed or
-    /// committed at that time.
+    /// committed when the request was made.
     pub(super) reads: VecDeque<(Context, Zxid)>,
 }
 
@@ -95,8 +95,8 @@ impl Ensemble {
         self.carry_by(of, of);
     }
 
-    /// Delivers one replica's messages over another's link, as an observer master does for an
-    /// observer.
+    /// Delivers the messages of replica `of` over the link of replica `by`, as an observer master
+    /// does for an observer.
     pub(super) fn carry_by(&mut self, of: usize, by: usize) {
         let bytes = Bytes::from(std::mem::take(&mut self.members[of].outgoing.messages));
         let (from, node) = (self.link(by), NodeId(by as u64 + 1));

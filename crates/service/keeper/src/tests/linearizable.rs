@@ -28,8 +28,8 @@ fn session(ensemble: &mut Ensemble, of: usize, reads: &str) -> Client {
     client
 }
 
-/// An ensemble in which all members have a znode, but only the primary has applied an acknowledged
-/// update to it.
+/// An ensemble with lagging replicas. All members have the znode `/x`, but only the primary has
+/// applied an acknowledged update to it.
 fn lagging() -> Ensemble {
     let mut ensemble = Ensemble::new();
     let writer = ensemble.session(0);

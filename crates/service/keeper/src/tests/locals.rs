@@ -167,8 +167,8 @@ fn without_upgrades_a_local_session_has_no_ephemeral_nodes() {
         assert_eq!(ensemble.got(client), [(1, 0), (2, EPHEMERAL_ON_LOCAL), (3, 0)]);
         ensemble.send(client, request(4, OpCode::Multi, harness::multi(&[("/m", 1)])));
         ensemble.run();
-        // As in ZooKeeper, the leader knows the real reason for the failure only for its own
-        // clients.
+        // As in ZooKeeper, the leader knows the real reason for the failure only if the client is
+        // connected to the leader itself.
         let expected = if of == 0 { EPHEMERAL_ON_LOCAL } else { EXPIRED };
         assert_eq!(part_error(&mut ensemble, client), expected);
         assert!(!is_known(&ensemble, of, client.id) && !ensemble.is_closed(client));
@@ -288,7 +288,8 @@ fn ended_global_session_is_not_mistaken_for_a_local_one() {
     assert!(!is_taken(&mut ensemble, client.id.0), "it was on its way for long");
 }
 
-/// Whether the primary creates a znode that the second member requests for this session.
+/// Forwards a create for this session from member 1 to the primary. Returns whether the primary
+/// creates the znode.
 fn is_taken(ensemble: &mut Ensemble, session: i64) -> bool {
     let from = ensemble.link(1);
     let mut body = Vec::new();

@@ -49,7 +49,8 @@ impl Asker {
         let expected = self.waits_for.drain(..got.len());
         for (got, (xid, must_see)) in got.iter().zip(expected) {
             assert_eq!(got.xid(), xid);
-            // A write that is rejected before forwarding reflects only this member's state.
+            // If a write is rejected before it is forwarded, its reply reflects only this member's
+            // state.
             let is_refused = got.err() == ErrorCode::EphemeralOnLocalSession.number();
             let sees_all = is_refused || got.zxid() >= must_see;
             assert!(sees_all, "{xid} shows {}, not {must_see}", got.zxid());

@@ -23,7 +23,7 @@ const OK: i32 = 0;
 /// The members, and the total order of their requests.
 struct Ring {
     houses: Vec<Fixture>,
-    /// The ordered requests with their proposers, the first at zxid 1.
+    /// The ordered requests with their proposers. The first request has zxid 1.
     order: Vec<(usize, Context, Bytes)>,
 }
 
@@ -436,7 +436,7 @@ fn membership(ids: &[i64], version: i64) -> Membership {
     Membership::parse(&text, &Rules::DEFAULT).unwrap().with_version(version)
 }
 
-/// Three members with reconfiguration enabled, in a configuration that lists a fourth.
+/// Three members with reconfiguration enabled. Their configuration also lists a fourth member.
 fn changing() -> Ring {
     let mut ring = Ring::with(|config| {
         config.reconfig_enabled = true;
@@ -458,7 +458,8 @@ fn remove(id: &[u8]) -> Vec<u8> {
     })
 }
 
-/// The second reconfiguration is requested on a member that has not seen the first yet.
+/// The second reconfiguration is requested on a member that has not yet seen the first
+/// reconfiguration.
 #[test]
 fn concurrent_reconfigurations_both_take_effect() {
     let mut ring = changing();
@@ -475,8 +476,8 @@ fn concurrent_reconfigurations_both_take_effect() {
     }
 }
 
-/// A client that has the reply may stop the removed member, so the reply must not be sent before
-/// the engine has switched to the new membership. No later reply may overtake it.
+/// The reply must not be sent before the engine has switched to the new membership, because a
+/// client that has the reply may stop the removed member. Later replies must wait too.
 #[test]
 fn reconfiguration_is_answered_when_it_completes() {
     let mut ring = changing();
@@ -591,7 +592,7 @@ fn only_member_1_stops(writer: usize) {
     }
 }
 
-/// Members agree however their clients' requests interleave.
+/// All members reach the same state, no matter how their clients' requests interleave.
 #[test]
 fn members_agree_whatever_the_order_and_however_often_the_view_changes() {
     sim_kit::seeds::for_each(0..200, |seed| {

@@ -1,5 +1,6 @@
-//! The parts of the adapters that differ only in their types. Raft, Paxos and Totem have methods
-//! with the same names and signatures, but no common trait declares them.
+//! Macros for the adapter code that is the same for Raft, Paxos and Totem, apart from the types.
+//! These engines have methods with the same names and signatures, but no common trait declares
+//! them.
 
 /// Implements `StartEngine` for a configuration with the fields `engine` and `membership`.
 macro_rules! start_engine {
@@ -18,8 +19,8 @@ macro_rules! start_engine {
     };
 }
 
-/// The methods of `JournalEngine` that call the engine's own method of the same name. `leader` adds
-/// those that only an engine with a leader has.
+/// Implements the methods of `JournalEngine` that just call the engine's own method of the same
+/// name. The argument `leader` adds the methods that exist only in engines with a leader.
 macro_rules! delegate {
     () => {
         fn members_in_force(&self) -> &replication::Configuration {

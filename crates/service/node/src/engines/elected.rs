@@ -3,14 +3,15 @@
 //! sessions is presented as the leader.
 //!
 //! The engine tracks the voters itself. The service shows the last delivered membership and
-//! validates changes against it. A reconfiguration entry is ZooKeeper's reconfig transaction, so
-//! the engine and the service read the membership from the same text. Quorums are majorities:
+//! validates changes against it. A reconfiguration is logged as ZooKeeper's reconfig transaction,
+//! so the engine and the service read the membership from the same text. Quorums are majorities:
 //! groups and weights are refused.
 //!
 //! Only the engine's log determines the voters. Without `reconfigEnabled`, the engine changes the
 //! voters in the log to match the configuration files. Member addresses are stored in both the log
 //! and the file, and the addresses in the file are used until the log has newer ones. So even if
-//! all members move to new addresses, they find each other through their files, as with ZAB.
+//! all members move to new addresses, they find each other through their updated files, as with
+//! ZAB.
 
 use super::in_force::{committed, is_later, of_engine};
 use super::{Beginning, MemberEngine, shown};
@@ -44,8 +45,8 @@ pub(super) trait JournalEngine:
         let _ = (now, at, out);
     }
 
-    /// Whether exactly these members are in effect. Only for engines that implement
-    /// [`JournalEngine::reconfigure`].
+    /// Whether the membership in effect consists of exactly these members. Only for engines that
+    /// implement [`JournalEngine::reconfigure`].
     fn has_members(&self, named: &Configuration) -> bool {
         let _ = named;
         true
@@ -78,8 +79,8 @@ pub(super) trait JournalEngine:
     /// The last zxid that the member knows to be decided.
     fn committed_at(&self) -> Zxid;
 
-    /// The follower on this connection, and the last zxid that the follower has of this leader's
-    /// log.
+    /// The follower on this connection, and the zxid up to which the follower's log matches this
+    /// leader's.
     fn learner(&self, link: LinkId) -> Option<(NodeId, Zxid)>;
 
     /// The configuration that the engine uses for quorums.
@@ -88,7 +89,7 @@ pub(super) trait JournalEngine:
     /// As [`MemberEngine::relations`].
     fn relations(&self) -> Relations;
 
-    /// Sets the content of the configuration file.
+    /// Passes the content of the configuration file to the engine.
     fn set_profile(&mut self, profile: Profile, out: &mut Vec<Output>);
 
     /// Whether a reconfiguration is possible now.
@@ -141,7 +142,8 @@ pub(super) struct Elected<E> {
     has_followed: bool,
 }
 
-/// Omits the engine's state, whose formatting code would add to the build time and the binary.
+/// Omits the engine's state, because the code to format it would increase the build time and the
+/// size of the binary.
 impl<E> fmt::Debug for Elected<E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Elected").field("me", &self.me).finish_non_exhaustive()
@@ -149,8 +151,8 @@ impl<E> fmt::Debug for Elected<E> {
 }
 
 impl<E: JournalEngine> Elected<E> {
-    /// Starts an engine for the member `me`. `recover` builds the engine. It receives the log, and
-    /// addresses that override the ones in the log.
+    /// Starts an engine for the member `me`. The closure `recover` builds the engine. It receives
+    /// the log, and addresses that override the ones in the log.
     pub(super) fn start<X>(
         me: NodeId,
         initial: Membership,
@@ -239,7 +241,8 @@ impl<E: JournalEngine> Elected<E> {
         }
         let committed = committed(shown, &self.initial, self.is_static);
         if committed != self.committed {
-            // Static files belong to the operator, and are not written.
+            // With a static configuration, the files belong to the operator, and the server does
+            // not rewrite them.
             self.changed = Some(committed.clone()).filter(|_| !self.is_static);
             self.committed = committed;
         }
@@ -412,7 +415,8 @@ fn addresses_of(configuration: &Configuration) -> BTreeMap<NodeId, Addresses> {
 }
 
 /// Reports a member whose address in the file differs from its address in the journal. The address
-/// in the file is used, unless `later` gives the version of a newer reconfiguration.
+/// in the file is used, unless a newer reconfiguration has set the address. In that case `later` is
+/// the version of that reconfiguration.
 fn differs(peer: NodeId, journal: &Addresses, file: &Addresses, later: Option<i64>) -> Output {
     let (journal, file) = (journal.join(", "), file.join(", "));
     Output::Trace(Event::Ensemble(match later {
@@ -438,7 +442,7 @@ pub(super) fn addresses(server: &Server) -> Addresses {
 
 /// The new configuration, if the entry is a reconfiguration.
 pub(super) fn named(item: &[u8]) -> Option<Configuration> {
-    // The leader that proposed it has checked that it is a valid configuration.
+    // The leader that proposed this entry has already checked that the configuration is valid.
     configuration(&Membership::of_entry(item, true)?).ok()
 }
 

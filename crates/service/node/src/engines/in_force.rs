@@ -11,9 +11,10 @@ pub(super) fn is_later(shown: &Membership, file: &Membership) -> bool {
     shown.version() > file.version()
 }
 
-/// The membership in effect, which is normally the one in the tree. The addresses in the file are
-/// used instead if the file lists the same members, and either the configuration is static or the
-/// tree's membership is not newer.
+/// The membership in effect, which is normally the one in the tree. The addresses in the file
+/// replace those in the tree if two conditions both hold: the file lists the same members, and the
+/// tree's membership is not newer than the file's. With a static configuration, the first condition
+/// is enough.
 pub(super) fn committed(
     shown: Option<Membership>,
     file: &Membership,
@@ -27,10 +28,11 @@ pub(super) fn committed(
     shown
 }
 
-/// For an ensemble with static configuration files: converts the engine's members to a membership.
-/// Returns `None` if they are the same as in `last`, or if a reconfiguration is still in its joint
-/// phase. Server lines are taken from the file, or else from `last`. A member that is listed in
-/// neither gets election port 0, because the log stores no election ports.
+/// Converts the engine's `Configuration` to ZooKeeper's `Membership`, for an ensemble with static
+/// configuration files. Returns `None` if the members are the same as in `last`, or if a
+/// reconfiguration is still in its joint consensus phase. Server lines are taken from the file, or
+/// else from `last`. A member that is listed in neither gets 0 as its election port, because the
+/// log does not store election ports.
 pub(super) fn of_engine(
     members: &Configuration,
     file: &Membership,

@@ -23,7 +23,8 @@ pub struct PaxosConfig {
 }
 
 impl PaxosConfig {
-    /// The default configuration for the member `own`, which need not be one of these members yet.
+    /// The default configuration for the member `own`. That member need not be part of the
+    /// membership yet.
     ///
     /// # Errors
     /// If Paxos cannot run with these members.
@@ -73,8 +74,8 @@ impl JournalEngine for Paxos {
 }
 
 /// Offline access to a Paxos log. Every value that the member voted for is treated as chosen.
-/// Members may therefore migrate their own data separately only if they all have the same votes:
-/// see `docs/operating/migration.md`.
+/// Migrating each member's data separately is therefore unsafe unless all members have the same
+/// votes: see `docs/operating/migration.md`.
 pub(super) struct Stopped;
 
 impl StoppedLog for Stopped {

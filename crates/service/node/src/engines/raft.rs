@@ -24,7 +24,8 @@ pub struct RaftConfig {
 }
 
 impl RaftConfig {
-    /// The default configuration for the member `own`, which need not be one of these members yet.
+    /// The default configuration for the member `own`. That member need not be part of the
+    /// membership yet.
     ///
     /// # Errors
     /// If Raft cannot run with these members.

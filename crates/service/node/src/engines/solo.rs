@@ -1,11 +1,12 @@
-//! The engine of a standalone server, whose order is that of its own log.
+//! The engine of a standalone server. The order of writes is simply the order of the server's own
+//! log.
 
 use super::{Beginning, MemberEngine, StartEngine};
 use crate::recovery::RecoverError;
 use broadcast::Solo;
 use tree::Tree;
 
-/// The configuration of [`Solo`], which needs none.
+/// The configuration of [`Solo`], which has no settings.
 #[derive(Debug)]
 pub(crate) struct SoloConfig;
 

@@ -16,8 +16,8 @@ type Quiet = OneThread<NoClients>;
 /// The position of a reconfiguration, and the new voters.
 type Reconfiguration = (Zxid, Vec<i64>);
 
-/// A single-member engine that starts a new view on each timer expiry, and orders a proposal only
-/// then.
+/// A single-member engine that acts only when its timer expires: it then orders one proposal and
+/// starts a new view.
 #[derive(Debug)]
 struct Ring {
     last: Zxid,

@@ -21,7 +21,8 @@ pub struct TotemConfig {
 }
 
 impl TotemConfig {
-    /// The default configuration for the member `own`, which need not be one of these members yet.
+    /// The default configuration for the member `own`. That member need not be part of the
+    /// membership yet.
     ///
     /// # Errors
     /// If a ring cannot run with these members.
@@ -114,9 +115,9 @@ impl StoppedLog for Stopped {
         let (addresses, rng, now) = (BTreeMap::new(), Rng::new(0), Time::ZERO);
         Replica::recover(config, log.clone().into(), addresses, rng, now, &mut Vec::new())?;
         let (epoch, index) = last_entry(log);
-        // Convert Totem's epoch to a small period number: other engines increment their periods by
-        // one, and some have only 31 bits for them. A log that was migrated to Totem begins with
-        // such a small number, which is returned unchanged.
+        // Convert Totem's epoch to a small period number. Other engines increment their periods by
+        // one, and some store a period in only 31 bits. A log that was migrated to Totem already
+        // begins with such a small number, which is returned unchanged.
         let period = epoch >> EPOCH_SHIFT;
         Ok((if period == 0 { epoch } else { period }, index))
     }
@@ -128,7 +129,7 @@ impl StoppedLog for Stopped {
     }
 }
 
-/// An epoch holds the ring's number in the bits above the low 16, and rings are numbered in steps
+/// An epoch holds the ring's number in the bits above the lowest 16. Ring numbers increase in steps
 /// of 4.
 const EPOCH_SHIFT: u32 = 16 + RING_SHIFT;
 const RING_SHIFT: u32 = 2;

@@ -1,4 +1,5 @@
-//! The adapter for ZAB, which handles ZooKeeper's configurations and writes their files itself.
+//! The adapter for ZAB. This engine handles ZooKeeper's configurations itself, and also writes
+//! their files.
 //!
 //! To enable the safeguards against operator mistakes, a host sets two registers in
 //! [`Beginning::log`]:
@@ -26,8 +27,8 @@ impl StartEngine for Config {
             configuration: shown(tree).map_or(0, |shown| shown.version()),
         };
         let mut safeguards = Safeguards::default().with_shown_configuration(shown(tree));
-        // Enable the safeguards only if the host provides the register. Any other host would forget
-        // the ensemble's identity at each start.
+        // Enable the safeguards only if the host provides the register. Without the register, the
+        // member would forget the ensemble's identity at each start.
         let registers = &beginning.log.registers;
         if let Some(stored) = registers.get(zab::ENSEMBLE_ID) {
             safeguards = safeguards.with_identity(*stored, beginning.rng.next_u64());

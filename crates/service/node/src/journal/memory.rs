@@ -24,8 +24,8 @@ impl<D: Disk> Memory<D> {
     /// If a configuration cannot be written.
     ///
     /// # Panics
-    /// If the engine keeps slots. The leader of such an engine may rely on an observer's log, so
-    /// this store cannot be used with it.
+    /// If the engine keeps slots. Such an engine cannot use this store, because its leader may rely
+    /// on an observer's log.
     #[allow(clippy::wildcard_enum_match_arm)] // everything else is returned
     pub(super) fn perform(&mut self, output: Output) -> Result<Performed, Error> {
         match output {

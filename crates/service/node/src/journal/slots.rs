@@ -1,11 +1,12 @@
 //! Writes a member's records to a journal of slots. Used for engines that keep their own log, such
 //! as Raft.
 //!
-//! A slot is an entry in the `storage` journal, keyed by its index. The start of the log, its base,
-//! is a checkpoint in that journal. When a tree arrives from another member, the new base is first
-//! written as a text record (the announcement). That base takes effect only when the tree is
-//! installed. A crash therefore leaves the old log or the new state, never a mix. Guarantee: a base
-//! never takes effect before a durable snapshot of its position exists.
+//! A slot is an entry in the `storage` journal, keyed by its index. The base is the point at which
+//! the log starts; it is stored as a checkpoint in that journal. When a tree arrives from another
+//! member, the new base is first written as a text record (the announcement). That base takes
+//! effect only when the tree is installed. A crash therefore leaves the old log or the new state,
+//! never a mix. Guarantee: a base takes effect only after a snapshot at the base's position is
+//! durable.
 
 #[cfg(test)]
 mod tests;
@@ -84,7 +85,8 @@ impl<D: Disk> Slots<D> {
             }
             Output::Roll => return Ok(Performed::Done), // segments roll over by themselves
             Output::BeginInstall { .. } => {
-                // The announced base must be durable before the snapshot of the received tree is.
+                // The announced base must become durable before the snapshot of the received tree
+                // does.
                 self.journal.flush()?;
                 return Ok(Performed::Done);
             }
@@ -154,8 +156,8 @@ pub(crate) struct FoundSlots<D: Disk> {
 }
 
 impl<D: Disk> FoundSlots<D> {
-    /// True if the journal has no base, slots or registers, which means that no start has succeeded
-    /// with it yet.
+    /// True if the journal has no base, slots or registers. This means that the server has never
+    /// started successfully with this journal.
     pub(crate) fn is_blank(&self) -> bool {
         self.base.is_none() && self.slots.is_empty() && self.registers.is_empty()
     }

@@ -34,14 +34,14 @@ impl<D: Disk> Txns<D> {
                 Ok(Performed::Appended(lsn))
             }
             Output::Roll => match self.log.roll() {
-                // A transient error is ignored: the records that are waiting for a file will start
-                // a new file anyway.
+                // Ignore a transient error. It means that records are still waiting for a new log
+                // file, so the log will roll over anyway.
                 Err(error) if !error.may_pass() => Err(error),
                 Ok(()) | Err(_) => Ok(Performed::Done),
             },
             Output::Truncate { lsn, to } => self.rarely(lsn, |log, files| {
-                // If the log does not reach that position, it is left unchanged, and the reload
-                // that follows reports the problem.
+                // If the log does not reach the position `to`, the log is left unchanged. The
+                // reload that follows then reports the problem.
                 log.truncate(&files.dirs, to, files.read).map(|_| ())
             }),
             Output::Register { lsn, name, value } => self.rarely(lsn, |log, files| {
@@ -70,8 +70,8 @@ impl<D: Disk> Txns<D> {
         }
     }
 
-    /// Writes one of the rare records by running `step`. When `step` returns, that record and all
-    /// earlier records are durable.
+    /// Writes a record that is not a log entry, by running `step`. When `step` returns, that record
+    /// and all earlier records are durable.
     fn rarely(
         &mut self,
         lsn: Lsn,

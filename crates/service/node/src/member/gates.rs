@@ -1,5 +1,5 @@
-//! The queue of deliveries that wait until their records are durable on this server's disk, and of
-//! the engine outputs that follow those deliveries.
+//! A queue of engine outputs for the service. A delivery waits in it until its record is durable on
+//! this server's disk, and later outputs wait behind the delivery.
 
 use super::{Member, settings};
 use crate::engines::{MemberEngine, shown};
@@ -34,9 +34,9 @@ pub(super) enum Gated {
         last: Zxid,
     },
     BecomeReplica,
-    /// The current configuration, which the tree exposes to clients. This variant is for a
-    /// configuration that did not arrive in a delivered entry, because it was set before the log
-    /// began or arrived in a state transfer.
+    /// The current configuration, which the tree exposes to clients. This variant is only for a
+    /// configuration that did not arrive in a delivered entry. Such a configuration either was set
+    /// before the log began, or arrived in a state transfer.
     Configuration {
         version: Zxid,
         text: String,
@@ -84,8 +84,8 @@ impl<S: Shared> Member<S> {
         self.leave_diverged(now, zxid);
     }
 
-    /// Takes this member out of the ensemble because its tree has diverged, in the same way as
-    /// after a disk failure. The member must neither lead nor send its tree to other members.
+    /// Takes this member out of the ensemble because its tree has diverged. The effect is the same
+    /// as after a disk failure. The member must neither lead nor send its tree to other members.
     fn leave_diverged(&mut self, now: Time, zxid: Zxid) {
         self.events.push(Event::Ensemble(Ensemble::Notice(Notice::Diverged { zxid })));
         self.settled = false;

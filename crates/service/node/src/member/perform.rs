@@ -140,8 +140,8 @@ impl<S: Shared> Member<S> {
             // The loss of the quorum is handled immediately instead of being queued, so that the
             // service proposes nothing more. Earlier deliveries are still applied.
             View::WithoutQuorum => {
-                // First reply to the clients whose writes are committed, because a reconfiguration
-                // may end the role of the member that committed it.
+                // First reply to the clients whose writes are committed. One of those writes may be
+                // the reconfiguration that has ended this member's role.
                 self.pass_gates(now);
                 self.members_changed();
                 self.messages.clear();
@@ -169,7 +169,7 @@ impl<S: Shared> Member<S> {
         }
     }
 
-    /// The configuration that the tree should show, or `None` if it belongs to an entry that has
+    /// The configuration that the tree should show; `None` if the entry with that configuration has
     /// not been delivered yet.
     fn configuration(&self) -> Option<Gated> {
         let configuration = self.engine.configuration()?;
@@ -228,9 +228,9 @@ impl<S: Shared> Member<S> {
     }
 
     /// Asks the host to persist a configuration from a log entry, for operators and for the next
-    /// start. This waits until the engine has completed the reconfiguration. Until then the engine
-    /// may need the members that are being removed, and such a member would refuse to restart with
-    /// a file that no longer lists it.
+    /// start. The request is delayed until the engine has completed the reconfiguration. Until then
+    /// the engine may still need the members that are being removed, and such a member would refuse
+    /// to restart if its file no longer listed it.
     pub(super) fn keep_configuration(&mut self, out: &mut Vec<Output>) {
         if let Some(changed) = self.engine.take_changed() {
             self.unwritten = Some(changed);
@@ -242,8 +242,8 @@ impl<S: Shared> Member<S> {
     }
 
     /// Asks the host to persist a marker that the tree has diverged, so that the member does not
-    /// serve the tree after a restart. The engine writes nothing more by now, so this is the last
-    /// record.
+    /// serve the tree after a restart. The engine has already stopped writing, so the marker is the
+    /// last record.
     fn mark_if_diverged(&self, out: &mut Vec<Output>) {
         if let Some(zxid) = self.keeper.diverged_at() {
             let text = Some(storage::diverged_text(zxid));
@@ -259,7 +259,8 @@ impl<S: Shared> Member<S> {
     }
 
     /// Takes a snapshot if one is due and everything in the tree is committed. Until a member has a
-    /// role, the tail of its log may still be discarded, and must not get into a snapshot.
+    /// role, the tail of its log may still be discarded, so that tail must not be included in a
+    /// snapshot.
     pub(super) fn snapshot_if_wanted(&mut self, now: Time, out: &mut Vec<Output>) {
         if !(self.snapshot_wanted && self.settled) {
             return;

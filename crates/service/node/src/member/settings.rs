@@ -2,9 +2,10 @@
 //! requests.
 //!
 //! The service knows which settings are recorded in the log and the tree. Totem knows the settings
-//! in the other members' configuration files, and agrees with those members on the initial settings
-//! (the origin), which apply to requests before the first settings record. With any other engine
-//! that orders requests, the file of the member that expires sessions is authoritative.
+//! in the other members' configuration files. Totem also agrees with those members on the initial
+//! settings, called the origin. The origin applies to requests that precede the first settings
+//! record. With any other engine that orders requests, the settings come from the file of the
+//! member that expires sessions.
 
 use super::Member;
 use crate::engines::MemberEngine;
@@ -61,8 +62,8 @@ impl<S: Shared> Member<S> {
     #[cold]
     pub(super) fn review_settings(&mut self, now: Time) {
         let Member { shared, keeper, engine, engine_out, outgoing, wall, .. } = self;
-        // Only the member that expires sessions proposes changes, and a role that has just begun
-        // does not know yet whether this is that member.
+        // Only the member that expires sessions proposes changes, so first tell the service whether
+        // this member has that duty. A service that has just entered its role does not know yet.
         keeper.keep_time(engine.keeps_time(), now);
         let (is_changing, recorded) = shared.read(|tree| {
             let is_changing = keeper.review_settings(tree, now, *wall, outgoing);
@@ -79,8 +80,9 @@ impl<S: Shared> Member<S> {
         if let Some(recorded) = &recorded {
             replica.set_origin(now, &recorded.origin, Evidence::State, engine_out);
         }
-        // Refuse legacy members, which would ignore a settings change. Every member of the view
-        // does this before it stores the change, so no quorum can pass the change to such a member.
+        // Refuse legacy members. They run a release that does not record settings, so they would
+        // ignore a change. Every member of the view starts refusing legacy members before it stores
+        // the change, so no quorum can pass the change on to a legacy member.
         if is_changing || recorded.is_some_and(|recorded| recorded.changed.is_some()) {
             replica.refuse_legacy_members(now, engine_out);
         }

@@ -1,4 +1,5 @@
-//! Queries and calls that a host can make to the member's engine, apart from the inputs.
+//! Methods through which a host queries or calls the member's engine directly, without passing an
+//! input.
 
 use super::Member;
 use crate::contract::Output;

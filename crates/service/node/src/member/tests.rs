@@ -105,8 +105,8 @@ fn offer() -> Input {
     Input::Received { link: LINK, bytes: Bytes::from_static(b"state"), wall: WALL }
 }
 
-/// An engine that emits these outputs at startup, never finds a leader, and fetches a snapshot from
-/// any peer that sends data.
+/// An engine that emits these outputs at startup and never finds a leader. When a peer sends it
+/// data, it fetches a snapshot from that peer.
 #[derive(Clone, Debug)]
 struct Script(Vec<Output>);
 

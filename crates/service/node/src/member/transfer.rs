@@ -107,8 +107,8 @@ impl<S: Shared> Member<S> {
             receiver = receiver.exactly();
         }
         self.transfer.fetching = Some(Fetching { link, at, receiver });
-        // End read-only mode first, since `rest` may hold the whole tree. Otherwise read-only
-        // clients would see the new tree, and their watches would miss the changes.
+        // End read-only mode before parsing `rest`, which may hold the whole tree. Otherwise
+        // read-only clients would see the new tree, and their watches would miss the changes.
         self.keeper.has_found_others();
         self.answer_ready(now);
         self.feed(now, rest, out);
@@ -150,8 +150,9 @@ impl<S: Shared> Member<S> {
             Ok(SnapshotProgress::Done { tree, rest }) => {
                 let at = fetching.at;
                 self.transfer.fetching = None;
-                // Drop pending deliveries only now that the tree is complete. If they were dropped
-                // earlier and the transfer failed, the engine would not deliver them again.
+                // Drop the pending deliveries here, when the tree is complete, and no earlier. If
+                // they were dropped earlier and the transfer failed, the engine would not deliver
+                // them again.
                 self.gated.clear();
                 self.replace_tree(*tree);
                 let rest = vec![rest];
@@ -259,7 +260,7 @@ impl<S: Shared> Member<S> {
     }
 
     /// Begins a snapshot that the host takes immediately, regardless of the snapshot schedule. If
-    /// it begins, the member expects [`crate::Input::SnapshotTaken`] or
+    /// the snapshot does begin, the host must later report [`crate::Input::SnapshotTaken`] or
     /// [`crate::Input::SnapshotFailed`].
     pub fn checkpoint(&mut self, now: Time) -> Began {
         if !self.settled {

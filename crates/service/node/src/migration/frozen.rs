@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use storage::{Dirs, Disk, DiskFile, Entry, Error, list_snapshots};
 
-/// A read-only view of a disk, and the files that it hides from listings. It hides the type of the
-/// disk, so that recovery is compiled only once for all views.
+/// A read-only view of a disk, with a list of files to hide from directory listings. The disk is a
+/// trait object, so that recovery is compiled only once for all views.
 #[derive(Clone)]
 pub(super) struct Frozen<'a>(&'a dyn Readable, Vec<PathBuf>);
 

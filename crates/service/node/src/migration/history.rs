@@ -1,5 +1,5 @@
-//! Reconstructs a state from a member's snapshots and journal, for backups. The member may be
-//! running, and its configuration is unknown.
+//! Reconstructs a state from a member's snapshots and journal, for backups. This works while the
+//! member is running, and does not need the member's configuration.
 
 use super::MigrateError;
 use super::frozen::Frozen;
@@ -58,8 +58,8 @@ impl<D: Disk> History<'_, D> {
     /// # Errors
     /// As for [`History::latest`].
     pub fn at(&self, time: WallTime) -> Result<Option<Tree>, MigrateError> {
-        // A snapshot has no timestamp, so it counts as early enough if the first entry after it is
-        // not later than `time`.
+        // Snapshots have no timestamp, so use the timestamp of the log entry that follows a
+        // snapshot. Choose the newest snapshot for which that timestamp is not later than `time`.
         for snapshot in self.snapshots()? {
             let (tree, mut items) = self.after_snapshot(snapshot)?;
             let is_later = |(_, item): &(Zxid, Item)| self.time_of(item) > Some(time.0);

@@ -1,9 +1,9 @@
-//! The marker file (the note) of an incomplete migration. At startup it determines which engine's
-//! data is valid.
+//! The marker file of an incomplete migration, called the note. At startup, the note determines
+//! which engine's data is valid.
 //!
 //! The note is written before any new data, and removed after the old data has been moved aside.
-//! While the note exists, the new data is valid if its snapshot exists, and otherwise the old data
-//! is valid. Without a note, only one engine has data.
+//! While the note exists, the snapshot of the new data decides: if that snapshot exists, the new
+//! data is valid, and otherwise the old data is valid. Without a note, only one engine has data.
 
 use super::MigrateError;
 use broadcast::EngineKind;
@@ -11,20 +11,20 @@ use std::fmt::Write;
 use std::path::{Path, PathBuf};
 use storage::{Dirs, Disk, DiskFile, Error, list_snapshots, write_text};
 
-/// The directories of each engine's data: a subdirectory, or the member's directories themselves
-/// ([`broadcast::Capabilities::folder`]).
+/// Locates each engine's data. The data is either directly in the member's directories, or in a
+/// subdirectory of them ([`broadcast::Capabilities::folder`]).
 #[derive(Clone, Debug)]
 pub struct EngineDirs {
     /// The member's `dataDir` and `dataLogDir`.
     pub member: Dirs,
 }
 
-/// A migration that is in progress, or was when its process exited.
+/// Describes a migration that is in progress or was interrupted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Note {
     /// The target engine.
     pub(super) to: EngineKind,
-    /// The number in the names of the directories for the old data.
+    /// The number that appears in the names of the directories to which the old data is moved.
     pub(super) number: u32,
 }
 
@@ -125,7 +125,7 @@ impl EngineDirs {
         self.member.data.join(NOTE)
     }
 
-    /// A number that no directory for old data has in its name yet.
+    /// A number that is not yet used in the name of any directory for old data.
     pub(super) fn free_number<D: Disk>(&self, disk: &D) -> Result<u32, Error> {
         for number in 1.. {
             let mut is_taken = false;
@@ -162,9 +162,9 @@ pub(super) fn aside(root: &Path, number: u32) -> PathBuf {
     root.join(name)
 }
 
-/// The directory inside `version-2` into which the old files are moved if `version-2` is on a
-/// different file system than its parent, or is a link to a different file system. Files can only
-/// be renamed within a file system. Servers ignore subdirectories of `version-2`.
+/// The fallback directory for the old files, inside `version-2`. Files can only be renamed within a
+/// file system. The fallback is needed if `version-2` is on a different file system than its
+/// parent, or is a link to another file system. Servers ignore subdirectories of `version-2`.
 pub(super) fn aside_inside(dir: &Path, number: u32) -> PathBuf {
     dir.join(format!("{INSIDE}{number}"))
 }

@@ -154,6 +154,6 @@ fn advance(source: &mut Source, is_dynamic: bool, wall: WallTime) -> Result<(), 
 
 /// The name of the directory for the copy, in `dataDir`.
 const COPY: &str = "quorate.recovery";
-/// The number of epochs to skip. It exceeds the number of leader changes that the old ensemble can
-/// plausibly have had without this member.
+/// The number of epochs to skip. It exceeds any plausible number of leader changes that happened in
+/// the old ensemble while this member was absent.
 const EPOCHS_SKIPPED: u64 = 1000;

@@ -17,8 +17,8 @@ use tree::Tree;
 use wire::TxnRecord;
 use wire::quorum::Membership;
 
-/// A summary of a member's data: its position and contents. Members may migrate their own data
-/// separately only if all their summaries are equal. The operator must check this.
+/// A summary of a member's data: its position and contents. It is safe to migrate each member's
+/// data separately only if all members' summaries are equal. The operator must check this.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Standing {
     /// The engine whose data it is.
@@ -37,13 +37,13 @@ pub struct Standing {
     pub voters: Vec<i64>,
 }
 
-/// The end of a log, as the values that the engine compares in an election.
+/// The end of a log, described by the values that the engine compares in an election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
     /// A transaction log: the epoch of the last leader is compared first, then the zxid.
     Epoch(i64),
-    /// A journal: the period of the last entry, which Raft calls term, is compared first, then its
-    /// index.
+    /// A journal: the period of the last entry (in Raft, its term) is compared first, then the
+    /// entry's index.
     Entry {
         /// The period of the last entry.
         term: u64,
@@ -184,8 +184,8 @@ impl Migration {
         Ok((tree, End::Entry { term, index }, log.is_lost))
     }
 
-    /// The digest is always computed, because operators compare trees by it, even if the servers do
-    /// not use it.
+    /// The digest is always computed, even if the servers do not use it, because operators use it
+    /// to compare trees.
     fn with_digest(&self) -> tree::Config {
         tree::Config { digest: true, ..self.tree }
     }

@@ -14,7 +14,8 @@ use storage::{
     Dirs, Disk, Error, Recovery, RecoveryOptions, is_unfinished, make_dir, write_number,
 };
 
-/// The first of these directories that is not empty. A server would treat its contents as data.
+/// The first of these directories that is not empty. A server would treat the contents of such a
+/// directory as data.
 pub(super) fn in_use<D: Disk>(disk: &D, dirs: &Dirs) -> Result<Option<PathBuf>, Error> {
     for dir in both(dirs) {
         if !names(disk, &dir)?.is_empty() {
@@ -135,16 +136,17 @@ pub(super) fn set_aside<D: Disk>(
     Ok(places)
 }
 
-/// Moves the files of `dir` to `place`, and removes unfinished files. If the first rename shows
-/// that `place` is across a file system boundary, such as a subvolume or a project quota, the files
-/// are moved to `inside` instead, which is a subdirectory of `dir`.
+/// Moves the files of `dir` to `place`, and removes unfinished files. The first rename may reveal a
+/// file system boundary between `dir` and `place`, for example because of a subvolume or a project
+/// quota. The files are then moved to the directory `inside`, which is a subdirectory of `dir`.
 fn move_files<D: Disk>(
     disk: &D,
     dir: &Path,
     mut names: Vec<String>,
     (mut place, inside): (PathBuf, PathBuf),
 ) -> Result<PathBuf, Error> {
-    // Snapshots are moved first, because no server builds a state from logs alone.
+    // Snapshots are moved first. The remaining files are then harmless, because no server builds a
+    // state from logs alone.
     names.stable_sort_by_key(|name| (!name.starts_with("snapshot."), name.clone()));
     make_place(disk, &place)?;
     for name in names {
@@ -168,8 +170,8 @@ fn move_files<D: Disk>(
 
 fn make_place<D: Disk>(disk: &D, place: &Path) -> Result<(), Error> {
     make_dir(disk, place)?;
-    // Fsync the parent even if the directory exists: an earlier call may have created it and
-    // stopped before it was durable.
+    // Fsync the parent even if the directory exists. An earlier call may have created the
+    // directory, and stopped before the directory was durable.
     place.parent().map_or(Ok(()), |above| sync_dir(disk, above))
 }
 
@@ -194,8 +196,9 @@ fn is_elsewhere(renamed: &io::Result<()>) -> bool {
     renamed.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::CrossesDevices)
 }
 
-/// An FNV-1a hash of the state and the voters with which the log begins. Members with the same hash
-/// share a history. Its highest bit is set, so it never equals one of the small reserved numbers.
+/// An FNV-1a hash of the log's starting point: its state and its voters. Members with the same hash
+/// share a history. The highest bit of the hash is set, so that it never equals one of the small
+/// reserved numbers.
 fn history(source: &Source, period: u64) -> u64 {
     let (standing, first) = (&source.standing, 0xcbf2_9ce4_8422_2325_u64);
     let voters: SortedSet<i64> = standing.voters.iter().copied().collect();

@@ -163,8 +163,8 @@ fn append_over_raft(disk: &SimulatedDisk) -> Bytes {
 }
 
 /// Simulates a member that runs with Paxos after the migration. It votes for two entries from a
-/// proposer of round 5. The first may have been chosen. The second is void, because it does not
-/// follow the first.
+/// proposer of round 5. The first entry may have been chosen. The second entry is void, because it
+/// does not continue from the first.
 fn vote_over_paxos(disk: &SimulatedDisk) -> Bytes {
     let item = entry(LAST.0 + 1, "paxos");
     let run = |first: u64, values: &[(u8, Zxid, &Bytes)]| {

@@ -99,8 +99,8 @@ fn a_member_that_lost_its_database_is_not_a_new_one() {
         assert_eq!(durable(&disk), (Outcome::Unknown, unknown));
         assert!(!names(&disk).contains("snapshot"), "it would be a state at the next start");
     }
-    // The member becomes a full member again once it has stored a leader's tree, and then the
-    // leader's epoch.
+    // The member becomes a full member again after two steps: it stores a leader's tree, and then
+    // it stores that leader's epoch.
     let mut tree = Tree::new(CONFIG);
     apply(&mut tree, &entry(0x1_0000_0003, "leader"));
     let mut journal = journal(&disk);

@@ -8,8 +8,8 @@ use jute::{Decode, Reader};
 use tree::{Tree, TreeBuilder};
 use wire::{Acl, AclRef, NodeRecord, StatPersisted};
 
-/// Builds a tree from a stream that arrives in pieces. It waits for as many bytes as a length field
-/// claims, up to a limit, but never allocates them in advance.
+/// Builds a tree from a stream that arrives in pieces. It accepts length fields up to a limit, but
+/// allocates memory only for bytes that have arrived.
 #[allow(missing_debug_implementations)]
 pub struct SnapshotReceiver {
     /// `None` after the stream has ended or was refused.
@@ -166,10 +166,11 @@ impl SnapshotReceiver {
         let tree = builder.finish(self.at);
         let mut tree =
             tree.map_err(|error| SnapshotError { position: self.position, fault: error.into() })?;
-        // Remove orphans (ephemeral nodes without a session). Sessions and nodes later than `at`
-        // arrive again as transactions, which recreate them. An exact tree has no orphans: an
-        // apparent orphan there is a TTL node that this member's configuration does not recognize,
-        // and the other members keep it.
+        // Remove orphans (ephemeral nodes without a session). That is safe, because sessions and
+        // nodes that were created after `at` arrive again as transactions. Skip this for an exact
+        // tree, which has no orphans. In such a tree, a node that looks like an orphan is really a
+        // TTL node that this member's configuration does not recognize. The other members keep that
+        // node.
         if !self.is_exact {
             kill_orphans(&mut tree);
         }

@@ -6,10 +6,10 @@ use bytes::Bytes;
 use jute::{Encode, Writer, put_int, put_long, put_string};
 use tree::{Tree, Walk};
 
-/// Sends a tree while it changes. Writes continue between chunks, so the stream holds everything
-/// that was applied when it began, and possibly some later changes. The receiver gets the later
-/// changes again as transactions and reapplies them. Dropping the sender releases its cursor in the
-/// tree.
+/// Sends a tree that may change during the transfer. Writes continue between chunks, so the stream
+/// holds everything that was applied when the stream began, and possibly some later changes. The
+/// receiver gets the later changes again as transactions and reapplies them. Dropping the sender
+/// releases its cursor in the tree.
 #[derive(Debug)]
 pub struct SnapshotSender {
     walk: Walk,
@@ -41,10 +41,10 @@ impl SnapshotSender {
         self.walk.start
     }
 
-    /// The next chunk of the stream: `target_bytes`, plus up to a MiB more. Returns `None` at the
-    /// end, and also if the tree was replaced. In that case [`SnapshotSender::is_complete`] is
-    /// false, and the caller must close the link, because the receiver cannot know that the stream
-    /// is incomplete.
+    /// The next chunk of the stream. Its size is `target_bytes`, plus up to a MiB more. Returns
+    /// `None` at the end of the stream, and also if the tree was replaced. If the tree was
+    /// replaced, [`SnapshotSender::is_complete`] is false, and the caller must close the link,
+    /// because the receiver cannot know that the stream is incomplete.
     pub fn next_chunk(&mut self, tree: &Tree, target_bytes: usize) -> Option<Bytes> {
         let mut out = Vec::new();
         while out.len() < target_bytes.max(1) && self.section != Section::Ended {

@@ -38,7 +38,8 @@ enum BatchEnd {
 }
 
 impl ConnectionTask {
-    /// Feeds the bytes left over from an earlier read or, if there are none, `fresh`.
+    /// Feeds the connection the bytes left over from an earlier read. If there are none, feeds it
+    /// the newly read bytes in `fresh`.
     pub(super) fn feed(&mut self, fresh: &[u8]) -> Fed {
         let mut input = std::mem::take(&mut self.input);
         let bytes = if input.is_empty() { fresh } else { &input };
@@ -254,8 +255,8 @@ impl WatchSource for LazyWatches<'_> {
     }
 }
 
-/// The maximum number of frames per batch. The tree stays locked for the whole batch, which delays
-/// the member in applying the next write.
+/// The maximum number of frames per batch. The tree stays locked for the whole batch, and during
+/// that time the member cannot apply the next write.
 const FRAMES_MAX: usize = 128;
 /// Offset in a connect request, after the protocol version.
 const LAST_ZXID_AT: usize = 4;

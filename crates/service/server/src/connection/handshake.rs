@@ -4,9 +4,9 @@
 //! trigger one. Handshakes therefore run on dedicated threads, and a worker receives a connection
 //! only once it is encrypted.
 //!
-//! Guarantee: a client that stalls, sends garbage or presents no valid certificate occupies only a
-//! few kilobytes and one of the connections allowed for its address, and does so for at most
-//! [`HANDSHAKE_TIMEOUT`].
+//! Guarantee: a client that stalls, sends garbage or presents no valid certificate is disconnected
+//! within [`HANDSHAKE_TIMEOUT`]. Until then it occupies only a few kilobytes of memory, and counts
+//! as one connection towards the limit for its address.
 
 use super::ConnectionTask;
 use super::stream::Stream;
@@ -252,6 +252,7 @@ fn cause(error: &io::Error) -> String {
 
 /// The handshake timeout, as in ZooKeeper.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// The default limit for concurrent handshakes. Together they use less than 256 MiB.
+/// The default limit for concurrent handshakes. This many handshakes use less than 256 MiB in
+/// total.
 const HANDSHAKES_MAX: usize = 4096;
 const ONLY_TLS: &[u8] = b"This port accepts only TLS.\n";

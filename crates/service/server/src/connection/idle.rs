@@ -13,7 +13,7 @@ use tokio::io::Interest;
 use tokio::time::{Instant, Sleep, sleep_until};
 
 /// The idle timer, which may fire early. Each frame moves the deadline, but the timer is reset only
-/// after it fires, which is cheaper than resetting it for each frame.
+/// after it fires. That is cheaper than resetting it for each frame.
 #[derive(Debug, Default)]
 pub(super) struct Idle {
     timer: Option<Timer>,
@@ -117,8 +117,8 @@ pub(super) enum Hold {
 
 impl ConnectionTask {
     /// Decides whether the connection may be read, based on the number of requests in flight on the
-    /// server. If the connection must wait and has requests in flight itself, their responses wake
-    /// the task. Otherwise the task checks again after the stall time.
+    /// server. If the connection must wait and has requests in flight itself, the responses to
+    /// those requests wake the task. If it has none, the task checks again after the stall time.
     pub(super) fn hold(&mut self, cx: &mut Context<'_>, outstanding: usize) -> Hold {
         let limits = &self.service.settings.config.limits;
         let total = self.service.inbox.outstanding();

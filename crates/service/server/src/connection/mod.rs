@@ -3,14 +3,14 @@
 //!
 //! The task is a hand-written future. Each turn sends pending output, feeds buffered input, or
 //! reads. If a turn can do none of these, the task waits for its socket, for its timer, or for the
-//! member, which wakes the task after adding output to the connection. Memory is allocated for
+//! member. The member wakes the task after adding output to the connection. Memory is allocated for
 //! bytes that have arrived, never for a length that a client claims, and an idle connection keeps
 //! almost no buffers.
 //!
-//! A read-only request is handled entirely on the connection's worker, and writes only to memory of
-//! that worker or connection. Reads on different cores therefore never contend for cache lines,
-//! which `cargo xtask readers` checks. The exception is a read that sets a watch: it takes the
-//! watch table's single mutex.
+//! A read request is handled entirely on the connection's worker, and modifies only memory that
+//! belongs to that worker or connection. Reads on different cores therefore never contend for cache
+//! lines; `cargo xtask readers` checks this. The exception is a read that sets a watch: it takes
+//! the watch table's single mutex.
 
 mod feed;
 mod handshake;
@@ -209,8 +209,8 @@ impl ConnectionTask {
     }
 
     /// Removes a closed connection from the table, the watches and the limits. This happens before
-    /// the client can see the end of its stream, so that, as with ZooKeeper, a four-letter word
-    /// that the client sends afterwards no longer lists the connection.
+    /// the client can see the end of its stream. So if the client then sends a four-letter word,
+    /// the response no longer lists the connection, as with ZooKeeper.
     fn leave(&mut self) {
         if std::mem::replace(&mut self.has_left, true) {
             return;
@@ -270,7 +270,7 @@ impl Future for ConnectionTask {
     }
 }
 
-/// Releases all state of the connection however the task ends, including by a panic.
+/// Releases all state of the connection, no matter how the task ends, even if it panics.
 impl Drop for ConnectionTask {
     fn drop(&mut self) {
         self.entry.lock().connection.close();

@@ -1,10 +1,10 @@
-//! Concurrent readers. Each reader is a worker with one connection, and shares a thread with its
-//! client. By default the test checks that all readers get responses. `cargo xtask readers` runs it
-//! in two more modes, selected by `QUORATE_READERS`:
+//! A test of concurrent readers. Each reader is a worker with one connection, and shares a thread
+//! with its client. By default the test checks that all readers get responses.
+//! `cargo xtask readers` runs it in two more modes, selected by `QUORATE_READERS`:
 //!
-//! - `lines`: one reader at a time, under a memory access tracer. A store to one of [`MARKS`]
-//!   signals to the tracer which reader is running. The tracer reports cache lines that one reader
-//!   writes and another reads, because such a line makes two cores contend.
+//! - `lines`: runs one reader at a time, under a memory access tracer. A write to one of the
+//!   [`MARKS`] tells the tracer which reader is running. The tracer reports cache lines that one
+//!   reader writes and another reads, because such a line makes two cores contend.
 //! - `scale`: measures the read throughput of a single reader, and then of one reader per core.
 
 use super::{ConnectionTask, Stream, feed::Fed};
@@ -28,8 +28,8 @@ use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Runtime};
 use wire::{Acls, ConnectRequest, CreateRequest, OpCode, PathWatchRequest, RequestHeader};
 
-/// A store to the first mark signals that no reader is running. A store to any other mark signals
-/// that the corresponding reader is running.
+/// Variables that signal to the tracer. A write to the first mark signals that no reader is
+/// running. A write to any other mark signals that the corresponding reader is running.
 static MARKS: [Mark; READERS + 1] = [const { Mark(AtomicU64::new(0)) }; READERS + 1];
 
 #[repr(align(128))]
@@ -100,7 +100,7 @@ impl Reader {
         self.take()
     }
 
-    /// Runs reads through the sockets, with a store to a mark before and after them. A warm-up pass
+    /// Runs reads through the sockets, and writes to a mark before and after them. A warm-up pass
     /// runs first, so that one-time setup is not traced.
     fn take_turn(&mut self, mark: usize) {
         let windows = [1, 16].map(gets);
@@ -222,12 +222,12 @@ fn readers_beside_each_other_are_all_answered() {
     }
 }
 
-/// Runs each reader on its own thread, but creates the second only after the first has finished and
-/// is waiting. The trace between two marks then belongs to a single reader.
+/// Runs each reader on its own thread, but creates the second reader only after the first has
+/// finished and is waiting. The trace between two marks then belongs to a single reader.
 fn one_after_the_other() {
     let program = std::env::current_exe().unwrap().display().to_string();
     let (marks, begin) = (MARKS.as_ptr().addr(), begin_of(&program));
-    // A single write, because the tracer writes to the same stream.
+    // Print the line with a single write, because the tracer writes to the same stream.
     let told = format!("readers: marks at {marks:#x} program at {begin:#x} {program}\n");
     io::stderr().write_all(told.as_bytes()).unwrap();
     let service = service(READERS);
@@ -260,9 +260,9 @@ fn begin_of(program: &str) -> u64 {
     u64::from_str_radix(first.split('-').next().unwrap(), 16).unwrap()
 }
 
-/// Two readers must be clearly faster than one. This is checked twice: with one request per
-/// acquisition of the tree lock, where a shared cache line costs the most, and with many requests
-/// per acquisition.
+/// Two readers must be clearly faster than one. This is checked twice: first with one request per
+/// acquisition of the tree lock, and then with many. A shared cache line costs the most in the
+/// first case.
 fn scale() {
     let cores = std::thread::available_parallelism().unwrap().get();
     assert!(cores >= 2, "there is nothing to scale to");
@@ -364,13 +364,14 @@ const PATH: &str = "/hot";
 const READERS: usize = 2;
 const EXCHANGES: usize = 20;
 const BRIEFLY: Duration = Duration::from_millis(20);
-/// The test makes many short runs, so that the best run is one that no other load disturbed.
+/// The duration of one run. The test makes many short runs, so that at least one of them is
+/// undisturbed by other load.
 const A_WHILE: Duration = Duration::from_millis(50);
 const REPETITIONS: usize = 50;
 /// If two readers got fewer cores than this, the machine had other load and the result is
 /// inconclusive.
 const CORES_MIN: f64 = 1.8;
-/// The minimum speedup of two readers over one. Two cores give nearly 2. With one shared cache line
-/// that both readers increment and decrement on each turn, the measured speedup was 1.4 to 1.5. Two
-/// hardware threads of one core give a lower speedup than two cores.
+/// The minimum speedup of two readers over one. Two cores give nearly 2, and two hardware threads
+/// of one core give less. When both readers incremented and decremented a counter in a shared cache
+/// line on each turn, the measured speedup was 1.4 to 1.5.
 const RATIO_MIN: f64 = 1.6;

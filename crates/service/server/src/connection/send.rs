@@ -46,8 +46,8 @@ impl Outgoing {
 impl ConnectionTask {
     /// Sends all output, and returns the connection's state at the moment when no output was left;
     /// `None` if the socket would block. The output and the state are read under one lock. Before
-    /// the caller waits, it compares this state with the current one, so it does not miss a later
-    /// reply.
+    /// the caller waits, it compares the returned state with the current state, so that it does not
+    /// miss a later reply.
     pub(super) fn send(&mut self, cx: &mut Context<'_>) -> io::Result<Option<ConnectionStatus>> {
         loop {
             let Outgoing { bytes, sent, resume_due } = &mut self.outgoing;

@@ -1,7 +1,7 @@
 //! Responds to a four-letter word.
 //!
 //! Some words list all connections, sessions or watches, which takes tens of milliseconds on a busy
-//! server. They run on another thread, so that the worker's other connections do not wait.
+//! server. These words run on another thread, so that the worker's other connections do not wait.
 
 use super::{ConnectionTask, Turn};
 use crate::facts;

@@ -16,9 +16,9 @@ pub(super) struct Batch {
     pub(super) records: u64,
     /// Their sizes in bytes.
     pub(super) sizes: Sizes,
-    /// When the first record was appended; `None` without any.
+    /// When the first record was appended; `None` if the batch has no records.
     pub(super) began: Option<Time>,
-    /// When the first transaction was proposed; `None` without any.
+    /// When the first transaction was proposed; `None` if the batch has no transactions.
     pub(super) proposed: Option<Proposed>,
 }
 
@@ -57,8 +57,9 @@ impl Driver {
         });
         journal.perform(output)?;
         if needs_disk {
-            // This observer has no log but has become a voter, so it must stop. After a restart it
-            // finds the new configuration, and persists the records that it acknowledges.
+            // This observer has become a voter but keeps no log, so it must stop. After a restart
+            // it finds the new configuration, and from then on persists every record that it
+            // acknowledges.
             self.end(NEEDS_DISK.to_owned());
         }
         Ok(())
@@ -94,8 +95,9 @@ impl Driver {
         self.committed(&syncing, result)
     }
 
-    /// Finishes the commit that [`Driver::begin_commit`] started. Returns the last durable record;
-    /// `None` if the fsync is still running and `waits` is `No`, or if the disk failed.
+    /// Finishes the commit that [`Driver::begin_commit`] started, and returns the last durable
+    /// record. Returns `None` if the disk failed, or if `waits` is `No` and the fsync is still
+    /// running.
     pub(super) fn end_commit(&mut self, waits: Waits) -> Option<Lsn> {
         let journal = self.journal.as_mut().filter(|journal| journal.is_syncing())?;
         let result = journal.end_commit(waits);
@@ -153,6 +155,7 @@ impl Driver {
     }
 }
 
-/// The reason why an observer without persistent state stops when it becomes a voter.
+/// The error message of an observer that keeps no persistent state and must stop because it has
+/// become a voter.
 const NEEDS_DISK: &str = "this server has become a voter, but stored nothing on disk as an \
                           observer (syncEnabled=false): restart it";

@@ -34,7 +34,7 @@ impl Driver {
         });
     }
 
-    /// Publishes the ring's counters, if the engine is a ring.
+    /// Publishes the counters of the token ring, if the engine is Totem.
     pub(super) fn count_ring(&self) {
         if let Some(figures) = self.member.ring() {
             let ring = gauges(figures, self.peers.udp_figures());
@@ -74,8 +74,9 @@ fn gauges(figures: RingFigures, udp: datagrams::PortCounters) -> RingGauges {
 }
 
 /// Records a commit: its number of records, its duration, and the time since its first record was
-/// appended. Records go to the journal as soon as they are prepared and never wait in a queue
-/// first, so ZooKeeper's metric for that queue time is always 0.
+/// appended. ZooKeeper also has a metric for the time that records wait in a queue before they are
+/// written. That metric is always 0 here, because records go to the journal as soon as they are
+/// prepared.
 pub(super) fn count_commit(
     metrics: &mut Metrics,
     batch: u64,
@@ -126,8 +127,9 @@ fn count_queued(queued: &[(NodeId, Queued)], sets: &mut Sets) {
     }
 }
 
-/// Records how long requests waited in the inbox. Adjacent requests mostly arrived in the same
-/// socket read and waited equally long, so each such run is recorded in one call.
+/// Records how long requests waited in the inbox. Adjacent requests usually arrived in the same
+/// socket read and so waited equally long. Consecutive requests with the same wait time are
+/// recorded in one call.
 pub(super) fn count_waits(submissions: &Submissions, started: Time, metrics: &mut Metrics) {
     let distribution = &mut metrics.distributions.prep_processor_queue_time_ms;
     let mut run = (0, 0);

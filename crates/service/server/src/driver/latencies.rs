@@ -88,8 +88,8 @@ impl Latencies {
     }
 }
 
-/// The timestamp of a log entry. For a transaction it is the leader's; for a request, that of the
-/// member whose client sent it.
+/// The timestamp of a log entry. A transaction carries the leader's timestamp. A request carries
+/// the timestamp of the member that received it from the client.
 pub(super) fn stamp(record: &[u8], order: Order) -> Option<WallTime> {
     let at = match order {
         Order::Transactions => STAMP_AT,

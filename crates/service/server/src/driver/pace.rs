@@ -12,8 +12,9 @@ use std::time::Duration;
 pub(crate) enum Pace {
     /// The thread waits until everything that the round prepared is durable, applied and answered.
     Whole,
-    /// One batch is fsynced while the member prepares the next. Small batches are handled as with
-    /// `Whole`, because waking another thread for the fsync would take longer.
+    /// Another thread fsyncs one batch while the member prepares the next. Small batches are
+    /// handled as with `Whole`, because handing the fsync to another thread would cost more time
+    /// than it saves.
     Overlapped,
 }
 
@@ -31,9 +32,9 @@ impl Driver {
         }
     }
 
-    /// Pipelines the disk and the member: while one batch is fsynced, the member prepares the next.
-    /// Once the first batch is durable, the fsync of the next batch is started, and only then is
-    /// the first batch applied and answered.
+    /// Overlaps the disk's work with the member's: while one batch is being fsynced, the member
+    /// prepares the next. When the first batch is durable, this method starts the fsync of the next
+    /// batch. Only then does the member apply and answer the first batch.
     pub(super) fn overlap(&mut self, inbox: &Inbox) {
         self.peers.flush();
         if !self.is_syncing() {
@@ -93,8 +94,8 @@ impl Driver {
 /// The smallest batch that is synced on another thread. Applying fewer records takes less time than
 /// the handoff between two threads.
 const OVERLAPPED_MIN: u64 = 64;
-/// The equivalent of `OVERLAPPED_MIN` for a token ring. It is lower because all other members wait
-/// for the token while its holder waits for the disk.
+/// The equivalent of `OVERLAPPED_MIN` for a token ring. The value is lower because, while the token
+/// holder waits for its disk, all other members wait for the token.
 const OVERLAPPED_MIN_WITH_TOKEN: u64 = 8;
 /// How often to check for an fsync that ended without waking this thread.
 const SYNC_POLL_INTERVAL: Duration = Duration::from_millis(100);

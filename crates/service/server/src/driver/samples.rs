@@ -29,7 +29,7 @@ struct Sample {
 }
 
 impl Samples {
-    /// Samples one proposal in `every`; `None` disables sampling.
+    /// Samples every n-th proposal, where n is the argument `every`. `None` disables sampling.
     pub(super) fn new(every: Option<NonZeroU32>) -> Samples {
         Samples { every, waiting: VecDeque::new() }
     }
@@ -49,8 +49,8 @@ impl Samples {
         }
     }
 
-    /// Records that `voter` has everything up to `upto` on disk. A quorum had already acknowledged
-    /// everything up to `decided`.
+    /// Records that `voter` has everything up to `upto` on disk. `decided` is the zxid that a
+    /// quorum had reached before this acknowledgement.
     pub(super) fn acknowledged(
         &mut self,
         (voter, upto): (NodeId, Zxid),

@@ -47,7 +47,7 @@ pub(super) fn shared_settings(settings: &Settings, ensemble: &Ensemble) -> Vec<S
     shared
 }
 
-/// The membership without this server, which joins later through a reconfiguration.
+/// The membership without this server. The server joins later, through a reconfiguration.
 fn others(ensemble: &Ensemble) -> Result<Membership, EngineError> {
     let me = ensemble.me.0.to_string();
     let rules = Rules { standalone: false, ..ensemble.rules };
@@ -74,6 +74,6 @@ pub(super) fn limits(settings: &Settings, ensemble: &Ensemble) -> Limits {
 
 /// How much larger an entry can be than the largest field in it.
 const ITEM_EXTRA_BYTES: usize = 64 * 1024;
-/// With shorter timeouts, a busy machine would cause spurious elections.
+/// The minimum election timeout. With a shorter one, a busy machine would cause spurious elections.
 const ELECTION_MIN: Duration = Duration::from_millis(100);
 const HEARTBEAT_MIN: Duration = Duration::from_millis(10);

@@ -23,7 +23,8 @@ fn limits(settings: &Settings, ensemble: &Ensemble) -> Limits {
         Some(_) => ReadLogLimit::Host,
         None => ReadLogLimit::Never,
     };
-    // A packet must fit a proposal with the largest stored record, and the largest client request.
+    // A packet must be large enough for a proposal of the largest stored record, and also for the
+    // largest client request.
     let packet_size_max = settings.keeper.field_size_max.saturating_add(PACKET_EXTRA_BYTES);
     Limits {
         tick: settings.config.sessions.tick,

@@ -10,7 +10,8 @@ use node::Status;
 use wire::quorum::{PeerAddress, PeerType};
 
 impl Facts {
-    /// The server's role toward clients, for words that are answered only while it is serving.
+    /// The server's role toward clients, for four-letter words that are answered only while the
+    /// server is serving.
     pub(super) fn known_mode(&self) -> Mode {
         self.mode.unwrap_or(Mode::Standalone)
     }
@@ -25,8 +26,8 @@ impl Facts {
         self.standing.as_ref().map(|standing| &standing.status)
     }
 
-    /// The member's state in its ensemble. `None` on a read-only server, which does not show its
-    /// ensemble, as in ZooKeeper.
+    /// The member's state in its ensemble. `None` on a read-only server: as in ZooKeeper, such a
+    /// server reports nothing about its ensemble.
     pub(super) fn peer_state(&self) -> Option<String> {
         self.standing_among_others().map(Standing::peer_state)
     }

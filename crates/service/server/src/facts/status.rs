@@ -1,5 +1,5 @@
-//! The data for `qsts` and `qwch`. The console polls `qsts`, so it must not depend on the number of
-//! znodes, connections or open files.
+//! The data for `qsts` and `qwch`. The console polls `qsts`, so the cost of `qsts` must not grow
+//! with the number of znodes, connections or open files.
 
 use super::Facts;
 use crate::sync::lock;
@@ -42,7 +42,8 @@ impl Facts {
         let (status, relations) = (&standing.status, standing.relations.as_ref());
         let elections = lock(&self.service.published.elections).clone();
         let id = |node: &NodeId| node.0.cast_signed();
-        // With `leaderServes=no` a leader has no mode, but the ensemble has a quorum.
+        // With `leaderServes=no` a leader has no `mode`, because it serves no clients. That does
+        // not mean that the ensemble has lost its quorum.
         let leads = status.serving && status.role == PeerState::Leading;
         MemberStatus {
             id: Some(id(&ensemble.me)),
@@ -84,5 +85,6 @@ impl Facts {
     }
 }
 
-/// Writes wait while the watches are copied.
+/// The maximum number of watches listed for one session. It is limited because writes are blocked
+/// while the watches are copied.
 const WATCHES_MAX: usize = 1_001;

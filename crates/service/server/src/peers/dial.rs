@@ -51,8 +51,8 @@ pub(super) async fn run(
     }
 }
 
-/// Connects to the peer. If the link's task still has to authenticate, also returns the peer's host
-/// names, which it needs for that.
+/// Connects to the peer. If the link's task is to authenticate later, this also returns the peer's
+/// host names, because the task needs them for that.
 async fn open(
     home: &LinkContext,
     channel: Channel,
@@ -149,5 +149,5 @@ async fn one(address: &str) -> Result<TcpStream, String> {
     }
 }
 
-/// The head start that one address of a name gets before the next is tried in parallel.
+/// How long to wait for one address of a host name before also trying the next address in parallel.
 const HEAD_START: Duration = Duration::from_millis(250);

@@ -75,7 +75,8 @@ pub(crate) struct LinkContext {
     places: Vec<WorkerRuntime>,
     pub(super) settings: PeerSettings,
     turn: AtomicUsize,
-    /// The number of connections accepted so far, from which their ids are derived.
+    /// The number of connections accepted so far. Link ids for accepted connections are derived
+    /// from this counter.
     accepted: AtomicU64,
     /// Rate-limits log messages about rejected connections.
     pub(super) refusals: Mutex<LogLimiter>,
@@ -112,8 +113,8 @@ impl LinkContext {
         &self.places[turn % self.places.len()]
     }
 
-    /// Logs that this member failed to authenticate to a peer, because the peer rejected it or
-    /// because it has no credentials.
+    /// Logs that this member failed to authenticate to a peer. Either the peer rejected the
+    /// attempt, or this member has no credentials.
     pub(super) fn login_failed(&self, remote: SocketAddr, error: &io::Error) {
         if let Some(more) = lock(&self.failures).speak() {
             tracing::warn!(more, %remote, %error, "cannot authenticate to another member");
@@ -125,8 +126,8 @@ impl LinkContext {
         LinkId::accepted(self.accepted.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// Puts an event into the inbox, and notifies the worker. The worker drives the member after it
-    /// has run the tasks that are ready.
+    /// Puts an event into the inbox, and notifies the worker. The worker first runs its tasks that
+    /// are ready, and then drives the member.
     pub(super) fn tell(&self, worker: &Worker, fact: LinkEvent) {
         self.inbox.tell(fact);
         worker.kick.notify_one();

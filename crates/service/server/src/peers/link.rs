@@ -5,8 +5,8 @@
 //!
 //! Invariant: while anything is queued, only the task writes. Otherwise bytes could be reordered.
 //!
-//! A link's lock cannot be part of a deadlock: a thread holds no other lock when it takes this one,
-//! and the only lock that it takes afterwards is that of the link's cipher.
+//! A link's lock cannot be part of a deadlock. A thread holds no other lock when it takes a link's
+//! lock. The only lock that it takes while holding a link's lock is that of the link's cipher.
 
 use super::outgoing::{Next, Outgoing, write_some};
 use super::queue::{Queue, Queued};
@@ -123,7 +123,7 @@ impl Link {
         lock(&self.state).is_held = true;
     }
 
-    /// Waits for the first frame of a link that is held.
+    /// Waits for the member's first frame on a link whose frames are held back.
     pub(super) fn poll_first(&self, cx: &mut Context<'_>) -> Poll<Bytes> {
         let mut state = lock(&self.state);
         match state.outgoing.take_first() {
@@ -147,8 +147,8 @@ impl Link {
         queue.take(outgoing.take_waits())
     }
 
-    /// Resets the queue statistics. They are reported only for learners, and the peer is currently
-    /// not a learner.
+    /// Resets the queue statistics. Called when the peer is not a learner, because the statistics
+    /// are reported only for learners.
     pub(super) fn forget_queued(&self) {
         let mut state = lock(&self.state);
         state.outgoing.take_waits();
@@ -214,7 +214,7 @@ impl Link {
     }
 
     /// Whether so many bytes are waiting for the member that the task must stop reading
-    /// (backpressure). The task is woken when that changes.
+    /// (backpressure). The task is woken when it may read again.
     pub(super) fn is_full(&self) -> bool {
         self.unhandled.load(Ordering::SeqCst) > self.unhandled_max()
     }
@@ -250,6 +250,6 @@ fn wake(state: &mut State) {
     }
 }
 
-/// The number of bytes per link that may wait for a busy member to handle them. Above this limit
-/// the task stops reading, so that the peer has to hold back further bytes.
+/// The maximum number of received bytes per link that may wait for a busy member to handle them.
+/// Above this limit the task stops reading, which forces the peer to stop sending.
 const UNHANDLED_MAX: usize = 8 << 20;

@@ -35,8 +35,8 @@ pub(super) struct Listening {
 }
 
 impl Listening {
-    /// Waits until the previous task, `before`, has closed its sockets, then binds its own and
-    /// accepts.
+    /// Waits until the previous listener task (`before`) has closed its sockets, then binds new
+    /// sockets and accepts connections.
     pub(super) async fn run(self, before: Option<JoinHandle<()>>) {
         if let Some(before) = before {
             let _ = before.await; // it was aborted

@@ -68,8 +68,8 @@ impl Line for Transport {
 
 impl PeerLogins {
     /// Authenticates on an outgoing connection. `hosts` are the peer's host names. Returns `true`
-    /// if authentication is left to the link's task instead, because this member must send its id
-    /// first.
+    /// if authentication is postponed because this member must send its id first. The link's task
+    /// then has to authenticate.
     ///
     /// # Errors
     /// If the peer rejects the authentication, or the connection fails.
@@ -151,7 +151,8 @@ impl PeerLogins {
     }
 }
 
-/// Starts authentication with the first of the peer's names for which credentials are available.
+/// Starts authentication, using the first of the peer's host names for which credentials are
+/// available.
 fn begin(own: &dyn Credentials, hosts: &[String]) -> io::Result<Box<dyn Initiator>> {
     let mut first = None;
     for host in hosts {
@@ -182,8 +183,8 @@ async fn exchange(line: &mut impl Line, next: Result<Next, NoLogin>) -> io::Resu
     Ok(goes_on)
 }
 
-/// Takes the opening message, in which a member sends its id. A malformed message is left to the
-/// engine, which rejects it.
+/// Takes the opening message, in which a member sends its id. A malformed message is passed on, so
+/// that the engine rejects it.
 async fn opening(line: &mut impl Line, unread: &mut Vec<u8>) -> io::Result<Vec<u8>> {
     loop {
         match opening_len(unread) {
@@ -201,10 +202,10 @@ const NOT_ANSWERED: &str = "the peer closed the connection during authentication
      quorum.auth.enableSasl=true?";
 const NO_PROOF: &str = "no Kerberos ticket yet: is the KDC reachable?";
 /// How long authentication waits for a Kerberos ticket. This is shorter than `cnxTimeout`, so that
-/// the log reports the missing ticket and not a connection timeout. If the ticket arrives later,
+/// the log reports the missing ticket instead of a connection timeout. If the ticket arrives later,
 /// the next attempt uses it.
 const TICKET_WAIT_MAX: Duration = Duration::from_secs(3);
-/// If authentication is optional: how long to wait for a silent peer before admitting it
+/// If authentication is optional, how long to wait for a silent peer before admitting it
 /// unauthenticated. On the election port some peers send nothing after their id, whereas a peer
 /// that authenticates starts to do so immediately.
 const SILENCE_MAX: Duration = Duration::from_secs(1);

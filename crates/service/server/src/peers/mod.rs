@@ -1,4 +1,4 @@
-//! Connections to the other members, called links. [`Peers`] performs the member's outputs
+//! Connections to the other members, called links. [`Peers`] executes the member's outputs
 //! `Listen`, `Dial`, `Send` and `Close`, and reports link events.
 //!
 //! [`Peers`] belongs to the member's driver and never blocks. Each link also has a task ([`task`])
@@ -7,10 +7,10 @@
 //! the member's output itself, with one call for all frames of a link. So no thread has to be woken
 //! between the arrival of a message and the response.
 //!
-//! Guarantee: the peer receives a prefix of what was sent, in order. For each link, the member
-//! first receives a link-up event and last a link-down event. The member receives no further events
-//! for a link that it has closed, and no new links from a port that it has closed. Datagram links
-//! ([`udp`]) have weaker guarantees.
+//! Guarantee: the peer receives a prefix of what was sent, in order. The member's first event for a
+//! link is link-up, and its last is link-down. Once the member has closed a link, it receives no
+//! further events for that link. Once it has closed a port, it receives no new links from that
+//! port. Datagram links ([`udp`]) have weaker guarantees.
 
 mod dial;
 mod home;
@@ -58,7 +58,7 @@ pub(crate) struct Peers {
     udp: Option<Box<Udp>>,
     /// Datagrams that were read but not yet passed to the member.
     datagrams: VecDeque<Bytes>,
-    /// How often a port has been opened. The count serves as the listener's generation number;
+    /// How many times a port has been opened. The count serves as the listener's generation number;
     /// events from an earlier generation are ignored.
     listenings: u64,
     /// Links whose frames [`Peers::flush`] has to write.
@@ -67,7 +67,8 @@ pub(crate) struct Peers {
     paced: Option<LinkId>,
     /// The most recently closed link and its peer's address, for logging.
     last_gone: Option<(LinkId, SocketAddr)>,
-    /// The final queue statistics of learners whose links have closed since [`Peers::take_queued`].
+    /// The last queue statistics of each learner whose link has closed since the previous call of
+    /// [`Peers::take_queued`].
     last_queued: Vec<(NodeId, Queued)>,
 }
 
@@ -85,8 +86,8 @@ struct Open {
 struct Port {
     /// The generation and addresses of the current listener; `None` while the port is closed.
     current: Option<(u64, Addresses)>,
-    /// The most recent listener task. A new one waits for it to end, because only then is the port
-    /// free.
+    /// The most recent listener task. The next listener task waits for this one to end, because
+    /// only then is the port free.
     task: JoinHandle<()>,
 }
 
@@ -122,8 +123,8 @@ impl Peers {
         self.last_gone.filter(|(gone, _)| *gone == link).map(|(_, remote)| remote)
     }
 
-    /// Takes the statistics of the learners' queues since the last call. `learner` returns the id
-    /// of a link's peer if it is a learner.
+    /// Takes the queue statistics that were collected for learners since the last call. The
+    /// function `learner` maps a link to the id of its peer, if that peer is a learner.
     pub(crate) fn take_queued(
         &mut self,
         learner: impl Fn(LinkId) -> Option<NodeId>,
@@ -184,8 +185,8 @@ impl Peers {
         }
     }
 
-    /// Limits the link `paced` to one read per round. All other links deliver everything that has
-    /// arrived.
+    /// Limits the link given in `paced` to one read per round. All other links deliver everything
+    /// that has arrived.
     pub(crate) fn pace(&mut self, paced: Option<LinkId>) {
         if std::mem::replace(&mut self.paced, paced) != paced {
             self.open.iter().for_each(|(id, open)| open.link.pace(paced == Some(*id)));

@@ -1,9 +1,10 @@
 //! The setup of a new connection before its link starts: TLS, then authentication.
 //!
-//! The settings determine whether this server uses TLS on outgoing connections, and what it
-//! accepts. An ensemble that is migrating from plaintext to TLS accepts both, and distinguishes
-//! them by their first bytes. As in ZooKeeper, a connection that stays silent for too long is
-//! treated as plaintext. From then on, only the member's own timeouts apply to it.
+//! The settings determine whether this server uses TLS on outgoing connections, and which kinds of
+//! incoming connection it accepts. While an ensemble is migrating from plaintext to TLS, its
+//! members accept both kinds, and distinguish them by their first bytes. As in ZooKeeper, a
+//! connection that stays silent for too long is treated as plaintext. From then on, only the
+//! member's own timeouts apply to that connection.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};

@@ -20,7 +20,8 @@ pub(super) struct Outgoing {
     /// Whether a large batch or a source was added since the queue was last empty. If so, a higher
     /// size limit applies.
     has_bulk: bool,
-    /// For each mark that was reached, how long the frames before it waited.
+    /// For each `Mark` that has reached the front of the queue, how long the frames before it
+    /// waited.
     waits: Vec<Duration>,
 }
 
@@ -28,8 +29,8 @@ enum Piece {
     Bytes(Bytes),
     /// `None` while the task is using the source to produce a chunk.
     Source(Option<Box<dyn Source>>),
-    /// A timestamp that measures how long it takes to write everything queued before it. A mark is
-    /// never first in the queue.
+    /// A timestamp, used to measure how long it takes to write everything queued before this mark.
+    /// A mark is never first in the queue.
     Mark(Instant),
 }
 
@@ -204,15 +205,16 @@ pub(super) fn write_some(
 
 /// The maximum number of frames per write.
 const SLICES_MAX: usize = 64;
-/// The maximum number of bytes queued for another member: what a fast network carries in half a
-/// second. If a member lags further, its link is closed, because resynchronizing that member is
+/// The maximum number of bytes queued for another member. A fast network carries this much in half
+/// a second. If a member lags further, its link is closed, because resynchronizing that member is
 /// better than queuing more.
 const SIZE_MAX: usize = 64 << 20;
-/// A batch of at least this many bytes is treated as a synchronization, which takes longer to
-/// drain.
+/// A batch of at least this many bytes is assumed to belong to the synchronization of a member.
+/// Such a batch takes longer to drain.
 const BULK_SIZE_MIN: usize = 4 << 20;
-/// The queue limit in bytes during a synchronization. Proposals made while a snapshot is being sent
-/// have to queue after it, and closing the link would restart the transfer.
+/// The queue limit in bytes during a synchronization. It is higher than the normal limit because
+/// new proposals queue up while a snapshot is being sent, and closing the link would restart the
+/// transfer.
 const BEHIND_BULK_SIZE_MAX: usize = 1 << 30;
 
 #[cfg(test)]

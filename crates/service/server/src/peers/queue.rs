@@ -1,11 +1,11 @@
 //! The length and wait time of the send queue for another member: ZooKeeper's
 //! `learner_handler_qp_size` and `learner_handler_qp_time_ms`.
 //!
-//! For each frame, the number of frames queued before it is recorded. That number is 0 if the
-//! socket accepts the frame at once, so as long as the peer keeps up, a whole batch needs only one
-//! counter update. ZooKeeper samples the queue when a packet leaves it; over time both methods see
-//! the same lengths. As in ZooKeeper, wait times are measured for the first frame and then for one
-//! in a thousand.
+//! For each frame, this module records how many frames were queued before it. That number is 0 if
+//! the socket accepts the frame at once. So as long as the peer keeps up, all frames of a batch
+//! have the same number, and one counter update covers them all. ZooKeeper instead samples the
+//! queue when a packet leaves it; over time both methods see the same lengths. As in ZooKeeper,
+//! wait times are measured for the first frame and then for one frame in a thousand.
 
 use metrics::Summary;
 use std::time::Duration;
@@ -36,8 +36,8 @@ impl Queue {
         }
     }
 
-    /// Records a batch of `count` frames, of which the last `rest` had to join a queue that already
-    /// holds `length` frames. Returns whether to measure their wait time.
+    /// Records a batch of `count` frames. The socket did not accept the last `rest` frames, so they
+    /// join a queue that already holds `length` frames. Returns whether to measure their wait time.
     pub(super) fn waits(&mut self, count: usize, rest: usize, length: usize) -> bool {
         self.since.sizes.record_many(0, (count - rest) as u64);
         (length..length + rest).for_each(|before| self.since.sizes.record(before as u64));

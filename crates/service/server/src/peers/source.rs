@@ -1,4 +1,5 @@
-//! Data that is too large to queue, and is produced as fast as the socket accepts it.
+//! Data that is too large to queue. It is produced piece by piece, only as fast as the socket
+//! accepts it.
 
 use bytes::Bytes;
 
@@ -12,8 +13,8 @@ pub(crate) trait Source: Send {
     /// If the stream cannot continue. The link is then closed with this reason.
     fn next_chunk(&mut self, size_max: usize) -> Result<Option<Bytes>, String>;
 
-    /// Whether the task should pause after each chunk, for as long as the chunk took to produce. A
-    /// stream that is not urgent asks for pauses, because clients have to wait while the sender
-    /// produces a chunk and while the receiver loads it.
+    /// Whether the task should pause after each chunk. The pause lasts as long as the chunk took to
+    /// produce. Clients have to wait while the sender produces a chunk and while the receiver loads
+    /// it, so a stream that is not urgent asks for these pauses.
     fn rests(&self) -> bool;
 }

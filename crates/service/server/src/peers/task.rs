@@ -2,10 +2,11 @@
 //! immediately, and closes the link.
 //!
 //! The task reads into a thread-local buffer, and gives the member a copy of just the received
-//! bytes. A slice that the member keeps therefore does not keep a large buffer in memory.
+//! bytes. So if the member keeps a slice of those bytes, the slice does not pin a large buffer in
+//! memory.
 //!
-//! Guarantee: whatever the cause, the member is notified of the link's end exactly once, after
-//! everything that arrived before it.
+//! Guarantee: however a link ends, the member is notified exactly once, and only after it has been
+//! given all bytes that arrived earlier.
 
 use super::home::{LinkContext, LinkEvent, WorkerRuntime};
 use super::link::{Link, LinkStatus};
@@ -42,7 +43,8 @@ pub(super) struct NewConnection {
     pub(super) channel: Channel,
     /// The connection, registered with the runtime in which the task will run.
     pub(super) opened: Opened,
-    /// The peer's host names, if this server still has to authenticate to it after the first frame.
+    /// The peer's host names, if this server still has to authenticate to the peer after sending
+    /// the first frame.
     pub(super) logs_in: Option<Vec<String>>,
     /// The connection's slot if it was accepted; `None` if this server dialled.
     pub(super) seat: Option<Seat>,
@@ -135,9 +137,9 @@ impl Task {
         }
     }
 
-    /// Sends the first frame, which carries this member's id, and then authenticates. All other
-    /// frames wait until then, and so does a request to close the link, because the peer may
-    /// respond only to authenticated members.
+    /// Sends the first frame, which carries this member's id, and then authenticates. The peer may
+    /// be configured to respond only to authenticated members, so all other frames wait until
+    /// authentication is complete. A request to close the link waits too.
     async fn log_in(&mut self, hosts: &[String]) -> io::Result<()> {
         let home = Arc::clone(&self.home);
         let Some(logins) = &home.settings.logins else { return Ok(()) };
@@ -239,7 +241,7 @@ impl Task {
         Poll::Ready(true)
     }
 
-    /// Has the source produce its next chunk, and starts a pause if the source wants one.
+    /// Asks the source for its next chunk, and starts a pause if the source requires pauses.
     fn ask(&mut self, mut source: Box<dyn Source>) {
         let began = Instant::now();
         match source.next_chunk(CHUNK_SIZE_MAX) {
@@ -282,8 +284,9 @@ impl Task {
         Poll::Ready(Ok(plain.into()))
     }
 
-    /// Sends the queued output, ends the stream, and waits until the peer has read everything.
-    /// Closing the socket immediately would discard bytes in flight if there is unread input.
+    /// Sends the queued output, ends the stream, and waits until the peer has read everything. The
+    /// wait is needed because closing a socket that has unread input discards the output that is
+    /// still in flight.
     async fn close(&mut self) {
         let all = async {
             poll_fn(|cx| self.poll_flush(cx)).await;
@@ -360,15 +363,15 @@ impl Drop for Task {
 
 /// Bytes per read: a burst of proposals, or as much of a snapshot as a socket buffer holds.
 const SCRATCH_SIZE: usize = 128 << 10;
-/// Bytes per read on a paced link. This is small because a Totem token may have to wait while the
-/// member loads that many bytes of a snapshot.
+/// Bytes per read on a paced link (one that is limited to one read per round). The value is small
+/// because a Totem token may have to wait while the member loads that many bytes of a snapshot.
 const PACED_SIZE: usize = 16 << 10;
 /// The maximum size of a source's chunk in bytes. The tree is read-locked while a chunk is
 /// produced.
 pub(super) const CHUNK_SIZE_MAX: usize = 96 << 10;
 /// The number of reads or writes after which the task yields to other tasks and the member.
 const TURNS_MAX: usize = 4;
-/// The time that a closed link gets to send its queued output.
+/// How long a link that is being closed may take to send its queued output.
 const CLOSE_MAX: Duration = Duration::from_secs(2);
 /// The maximum number of open accepted connections. Each member needs only one or two. The
 /// remaining slots are for members that reconnect before this server has detected the loss of their

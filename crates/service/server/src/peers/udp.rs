@@ -1,9 +1,9 @@
 //! The datagram port between members, and its links.
 //!
-//! The driver owns the sockets, and does all sending and reading. A task only notifies the driver
-//! when the sockets are readable. So no lock is needed, and datagrams that a busy member has not
-//! read wait in the kernel's bounded buffer. The `datagrams` crate encrypts outgoing datagrams, and
-//! drops those from unknown senders.
+//! The driver owns the sockets, and does all sending and reading. A task does nothing but notify
+//! the driver when the sockets are readable. So no lock is needed. While the member is busy, unread
+//! datagrams wait in the kernel's bounded buffer. The `datagrams` crate encrypts outgoing
+//! datagrams, and drops incoming ones from unknown senders.
 
 use super::dial::resolve;
 use super::home::LinkEvent;
@@ -71,8 +71,8 @@ impl Udp {
         }
     }
 
-    /// Only the engine knows which member a link leads to, so the port identifies each member by
-    /// its link id.
+    /// Gives the port the addresses of the links. The port expects member ids, but only the engine
+    /// knows which member a link leads to. So link ids are passed in their place.
     fn set_addresses(&mut self) {
         let single = self.outlets.iter().filter(|(_, outlet)| Some(outlet.to) != self.group);
         self.port.set_members(&sorted::insert_all(
@@ -87,7 +87,7 @@ impl Udp {
         }
     }
 
-    /// Sends the buffered datagrams link by link, so that one system call sends many of them.
+    /// Sends the buffered datagrams link by link, so that one system call sends many datagrams.
     /// Datagrams for the group address are sent first, because otherwise a token would overtake the
     /// packets that precede it.
     pub(super) fn flush(&mut self) {
@@ -107,9 +107,10 @@ impl Udp {
     pub(super) fn read(&mut self, mut take: impl FnMut(Bytes)) {
         let now = Instant::now();
         if now >= self.next_reminder {
-            // Let the port report its errors again. Otherwise it would suppress a member's errors
-            // until it receives a datagram from that member, but it cannot match the sender's id to
-            // a link id.
+            // Let the port report its errors again. After reporting an error for a member, the port
+            // suppresses further errors until it receives a datagram from that member. But the port
+            // never recognizes such a datagram: it was given link ids in place of member ids,
+            // whereas datagrams carry the sender's real member id.
             self.port.forget_troubles();
             self.next_reminder = now + REMIND_EVERY;
         }

@@ -1,9 +1,10 @@
 //! Restores a snapshot into a running ensemble by submitting the differences as ordinary writes.
 //!
-//! All members therefore apply the same changes in the same order, whichever engine or server they
-//! run, and a crash at any moment leaves them consistent. After an interruption, comparing the
-//! snapshot with the live tree again finds the remaining differences. This server does that once
-//! there is a new leader; otherwise the operator retries the restore.
+//! Because the writes are ordinary ones, all members apply the same changes in the same order,
+//! whichever engine or server they run, and a crash at any moment leaves them consistent. An
+//! interrupted restore is resumed by comparing the snapshot with the live tree again to find the
+//! remaining differences. This server resumes the restore by itself once there is a new leader. If
+//! it cannot, the operator retries the restore.
 
 use super::request::{encode, refusal};
 use super::session::{Lost, Operator, Session};
@@ -19,7 +20,7 @@ use tree::Tree;
 use tree::reconcile::{Next, Plan, Step, batch_len};
 use wire::{ErrorCode, OpCode};
 
-/// Makes the ensemble's tree match `wanted`. Returns the number of requests that this took.
+/// Makes the ensemble's tree match `wanted`. Returns the number of requests sent.
 ///
 /// # Errors
 /// [`RestoreError::Incomplete`], with the reason.
@@ -62,8 +63,8 @@ pub(super) fn restore(
                 reason = format!("{} nodes were refused, starting with {first}", troubles.len())
             }
         }
-        // Conflicts with concurrent changes by other clients may be resolved by the next
-        // comparison.
+        // Compare again only if a new comparison can help, for example after a conflict with
+        // another client's concurrent change.
         if !troubles.iter().any(RejectedStep::may_pass) {
             break;
         }
@@ -78,7 +79,7 @@ struct Writer<'a> {
     plan: Plan<'a>,
     /// Requests in flight, oldest first.
     under_way: VecDeque<(OpCode, Vec<Step>)>,
-    /// Rejected steps and their error codes, until they are retried.
+    /// Rejected steps that have not been retried yet, with their error codes.
     refused: Vec<(Vec<Step>, i32)>,
     troubles: Vec<RejectedStep>,
     /// The number of requests sent.
@@ -109,7 +110,8 @@ impl<'a> Writer<'a> {
             let next = self.plan.next(&self.service.hub.tree(), &mut steps);
             self.carry_out(&steps)?;
             steps.clear();
-            // Comparing equal trees may take longer than the session timeout.
+            // Keep the session alive. Comparing equal trees sends no requests, and may take longer
+            // than the session timeout.
             self.session.stay()?;
             match next {
                 Next::Steps => {}
@@ -124,8 +126,8 @@ impl<'a> Writer<'a> {
     fn carry_out(&mut self, mut steps: &[Step]) -> Result<(), Lost> {
         while !steps.is_empty() {
             let began = Instant::now();
-            // Send either one multi, or a run of ACL changes. Each ACL change needs its own
-            // request, and a run is limited to the maximum number of steps in a multi.
+            // Send either one multi, or a series of ACL changes. Each ACL change needs its own
+            // request. A series holds at most as many changes as a multi may hold steps.
             while !steps.is_empty() && self.under_way.len() < BATCH_STEPS_MAX {
                 steps = self.send_some(steps)?;
                 if !matches!(self.under_way.back(), Some((OpCode::SetAcl, _))) {
@@ -158,8 +160,8 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Waits for all responses, and retries the rejected steps. Their znodes are compared again,
-    /// and the resulting steps are sent in progressively smaller requests, so that one failing
+    /// Waits for all responses, and retries the rejected steps. To retry, it compares their znodes
+    /// again and sends the resulting steps in progressively smaller requests, so that one failing
     /// znode does not block the others.
     fn settle(&mut self) -> Result<(), Lost> {
         while !self.under_way.is_empty() {
@@ -226,11 +228,12 @@ fn encoded_root() -> Vec<u8> {
 }
 
 /// The maximum number of changes per request. Other clients have to wait while a server applies the
-/// request, which at this size takes less than a millisecond.
+/// request. With this many changes, that takes less than a millisecond.
 const BATCH_STEPS_MAX: usize = 256;
 /// The maximum size of a request in bytes, unless a single znode is larger.
 const BATCH_SIZE_MAX: usize = 128 << 10;
-/// The maximum pause between two requests: on a slow disk a restore takes long enough already.
+/// The maximum pause between two requests. The pause is capped because on a slow disk a restore is
+/// already slow.
 const REST_MAX: Duration = Duration::from_millis(20);
 /// The maximum number of comparisons before the restore is abandoned.
 const ROUNDS_MAX: u32 = 10;

@@ -5,8 +5,8 @@ use crate::environment::kib;
 use std::path::Path;
 use storage::{Compression, Error, SnapshotItem, SnapshotReader, StdDisk};
 
-/// Scans a snapshot without keeping its data, and compares the memory that it would need with the
-/// available memory.
+/// Scans a snapshot without keeping its data, and compares the memory that its tree would need with
+/// the available memory.
 ///
 /// # Errors
 /// If there is not enough memory, or the snapshot cannot be read.

@@ -61,8 +61,8 @@ pub(super) fn refusal(op: OpCode, (err, body): &(i32, Vec<u8>)) -> Option<i32> {
     if *err != 0 || op != OpCode::Multi {
         return Some(*err).filter(|err| *err != 0);
     }
-    // A failed multi contains only errors: 0 for each operation before the one that failed, and a
-    // generic code for those after it.
+    // The response to a failed multi contains only error codes: 0 for each operation before the one
+    // that failed, and a generic code for each operation after it.
     let mut reader = Reader::new(body);
     while let Ok(MultiHeader { op: -1, done: false, .. }) = MultiHeader::decode(&mut reader) {
         match reader.int() {

@@ -1,7 +1,8 @@
 //! An internal session, through which the server writes like any client but without a socket.
 //!
-//! Its connection is in the table with those of clients, so the leader sees an ordinary client, and
-//! responses arrive in the usual way. The session has super user permissions.
+//! The session's connection is in the same table as the connections of clients, so the leader sees
+//! an ordinary client, and responses arrive in the usual way. The session has super user
+//! permissions.
 
 use super::RestoreError;
 use crate::service::{Service, Worker};
@@ -240,9 +241,10 @@ impl Wake for Unpark {
 /// How long to wait for a leader to be elected, or for a response. An election takes a few seconds.
 const RESTORE_WAIT_MAX: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// The requested session timeout. If this server dies, another server can restore after this time.
+/// The requested session timeout. If this server dies during a restore, another server can start a
+/// restore once this timeout has passed.
 const TIMEOUT_MS: i32 = 6_000;
-/// The ping interval. It is less than a third of the shortest session timeout that servers with
-/// typical settings may grant.
+/// The ping interval. It is less than a third of the shortest session timeout that a typically
+/// configured server may grant.
 const PING_EVERY: Duration = Duration::from_secs(1);
 const REQUEST_HEADER_SIZE: usize = 8;

@@ -2,8 +2,8 @@
 //!
 //! Scripts post a snapshot to all members, possibly concurrently, and restoring two different
 //! snapshots at once would leave a mixture of both. So a restore holds an ephemeral znode as a
-//! lock. Other restores wait until the znode is deleted. That happens when the restore ends or, if
-//! its member has died, when its session expires.
+//! lock. Other restores wait until the znode is deleted. That happens when the restore ends. If the
+//! member that runs the restore dies, it happens when the restore's session expires.
 
 use super::request::{encode, refusal};
 use super::session::{Lost, Session};
@@ -14,8 +14,9 @@ use std::time::Duration;
 use tree::reconcile::Step;
 use wire::{Acl, ErrorCode, OwnerKind};
 
-/// Waits until this restore holds the lock. `name` identifies the restore, so that it can recognize
-/// a lock znode that one of its own earlier sessions still owns.
+/// Waits until this restore holds the lock. `name` identifies the restore. If the restore had to
+/// open a new session, it uses `name` to recognize a lock znode that its earlier session still
+/// owns.
 pub(super) fn wait(service: &Service, session: &mut Session, name: &Bytes) -> Result<(), Lost> {
     let path = || NODE.to_owned();
     let (data, acl, kind) =
@@ -57,6 +58,6 @@ fn ask(session: &mut Session, step: &Step) -> Result<Option<ErrorCode>, Lost> {
     Ok(refusal.map(|err| ErrorCode::from_number(err).unwrap_or(ErrorCode::SystemError)))
 }
 
-/// The lock znode. It is among the servers' own znodes, which a restore never changes.
+/// The lock znode. It is one of the servers' internal znodes, and a restore never changes those.
 const NODE: &str = "/zookeeper/quorate-restore";
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

@@ -24,8 +24,8 @@ pub enum StartError {
     /// The contents of the data directory could not be recovered.
     #[error("{0}")]
     Recover(#[from] RecoverError),
-    /// The ensemble has removed this server. If it started with its old server list, it could form
-    /// a separate ensemble with other removed servers.
+    /// The ensemble has removed this server. If the server were started with its old server list,
+    /// it could form a separate ensemble with other removed servers.
     #[error(
         "{}: this server is {me}, but configuration {version} lists the servers {servers}: it was \
          removed. To start it as a joining server, delete that file and list the current servers \
@@ -45,7 +45,7 @@ pub enum StartError {
     /// The data belongs to another engine, or the engine cannot run with these members.
     #[error("{0}")]
     Engine(#[from] EngineError),
-    /// An authentication scheme that is enforced does not exist.
+    /// The configuration enforces an authentication scheme that does not exist.
     #[error("enforce.auth.schemes: no such scheme: {}", .0.0.as_deref().unwrap_or("(none)"))]
     Auth(auth::UnknownScheme),
     /// The certificates cannot be used.

@@ -10,8 +10,8 @@ use std::path::Path;
 use std::time::Duration;
 use storage::Disk;
 
-/// The options of the datagram port. Two are filled in later: the address, which the engine
-/// supplies, and the [`incarnation`].
+/// The options of the datagram port. Two options are filled in later: the address (by the engine)
+/// and the [`incarnation`].
 ///
 /// # Errors
 /// If the keys cannot be read.
@@ -32,9 +32,10 @@ pub(super) fn options(ensemble: &Ensemble) -> Result<Option<Options>, StartError
     Ok(Some(options))
 }
 
-/// Allocates this start's incarnation number. It must exceed that of every earlier start, because
-/// other members drop datagrams with a smaller number as replays. The number is derived from both
-/// the clock and a file, so it still increases if the clock is set back or if the file is lost.
+/// Allocates the incarnation number for this run of the server. It must exceed the number of every
+/// earlier run, because other members drop datagrams with a smaller number as replays. The number
+/// is derived from both the clock and a file, so it still increases if the clock is set back or if
+/// the file is lost.
 ///
 /// # Errors
 /// If the file in `dir` cannot be read or written.
@@ -49,8 +50,9 @@ pub(crate) fn incarnation<D: Disk>(
     Ok(number.cast_unsigned())
 }
 
-/// The interval of the port's probes. They are not needed to detect crashes, because the TCP
-/// connections do that. They only serve to open sockets to members that had no route before.
+/// The interval between the datagram port's probes. The probes are not needed to detect crashes,
+/// because the TCP connections do that. Their only purpose is to open a socket to a member once a
+/// previously missing route to it exists.
 const PROBE_EVERY: Duration = Duration::from_secs(1);
 
 #[cfg(test)]

@@ -39,7 +39,7 @@ impl TestCa {
         path
     }
 
-    /// TLS options for an endpoint with such a certificate.
+    /// TLS options for an endpoint whose certificate this CA has signed for `name`.
     pub(crate) fn options(&self, name: &str) -> Options {
         let key_store = Some(Store::at(self.sign(name)));
         Options { key_store, trust_store: Some(Store::at(self.trust())), ..Options::default() }

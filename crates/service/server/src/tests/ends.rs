@@ -1,4 +1,5 @@
-//! How connections start and end: which worker gets them, and what their clients still receive.
+//! Tests how connections start and end: which worker gets a new connection, and what a client still
+//! receives when its connection ends.
 
 use super::Running;
 use super::client::{Client, get, word};

@@ -24,7 +24,7 @@ struct TestMember {
     server: Option<Server>,
     dir: tempfile::TempDir,
     ip: Ipv4Addr,
-    /// The client address, which is kept while the member is stopped.
+    /// The member's client address. It is remembered while the member is stopped.
     address: SocketAddr,
 }
 
@@ -228,7 +228,8 @@ fn measures_its_learners(keys: &'static [(&'static str, &'static str)]) {
     let ensemble = Ensemble::start(keys);
     let (leader, others) = ensemble.await_all();
     ensemble.await_answer(leader, b"mntr", "zk_synced_followers\t2\n");
-    // Paxos members that start together may each lead briefly, and keep those measurements.
+    // When Paxos members start together, each may lead briefly. A follower may therefore still
+    // report queue metrics from its time as leader.
     let earlier = ensemble.ask(others[1], b"mntr");
     let earlier = if keys.contains(&PAXOS[0]) { queue_metrics(&earlier) } else { Vec::new() };
     let mut client = Client::dial(ensemble.members[others[0]].address);
@@ -367,8 +368,8 @@ fn non_members_are_rejected_without_disruption() {
         assert_eq!(client.set("/zookeeper/quota", b""), 0);
     }
     let (alive, own) = (others[1] as i64 + 1, leader as i64 + 1);
-    // Three fake followers connect. The first uses an old protocol version, the second has the id
-    // of a follower that is already connected, and the third has the leader's own id.
+    // Three fake followers connect. The first uses an old protocol version. The second has the id
+    // of a follower that is already connected. The third has the leader's own id.
     for (id, version) in [(alive, 1), (alive, 0x10000), (own, 0x10000)] {
         let info = LearnerInfo { protocol_version: version, ..LearnerInfo::new(id, 0) };
         let mut frame = Vec::new();
@@ -427,8 +428,9 @@ fn rejects_non_members(engine: &'static [(&'static str, &'static str)]) {
     assert!(ensemble.ask(leader, b"mntr").contains("zk_synced_followers\t2\n"));
 }
 
-/// A member whose disk was wiped has forgotten what it acknowledged. If it could vote at once, it
-/// could elect a leader together with another member that also lacks a decided write.
+/// A member whose disk was wiped has forgotten what it acknowledged. Suppose that it could vote at
+/// once, and that a second member lacks a decided write. Together the two could then elect a leader
+/// that lacks that write.
 #[test]
 fn over_raft_a_wiped_member_votes_only_after_it_has_caught_up() {
     votes_after_catching_up(RAFT);
@@ -479,7 +481,7 @@ fn data_of_the_other_engine_is_refused() {
         let text = refused.to_string();
         assert!(text.contains("engine=raft") && text.contains("quorate migrate"), "{text}");
     }
-    // The data of another member or another cluster is rejected too.
+    // Data that belongs to another member or another cluster is rejected too.
     ensemble.options = vec![("engine", "raft"), ("quorate.cluster", "another")];
     let refused = Server::start(ensemble.config(0, &dir), options()).err().unwrap();
     assert!(refused.to_string().contains("journal.0000000000000001"), "{refused}");

@@ -15,7 +15,7 @@ fn connections_per_address_are_limited() {
     assert_eq!(Client::dial(running.address).rest(), b"");
     assert!(first.get("/", false).is_ok());
     drop(second);
-    // The connection stops counting as soon as the server has seen it close.
+    // The connection stops counting toward the limit as soon as the server has seen it close.
     while Client::dial(running.address).handshake(0, &[0; 16]).is_none() {}
 }
 
@@ -171,7 +171,7 @@ fn run_alone() {
     command.args(["--exact", thread.name().unwrap()]).stdout(Stdio::piped()).stderr(Stdio::piped());
     let spawning = super::SPAWNING.lock();
     let mut child = command.spawn().unwrap();
-    // Once the child prints, it has closed its copies of our descriptors.
+    // Once the child prints something, it has already closed its copies of our descriptors.
     child.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
     drop(spawning);
     let output = child.wait_with_output().unwrap();

@@ -90,7 +90,8 @@ impl Ensemble {
         }
     }
 
-    /// Waits until these servers have the configuration, then writes on each.
+    /// Waits until the servers in `ids` have the configuration `text`, then writes through each of
+    /// them.
     fn have(&self, ids: &[usize], text: &str) {
         for &id in ids {
             let until = Instant::now() + PATIENCE;
@@ -189,7 +190,8 @@ fn members_join_leave_and_change_and_a_restart_finds_the_last_configuration() {
     assert!(joined.contains(&joiner), "{joined}");
     ensemble.have(&[1, 2, 3, 4], &joined);
 
-    // The leader leaves and transfers leadership. It continues to serve without a vote.
+    // The leader leaves the configuration and transfers leadership. The former leader continues to
+    // serve clients, but has no vote.
     let leader = ensemble.leader(&[1, 2, 3, 4]);
     let left = change(&mut ensemble.client(leader), None, Some(&leader.to_string())).unwrap();
     assert!(!left.contains(&format!("server.{leader}=")), "{left}");
@@ -262,8 +264,8 @@ fn changes_through_joint_configurations(engine: &str) {
     leave_move_and_restart(&mut ensemble, leader, next);
 }
 
-/// Continues with four members. `leader` is the former leader, now a follower, and `next` is the
-/// current leader.
+/// Continues the test with four members. `leader` is the former leader, now a follower, and `next`
+/// is the current leader.
 fn leave_move_and_restart(ensemble: &mut Ensemble, leader: usize, next: usize) {
     // A follower leaves.
     let follower = (1..=4).find(|id| *id != next && *id != leader).unwrap();

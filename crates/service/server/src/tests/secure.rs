@@ -1,4 +1,4 @@
-//! Clients that connect with TLS, and which other clients the ports accept or reject.
+//! Tests of clients that connect with TLS, and of how the ports treat other clients.
 
 use super::certificates::TestCa;
 use super::client::{Client, word};

@@ -167,7 +167,7 @@ fn while_a_quick_disk_hangs_once_reads_and_words_are_answered_for_the_only_worke
     hang_after(Syncs::Quick);
 }
 
-/// `dump` waits for the disk, which stands in for the time that a long listing takes.
+/// To simulate a long listing, the test makes `dump` wait for a hanging disk.
 #[test]
 fn a_listing_does_not_delay_the_other_connections_of_its_worker() {
     let (server, gate) = start();
@@ -178,7 +178,8 @@ fn a_listing_does_not_delay_the_other_connections_of_its_worker() {
     let mut dump = TcpStream::connect(server.address()).unwrap();
     dump.write_all(b"dump").unwrap();
     dump.shutdown(Shutdown::Write).unwrap();
-    // The worker accepts connections in order, so it has read `dump` when it answers this word.
+    // The worker accepts connections in order, so it has already read the `dump` command when it
+    // answers `mntr`.
     assert!(word(server.address(), b"mntr").contains("zk_num_alive_connections\t4\n"));
     assert_eq!(reader.get("/a", false), Err(NO_NODE));
     gate.set(Syncs::Quick);

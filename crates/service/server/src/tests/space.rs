@@ -1,5 +1,5 @@
-//! A server's use of file descriptors, disk space and directories, and how it copes when they are
-//! unavailable.
+//! Tests how a server uses file descriptors, disk space and directories, and how it copes when
+//! these are unavailable.
 
 use super::client::{Client, word};
 use super::{Running, config, options};
@@ -20,8 +20,8 @@ fn a_write_waits_until_a_file_can_be_opened() {
     while !word(address, b"srvr").contains("Outstanding: 1") {
         assert!(!client.is_finished(), "no session without a log");
     }
-    // A thread that inspects the member locks the driver. A worker that finds the driver locked
-    // leaves the pending write to that thread.
+    // Each `mntr` locks the driver briefly. A worker that finds the driver locked leaves the
+    // pending write to the thread that holds the lock.
     for _ in 0..200 {
         word(address, b"mntr");
     }

@@ -13,8 +13,8 @@ use crate::{Disk, DiskFile, Error};
 use std::path::Path;
 
 impl<D: Disk> Journal<D> {
-    /// Writes the buffer in a single call, followed by a mark if the durable position has advanced
-    /// since the last mark.
+    /// Writes the buffer in a single call. If the durable position has advanced since the last
+    /// mark, a new mark is written after the buffered records.
     pub(super) fn write_buffer(&mut self) -> Result<(), Error> {
         if self.buffer.is_empty() {
             return Ok(());
@@ -56,10 +56,10 @@ impl<D: Disk> Journal<D> {
         self.current.marked = durable;
     }
 
-    /// Ends the current segment and starts the next. After a crash at any step, either the current
-    /// segment is the last and is durable to its end, or the next segment exists with all retained
-    /// state. If the open file limit prevents creating a new file, the current segment is extended
-    /// beyond its normal size instead.
+    /// Ends the current segment and starts the next. A crash at any step leaves one of two states:
+    /// the current segment is the last one and is durable to its end, or the next segment exists
+    /// with all retained state. If the open file limit prevents creating a new file, the current
+    /// segment is extended beyond its normal size instead.
     pub(super) fn roll(&mut self) -> Result<(), Error> {
         let blank = match self.ahead.begin_file() {
             Some(spare) => spare,
@@ -108,8 +108,8 @@ pub(super) struct Start {
     pub(super) previous_chain: u32,
 }
 
-/// Turns a blank file into a segment: writes the header and the records that repeat the retained
-/// state, syncs them, and then renames the file to its segment name.
+/// Turns a blank file into a segment: writes the header and a copy of the retained state, syncs
+/// both, and then renames the file to its segment name.
 pub(super) fn begin_segment<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -158,8 +158,8 @@ fn name_segment<D: Disk>(
     disk.sync_dir(dir).at(dir)
 }
 
-/// Encodes a segment's header and the records that repeat the retained state. Also returns the salt
-/// and the last checksum.
+/// Encodes a segment's header and its copy of the retained state. Also returns the salt and the
+/// last checksum.
 fn opening(identity: Identity, state: &State, start: Start) -> (Vec<u8>, u32, u32) {
     let mut records = Vec::new();
     repeat(&state.kept, |record| {
@@ -172,7 +172,8 @@ fn opening(identity: Identity, state: &State, start: Start) -> (Vec<u8>, u32, u3
         SegmentHeader { identity, number, next, previous_end, previous_chain, repeated_end };
     let (header, salt) = header.encode();
     // Encode the records again, now with the real salt. The salt is the header's checksum, and the
-    // header includes the records' length, so the first encoding was needed to find that length.
+    // header includes the length of the records. So the first encoding was needed only to find that
+    // length.
     let (mut bytes, mut chain) = (header.to_vec(), salt);
     repeat(&state.kept, |record| {
         chain = put_record(&mut bytes, (salt, chain), record.kind(), |out| record.encode(out));
@@ -192,14 +193,14 @@ fn repeat(kept: &Kept, mut put: impl FnMut(&Record<'_>)) {
     }
 }
 
-/// The maximum size of a segment for which `reserved` bytes were preallocated. Segments are shorter
-/// on a small disk, so that compaction has something to remove.
+/// The maximum size of a segment for which `reserved` bytes were preallocated. On a small disk
+/// segments are shorter, because compaction can free space only by removing whole segments.
 pub(super) fn size_max(options: Options, reserved: u64) -> u64 {
     options.segment_size.min(reserved.max(EXTENSION))
 }
 
-/// The minimum size of a segment on a small disk, in bytes. Also how much a segment is extended
-/// before a rollover is retried.
+/// The minimum size of a segment on a small disk, in bytes. After a failed rollover, the segment is
+/// also extended by this many bytes before the next attempt.
 const EXTENSION: u64 = 1024 * 1024;
 /// Capacity that the buffer keeps between writes, in bytes.
 const BUFFER_SIZE_KEPT: usize = 1024 * 1024;

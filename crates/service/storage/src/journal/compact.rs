@@ -11,8 +11,8 @@ use crate::{Disk, DiskFile, Error};
 use base::Zxid;
 use std::path::{Path, PathBuf};
 
-/// How many bytes of a removed file are freed at a time. The file system frees them in one
-/// transaction, which blocks syncs of other files.
+/// How many bytes of a removed file are freed at a time. The file system frees each piece in one
+/// transaction, and that transaction blocks syncs of other files. So the pieces are kept small.
 const PIECE_SIZE: u64 = 4 << 20;
 
 /// A pending removal of segments. It can run on any thread and may be slow.
@@ -44,7 +44,7 @@ impl<D: Disk> Removal<D> {
         };
         self.disk.remove(path).at(path)?;
         // Make the removal durable before freeing the file's space. Otherwise a crash could bring
-        // this segment back truncated, or bring it back while a later segment stays removed.
+        // this segment back in truncated form, or bring it back although a later segment is gone.
         self.disk.sync_dir(&self.dir).at(&self.dir)?;
         let Some(mut file) = file else { return Ok(()) };
         let mut len = file.len().at(path)?;
@@ -57,9 +57,9 @@ impl<D: Disk> Removal<D> {
 }
 
 impl<D: Disk> Journal<D> {
-    /// Discards entries up to `covered` or the last checkpoint, whichever is lower, in whole
-    /// segments only. First makes all appended records durable. Returns `None` if there is nothing
-    /// to remove or a removal is in progress.
+    /// Discards the entries up to the zxid `covered` or up to the last checkpoint, whichever is
+    /// lower. Only whole segments are discarded. All appended records are made durable first.
+    /// Returns `None` if there is nothing to remove or a removal is in progress.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::Poisoned`].
@@ -85,8 +85,8 @@ impl<D: Disk> Journal<D> {
     /// Records the result of [`Removal::perform`], which ends the removal.
     ///
     /// # Errors
-    /// The removal's error, which also poisons the journal. No data is lost, and the next start
-    /// finds a valid journal.
+    /// The removal's error. An error also poisons the journal, so that nothing more is written. No
+    /// data is lost, and the next start finds a valid journal.
     pub fn end_removal(&mut self, result: Result<u64, Error>) -> Result<u64, Error> {
         self.is_removing = false;
         self.guarded(|_| result)

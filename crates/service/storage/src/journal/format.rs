@@ -1,11 +1,11 @@
-//! Record framing: length, kind, chain and checksum before the payload, and zero padding to a
-//! multiple of eight after it.
+//! Record framing. A record consists of the length, kind, chain and checksum fields, then the
+//! payload, then zero padding to a multiple of eight bytes.
 //!
 //! The checksum (CRC-32C) is seeded with the checksum of the segment's header and covers the whole
-//! frame except the checksum field. A record from another segment, or from an earlier segment with
-//! the same number, is therefore invalid here. The chain field holds the previous record's
-//! checksum. It detects a record that is valid in itself but out of place, as after a lost or
-//! misdirected write.
+//! frame except the checksum field. Because of this seed, a record from another segment is invalid
+//! here, even if that segment had the same number. The chain field holds the previous record's
+//! checksum. It reveals a record that is valid in itself but out of place, for example after a lost
+//! or misdirected write.
 
 use crate::Damage;
 
@@ -71,7 +71,7 @@ pub(super) fn put_record(
     checksum
 }
 
-/// The checksum of a whole record in a segment whose header has `salt`.
+/// The checksum of a whole record. `salt` is the checksum of the segment's header.
 pub(super) fn checksum(salt: u32, record: &[u8]) -> u32 {
     let first = crc32c::crc32c_append(salt, &record[..CHECKSUM_AT]);
     crc32c::crc32c_append(first, &record[PREFIX_SIZE..])

@@ -1,8 +1,7 @@
 //! The segment header: the owning member, the segment number, and the link to the previous segment.
 //!
-//! A file is renamed to its segment name only after its header and the records that repeat the
-//! retained state are durable. A segment's header is therefore never torn, and an invalid header
-//! means corruption.
+//! A file is renamed to its segment name only after its header and its copy of the retained state
+//! are durable. A segment's header is therefore never torn, and an invalid header means corruption.
 
 use super::Refusal;
 use super::format::{be32, be64};
@@ -26,14 +25,14 @@ pub struct SegmentHeader {
     pub identity: Identity,
     /// The segment number. Numbers start at 1 and have no gaps.
     pub number: u64,
-    /// The zxid of the next entry at the time the segment was started.
+    /// The zxid that the next entry was going to get when the segment was started.
     pub next: Zxid,
     /// The end offset of the previous segment's records, in bytes; 0 in the first segment.
     pub previous_end: u64,
     /// The checksum of the previous segment's last record.
     pub previous_chain: u32,
-    /// The end offset of the records that repeat the retained state, in bytes. Everything before
-    /// this offset was durable before the segment got its name.
+    /// The offset at which the segment's copy of the retained state ends, in bytes. Everything
+    /// before this offset was durable before the segment got its name.
     pub repeated_end: u64,
 }
 
@@ -102,7 +101,8 @@ impl SegmentHeader {
     }
 }
 
-/// Versions are small numbers, so a large one is a flipped bit rather than a later version.
+/// Whether `version` could be the number of a later format version. Version numbers are small, so a
+/// large one indicates a flipped bit.
 fn is_plausible(version: u32) -> bool {
     version < 1 << 8
 }

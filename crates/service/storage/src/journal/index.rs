@@ -1,4 +1,5 @@
-//! A sparse index of entries: runs of live entries, with one index point per 64 KiB of a segment.
+//! A sparse index of the live entries. It groups consecutive entries into runs, and stores one
+//! position (an index point) per 64 KiB of a segment.
 //!
 //! Invariants: runs are ordered by zxid, without gaps or overlaps; each run lies in one segment;
 //! truncated entries are in no run.

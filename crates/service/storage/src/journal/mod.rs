@@ -1,4 +1,4 @@
-//! The journal of the engines that do not write ZooKeeper's files, such as Raft.
+//! The journal for engines such as Raft, which do not write ZooKeeper's files.
 //!
 //! A single append-only stream of records holds all of an engine's persistent state: log entries,
 //! truncations, registers (such as a term and a vote), texts, and the metadata of its last
@@ -14,14 +14,15 @@
 //! snapshot covers their entries. `docs/internals/journal.md` describes every field.
 //!
 //! # Guarantees
-//! - A record that [`Journal::end_sync`] or [`Journal::commit`] has reported durable survives any
-//!   crash, in order. The recovered records are always a prefix of the appended records.
+//! - Records that [`Journal::end_sync`] or [`Journal::commit`] has reported durable survive any
+//!   crash, and keep their order. The recovered records are always a prefix of the appended
+//!   records.
 //! - A tail torn by a crash is truncated and reported. Corruption of durable records is an error
 //!   that states the file, the offset and what to do. *Marks* distinguish the two cases: each mark
 //!   records the offset up to which the segment was durable when the mark was written.
 //! - After a failed write or sync nothing more is written.
 //!
-//! Memory holds one batch, a window of a file, and a sparse index.
+//! The journal keeps only one batch, one read window of a file, and a sparse index in memory.
 
 mod batch;
 mod compact;

@@ -8,9 +8,9 @@
 //! - data that a mark declares durable, whether the mark is before or after that point;
 //! - any segment but the last, up to the end offset that the next segment's header records.
 //!
-//! Otherwise the remaining bytes were never acknowledged. There is one exception, which cannot be
-//! detected on disk: corruption of the last synced batch, if nothing was written after it. That
-//! looks like a torn tail, and is truncated and reported.
+//! Otherwise the remaining bytes were never acknowledged, with one exception. If the last synced
+//! batch is corrupt and nothing was written after it, the damage cannot be distinguished from a
+//! torn tail. The batch is then truncated and reported as a torn tail.
 
 use super::header::{HEADER_SIZE, Identity, SegmentHeader};
 use super::recover::{Segment, list_segments};

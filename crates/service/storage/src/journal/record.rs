@@ -41,13 +41,14 @@ pub enum Record<'a> {
         /// The engine's metadata for the snapshot, at most [`STATE_SIZE_MAX`] bytes.
         state: &'a [u8],
     },
-    /// Written by the journal itself: this segment was durable up to here.
+    /// A mark, which the journal writes itself. It records the position up to which this segment
+    /// was durable.
     Mark {
         /// A position in the segment, in bytes.
         durable: u64,
     },
-    /// Written by the journal itself after the end of a segment: the next segment exists and is
-    /// durable.
+    /// A record that the journal writes itself after the end of a segment. It confirms that the
+    /// next segment exists and is durable.
     Successor {
         /// The number of the next segment.
         number: u64,
@@ -187,8 +188,8 @@ pub const NAME_SIZE_MAX: usize = 64;
 pub const TEXT_SIZE_MAX: usize = 1024 * 1024;
 /// The maximum size of an engine's checkpoint metadata, in bytes.
 pub const STATE_SIZE_MAX: usize = 1024 * 1024;
-/// The maximum number of registers, and of texts. They are limited because every segment repeats
-/// them.
+/// The maximum number of registers. The same limit applies to texts. There is a limit because every
+/// segment holds a copy of all of them.
 pub const NAMES_MAX: usize = 64;
 
 pub(super) const ENTRY: u8 = 1;

@@ -2,9 +2,9 @@
 //! and resumes appending after them.
 //!
 //! Recovered records may be sent to peers from now on, so they must be durable. A crashed process
-//! may have left them only in the page cache, and after a failed sync the kernel marks pages as
-//! clean even though they never reached the disk. So all records not covered by a mark are
-//! rewritten, synced and marked.
+//! may have left them only in the page cache. Another sync would not be enough, because after a
+//! failed sync the kernel marks pages as clean even though they never reached the disk. So all
+//! records not covered by a mark are rewritten, synced and marked.
 
 use super::batch::{Start, begin_segment, blank, size_max};
 use super::reader::{Survey, read_journal};
@@ -57,9 +57,9 @@ pub fn list_segments<D: Disk>(disk: &D, dir: &Path) -> Result<Vec<Segment>, Erro
 }
 
 impl<D: Disk> Journal<D> {
-    /// Recovers the journal in `dir`, which must exist, and opens it for appending. An empty
-    /// directory starts a new journal. The caller must decide whether that is allowed, because a
-    /// voter that has lost its journal must not vote (see [`crate::is_database_lost`]).
+    /// Recovers the journal in `dir` and opens it for appending. The directory must exist. If it is
+    /// empty, a new journal is started. The caller must decide whether a new journal is allowed,
+    /// because a voter that has lost its journal must not vote (see [`crate::is_database_lost`]).
     ///
     /// # Errors
     /// After a [`Refusal`], nothing has been changed. After an [`Error::Io`], recovery can be

@@ -1,5 +1,5 @@
-//! The state that results from a journal's records. Appending and reading update it with the same
-//! code.
+//! The state that results from a journal's records. The same code updates this state when a record
+//! is appended and when one is read.
 
 use super::index::Index;
 use super::{Checkpoint, NAMES_MAX, Record};

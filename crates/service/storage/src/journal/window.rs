@@ -28,7 +28,7 @@ pub(super) struct Window<F> {
 pub(super) enum Found<'a> {
     /// A whole record.
     Record { record: Record<'a>, prefix: Prefix },
-    /// A complete record with a valid checksum whose payload cannot be decoded.
+    /// A complete record that has a valid checksum, but a payload that cannot be decoded.
     Meaningless,
     /// Zeros or the end of the file.
     End,
@@ -36,8 +36,8 @@ pub(super) enum Found<'a> {
     Damaged(Damage),
 }
 
-/// A summary of the bytes after the last valid record. It distinguishes a torn write, which may be
-/// truncated, from corruption of durable records.
+/// A summary of the bytes after the last valid record. It is used to tell whether those bytes are a
+/// torn write or corrupted durable records. Only a torn write may be truncated.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct TrailingBytes {
     /// The highest durable offset recorded by a mark in these bytes; 0 if there is no mark.

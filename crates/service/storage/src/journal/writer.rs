@@ -1,5 +1,5 @@
-//! Appending: records accumulate in one buffer, which is written to the segment in one call and
-//! made durable by one sync, either inline or in the background.
+//! Appends to the journal. Records accumulate in one buffer. The buffer is written to the segment
+//! in one call, and made durable by one sync that runs either inline or in the background.
 //!
 //! Invariants: a record is durable only once a sync that started after the record was written has
 //! succeeded; a segment is durable to its end before the next segment gets its name; after an error
@@ -19,7 +19,7 @@ use std::path::PathBuf;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Options {
     /// The size of a segment in bytes. A new segment is fully preallocated if the disk has the
-    /// space. A longer record gets a segment of its own.
+    /// space. A record that is longer than this gets a segment of its own.
     ///
     /// Only whole segments are removed. Large segments therefore keep more data on disk than
     /// needed, while small segments need new files more often, at a cost of several syncs each.
@@ -103,10 +103,10 @@ impl<D: Disk> Journal<D> {
     /// [`Error::Io`] if a new segment or a large buffer could not be written; [`Error::Poisoned`].
     ///
     /// # Panics
-    /// If `lsn` is not greater than the previous one, if the record exceeds a limit, or if it is
-    /// invalid in the current state: an entry that does not follow the last entry, a truncation or
-    /// checkpoint before the current checkpoint, or a new register or text beyond the maximum
-    /// number.
+    /// If `lsn` is not greater than the previous one, or if the record exceeds a limit. Also if the
+    /// record is invalid in the current state: an entry that does not follow the last entry, a
+    /// truncation or checkpoint before the current checkpoint, or a new register or text beyond the
+    /// maximum number.
     pub fn append(&mut self, lsn: Lsn, record: &Record<'_>) -> Result<(), Error> {
         if self.failed {
             return Err(Error::Poisoned);
@@ -164,7 +164,8 @@ impl<D: Disk> Journal<D> {
         let (file, path, number, position, result) = done.into_parts();
         self.guarded(|journal| {
             result.at(&path)?;
-            // The journal may have rolled over meanwhile, which made the whole segment durable.
+            // The journal may have rolled over meanwhile. In that case the rollover has already
+            // made the whole segment durable.
             if journal.current.number == number {
                 journal.current.synced = journal.current.synced.max(position);
                 journal.current.beside = Some(file);
@@ -197,12 +198,13 @@ impl<D: Disk> Journal<D> {
         self.guarded(Journal::sync_all)
     }
 
-    /// Poisons the journal, for use when something that it depends on has failed.
+    /// Poisons the journal, so that nothing more is written. Call this when something that the
+    /// journal depends on has failed.
     pub fn fail(&mut self) {
         self.failed = true;
     }
 
-    /// Makes everything durable and writes a mark that says so, so that later corruption cannot be
+    /// Makes everything durable and records that in a mark, so that later corruption cannot be
     /// mistaken for a torn tail. Then removes the spare file. Call this at shutdown; nothing may be
     /// appended afterwards.
     ///
@@ -286,8 +288,8 @@ impl<D: Disk> Journal<D> {
     }
 
     /// Returns a plan to preallocate the next segment, if that is due. Run the plan in the
-    /// background and pass its result to [`Journal::done_ahead`]. Otherwise the journal creates the
-    /// segment when it needs it.
+    /// background and pass its result to [`Journal::done_ahead`]. Preallocation is optional:
+    /// without it, the journal creates the segment when the segment is needed.
     pub fn plan_ahead(&mut self) -> Option<AheadPlan> {
         if self.failed {
             return None;
@@ -296,7 +298,7 @@ impl<D: Disk> Journal<D> {
     }
 
     /// Records the result of a plan. If the plan failed, the journal later creates the segment
-    /// itself, which is only slower.
+    /// itself. That is slower, but otherwise harmless.
     pub fn done_ahead(&mut self, result: Result<Ahead<D::File>, Error>) {
         self.ahead.done_blank(result);
     }

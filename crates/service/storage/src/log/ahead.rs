@@ -1,17 +1,18 @@
-//! Background preallocation: reserves disk space on one of the host's threads before a record needs
-//! it.
+//! Background preallocation: one of the calling program's threads reserves disk space before a
+//! record needs that space.
 //!
 //! Reserving and syncing 64 MiB takes long enough for clients to notice, so that work is kept off
 //! the write path. [`TxnLog::plan_ahead`] returns the work that is due, [`AheadPlan::perform`] runs
-//! it in the background, and [`TxnLog::done_ahead`] takes the result. These calls are optional:
-//! without them the log preallocates inline, which is only slower.
+//! it in the background, and [`TxnLog::done_ahead`] takes the result. These calls are optional.
+//! Without them the log preallocates inline, which is slower but otherwise harmless.
 //!
-//! There are two kinds of work. A *spare* is the next log file, with its header and space already
-//! durable, under a temporary name that no reader treats as a log. Once its first record is known,
-//! the spare is renamed and the directory synced before that record is written. *Growth* reserves
-//! more space for the current file; the log syncs the records in it as usual. If the disk cannot
-//! grow a file while it is being written, the writer grows the file itself, so that only one thread
-//! ever sets the length.
+//! There are two kinds of work. The first is to prepare a *spare*: the next log file, under a
+//! temporary name that no reader treats as a log. The spare's header and space are already durable.
+//! Once the zxid of its first record is known, the log renames the spare and syncs the directory,
+//! and only then writes that record. The second kind, *growth*, reserves more space for the current
+//! file; the log syncs the records in that space as usual. Some disks cannot grow a file while it
+//! is being written. On those, the writer grows the file itself, so that only one thread ever sets
+//! the length.
 
 use super::current::Lifetime;
 use super::writer::{TxnLog, header};
@@ -40,7 +41,8 @@ pub struct Ahead<F>(Done<F>);
 #[derive(Debug)]
 enum Done<F> {
     Spare(Spare<F>),
-    /// `from` equals `to` if the disk cannot grow a file concurrently with its writer.
+    /// The file was grown. `from` equals `to` if the disk cannot grow a file while the file is
+    /// being written.
     Growth {
         serial: u64,
         from: u64,
@@ -137,7 +139,7 @@ impl AheadPlan {
                     return Err(io::Error::from(io::ErrorKind::StorageFull)).at(path);
                 }
                 while size < to {
-                    // Each step locks the file and blocks its writer.
+                    // Grow in small steps, because each step locks the file and blocks its writer.
                     let next = (size + GROWTH_STEP).min(to);
                     match lifetime.during(|| file.grow(size, next)) {
                         Some(Err(error)) if error.kind() == io::ErrorKind::Unsupported => break,
@@ -219,8 +221,8 @@ impl<D: Disk> TxnLog<D> {
         Some(Kind::Spare { path, size, header, force_sync })
     }
 
-    /// Records the result of a plan. If the plan failed, the log does the work inline when it is
-    /// needed, which is only slower.
+    /// Records the result of a plan. If the plan failed, the log later does the work inline. That
+    /// is slower, but otherwise harmless.
     pub fn done_ahead(&mut self, result: Result<Ahead<D::File>, Error>) {
         self.ahead.is_under_way = false;
         match result {
@@ -236,9 +238,9 @@ impl<D: Disk> TxnLog<D> {
         }
     }
 
-    /// True if the next write has to start a new file while a plan is in progress. That plan may be
-    /// preparing a spare, so waiting for it is no slower than creating another file, and avoids
-    /// reserving the space twice.
+    /// True if the next write has to start a new file while a plan is in progress. The plan may be
+    /// preparing a spare. Waiting for that spare is no slower than creating another file, and
+    /// avoids reserving the space twice.
     #[must_use]
     pub fn awaits_spare(&self) -> bool {
         self.current.is_none() && self.ahead.is_under_way()

@@ -1,4 +1,5 @@
-//! Background sync: one of the host's threads syncs a batch while the next batches are appended.
+//! Background sync: one of the calling program's threads syncs a batch while the next batches are
+//! appended.
 //!
 //! [`TxnLog::begin_sync`] writes the buffered records and returns a job, [`SyncJob::perform`] runs
 //! the job on any thread, and [`TxnLog::end_sync`] takes the result. Only one job runs at a time.
@@ -46,7 +47,8 @@ impl<F> SyncJob<F> {
 }
 
 impl<F> SyncDone<F> {
-    /// The file, the arguments of [`SyncJob::of`], and the result of the sync.
+    /// Returns the file, the other arguments that were passed to [`SyncJob::of`], and the result of
+    /// the sync.
     pub(crate) fn into_parts(self) -> (F, PathBuf, u64, u64, io::Result<()>) {
         let SyncDone { file, written, result } = self;
         (file, written.path, written.serial, written.position, result)
@@ -101,7 +103,8 @@ impl<D: Disk> TxnLog<D> {
         let SyncDone { file, written, result } = done;
         self.guarded(|log| {
             result.at(&written.path)?;
-            // The log may have rolled over meanwhile, which synced and trimmed the whole file.
+            // The log may have rolled over meanwhile. In that case the rollover has already synced
+            // and trimmed the whole file.
             let same = |file: &&mut Current<D::File>| file.serial == written.serial;
             if let Some(current) = log.current.as_mut().filter(same) {
                 current.synced = current.synced.max(written.position);

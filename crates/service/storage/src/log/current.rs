@@ -12,8 +12,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 /// The file that is being written.
 #[derive(Debug)]
 pub(super) struct Current<F> {
-    /// The file's serial number in this log. The name is not unique: it can be reused after a
-    /// truncation.
+    /// The file's serial number in this log. File names are not unique, because a name can be
+    /// reused after a truncation.
     pub(super) serial: u64,
     pub(super) file: F,
     /// A second handle to the file, for background syncs. A running sync job holds it.
@@ -98,9 +98,9 @@ impl<F: DiskFile> Current<F> {
         }
     }
 
-    /// Closes a synced file and frees the space after its records. With `seals`, the durable mark
-    /// is first advanced to the end and synced, so that no corruption in the file can be mistaken
-    /// for a torn tail.
+    /// Closes a synced file and frees the space after its records. If `seals` is set, the durable
+    /// mark is first advanced to the end and synced, so that no corruption in the file can be
+    /// mistaken for a torn tail.
     pub(super) fn end(mut self, seals: bool) -> Result<(), Error> {
         if seals && self.mark < self.synced {
             self.file.write_at(MARK_OFFSET, &self.synced.to_be_bytes()).at(&self.path)?;
@@ -112,9 +112,9 @@ impl<F: DiskFile> Current<F> {
         give_back(&mut self.file, &self.path, self.position)
     }
 
-    /// Advances the durable mark, unless only a few records were written since the last update.
-    /// Updating the mark makes the next sync write a second page, and a stale mark is still
-    /// correct, just less precise.
+    /// Advances the durable mark, unless only a few records were written since the mark was last
+    /// updated. Each update makes the next sync write a second page. Skipping an update is safe,
+    /// because a stale mark is still correct, just less precise.
     pub(super) fn keep_mark(&mut self, records: u64) -> Result<(), Error> {
         self.unmarked += records;
         if self.unmarked > MARK_LAG_MAX && self.mark < self.synced {

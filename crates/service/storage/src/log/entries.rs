@@ -1,8 +1,8 @@
 //! Reads a range of the log into memory, for a member that synchronizes learners.
 //!
-//! The result is all or nothing: every record in the log from a given zxid on, without a gap. A log
-//! that is corrupt or was purged in the middle yields no records.
-//! Source: ZooKeeper's `FileTxnLog` and `LearnerHandler`.
+//! The result is all or nothing: either every record from a given zxid on, without a gap, or no
+//! records. No records are returned if the log is corrupt, or if a file in the middle of the log
+//! was purged. Source: ZooKeeper's `FileTxnLog` and `LearnerHandler`.
 
 use super::reader::{LogReader, ReadOptions, Tail, is_gap};
 use crate::{Disk, Error};
@@ -12,11 +12,11 @@ use std::path::Path;
 /// A record of the log: its zxid and its payload.
 pub type LogEntry = (Zxid, Vec<u8>);
 
-/// Returns each record in `dir` at or after `from` exactly once, including those in the file that
-/// is being written. Returns `None` if they exceed `size_max` bytes or may be incomplete. The
-/// records are complete if two conditions hold. First, the log has a record at or before `from`, or
-/// begins with the successor of `from` in the same epoch. Second, the log has no gap after that
-/// record.
+/// Returns each record in `dir` at or after the zxid `from` exactly once, including those in the
+/// file that is being written. Returns `None` if the records exceed `size_max` bytes or may be
+/// incomplete. They are complete if two conditions hold. First, the log reaches back far enough: it
+/// has a record at or before that zxid, or it begins with the next zxid of the same epoch. Second,
+/// the log has no gap from that record on.
 ///
 /// # Errors
 /// [`Error::Io`], and the errors for invalid records.
@@ -115,7 +115,7 @@ mod tests {
         assert_eq!(all(&disk, 3), None);
         assert_eq!(all(&disk, 4), None);
         assert_eq!(all(&disk, 6), Some(vec![6, 7, 8]));
-        // An epoch begins with its first transaction.
+        // A log that skips the first transaction of an epoch has a gap.
         let (first, second) = (0x1_0000_0001, 0x1_0000_0002);
         write_one_by_one(&disk, second..=second);
         assert_eq!(all(&disk, 6), None);

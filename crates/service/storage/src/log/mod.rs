@@ -5,9 +5,9 @@
 //!
 //! The durable mark is a Quorate extension. It uses the `dbid` field, which ZooKeeper sets to zero
 //! and never reads. The mark is the offset up to which the file was known to be durable when the
-//! mark was written. Recovery uses it to distinguish two cases: a write of the last batch that was
-//! torn by a crash, and corruption of acknowledged records. A mark of zero, as in ZooKeeper's
-//! files, guarantees nothing.
+//! mark was written. When recovery finds an invalid record, the mark shows whether a crash tore the
+//! write of the last batch, or acknowledged records were corrupted. A mark of zero, as in
+//! ZooKeeper's files, guarantees nothing.
 
 mod ahead;
 mod beside;

@@ -1,9 +1,10 @@
 //! Reads the records of a directory's logs in order, starting at a zxid.
 //!
-//! Files are selected as in ZooKeeper: the last file whose name has a zxid below the start zxid,
-//! and all later files. Invalid data is handled more strictly. ZooKeeper silently skips to the next
-//! file after most kinds of corruption, and fails on any bad checksum. Here a tail that a crash
-//! could have torn is truncated and reported, and everything else is an error.
+//! As in ZooKeeper, the reader starts with the last file whose name has a zxid below the start
+//! zxid, and continues with all later files. The reader is stricter about invalid data than
+//! ZooKeeper, which silently skips to the next file after most kinds of corruption, and fails on
+//! any bad checksum. If a crash could have torn the tail, Quorate truncates the tail and reports
+//! that. It treats all other invalid data as an error.
 
 use super::scan::{Opened, Scan, Step};
 use super::settle::Visited;
@@ -48,7 +49,8 @@ impl Default for ReadOptions {
 /// An anomaly that does not stop reading.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Finding {
-    /// The last file ends in records that a crash tore and that were never acknowledged.
+    /// The last file ends in records that were torn by a crash. These records were never
+    /// acknowledged.
     TornTail {
         /// The file.
         path: PathBuf,
@@ -173,8 +175,7 @@ impl<D: Disk> LogReader<D> {
         current + self.files.iter().map(|file| file.len).sum::<u64>()
     }
 
-    /// The anomalies found so far. Gaps and out-of-order records are kept only up to
-    /// [`FINDINGS_MAX`].
+    /// The anomalies found so far. At most [`FINDINGS_MAX`] gaps and out-of-order records are kept.
     #[must_use]
     pub fn findings(&self) -> &[Finding] {
         &self.findings
@@ -241,8 +242,8 @@ impl<D: Disk> LogReader<D> {
                 return Ok(true);
             }
             Opened::NoLog { all_zeros: true } | Opened::Short if self.files.is_empty() => {
-                // A header is synced before the first record is written, so this file has no
-                // records.
+                // A file's header is synced before its first record is written, so a file without a
+                // header has no records.
                 self.note(Finding::Unbegun(path));
                 return Ok(false);
             }
@@ -275,9 +276,10 @@ impl<D: Disk> LogReader<D> {
         Ok(())
     }
 
-    /// If a torn file is followed only by empty files, reports it as having a torn tail, which is
-    /// then truncated as usual. If Quorate wrote the file, the log never rolled over from it,
-    /// because a rollover advances the durable mark to the end of the file.
+    /// Reports a torn tail if the torn file is followed only by empty files. The tail is then
+    /// truncated as usual. If Quorate wrote the torn file, those empty files cannot be the result
+    /// of a rollover from it: a rollover would have advanced the durable mark to the end of the
+    /// torn file.
     fn report_torn_without_successor(&mut self) {
         if let Some(Torn { path, offset, damage }) = self.torn.take() {
             let after = self.last_or_zero();

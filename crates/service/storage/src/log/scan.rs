@@ -16,8 +16,8 @@ use wire::{SnapshotHeader, TxnHeader};
 pub(super) struct Scan<F> {
     pub(super) file: F,
     pub(super) path: PathBuf,
-    /// The file's length when it was opened. It is not updated if the writer later appends data or
-    /// trims the padding.
+    /// The file's length when it was opened. This value is not updated if the writer later appends
+    /// data or trims the padding.
     pub(super) len: u64,
     /// The durable mark; zero for none.
     pub(super) mark: u64,
@@ -48,7 +48,7 @@ pub(super) enum Opened<F> {
     Log(Scan<F>),
     /// Too short for a header.
     Short,
-    /// The magic number is not that of a log. `all_zeros` is whether the file contains only zeros.
+    /// The magic number is not that of a log. `all_zeros` is true if the file contains only zeros.
     NoLog { all_zeros: bool },
 }
 
@@ -77,8 +77,8 @@ impl<F: DiskFile> Scan<F> {
         let mut reader = Reader::new(&scan.window);
         match SnapshotHeader::decode(&mut reader) {
             Ok(header) if header.magic == SnapshotHeader::LOG_MAGIC => {
-                // A mark of zero guarantees nothing, and neither do other values that another
-                // implementation may write in this field.
+                // A mark of zero guarantees nothing. The same goes for any other value that another
+                // implementation may have written in this field.
                 scan.mark = u64::try_from(header.dbid).unwrap_or(0);
                 scan.done = HEADER_SIZE as usize;
                 Ok(Opened::Log(scan))
@@ -92,9 +92,9 @@ impl<F: DiskFile> Scan<F> {
         self.window_at + self.done as u64
     }
 
-    /// Whether the current position was once durable, so that invalid data there cannot be a torn
-    /// write. A file that is shorter than its mark was truncated deliberately, by an implementation
-    /// without marks.
+    /// Whether the current position was once durable. If so, invalid data there cannot be a torn
+    /// write. The mark is ignored if it lies beyond the end of the file, because that means that an
+    /// implementation that does not use marks has truncated the file deliberately.
     pub(super) fn is_before_mark(&self) -> bool {
         self.position() < self.mark && self.mark <= self.len
     }
@@ -157,8 +157,8 @@ impl<F: DiskFile> Scan<F> {
         Ok(Step::Record { header, payload, offset })
     }
 
-    /// Handles a record whose length exceeds the limit. If the record is otherwise valid, the
-    /// configured limit is too low, and the file is not corrupt.
+    /// Handles a record whose length exceeds the limit. If the record is otherwise valid, then the
+    /// file is not corrupt: the configured limit is just too low.
     fn too_long(&self, offset: u64, checksum: u64, len: usize) -> Result<Step, Error> {
         let start = offset + PREFIX_SIZE as u64;
         let end = start + len as u64;

@@ -1,9 +1,9 @@
 //! Makes recovered records durable at startup, because they may be sent to peers from then on.
 //!
-//! A process crash without a power failure leaves the last writes in the page cache, where they can
-//! be read back and still be lost later. Worse, after a failed sync the kernel marks pages as clean
-//! even though they never reached the disk, so another sync would not write them. So all records
-//! that may not be durable are rewritten.
+//! A process crash without a power failure leaves the last writes in the page cache. Recovery can
+//! read them there, but they may still be lost later. Worse, after a failed sync the kernel marks
+//! pages as clean even though they never reached the disk, so another sync would not write them. So
+//! all records that may not be durable are rewritten.
 
 use super::{HEADER_SIZE, MARK_OFFSET};
 use crate::error::At;
@@ -31,16 +31,16 @@ impl Visited {
 pub(crate) fn settle<D: Disk>(disk: &D, dir: &Path, files: &[Visited]) -> Result<(), Error> {
     let Some((last, earlier)) = files.split_last() else { return Ok(()) };
     for Visited { path, .. } in earlier {
-        // Earlier files need no rewrite: a writer whose sync failed would never have started the
-        // next file.
+        // Earlier files need a sync but no rewrite. None of their syncs can have failed, because
+        // after a failed sync the writer would not have started the next file.
         disk.open_rw(path).at(path)?.sync_data().at(path)?;
     }
     rewrite(disk, last)?;
     disk.sync_dir(dir).at(dir)
 }
 
-/// Rewrites the records after the mark in place. A crash during the rewrite can only leave a state
-/// that a crash during the original write could have left.
+/// Rewrites the records after the mark in place. This adds no risk: a crash during the rewrite
+/// leaves only states that a crash during the original write could also have left.
 fn rewrite<D: Disk>(disk: &D, file: &Visited) -> Result<(), Error> {
     let path = &file.path;
     let mut handle = disk.open_rw(path).at(path)?;

@@ -1,8 +1,9 @@
 //! Examines the bytes after an invalid record, to distinguish a torn tail from corruption.
 //!
-//! A crash can tear only unsynced data. So if an intact record follows, the invalid record was
-//! either part of the same unsynced batch or corrupted after it was acknowledged. The durable mark
-//! shows which; without a mark, corruption is assumed.
+//! A crash can tear only unsynced data. So if an intact record follows an invalid one, there are
+//! two explanations: both records belong to the same unsynced batch, or the invalid record was
+//! corrupted after it was acknowledged. The durable mark shows which explanation is right. Without
+//! a mark, corruption is assumed.
 
 use super::scan::{CHUNK_SIZE, Scan, is_zero, parse_prefix, record_size};
 use super::{PREFIX_SIZE, TRAILER};

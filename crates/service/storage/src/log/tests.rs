@@ -86,7 +86,8 @@ fn rolling_and_restarting_begin_new_files() {
     first.reset_total_size();
     assert_eq!(first.total_size(), 8192 + 16);
     write_one_by_one(&disk, 4..=5);
-    // The name is reused: the old file cannot hold any acknowledged record.
+    // A new log replaces an existing file of the same name. In real use, such a file cannot hold
+    // any acknowledged record.
     write_one_by_one(&disk, 4..=4);
     let names: Vec<String> =
         disk.list(Path::new(DIR)).unwrap().into_iter().map(|entry| entry.name).collect();
@@ -192,8 +193,8 @@ fn corruption_before_the_mark_is_reported_with_its_offset() {
     }
 }
 
-/// ZooKeeper's files have no mark, so intact records after the damage are what identifies
-/// corruption.
+/// ZooKeeper's files have no durable mark. There, damage counts as corruption if intact records
+/// follow it.
 #[test]
 fn without_a_mark_later_records_indicate_corruption() {
     let image = |zero_from: u64, zero_to: u64| {

@@ -12,8 +12,8 @@ use crate::space::give_back;
 use crate::{Disk, DiskFile, Error};
 use std::path::Path;
 
-/// Trims the padding of all logs in `dir`. A file that cannot be read or trimmed is skipped: it may
-/// not be needed, so it must not make startup fail.
+/// Trims the padding of all logs in `dir`. A file that cannot be read or trimmed is skipped. Such a
+/// file must not make startup fail, because recovery may not need it.
 pub(crate) fn trim<D: Disk>(disk: &D, dir: &Path) {
     for log in list_logs(disk, dir).unwrap_or_default() {
         if let Ok(Some(end)) = padding(disk, &log) {
@@ -24,12 +24,13 @@ pub(crate) fn trim<D: Disk>(disk: &D, dir: &Path) {
     }
 }
 
-/// Returns the offset at which a log's padding begins, if it has padding and no other data after
-/// its records.
+/// Returns the offset at which a log's padding begins. Returns `None` if the log has no padding, or
+/// has other data after its records.
 fn padding<D: Disk>(disk: &D, log: &LogFile) -> Result<Option<u64>, Error> {
     let (path, mut last) = (&log.path, [0]);
     let file = disk.open(path).at(path)?;
-    // A record never ends in a zero, so for most files reading this one byte is enough.
+    // A record never ends in a zero byte, so a file whose last byte is not zero has no padding. For
+    // most files, this one byte is all that has to be read.
     if log.len <= HEADER_SIZE || file.read_at(log.len - 1, &mut last).at(path)? != 1 || last != [0]
     {
         return Ok(None);

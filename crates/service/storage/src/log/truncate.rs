@@ -1,8 +1,8 @@
 //! Truncates the log after a transaction, as a leader requests with TRUNC.
 //!
-//! Later files are removed first, newest first and each durably. A crash therefore leaves a log
-//! that is merely too long, and the leader repeats the request. Deviation: if the zxid is not in
-//! the log, ZooKeeper keeps one record too many; here nothing is changed.
+//! Later files are removed first, newest first, and each removal is made durable. A crash therefore
+//! leaves a log that is merely too long, and the leader repeats the request. Deviation: if the zxid
+//! is not in the log, ZooKeeper keeps one record too many, whereas Quorate changes nothing.
 
 use super::reader::{LogReader, ReadOptions};
 use super::{HEADER_SIZE, MARK_OFFSET};
@@ -61,7 +61,7 @@ fn cut_after<D: Disk>(disk: &D, dir: &Path, path: &Path, end: u64) -> Result<(),
     for log in logs.iter().rev().take_while(|log| log.path != path) {
         remove(&log.path)?;
     }
-    // Remove a file without records: the next file may need its name.
+    // If no record would remain, remove the file, because the next file may need the same name.
     if end <= HEADER_SIZE { remove(path) } else { cut(disk, path, end) }
 }
 

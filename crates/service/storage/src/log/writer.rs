@@ -1,14 +1,14 @@
-//! Appending: records accumulate in one buffer, which is written to the file in one call and made
-//! durable by one sync.
+//! Appends to the log. Records accumulate in one buffer. The buffer is written to the file in one
+//! call, and made durable by one sync.
 //!
-//! The thread that writes the log owns the [`TxnLog`], which can be moved to a dedicated thread.
-//! The steps are separate so that the host can batch them: [`TxnLog::append`] and [`TxnLog::flush`]
-//! as requests arrive, and [`TxnLog::sync`] once for all of them.
+//! The thread that writes the log owns the [`TxnLog`]. The log can be moved to a dedicated thread.
+//! The steps are separate so that the caller can batch them: it calls [`TxnLog::append`] and
+//! [`TxnLog::flush`] as requests arrive, and [`TxnLog::sync`] once for all those requests.
 //!
-//! Invariants: a file's name and header are durable before its first record is written; a rolled
-//! file is durable before the next is started; after an error nothing more is ever written.
-//! Reaching the open file limit does not count as such an error: the records stay buffered until a
-//! file can be opened.
+//! Invariants: a file's name and header are durable before its first record is written; at a
+//! rollover, the old file is durable before the next is started; after an error nothing more is
+//! ever written. Reaching the open file limit does not count as such an error: the records stay
+//! buffered until a file can be opened.
 
 use super::ahead::{Preallocation, Spare, make_spare};
 use super::current::Current;
@@ -35,8 +35,8 @@ pub struct LogOptions {
     /// Whether a sync actually calls fsync (`zookeeper.forceSync`). If not, a power failure can
     /// lose acknowledged writes.
     pub force_sync: bool,
-    /// Whether the durable mark is maintained. Without it, a batch torn by a crash may be mistaken
-    /// for corruption, and the server refuses to start.
+    /// Whether the durable mark is maintained. Without the mark, a batch torn by a crash may be
+    /// mistaken for corruption, in which case the server refuses to start.
     pub durable_mark: bool,
 }
 
@@ -162,7 +162,8 @@ impl<D: Disk> TxnLog<D> {
         }
     }
 
-    /// Notes that a sync of file `serial` has made all records up to `last` durable.
+    /// Records that a sync of the file with the number `serial` has made all records up to `last`
+    /// durable.
     pub(super) fn note_synced(&mut self, serial: u64, last: Option<Zxid>) {
         if serial > self.cut_files {
             self.last_synced = self.last_synced.max(last);
@@ -248,7 +249,8 @@ impl<D: Disk> TxnLog<D> {
         &self.disk
     }
 
-    /// Poisons the log, for use when something that it depends on has failed.
+    /// Poisons the log, so that nothing more is written. Call this when something that the log
+    /// depends on has failed.
     pub fn fail(&mut self) {
         self.failed = true;
     }
@@ -286,9 +288,10 @@ impl<D: Disk> TxnLog<D> {
         }
     }
 
-    /// Creates the file whose first record is `first`. An existing file of that name is replaced:
-    /// if it held a record, `first` would not be the next zxid. The file gets its name only once it
-    /// has a header, because ZooKeeper refuses a directory with a headerless log.
+    /// Creates the file whose first record will have the zxid `first`. An existing file of that
+    /// name is replaced. That file cannot hold a record: if it did, `first` would not be the next
+    /// zxid. The new file gets its name only once it has a header, because ZooKeeper refuses a
+    /// directory with a headerless log.
     fn create_file(&mut self, first: Zxid) -> Result<Current<D::File>, Error> {
         let path = self.dir.join(log_name(first));
         let LogOptions { preallocation, force_sync, durable_mark, .. } = self.options;
@@ -351,8 +354,8 @@ impl<D: Disk> TxnLog<D> {
         Ok(())
     }
 
-    /// Syncs and closes the current file. It must be durable before the next is started, because a
-    /// gap between them would be indistinguishable from a lost file.
+    /// Syncs and closes the current file. The file must be durable before the next one is started,
+    /// because a gap between the two would be indistinguishable from a lost file.
     fn close_current(&mut self) -> Result<(), Error> {
         self.sync_current()?;
         if let Some(current) = self.current.take() {
@@ -372,8 +375,9 @@ pub(super) fn header(durable_mark: bool) -> Vec<u8> {
     header
 }
 
-/// The size to which ZooKeeper pads a file of `size` bytes before it writes at `position`, in
-/// steps of `step` bytes; 0 for no padding. With the default step the first size is 64 MiB + 16.
+/// The size to which ZooKeeper pads a file of `size` bytes before it writes at `position`. The file
+/// grows by `step` bytes at a time; a `step` of 0 means no padding. With the default step, a new
+/// file is padded to 64 MiB + 16 bytes.
 #[must_use]
 pub fn padded_size(position: u64, size: u64, step: u64) -> u64 {
     if step == 0 || position + PADDING_MARGIN < size {

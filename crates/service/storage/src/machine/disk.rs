@@ -3,7 +3,8 @@
 //! Guarantee: an operation is reported as successful only if the operating system performed it. The
 //! exception is a directory that cannot be synced at all, as on many network and VM shares: its
 //! entries are only as durable as that file system makes them. Only two things are retried: an
-//! interrupted call and, briefly, an open that hits the open file limit.
+//! interrupted system call, and an open that hits the open file limit. The latter is retried only
+//! briefly.
 
 use crate::{Disk, DiskFile, Entry};
 use rustix::fs::FallocateFlags;
@@ -92,8 +93,8 @@ impl Disk for StdDisk {
     }
 }
 
-/// Opens a file, retrying at the open file limit: closing connections may free a descriptor
-/// shortly.
+/// Opens a file. If the open file limit is reached, retries, because a connection that is closing
+/// may soon free a descriptor.
 fn open_with_retry(open: impl Fn() -> io::Result<File>) -> io::Result<File> {
     for _ in 0..OPEN_TRIES {
         match open() {
@@ -142,7 +143,8 @@ impl DiskFile for StdFile {
             // Without `fallocate`, the file is extended with zeros but no space is reserved.
             Err(error) if error.kind() == io::ErrorKind::Unsupported => self.0.set_len(len),
             Err(error) => {
-                // Some file systems keep a partial allocation when space runs out.
+                // Undo the allocation: when space runs out partway, some file systems keep the
+                // blocks that they have already allocated.
                 let _ = self.0.set_len(from);
                 Err(error)
             }
@@ -188,8 +190,8 @@ const OPEN_TRIES: u32 = 20;
 const OPEN_PAUSE: Duration = Duration::from_millis(10);
 static UNSYNCED: OnceLock<String> = OnceLock::new();
 
-/// The first directory that could not be synced, and the reason. On its file system a power failure
-/// may lose new files, including acknowledged writes.
+/// The first directory that could not be synced, and the reason. On that directory's file system, a
+/// power failure may lose new files, and with them acknowledged writes.
 #[must_use]
 pub fn unsynced_names() -> Option<&'static str> {
     UNSYNCED.get().map(String::as_str)

@@ -1,13 +1,13 @@
 //! Recovery: rebuilds a tree from the files on disk, through a visitor.
 //!
 //! [`Recovery::open`] checks the directories and finds the snapshots. [`Recovery::restore`] feeds
-//! the newest valid snapshot to a [`Restore`], followed by every later log record, and repairs the
-//! effects of a crash. It rewrites records that may not be durable, truncates a torn tail, removes
-//! a headerless log or a half-written snapshot, and completes an interrupted snapshot install. The
-//! server and the simulator both recover with this code.
+//! the newest valid snapshot, and then every later log record, to a [`Restore`]. It also repairs
+//! the effects of a crash: it rewrites records that may not be durable, truncates a torn tail,
+//! removes a headerless log or a half-written snapshot, and completes an interrupted snapshot
+//! install. The server and the simulator both recover with this code.
 //!
-//! Recovery deviates from ZooKeeper only by being stricter: missing transactions between the
-//! snapshot and the log, or within an epoch, are an immediate error.
+//! Recovery deviates from ZooKeeper only by being stricter. It fails immediately if transactions
+//! are missing, either between the snapshot and the log or within an epoch.
 
 mod restore;
 #[cfg(test)]
@@ -119,7 +119,8 @@ impl<D: Disk> Recovery<D> {
         Ok(restored)
     }
 
-    /// Removes the `initialize` marker, which allows one empty start. Returns whether it existed.
+    /// Removes the `initialize` marker, and returns whether it existed. The marker allows the
+    /// server to start once without data.
     fn take_initialize(&self) -> Result<bool, Error> {
         let marker = self.dirs.log.join(INITIALIZE);
         if !self.disk.exists(&marker).at(&marker)? {
@@ -150,8 +151,8 @@ impl<D: Disk> Recovery<D> {
     }
 
     /// Whether the logs contain anything other than headers and zeros; even a torn record counts.
-    /// If they do, a snapshot has been lost, because a server writes its first snapshot before its
-    /// first record.
+    /// If there are records but no snapshot, the snapshot was lost, because a server writes its
+    /// first snapshot before its first record.
     fn has_records(&self, logs: &Path) -> Result<bool, Error> {
         let options = ReadOptions { tail: Tail::Closed, refuse_gaps: false, ..self.options.read };
         let mut reader = LogReader::open(self.disk.clone(), logs, Zxid::ZERO, options)?;

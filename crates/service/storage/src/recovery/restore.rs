@@ -47,12 +47,13 @@ pub trait Restore {
     /// Adds a node from the snapshot. The root is first and has the empty path.
     ///
     /// # Errors
-    /// An error rejects this snapshot. Return one for a node whose parent is missing.
+    /// An error rejects this snapshot. Return an error if the node's parent is missing.
     fn node(&mut self, node: &NodeRecord<'_>) -> Result<(), Self::Error>;
 
-    /// Called once the snapshot has been read completely. The trailer's digest belongs to a certain
-    /// zxid: the tree must have that digest once the transaction with that zxid is applied. If that
-    /// zxid is before the start of the snapshot, the digest cannot be checked and is omitted.
+    /// Called once the snapshot has been read completely. The trailer holds a digest and a zxid:
+    /// the tree must have that digest once the transaction with that zxid is applied. If that zxid
+    /// is before the start of the snapshot, the digest cannot be checked and is omitted from
+    /// `trailer`.
     ///
     /// # Errors
     /// An error rejects this snapshot.
@@ -93,9 +94,9 @@ pub enum Outcome {
     /// There is no data, and the server may start a new database. Write `snapshot.0` before
     /// anything else.
     Empty,
-    /// There is no data, and no operator has confirmed that this is expected. A member of an
-    /// ensemble may have lost its disk, and must not vote until it has synchronized. The zxid is
-    /// -1.
+    /// There is no data, and no operator has confirmed that this is expected. If the server is a
+    /// member of an ensemble, it may have lost its disk, so it must not vote until it has
+    /// synchronized. The zxid is -1.
     Unknown,
 }
 
@@ -107,7 +108,7 @@ pub struct Restored {
     pub outcome: Outcome,
     /// The snapshot's zxid, according to its file name.
     pub snapshot: Option<Zxid>,
-    /// The last transaction in the log, or else in the snapshot; -1 if unknown.
+    /// The last transaction in the log or, if the log has none, in the snapshot; -1 if unknown.
     pub last: Zxid,
     /// How many records of the log were applied to the snapshot.
     pub replayed: u64,
@@ -192,8 +193,8 @@ impl<D: Disk> Recovery<D> {
         Err(Error::NoValidSnapshot { dir, tried, newest }.into())
     }
 
-    /// Makes the snapshot file durable. ZooKeeper does not fsync its snapshots, and a purge may
-    /// rely on this snapshot when it removes older ones.
+    /// Makes the snapshot file durable. ZooKeeper does not fsync its snapshots, and a later purge
+    /// may remove older snapshots on the assumption that this one is durable.
     fn secure(&self, snapshot: &SnapshotFile) -> Result<(), Error> {
         let (path, dir) = (&snapshot.path, self.dirs.snapshots());
         self.disk.open_rw(path).at(path)?.sync_data().at(path)?;
@@ -291,8 +292,8 @@ impl<D: Disk> Recovery<D> {
             reader.visited().iter().cloned().partition(|file| !file.is_empty());
         settle(&self.disk, &logs, &begun)?;
         repair(&self.disk, &logs, &findings)?;
-        // Remove empty files. The record that such a file is named after was never written, and the
-        // next record may have a lower zxid.
+        // Remove empty files. An empty file is named after the zxid of a record that was never
+        // written, and the next record may have a lower zxid than that.
         for file in empty.iter().rev() {
             self.disk.remove(&file.path).at(&file.path)?;
             self.disk.sync_dir(&logs).at(&logs)?;

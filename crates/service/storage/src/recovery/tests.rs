@@ -11,7 +11,8 @@ use base::{Rng, SessionId, Zxid};
 use std::path::Path;
 use wire::{Acls, NodeRecord, StatPersisted, TxnRecord};
 
-/// Records what it was fed. Like a tree, it rejects nodes without a parent.
+/// A restore target that records everything that it receives. Like a tree, it rejects nodes without
+/// a parent.
 #[derive(Debug, Default)]
 struct RecordingTarget {
     begun: Vec<Begin>,
@@ -139,7 +140,7 @@ fn an_invalid_snapshot_falls_back_to_an_older_one() {
     assert!(matches!(seal, Error::Corrupt { damage: Damage::Checksum, .. }));
     assert!(matches!(orphan, Error::Corrupt { damage: Damage::Malformed, .. }));
 
-    // Remove the log between the older and the newer snapshot.
+    // Remove the log that holds the transactions between the older and the newer snapshot.
     disk.remove(&in_dir("log.1")).unwrap();
     write_one_by_one(&disk, 5..=5);
     let error = storage_error(recover(&disk));
@@ -310,7 +311,8 @@ impl CrashFixture {
         assert!(done.is_ok() || self.log.has_failed());
     }
 
-    /// Runs the pending plan, as a host's thread would some time after planning.
+    /// Runs the pending preallocation plan, as a background thread would do some time after the
+    /// plan was made.
     fn work_ahead(&mut self) {
         if let Some(plan) = self.ahead.take() {
             self.log.done_ahead(plan.perform(&self.disk));
@@ -431,7 +433,8 @@ fn flipped_bits_are_refused_or_reported_never_passed_over() {
             Err(RestoreError::Storage(Error::Corrupt { .. })) => refused += 1,
             Err(error) => panic!("seed {seed}: {error}"),
             Ok((restored, fed)) => {
-                // Indistinguishable from a torn write. At most the records after the mark are lost.
+                // This damage is indistinguishable from a torn write. At most the records after the
+                // mark are lost.
                 cut += 1;
                 assert!(
                     matches!(&restored.findings[..], [Finding::TornTail { .. }]),

@@ -11,7 +11,8 @@ use base::{Rng, SessionId, Zxid};
 use std::path::Path;
 use wire::{Acls, NodeRecord, StatPersisted, TxnRecord};
 
-/// Two histories, identified by a record's size and by a path in a snapshot.
+/// Two histories. A record's size shows which history it belongs to, and so does a path in a
+/// snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum History {
     Old = 50,
@@ -36,7 +37,7 @@ fn append(log: &mut TxnLog<SimulatedDisk>, history: History, zxid: i64) -> Resul
     log.commit()
 }
 
-/// Writes a snapshot whose tree traversal ended when `end` was applied.
+/// Writes a snapshot. `end` is the last transaction that was applied when the tree traversal ended.
 fn snapshot(
     disk: &SimulatedDisk,
     history: History,
@@ -127,7 +128,8 @@ fn names(disk: &SimulatedDisk) -> String {
     names.join(" ")
 }
 
-/// Snapshots 0, 4 and 7, and records 1 to 9 in files that begin with 1, 3 and 8.
+/// A disk with snapshots 0, 4 and 7, and records 1 to 9. The log files begin with records 1, 3 and
+/// 8.
 fn disk(mode: MetadataMode) -> SimulatedDisk {
     let disk = SimulatedDisk::new(mode);
     make_dir(&disk, Path::new(DIR)).unwrap();
@@ -146,8 +148,8 @@ fn disk(mode: MetadataMode) -> SimulatedDisk {
     disk
 }
 
-/// Runs `step` on copies of the disk, failing each operation in turn until `step` succeeds. After
-/// each run it simulates a crash and calls `check` on the result.
+/// Runs `step` on copies of the disk. In each run a later disk operation fails, until `step`
+/// succeeds. After each run, this function simulates a crash and calls `check` on the result.
 fn fail_everywhere(
     step: impl Fn(&SimulatedDisk) -> Result<(), Error>,
     mut check: impl FnMut(&SimulatedDisk, bool),
@@ -298,7 +300,7 @@ fn an_interrupted_truncation_leaves_a_prefix_and_can_be_retried() {
     }
 }
 
-/// Installs a snapshot in the same steps as a journal.
+/// Installs a snapshot, using the same steps as a journal does.
 fn install(disk: &SimulatedDisk, at: i64) -> Result<TxnLog<SimulatedDisk>, Error> {
     let mut log = log(disk);
     log.begin_install(&dirs(), Zxid(at), read())?;

@@ -21,7 +21,7 @@ pub(super) struct Inode {
     durable: Content,
     /// Sectors written since the last sync.
     dirty: SortedSet<u64>,
-    /// The file's minimum length since the last sync, if it was truncated.
+    /// If the file was truncated since the last sync, the shortest length that it has had.
     cut_to: Option<u64>,
 }
 
@@ -83,7 +83,8 @@ impl Inode {
         let (dirty, cut_to) = (std::mem::take(&mut self.dirty), self.cut_to.take());
         if let Some(len) = cut_to {
             if !rng.percent(survival.clamp(10, 90)) {
-                // The truncation did not reach the disk, so no later write may be visible.
+                // The truncation did not reach the disk, so none of the writes after it may survive
+                // either.
                 self.cached = self.durable.clone();
                 return;
             }
@@ -102,7 +103,8 @@ impl Inode {
                 self.durable.copy_sector(&self.cached, sector);
             }
         }
-        // Extend and then shrink, to zero the bytes of a sector beyond the new end.
+        // Extend the content and then shrink it, so that the bytes of the last sector that lie
+        // beyond the new end become zero.
         self.durable.len = self.cached.len.max(self.durable.len);
         self.durable.set_len(len);
         self.cached = self.durable.clone();
@@ -176,6 +178,6 @@ impl Content {
     }
 }
 
-/// The possible chances that an unsynced sector survives a crash. They include 0 and 100, because
-/// all-or-nothing crashes are common in practice.
+/// The possible chances, in percent, that an unsynced sector survives. Each crash picks one of
+/// these values. They include 0 and 100, because all-or-nothing crashes are common in practice.
 const SURVIVAL_PERCENT: [u64; 5] = [0, 100, 10, 50, 90];

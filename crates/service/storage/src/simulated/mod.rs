@@ -1,10 +1,10 @@
 //! An in-memory disk with the failure modes of a real one, for tests and the simulator.
 //!
 //! Every file and directory has a cached and a durable state. [`SimulatedDisk::crash`] keeps all
-//! synced data and an arbitrary subset of the rest, in 512-byte sectors and in any order. Errors
-//! are injected by operation count, so that a test can try every position. The only randomness is
-//! the generator that the caller passes in. If a directory is lost, so is everything in it, even
-//! synced files.
+//! synced data. Of the unsynced data it keeps an arbitrary subset of 512-byte sectors, regardless
+//! of the order in which they were written. Errors are injected by operation count, so that a test
+//! can make each operation fail in turn. The only source of randomness is the generator that the
+//! caller passes in. If a directory is lost, so is everything in it, even synced files.
 
 mod content;
 mod directories;
@@ -141,8 +141,9 @@ impl SimulatedDisk {
         state.faults.clear();
     }
 
-    /// Makes an operation of this kind fail with EIO after `skipped` successful ones. After a
-    /// failed sync the unsynced data is still readable, but later syncs do not make it durable.
+    /// Makes an operation of this kind fail with EIO. `skipped` is the number of such operations
+    /// that succeed first. After a failed sync the unsynced data is still readable, but later syncs
+    /// do not make it durable.
     pub fn fail_after(&self, operation: Operation, skipped: u64) {
         self.lock().faults.push((operation, skipped));
     }
@@ -177,7 +178,8 @@ impl SimulatedDisk {
         self.lock().counters
     }
 
-    /// Flips bit `bit % 8` of byte `bit / 8`, cached and durable. False if there is no such byte.
+    /// Flips bit `bit % 8` of byte `bit / 8`, in both the cached and the durable content. Returns
+    /// false if the file does not have that byte.
     pub fn flip_bit(&self, path: &Path, bit: u64) -> bool {
         let mut state = self.lock();
         let Some(inode) = state.names.find(path) else { return false };
@@ -313,8 +315,8 @@ impl SimulatedFile {
         Ok(state)
     }
 
-    /// Locks the state, counts a write of `bytes` bytes, and checks that there is space for a
-    /// length of `len`.
+    /// Locks the state and counts a write whose size is `bytes`. Checks that the disk has enough
+    /// space for the file to reach the length `len`.
     fn writing(&self, bytes: u64, len: u64) -> io::Result<MutexGuard<'_, State>> {
         let mut state = self.live()?;
         if !self.writable {

@@ -1,5 +1,5 @@
-//! The quick check of whether a snapshot is worth reading. Like ZooKeeper's, it looks at only a few
-//! bytes.
+//! The quick check of whether a snapshot is worth reading. Like ZooKeeper's check, it looks at only
+//! a few bytes.
 
 use super::xerial::MAGIC;
 use crate::error::At;
@@ -8,8 +8,8 @@ use crate::{Disk, DiskFile, Error};
 use std::io;
 use std::path::Path;
 
-/// Whether the file is not obviously truncated: an uncompressed snapshot must end in the end
-/// marker, and a compressed one must start with its magic number.
+/// Whether the file passes a basic check for truncation: an uncompressed snapshot must end in the
+/// end marker, and a compressed one must start with its magic number.
 ///
 /// # Errors
 /// [`Error::Io`].

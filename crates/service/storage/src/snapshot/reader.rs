@@ -1,9 +1,9 @@
 //! Reads a snapshot item by item, and verifies every checksum before returning the trailer.
 //!
 //! A consumer must not trust the items until it has received [`SnapshotItem::End`], because the
-//! first checksum follows all of them. Old files lack the digest, the last zxid or both. The reader
-//! uses the remaining length to infer which of them are present. That works even for the two
-//! combinations that ZooKeeper cannot distinguish.
+//! first checksum comes after all of them. Old files lack the digest, the last zxid or both. The
+//! reader uses the number of remaining bytes to infer which of these fields are present. That works
+//! even for the two combinations that ZooKeeper cannot distinguish.
 
 use super::source::Source;
 use super::{END_MARK, SnapshotDigest, SnapshotTrailer};
@@ -45,8 +45,8 @@ enum Section {
     Ended,
 }
 
-/// The kind and size of the next item, so that it can be borrowed from the window once the window
-/// is filled.
+/// The kind and size of the next item. They are determined first, so that the window can be filled
+/// before the item is borrowed from it.
 enum Next {
     Session,
     Acl(usize),
@@ -130,7 +130,7 @@ impl<D: Disk> SnapshotReader<D> {
         }
     }
 
-    /// Consumes an ACL and returns its size, which can only be determined by decoding it.
+    /// Consumes an ACL and returns its size. The size can only be determined by decoding the ACL.
     fn measure_acl(&mut self) -> Result<usize, Error> {
         let mut size = ACL_SIZE_MIN;
         loop {
@@ -249,7 +249,8 @@ impl<D: Disk> SnapshotReader<D> {
         Ok(value)
     }
 
-    /// Reads the length field `at` bytes after the current position. Null counts as empty.
+    /// Reads a length field. `at` is the field's offset from the current position. A null length
+    /// counts as 0.
     fn length_at(&mut self, at: usize) -> Result<usize, Error> {
         self.need(at + 4)?;
         match Reader::new(&self.source.ready()[at..]).int() {

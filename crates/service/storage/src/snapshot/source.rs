@@ -12,7 +12,7 @@ pub(super) struct Source<F> {
     window: Vec<u8>,
     /// How many bytes of the window are filled. The rest is space for the next read.
     filled: usize,
-    /// The stream's offset of the window's first byte.
+    /// The position of the window's first byte in the stream.
     window_at: u64,
     /// How many bytes of the window have been consumed.
     done: usize,

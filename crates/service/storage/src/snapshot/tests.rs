@@ -242,7 +242,8 @@ fn bit_flips_and_truncations_are_detected() {
         for len in 0..whole.len() {
             disk.install(&path, &whole[..len]);
             match read(&disk, &path, method) {
-                // A file cut right after a checksum looks like an older server's file.
+                // A file that is truncated right after a checksum looks like a file written by an
+                // older server.
                 Ok(contents) => assert_eq!(contents.nodes, empty_database().nodes),
                 Err(Error::Corrupt { path: named, .. }) => assert_eq!(named, path),
                 Err(error) => panic!("{error}"),

@@ -2,9 +2,9 @@
 //! copied.
 //!
 //! The file gets its final name only once it is complete and durable: it is written under a
-//! temporary name, synced and renamed, and then the directory is synced. ZooKeeper does this only
-//! in some cases, but the resulting file is the same. A failed snapshot is removed immediately,
-//! because on a full disk it holds the space that the log needs next.
+//! temporary name, synced and renamed, and then the directory is synced. ZooKeeper takes these
+//! steps only in some cases, but the resulting file is the same. A failed snapshot is removed
+//! immediately, because on a full disk it would occupy space that the log is about to need.
 
 use super::xerial::Compressor;
 use super::{END_MARK, SnapshotDigest};
@@ -126,8 +126,8 @@ impl<D: Disk> SnapshotWriter<D> {
         self.spill_if_large()
     }
 
-    /// Returns the buffer into which nodes can be encoded directly, for a caller that must not
-    /// block on the disk while it accesses the tree. Call [`SnapshotWriter::write`] afterwards.
+    /// Returns the buffer into which nodes can be encoded directly. This is for a caller that must
+    /// not block on the disk while it accesses the tree. Call [`SnapshotWriter::write`] afterwards.
     pub fn nodes(&mut self) -> &mut Vec<u8> {
         self.enter(Section::Nodes, Section::Nodes);
         &mut self.pending
@@ -233,8 +233,8 @@ impl<D: Disk> std::fmt::Debug for SnapshotWriter<D> {
 
 /// Compresses and writes.
 ///
-/// The output is synced periodically: leaving a hundred megabytes to the final sync would block the
-/// transaction log's syncs for a tenth of a second.
+/// The output is synced periodically. Otherwise the final sync might have to write a hundred
+/// megabytes, which would block the transaction log's syncs for a tenth of a second.
 struct Sink<F> {
     out: Output<F>,
     encoder: Encoder,
@@ -322,8 +322,8 @@ fn count(n: usize) -> i32 {
     i32::try_from(n).expect("counts are bounded by memory far below 2^31")
 }
 
-/// How many bytes are buffered before a write: few enough to still be in the CPU cache when they
-/// are checksummed and copied.
+/// How many bytes are buffered before a write. The buffer is small enough that its bytes are still
+/// in the CPU cache when they are checksummed and copied.
 const SPILL_SIZE: usize = 128 << 10;
 /// How many bytes are written between syncs: about as many as a disk writes in a millisecond.
 const UNSYNCED_MAX: u64 = 512 << 10;

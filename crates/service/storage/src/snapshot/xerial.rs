@@ -109,7 +109,8 @@ impl<R: BufRead> Decompressor<R> {
         };
         let len = u64::try_from(len).map_err(|_| invalid("a block's length is negative"))?;
         self.compressed.clear();
-        // The buffer grows with the actual data, not with the untrusted length.
+        // The buffer grows only as data actually arrives, because the length field cannot be
+        // trusted.
         (&mut self.input).take(len).read_to_end(&mut self.compressed)?;
         check(self.compressed.len() as u64 == len, "a block is truncated")?;
         let size = snap::raw::decompress_len(&self.compressed)?;

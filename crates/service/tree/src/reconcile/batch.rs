@@ -2,7 +2,7 @@
 
 use crate::reconcile::Step;
 
-/// The overhead of a step in a request besides its path and data, in bytes: an ACL and numeric
+/// The bytes that a step takes in a request besides its path and data. They hold an ACL and numeric
 /// fields.
 const STEP_SIZE: usize = 128;
 
@@ -22,8 +22,8 @@ pub fn batch_len(steps: &[Step], steps_max: usize, size_max: usize) -> usize {
         size <= size_max && !matches!(step, Step::SetAcl { .. })
     });
     let len = fits.count().max(1);
-    // Keep a create and the delete of the same path in one request. Such a pair only raises a
-    // sequence counter, and its temporary node must never be visible.
+    // If a create is followed by a delete of the same path, keep both in one request. Such a pair
+    // serves only to raise a sequence counter, and clients must never see its temporary node.
     let is_pair = |at: usize| {
         matches!(
             steps.get(at - 1..=at),

@@ -1,11 +1,11 @@
-//! Computes the plan for two in-memory trees incrementally, while clients keep changing the live
-//! one.
+//! Computes the plan for two in-memory trees: the wanted tree and the live tree. It works
+//! incrementally, while clients keep changing the live tree.
 //!
 //! 1. Nodes that should not exist are deleted, children first.
 //! 2. Nodes are created, and get their data and ACLs, parents first.
 //! 3. Sequence counters are raised to their former values. Otherwise new sequential nodes would
 //!    sort before old ones, and queues would lose their order.
-//! 4. Quotas are restored last, so that they cannot reject the earlier steps.
+//! 4. Quotas are restored last, so that they cannot cause the earlier steps to be rejected.
 //!
 //! The data that servers maintain themselves is left unchanged: the ensemble's membership, and
 //! quota usage.
@@ -41,7 +41,8 @@ pub enum Next {
 /// The parts of the wanted tree that cannot be restored.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Obstacles {
-    /// One of the paths at which an ephemeral node blocks a regular node, if there are any.
+    /// A path at which an ephemeral node prevents the creation of a regular node, if there is such
+    /// a path.
     pub in_the_way: Option<String>,
     /// The number of sequence counters that are too far behind to be raised.
     pub counters: usize,
@@ -79,7 +80,7 @@ impl<'a> Plan<'a> {
     }
 
     /// Appends the next steps. Each call visits only a few hundred nodes, so the caller can hold a
-    /// lock on `live` during it.
+    /// lock on `live` for the whole call.
     pub fn next(&mut self, live: &Tree, steps: &mut Vec<Step>) -> Next {
         let wanted = self.wanted;
         match &mut self.stage {
@@ -133,8 +134,8 @@ impl<'a> Plan<'a> {
         }
     }
 
-    /// The steps that retry a rejected step; none if another client has made the change in the
-    /// meantime.
+    /// The steps to send in place of a rejected step. There are none if another client has made the
+    /// change in the meantime.
     #[must_use]
     pub fn again(&self, live: &Tree, step: &Step) -> Vec<Step> {
         let path = step.path();
@@ -197,9 +198,9 @@ fn fate(wanted: &Tree, live: &Tree, path: &str) -> Fate {
     if is_other || has_other_limits(wanted, live, path) { Fate::Goes } else { Fate::Stays }
 }
 
-/// True if the node holds the limits or the usage of a quota whose limits differ between the two
-/// trees. Both nodes are then recreated, because the usage is correct only if it is counted afresh
-/// when the quota is created.
+/// True if `path` is a quota's limits node or usage node, and that quota has different limits in
+/// the two trees. Both nodes are then recreated, because the usage is correct only if it is counted
+/// afresh when the quota is created.
 fn has_other_limits(wanted: &Tree, live: &Tree, path: &str) -> bool {
     let Some((top, LIMITS_NAME | STATS_NAME)) = parent_and_name(path).filter(|_| is_quota(path))
     else {
@@ -298,11 +299,13 @@ fn is_quota(path: &str) -> bool {
 const QUOTA_ROOT: &str = "/zookeeper/quota";
 const LIMITS_NAME: &str = "zookeeper_limits";
 const STATS_NAME: &str = "zookeeper_stats";
-/// The name of the temporary child, which exists only within a transaction.
+/// The name of the temporary child that is used to raise a sequence counter. The child exists only
+/// within a transaction.
 const COUNTED_NAME: &str = "quorate-restore";
 /// The version that matches any version: the wanted state overwrites the live state.
 const ANY: i32 = -1;
 /// The number of nodes visited per call. This takes less than a millisecond.
 const NODES_MAX: usize = 256;
-/// The total by which counters may be raised. Each increment takes about 150 bytes in the log.
+/// The maximum number of sequence counter increments in one plan, over all parents. Each increment
+/// takes about 150 bytes in the log.
 const RAISES_MAX: i32 = 1_000_000;

@@ -1,4 +1,5 @@
-//! Finds the nodes to delete, children first, while the caller walks the tree parents first.
+//! Finds the nodes to delete while the caller walks the tree. The walk visits parents first, but
+//! the deletes are produced children first.
 
 use crate::reconcile::Step;
 
@@ -13,7 +14,8 @@ pub enum Fate {
     Ephemeral,
 }
 
-/// The nodes to delete whose children are still being listed: at most one per level.
+/// The nodes that are to be deleted once all their children have been visited. There is at most one
+/// such node per level.
 #[derive(Debug, Default)]
 pub struct Removals {
     going: Vec<PendingDelete>,

@@ -78,9 +78,9 @@ pub struct Present<'a> {
     pub acl: Option<&'a [Acl]>,
     /// Whether the node belongs to a session.
     pub is_ephemeral: bool,
-    /// The data version that a change may replace; -1 for any.
+    /// The expected data version for a change of this node; -1 for any.
     pub version: i32,
-    /// The ACL version that a change may replace; -1 for any.
+    /// The expected ACL version for a change of this node; -1 for any.
     pub aversion: i32,
 }
 

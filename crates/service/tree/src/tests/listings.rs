@@ -27,8 +27,9 @@ fn sorted(names: impl Iterator<Item = String>) -> Vec<String> {
     names
 }
 
-/// The children of two parents change alternately, and their numbers cross the threshold for
-/// caching. Each parent is listed twice, because the second listing may come from the cache.
+/// The children of two parents change alternately, and each parent's child count crosses the
+/// threshold for caching. Each parent is listed twice, because the second listing may come from the
+/// cache.
 #[test]
 fn a_listing_follows_each_change_of_a_large_family() {
     let mut tree = tree();

@@ -1,4 +1,4 @@
-//! A naive tree: a map from paths to nodes, everything else computed from it.
+//! A naive tree. It is a map from paths to nodes, and everything else is computed from that map.
 
 use crate::{Tree, digest_of};
 use base::SessionId;
@@ -70,7 +70,8 @@ pub(super) enum Op {
 }
 
 impl Op {
-    /// Passes the transaction to `then`. It borrows from buffers that live only for that call.
+    /// Passes the transaction to the callback `then`. The transaction borrows from buffers that
+    /// live only for that call.
     fn with_txn(&self, then: &mut dyn FnMut(Txn<'_>)) {
         let acls = |acl: &List| acl.bytes();
         match self {

@@ -1,5 +1,5 @@
-//! Tests with random histories: against the model, and with a snapshot that is taken while they
-//! run.
+//! Tests with random histories. The tests compare the tree with the model, and take a snapshot
+//! while a history runs.
 
 use super::model::{Kind, List, Model, Op, digest, dump, record};
 use crate::{Change, Config, NodeIndex, Tree, TreeBuilder, Walk, digest_of};
@@ -259,7 +259,8 @@ impl Live {
         self.log.push(bytes);
     }
 
-    /// Takes a snapshot while these operations run, listing the given number of nodes after each.
+    /// Takes a snapshot while the operations in `during` run. Each operation comes with the number
+    /// of nodes that the walk lists after it.
     fn walk(&mut self, during: Vec<(i64, Op, usize)>) -> (Walk, TreeBuilder) {
         let mut walk = self.tree.begin_walk();
         let mut builder = TreeBuilder::new(CONFIG);
@@ -352,7 +353,8 @@ proptest! {
         prop_assert_eq!(dump(&restored), dump(&live.tree));
     }
 
-    /// Replayed requests need exactly the tree against which they were first executed.
+    /// A replayed request gives the same result only if the tree is exactly the same as when the
+    /// request was first executed.
     #[test]
     fn an_exact_snapshot_is_the_tree_at_its_beginning(
         before in proptest::collection::vec((1i64..4, op(good_path().boxed())), 0..60),

@@ -27,7 +27,8 @@ fn malformed_snapshot_is_rejected() {
     assert_eq!(empty.err(), Some(RestoreError::NoRoot));
 }
 
-/// The twins are in one batch of index updates, or in different ones.
+/// The two duplicate nodes are in the same batch of index updates in some cases, and in different
+/// batches in others.
 #[test]
 fn a_duplicate_is_found_at_any_distance() {
     for (between, after) in [(0, 0), (0, 600), (255, 0), (256, 1), (600, 0), (600, 600)] {
@@ -82,8 +83,8 @@ fn quotas_are_rebuilt_from_the_nodes() {
     assert_eq!(tree.quotas().map(|quota| quota.path).collect::<Vec<_>>(), ["/a"]);
 }
 
-/// If every member executes requests, all members must reject the same requests for exceeding a
-/// quota, regardless of when each member last restored its tree.
+/// If every member executes requests, all members must agree on which requests exceed a quota,
+/// regardless of when each member last restored its tree.
 #[test]
 fn where_walks_are_exact_the_usage_of_a_quota_is_what_a_restore_counts() {
     for is_exact in [false, true] {

@@ -1,4 +1,5 @@
-//! Textbook histories, and a comparison with a search through all orders.
+//! Checks textbook histories, and compares the checker with a brute-force search through all
+//! orders.
 
 use super::Consistency::{
     self, Causal, Linearizable, MonotonicReads, MonotonicWrites, ReadYourWrites, Sequential,
@@ -9,7 +10,8 @@ use base::Rng;
 const ALL: [Consistency; 6] =
     [Linearizable, Sequential, Causal, ReadYourWrites, MonotonicReads, MonotonicWrites];
 
-/// Calls one after the other. `Aw1` is a write of 1 by client A; `Au1` has an unknown outcome.
+/// Parses a history of calls that do not overlap. `Aw1` is a write of 1 by client A; `Au1` is such
+/// a write with an unknown outcome.
 fn history(text: &str) -> Vec<RegisterCall> {
     let call = |(word, at): (&str, u64)| {
         let &[client, kind, value] = word.as_bytes() else { panic!("{word}") };

@@ -135,15 +135,16 @@ impl Lane<'_> {
         }
     }
 
-    /// Checks the case that the next frame is not a reply. Either it is an event with a later zxid,
-    /// or there must be no more frames.
+    /// Checks the case in which the next frame is not a reply. The only valid possibilities are an
+    /// event with a later zxid, or no further frame.
     fn stopped_at(&mut self, next: Option<&Frame>, at: i64) -> Result<(), Violation> {
         match next {
             Some(Frame::Event { zxid, .. }) if *zxid > at => Ok(()),
             Some(frame) => Err(self.violation("watch.spurious", at, format!("{frame:?}"))),
             None => {
                 self.over = self.connection.fate == Fate::Broken;
-                // The reply that must follow synthesized events may be lost with the connection.
+                // Skip any remaining synthesized events. The reply that should follow them may have
+                // been lost with the connection.
                 self.next_frame = self.connection.frames.len();
                 Ok(())
             }

@@ -2,13 +2,13 @@
 //! time, each between its invocation and its return, with the outcomes that clients saw.
 //!
 //! The search runs over configurations. A configuration is a set of calls that have taken effect,
-//! and the resulting state. The next call may be any call that started before the first return
-//! among the remaining calls. No configuration is visited twice. Two rules keep the number of
-//! configurations small:
+//! and the resulting state. A call may take effect next if it started before any of the remaining
+//! calls returned. No configuration is visited twice. Two rules keep the number of configurations
+//! small:
 //! - A call with an unknown outcome may take effect at any time after its start, or never. Such
-//!   calls are indistinguishable if their actions are equal, so the search takes the oldest one
+//!   calls are interchangeable if their actions are equal, so the search applies the oldest one
 //!   first.
-//! - A call that changes nothing is taken as early as possible.
+//! - The search applies a call that changes nothing as early as possible.
 //!
 //! Check objects separately if no call touches two of them: a history is linearizable if and only
 //! if the history of each object is. Sources: Wing, Gong, "Testing and verifying concurrent
@@ -25,14 +25,16 @@ mod tests;
 pub trait Sequential {
     /// Everything that the outcome of later calls depends on.
     type State: Clone + Ord + Debug;
-    /// A call with the outcome that its client saw. Equal actions must do the same in every state.
+    /// A call, together with the outcome that its client saw. Equal actions must have the same
+    /// effect in every state.
     type Action: Ord + Debug;
 
-    /// The state after the action, or `None` if it cannot have that outcome in `state`.
+    /// The state after the action, or `None` if the action cannot have its recorded outcome in
+    /// `state`.
     fn step(&self, state: &Self::State, action: &Self::Action) -> Option<Self::State>;
 
-    /// Whether the action leaves every state unchanged. The search takes such an action as early as
-    /// possible, and tries no alternative.
+    /// Whether the action leaves every state unchanged. The search applies such an action as early
+    /// as possible, and tries no alternative.
     fn is_observation(&self, action: &Self::Action) -> bool;
 }
 
@@ -58,8 +60,8 @@ pub enum Verdict {
     Undecided(usize),
 }
 
-/// Searches for an order of `calls` that begins in the state `start`. It stops after
-/// `configurations_max` configurations, which bounds time and memory.
+/// Searches for an order of `calls` that begins in the state `start`. To bound time and memory, the
+/// search stops after `configurations_max` configurations.
 pub fn linearize<S: Sequential>(
     object: &S,
     start: S::State,
@@ -112,7 +114,8 @@ struct Configuration<S> {
     /// All required calls with a lower index have taken effect, and the one with this index has
     /// not.
     before: usize,
-    /// The sorted indexes of required calls above `before` that have taken effect too.
+    /// The sorted indexes of the required calls that have also taken effect, although their index
+    /// is higher than the one in the field `before`.
     beyond: Vec<u32>,
     /// How many calls of each optional action have taken effect.
     taken: Vec<u32>,
@@ -134,8 +137,8 @@ impl<'a, A: Ord + Debug> Calls<'a, A> {
         Calls { required, optional: optional.into_iter().collect() }
     }
 
-    /// The required calls that may take effect next, and the time by which one of them must take
-    /// effect: the earliest return among the remaining calls.
+    /// Returns the required calls that may take effect next, and the time by which one of them must
+    /// take effect. That time is the earliest return time of the remaining calls.
     fn window<S>(&self, at: &Configuration<S>) -> (Vec<usize>, u64) {
         let mut horizon = u64::MAX;
         let mut window = Vec::new();

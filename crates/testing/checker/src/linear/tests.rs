@@ -90,7 +90,8 @@ fn search_over_the_limit_is_undecided() {
     assert_eq!(linearize(&Register, 0, &calls, 1000), Verdict::Undecided(1000));
 }
 
-/// Decides linearizability by brute force: tries every order, with every subset of lost calls.
+/// Decides linearizability by brute force: tries every order, with every subset of the calls whose
+/// outcome is unknown.
 fn by_force(calls: &[Call<Action>], done: &mut Vec<usize>, state: u8) -> bool {
     let left: Vec<usize> = (0..calls.len()).filter(|n| !done.contains(n)).collect();
     if left.iter().all(|n| calls[*n].returned.is_none()) {
@@ -129,7 +130,8 @@ fn search_agrees_with_brute_force_on_small_histories() {
                 let returned = (!rng.one_in(4)).then(|| invoked + rng.below(6));
                 Call { action, invoked, returned }
             })
-            // A read without a reply, or a lost swap that failed, carries no information to check.
+            // Drop calls that carry no information: reads without a reply, and failed swaps without
+            // a reply.
             .filter(|call| {
                 call.returned.is_some() || matches!(call.action, Write(_) | Swap(_, _, true))
             })

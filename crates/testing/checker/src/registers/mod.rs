@@ -3,9 +3,10 @@
 //!
 //! A register is a znode that exists for the whole history. Its version counts its writes, and no
 //! value is written twice. Registers that one multi may change form a group. There are four rules:
-//! - writes are linearizable, group by group (`linear`), and so are reads if the server guarantees
-//!   that;
-//! - zxids follow real time: a write that completes before another is sent has the lower zxid;
+//! - writes are linearizable within each group (module `linear`), and so are reads if the server
+//!   guarantees that;
+//! - the order of zxids agrees with real time: if one write completes before another is sent, the
+//!   first has the lower zxid;
 //! - a session never sees an older state than it has seen or written (`sessions`);
 //! - a watch event arrives before the first reply that shows the change (`sessions`).
 //!
@@ -28,7 +29,8 @@ use sorted::SortedMap;
 /// What a client requested.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Asked {
-    /// One write, or a multi of several in one group, which take effect together or not at all.
+    /// One write, or a multi of several writes to one group. The writes of a multi take effect
+    /// together or not at all.
     Write(Vec<Write>),
     /// A read of a register.
     Read {
@@ -48,7 +50,7 @@ pub enum Asked {
 pub enum Answer {
     /// Nothing, because the connection ended without a reply.
     Unknown,
-    /// The writes took effect; these are the versions of the registers after each.
+    /// The writes took effect. The list has the register's version after each write.
     Written(Vec<i32>),
     /// The write with this index expected a different version than the register had, so no write
     /// took effect.
@@ -59,7 +61,8 @@ pub enum Answer {
     Empty,
 }
 
-/// A request with its reply. All clients use the same clock, in any unit.
+/// A request with its reply. All times come from one clock that the clients share, and may be in
+/// any unit.
 #[derive(Clone, Debug)]
 pub struct Operation {
     /// The index of the group of registers that the request is about.
@@ -105,8 +108,8 @@ pub struct Registers {
     pub sessions: Vec<Session>,
 }
 
-/// Coverage counters of a history. For example, a history without lost writes proves nothing about
-/// lost writes.
+/// Coverage counters, which show what a history has exercised. For example, a history without lost
+/// writes proves nothing about lost writes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[allow(missing_docs)] // the field names are self-explanatory
 pub struct Held {
@@ -119,7 +122,8 @@ pub struct Held {
     pub linearizable_reads: usize,
     /// Writes whose clients got no reply.
     pub unknown: usize,
-    /// Writes without a reply whose value a client read, which proves that they took effect.
+    /// Writes that got no reply, but are known to have taken effect because a client read their
+    /// value.
     pub seen: usize,
     pub events: usize,
 }
@@ -133,11 +137,11 @@ pub enum Reads {
     All,
 }
 
-/// The search for an order of a group stops after this many configurations, which bounds its time
-/// and memory.
+/// The search for a valid order of a group's calls stops after this many configurations. The limit
+/// bounds the search's time and memory.
 const CONFIGURATIONS_MAX: usize = 1_000_000;
-/// A placeholder for every value that no client read. The search then treats writes that differ
-/// only in such a value as equal, and finishes much sooner.
+/// A placeholder for every value that no client read. Writes that differ only in such values then
+/// look equal, so the search finishes much sooner.
 const UNSEEN: u64 = u64::MAX;
 
 /// Checks everything that the clients saw.
@@ -171,7 +175,8 @@ pub fn judge_registers(registers: &Registers, reads: Reads) -> Result<Held, Viol
     Ok(held)
 }
 
-/// For every value that was read: its version, and the time of the first reply with it.
+/// For every value that was read: its version, and the time of the first reply that contained the
+/// value.
 type FirstReads = SortedMap<u64, (i32, u64)>;
 
 fn first_reads(registers: &Registers) -> FirstReads {
@@ -236,8 +241,8 @@ fn call(
     Some(Call { action, invoked: operation.invoked, returned })
 }
 
-/// For a write without a reply, uses later reads to infer the versions that it produced and the
-/// time by which it had taken effect.
+/// Uses later reads to infer two things about a write that got no reply: the versions that it
+/// produced, and the time by which it had taken effect.
 fn unknown(writes: &[Write], seen: &FirstReads) -> (Action, Option<u64>) {
     let read = |write: &Write| write.value.and_then(|value| seen.get(&value));
     let versions = writes.iter().map(|write| read(write).map(|(version, _)| *version)).collect();

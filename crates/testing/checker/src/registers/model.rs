@@ -11,7 +11,8 @@ pub struct Write {
     /// The version that the register must have, or else the write is refused; `None` matches any
     /// version.
     pub version: Option<i32>,
-    /// The new value, which no other write has. With `None` the write only checks the version.
+    /// The new value. No other write has the same value. If this is `None`, the write only checks
+    /// the version.
     pub value: Option<u64>,
 }
 
@@ -27,7 +28,8 @@ pub struct Shown {
 /// A call together with the outcome that its client saw.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Action {
-    /// All writes took effect. The second list has the version after each, if it is known.
+    /// All writes took effect. The second list has the register's version after each write, if that
+    /// version is known.
     Done(Vec<Write>, Vec<Option<i32>>),
     /// No write took effect, because the one with this index expected another version.
     Refused(Vec<Write>, usize),

@@ -1,4 +1,5 @@
-//! Checks the zxids of writes against real time, the versions, and the values that clients read.
+//! Checks that the zxids of writes are consistent with real time, with the versions, and with the
+//! values that clients read.
 
 use super::{Answer, Asked, Operation, Registers, Shown};
 use crate::record::Violation;
@@ -10,8 +11,8 @@ pub(super) type Register = (usize, usize);
 /// The information about writes that the replies contain.
 #[derive(Debug, Default)]
 pub(super) struct Writes {
-    /// For each register, the state after every write that was acknowledged or read, by the write's
-    /// zxid.
+    /// For each register, the state after every write that was acknowledged or whose value was
+    /// read. The key is the write's zxid.
     known: SortedMap<Register, SortedMap<i64, Shown>>,
     /// For each acknowledged write: when it was sent, when its reply arrived, and its zxid.
     answered: Vec<(u64, u64, i64)>,
@@ -132,7 +133,7 @@ impl Writes {
         }
     }
 
-    /// The zxid of the first known write to a register after `above` and up to `to`, inclusive.
+    /// The zxid of the first known write to a register that lies in the range `(above, to]`.
     pub(super) fn first_between(&self, register: Register, above: i64, to: i64) -> Option<i64> {
         let known = self.known.get(&register)?;
         let range = (std::ops::Bound::Excluded(above), std::ops::Bound::Included(to.max(above)));

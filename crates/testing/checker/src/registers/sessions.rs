@@ -27,14 +27,14 @@ pub(super) fn check(number: usize, session: &Session, writes: &Writes) -> Result
 struct Seen {
     /// The highest zxid of a reply so far.
     last: i64,
-    /// The index of the first operation that may still get a reply. Earlier operations got one, or
-    /// were lost with their connection.
+    /// The index of the first operation that may still get a reply. Earlier operations have already
+    /// got a reply, or were lost with their connection.
     next: usize,
     /// Pending watches, with the zxid of the read that set them. The first change after that zxid
     /// must trigger the event.
     armed: SortedMap<Register, i64>,
-    /// Registers whose watch has fired and that have not been read since, each with a zxid. The
-    /// next read of the register must show a write after that zxid.
+    /// The registers for which a watch has fired, and which have not been read since. Each has a
+    /// zxid, and the next read of the register must show a write after that zxid.
     notified: SortedMap<Register, i64>,
     events: usize,
 }

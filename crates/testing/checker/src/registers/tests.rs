@@ -43,7 +43,8 @@ impl World {
         }
     }
 
-    /// Generates a history of `calls` requests, in which one in `lost` writes gets no reply.
+    /// Generates a history. `calls` is the number of requests. Each write has a chance of
+    /// `1 / lost` of getting no reply.
     fn run(mut self, calls: usize, lost: u64) -> Registers {
         for _ in 0..calls {
             self.now += 10;
@@ -202,9 +203,9 @@ fn read(value: u64, version: i32, mzxid: i64, times: (u64, u64), zxid: i64) -> O
     operation(asked, Answer::Read(Shown { version, value }, mzxid), times, zxid)
 }
 
-/// Returns the name of the rule that these sessions violate, or "none". Each session is a list of
-/// operations and a list of indexes. It receives its replies in order, and a watch event before
-/// each reply whose index is listed.
+/// Returns the name of the rule that these sessions violate, or "none". Each session is given as a
+/// list of operations and a list of reply indexes. The session receives its replies in order.
+/// Before each reply whose index is listed, it receives a watch event.
 fn rule(sessions: &[(&[Operation], &[usize])]) -> &'static str {
     let session = |(operations, events): &(&[Operation], &[usize])| {
         let mut heard = Vec::new();
@@ -301,8 +302,8 @@ fn a_lost_write_that_was_read_must_fit_into_the_order() {
 
 #[test]
 fn an_acknowledged_write_is_not_lost() {
-    // The read is sent after all replies have arrived, so it must show the second write if there is
-    // one.
+    // The read is sent after all replies have arrived, so it is required to show the second write
+    // if there is one.
     let mut last = read(1, 1, 10, (6, 7), 12);
     if let Asked::Read { is_linearizable, .. } = &mut last.asked {
         *is_linearizable = true;

@@ -52,8 +52,8 @@ impl Front {
         Ok(teller)
     }
 
-    /// Kills an API server, makes an API server lose its session, or fails PostgreSQL over to the
-    /// standby. The first three calls inject one fault of each kind.
+    /// Kills an API server, makes an API server lose its session, or causes a PostgreSQL failover
+    /// to the standby. The first three calls inject one fault of each kind.
     pub(super) fn inject_fault(
         &mut self,
         count: usize,
@@ -73,8 +73,8 @@ impl Front {
     }
 
     fn fail_over(&mut self, postgres: &mut Server) -> Result<()> {
-        // Wait until the standby has caught up with the primary, which may have restarted.
-        // Promoting it earlier would lose commits.
+        // Wait until the standby has caught up with the primary. The primary may have restarted,
+        // and promoting the standby before it has caught up would lose commits.
         let (end, began) = (postgres.run("SELECT pg_current_wal_flush_lsn()")?, Instant::now());
         let in_sync =
             format!("SELECT sync_state = 'sync' AND flush_lsn >= '{end}' FROM pg_stat_replication");
@@ -83,7 +83,8 @@ impl Front {
             sleep(Duration::from_millis(50));
         }
         postgres.kill()?;
-        // The servers connect to the standby before it is promoted.
+        // Switch PgBouncer over first, so that the API servers connect to the standby before it is
+        // promoted.
         self.bouncer = None;
         self.bouncer = Some(Bouncer::start(&self.standby, self.bouncer_port)?);
         sleep(Duration::from_secs(1));

@@ -9,8 +9,8 @@ use e2e::servers::{Kind, Server};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// Runs programs of client requests against ZooKeeper and a server under test, and compares
-/// everything that the clients see.
+/// Runs programs (sequences of client requests) against both ZooKeeper and a server under test, and
+/// compares everything that the clients see.
 #[derive(Parser)]
 struct Arguments {
     /// Number of requests to send to each server.

@@ -6,16 +6,17 @@ use e2e::recovery::{Loss, Subject, median_and_worst};
 use e2e::servers::{Config, Kind};
 use std::time::Duration;
 
-/// Repeatedly fails members of three-member ensembles under load, and prints how long the first and
-/// the last client had to wait before they could write again. Requires root.
+/// Repeatedly makes a member of a three-member ensemble fail under load. Prints how long clients
+/// had to wait before they could write again, for the first and for the last client to recover.
+/// Requires root.
 #[derive(Parser)]
 struct Arguments {
     /// Servers to measure, one ensemble after the other: quorate, raft (Quorate over Raft), java38
     /// or java39 (ZooKeeper).
     #[arg(long, value_delimiter = ',', default_value = "quorate,java38")]
     kinds: Vec<String>,
-    /// Failures to inject: kill, pause, cut (from the network) or stop (SIGTERM) the leader, or
-    /// follower (kill and restart a follower).
+    /// Failures to inject. Four apply to the leader: kill, pause, cut (from the network) and stop
+    /// (SIGTERM). The value follower kills and restarts a follower.
     #[arg(long, value_delimiter = ',', default_value = "kill,pause,cut,stop,follower")]
     losses: Vec<String>,
     /// Number of times to repeat each failure.

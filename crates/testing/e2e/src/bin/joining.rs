@@ -7,8 +7,8 @@ use e2e::joining::{Joined, Plan, join};
 use e2e::servers::{Config, Kind};
 use std::time::Duration;
 
-/// Starts the third of three members with an empty data directory while clients write, and prints
-/// the write latencies and each member's memory use.
+/// While clients write to two members of a three-member ensemble, starts the third member with an
+/// empty data directory. Prints the write latencies and each member's memory use.
 #[derive(Parser)]
 struct Arguments {
     /// Servers to measure, one ensemble after the other: quorate, raft (Quorate over Raft), java38

@@ -21,13 +21,14 @@ struct Arguments {
     #[arg(long, default_value_t = 0)]
     observers: usize,
     /// Servers that members may run: quorate, raft (Quorate over Raft), java38 or java39
-    /// (ZooKeeper). With more than one, a killed member restarts as any of them.
+    /// (ZooKeeper). If more than one is given, a killed member may restart as any of them.
     #[arg(long, value_delimiter = ',', default_value = "quorate,java38")]
     kinds: Vec<String>,
     /// Seed of the load and of the faults.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Number of rounds after which all members are brought back and compared.
+    /// Number of rounds between two comparisons of all members. Members that are down or paused are
+    /// restarted or resumed before each comparison.
     #[arg(long, default_value_t = 15)]
     rounds: usize,
 }

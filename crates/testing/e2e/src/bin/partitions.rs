@@ -19,7 +19,8 @@ struct Arguments {
     /// Minimum number of requests that must get a response in the whole run.
     #[arg(long, default_value_t = 100_000)]
     operations: usize,
-    /// Seconds to record each history before it is checked. The next history uses the next seed.
+    /// Duration of each recorded history in seconds. Each history is checked when it ends, and the
+    /// next one uses the next seed.
     #[arg(long, default_value_t = 120)]
     seconds: u64,
     /// Server to run, one per member: quorate, raft (Quorate over Raft), java38 or java39
@@ -32,7 +33,8 @@ struct Arguments {
     /// Number of clients in each member's network namespace.
     #[arg(long, default_value_t = 4)]
     clients: usize,
-    /// Number of groups of three registers. A multi writes to registers of one group.
+    /// Number of register groups. Each group has three registers, and a multi writes to registers
+    /// of only one group.
     #[arg(long, default_value_t = 8)]
     groups: usize,
     /// Constant packet loss between members, in percent. Requires nftables.
@@ -44,8 +46,8 @@ struct Arguments {
     /// Request linearizable reads from the servers, and check that all reads are linearizable.
     #[arg(long)]
     linearizable_reads: bool,
-    /// Check that all reads are linearizable without requesting linearizable reads. The run must
-    /// fail.
+    /// Check that all reads are linearizable, but do not request linearizable reads from the
+    /// servers. Such a run is expected to fail.
     #[arg(long)]
     strict: bool,
 }

@@ -9,7 +9,8 @@ use std::process::Command;
 use wire::quorum::PeerType;
 
 impl Ensemble {
-    /// From its next start, member `n`'s `zoo.cfg` has server lines for only these members.
+    /// Restricts the server lines in the `zoo.cfg` of member `n` to the given members. This takes
+    /// effect at that member's next start.
     pub fn list(&mut self, n: usize, members: &[usize]) {
         self.members[n].listed = Some(members.to_vec());
     }

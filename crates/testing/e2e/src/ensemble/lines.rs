@@ -29,8 +29,9 @@ impl Ensemble {
         self.members[n].variables.push((name.to_owned(), value.to_owned()));
     }
 
-    /// From its next start, member `n` cannot dial member `other`, because its `zoo.cfg` lists
-    /// unused ports for `other`. `other` can still dial `n`.
+    /// Prevents member `n` from dialling the member given in `other`, from the next start of `n`
+    /// on. To achieve this, the `zoo.cfg` of `n` lists unused ports for that member. Dialling in
+    /// the opposite direction still works.
     ///
     /// # Errors
     /// If no port is free.

@@ -30,16 +30,17 @@ impl Ensemble {
         Ok(kept)
     }
 
-    /// Prints the last lines of each log, and keeps copies after a panic, to help diagnose a
-    /// failure.
+    /// To help diagnose a failure, prints the last lines of each log. After a panic it also keeps
+    /// copies of the logs.
     pub(super) fn leave_logs(&self) {
         if thread::panicking()
             && let Ok(kept) = self.keep_logs()
         {
             eprintln!("the members' logs are in {}", kept.display());
         }
-        // A test that fails by returning an error is not panicking at this point, so the last lines
-        // are printed for every test. The test runner shows them only if the test fails.
+        // Print the last lines for every test, because a test that fails by returning an error
+        // cannot be recognized here: it is not panicking. The test runner shows the lines only if
+        // the test fails.
         if thread::current().name().is_some_and(|name| name != "main") {
             self.indices().for_each(|n| self.print_end_of_log(n));
         }

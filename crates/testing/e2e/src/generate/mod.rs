@@ -15,8 +15,8 @@ use wire::OpCode;
 /// The set of requests that both servers of a comparison treat in the same way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dialect {
-    /// For comparisons with 3.8, which does not respond to a check outside a multi, and handles
-    /// null paths and malformed multis differently.
+    /// For comparisons with ZooKeeper 3.8. That version does not respond to a check operation
+    /// outside a multi, and handles null paths and malformed multis differently.
     Since38,
     /// For servers that all behave like 3.9.
     Since39,
@@ -45,9 +45,9 @@ impl Dialect {
 pub struct Generator {
     rng: Rng,
     dialect: Dialect,
-    /// Whether the program sets quotas. ZooKeeper checks a write against the quota usage that it
-    /// has applied so far, so whether it accepts a pipelined write depends on timing. In a program
-    /// with quotas, a burst therefore ends with its first write.
+    /// Whether the program sets quotas. ZooKeeper checks a write against the quota usage of the
+    /// writes that it has applied so far, so whether it accepts a pipelined write depends on
+    /// timing. To avoid that, in a program with quotas every burst ends with its first write.
     quotas: bool,
     /// For each client, whether it has a connection, and whether it ever had a session.
     clients: Vec<Presence>,
@@ -65,8 +65,9 @@ const STEPS: (u64, u64) = (30, 80);
 const BURST_SIZE: (u64, u64) = (1, 36);
 /// The percentage of programs that set quotas.
 const QUOTAS_PERCENT: u64 = 20;
-/// One in this many programs restarts its server, alternating between SIGTERM and SIGKILL. More
-/// restarts would be slow: each takes as long as thousands of requests.
+/// A program restarts its server if its seed is a multiple of this number. The restarts alternate
+/// between SIGTERM and SIGKILL. More restarts would be slow: each takes as long as thousands of
+/// requests.
 const RESTART_ONE_IN: u64 = 16;
 
 /// Generates the program for a seed. The same seed and dialect always give the same program.
@@ -219,8 +220,8 @@ impl Generator {
     }
 
     /// Generates a connect step for a client that has no connection. Some of these attempts are
-    /// meant to be refused. They are never made while the session has a connection, because the
-    /// reference would close that connection first.
+    /// meant to be refused. Such attempts are never made while the session has a connection,
+    /// because the reference would close that existing connection before it refuses the new one.
     fn reconnect(&mut self, slot: Slot) -> Step {
         let mut hello = Hello::new_session();
         hello.again = self.clients[slot].session && self.rng.percent(80);
@@ -248,7 +249,7 @@ impl Generator {
     }
 
     /// Authenticates a connection. The request has a step of its own, since its reply may overtake
-    /// others.
+    /// other replies.
     fn authenticate(&mut self, slot: Slot) -> Step {
         let (scheme, token): (&str, &[u8]) = *self.rng.pick(&[
             ("digest", b"u1:p1" as &[u8]),
@@ -317,10 +318,10 @@ impl Generator {
     }
 }
 
-/// Whether a request that is pipelined directly after this one may see a different state than a
-/// later request would. ZooKeeper has two such cases. A new ACL is visible only once it is applied.
-/// And while ZooKeeper is rejecting certain multis, other requests can see the effects of the
-/// multi's first operations.
+/// Whether the next request could see a different state if it is pipelined directly after this
+/// request than if it is sent later. ZooKeeper has two such cases. First, a new ACL is visible only
+/// once it is applied. Second, while ZooKeeper is rejecting certain multis, other requests can see
+/// the effects of the multi's first operations.
 fn is_seen_late(request: &Request) -> bool {
     request.opcode() == Some(OpCode::SetAcl)
         || request.values.iter().any(|value| match value {
@@ -339,8 +340,8 @@ fn is_seen_late(request: &Request) -> bool {
         })
 }
 
-/// Whether a value that the reference needs as a string is null. Only the data, the second value,
-/// may be null.
+/// Whether the operation has a null where the reference needs a string. The reference allows null
+/// only for the data, which is the operation's second value.
 fn has_null_text(operation: &Request) -> bool {
     operation.values.iter().enumerate().any(|(at, value)| at != 1 && *value == Value::Null)
 }

@@ -21,7 +21,7 @@ const NUMBERED: &[&str] = &[
     "/q/s0000000001",
     "/e/s0000000000",
 ];
-/// Znodes that always exist, and one sibling that does not.
+/// Znodes that always exist, and one sibling of theirs that does not exist.
 const SPECIAL: &[&str] =
     &["/", "/", "/zookeeper", "/zookeeper/quota", "/zookeeper/config", "/zookeeper/x"];
 /// Nodes that hold quotas.
@@ -35,7 +35,7 @@ const QUOTA_NODES: &[&str] = &[
 ];
 /// Nodes that quotas may limit.
 const UNDER_QUOTA: &[&str] = &["/q", "/q/a", "/q/b", "/q/c", "/q/a/b", "/a", "/a/b", "/a/c"];
-/// Strings at the edge of path validity. Servers reject most of them.
+/// Borderline and invalid paths. Servers reject most of them.
 const BAD: &[&str] = &[
     "",
     "a",
@@ -216,8 +216,9 @@ impl Generator {
     }
 
     /// Draws one to three ACL entries, the first from `pool`; entries may repeat. In comparisons
-    /// with 3.8, every ACL lets all clients read. That version ignores the ACL when a client checks
-    /// whether a znode exists or receives the znode's events.
+    /// with ZooKeeper 3.8, every ACL lets all clients read. The reason is that 3.8 ignores the ACL
+    /// both when a client checks whether a znode exists and when a client receives the znode's
+    /// events.
     fn entries(&mut self, pool: &[(i32, &str, &str)]) -> Vec<Value> {
         let count = self.rng.between(1, 3);
         let readable = self.dialect == Dialect::Since38;

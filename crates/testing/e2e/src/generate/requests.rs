@@ -1,8 +1,8 @@
 //! Draws requests and multi operations from weighted tables.
 //!
-//! Inputs that trigger defects in the reference are deliberately omitted (COMPAT.md, "not copied"):
-//! createTTL and containers with the flags of another mode, deleteContainer and createSession from
-//! a client, and truncated bodies of single writes.
+//! Inputs that trigger defects in the reference are deliberately omitted (COMPAT.md, "not copied").
+//! These are: a createTTL or container create with the flags of another mode; a deleteContainer or
+//! createSession sent by a client; and a single write with a truncated body.
 
 use super::{Dialect, Generator};
 use crate::program::{Request, Value};
@@ -38,9 +38,10 @@ const BURST: &[(u64, Make)] = &[
     (2, Generator::set_watches),
     (2, Generator::cut),
 ];
-/// Watcher types for checkWatches and removeWatches. Some are invalid. Comparisons with 3.8 use
-/// only the first three: that version does not support the last two, and for the other valid types
-/// it finds a watch even if it belongs to another client.
+/// Watcher types for checkWatches and removeWatches. The first three are invalid. Comparisons with
+/// ZooKeeper 3.8 use only these invalid types, for two reasons: 3.8 does not support the last two
+/// types, and for the other valid types it finds a watch even if the watch belongs to another
+/// client.
 const WATCHER_TYPES: &[i32] = &[0, 6, -1, 1, 2, 3, 3, 4, 5];
 /// The operations of multis, with their weights.
 const IN_MULTI: &[(u64, Make)] = &[
@@ -227,10 +228,11 @@ impl Generator {
         Request::new(OpCode::Multi, vec![Value::Operations(operations)])
     }
 
-    /// Whether both servers treat this operation of a multi in the same way. Quorate does not copy
-    /// two defects of ZooKeeper: a createTTL with the flags of another mode creates a plain znode,
-    /// and 3.9 fails on a null ACL before it assigns a zxid. In addition, 3.8 responds to every
-    /// create variant as to a plain create, and detects bad flags later than 3.9 does.
+    /// Whether both servers treat this operation of a multi in the same way. ZooKeeper has two
+    /// defects that Quorate does not copy. First, a createTTL with the flags of another mode
+    /// creates a plain znode. Second, ZooKeeper 3.9 fails on a null ACL before it assigns a zxid.
+    /// In addition, ZooKeeper 3.8 answers every create variant as if it were a plain create, and
+    /// detects bad flags later than 3.9 does.
     fn is_common_in_multi(&self, operation: &Request) -> bool {
         let null_list = operation.values.get(2) == Some(&Value::Null);
         if null_list {

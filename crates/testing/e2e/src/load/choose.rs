@@ -40,7 +40,8 @@ fn multi(rng: &mut Rng, model: &Model, dialect: Dialect) -> Op {
     let mut ops = Vec::new();
     for _ in 0..rng.between(1, 5) {
         let mut op = if rng.percent(20) { check(rng, &trial) } else { single(rng, &trial) };
-        // Before 3.9 servers treat a create2 in a multi as a create, and cannot read it from a log.
+        // Before version 3.9, ZooKeeper treats a create2 in a multi as a plain create, and cannot
+        // read such a create2 from a log.
         if let Op::Create { op: op @ OpCode::Create2, .. } = &mut op
             && dialect == Dialect::Since38
         {

@@ -3,9 +3,9 @@
 //!
 //! Every worker has its own session and its own subtree, and pipelines long bursts of writes. It
 //! checks each reply against its model of the subtree. If the server stops in the middle of a
-//! burst, the tree must contain all acknowledged writes, then a prefix of the later writes, and
-//! nothing else. All workers also create sequential znodes under one shared parent, to check that
-//! no sequence number is assigned twice.
+//! burst, the tree has to reflect all acknowledged writes, possibly followed by a prefix of the
+//! unacknowledged ones, and nothing else. All workers also create sequential znodes under one
+//! shared parent, to check that no sequence number is assigned twice.
 
 mod choose;
 mod model;
@@ -151,8 +151,9 @@ impl Load {
     /// If a reply is wrong.
     pub fn run_to_end_of(&mut self, server: &mut Server, writes: usize, end: End) -> Result<()> {
         self.send_bursts(writes, Closes::Some);
-        // The server executes writes long before their replies are read here. The random limit
-        // therefore favours stopping the server early in the burst.
+        // The server executes writes long before their replies are read here. So small numbers of
+        // replies are needed to stop the server early in a burst. To make them more likely, the
+        // number of replies to read is drawn below a limit that is itself random.
         let most = self.rng.below((self.workers.len() * writes) as u64);
         self.read_some(most)?;
         match end {
@@ -207,8 +208,8 @@ impl Load {
         Ok(())
     }
 
-    /// Compares the restarted server's tree with the workers' models, and determines which writes
-    /// were applied without a reply.
+    /// Compares the restarted server's tree with the workers' models, and determines which of the
+    /// unanswered writes were applied.
     ///
     /// # Errors
     /// If an acknowledged write is missing, or the tree contains something that no worker wrote.

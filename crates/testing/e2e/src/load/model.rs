@@ -14,7 +14,8 @@ struct ExpectedNode {
     owner: i64,
     version: i32,
     aversion: i32,
-    /// The number of children that were ever created here, which is the next sequence number.
+    /// The number of children that were ever created under this znode. This is also the next
+    /// sequence number.
     created: i32,
     children: i32,
     czxid: Option<i64>,
@@ -167,8 +168,8 @@ impl Model {
         paths.iter().for_each(|path| self.remove(path, zxid));
     }
 
-    /// Describes the first difference between a server's tree and the model. Where the model has no
-    /// zxid, the tree's zxid must be above `floor`.
+    /// Describes the first difference between a server's tree and the model. If the model does not
+    /// know a zxid, the corresponding zxid in the tree is required to be above `floor`.
     #[must_use]
     pub(super) fn difference(&self, tree: &Tree, floor: i64) -> Option<String> {
         let below = format!("{}/", self.base);

@@ -69,8 +69,8 @@ pub(super) enum Outcome {
     Done,
     /// The errors of a multi, one for each operation; zeros if it succeeded.
     Multi(Vec<i32>),
-    /// Success, with any path below the shared node, since the sequence number also depends on
-    /// other workers.
+    /// Success. The new node may have any path below the shared node, since its sequence number
+    /// also depends on other workers.
     Drawn,
 }
 

@@ -1,9 +1,9 @@
 //! Runs the load on an ensemble in rounds, with workers whose sessions move between servers.
 //!
 //! In each round a fault is injected while the workers send their bursts. Then every session moves
-//! to a new connection to a random server. After that the tree is read after a sync, which shows
-//! which unanswered writes were applied. The sessions move first so that no request on an old
-//! connection can be applied later.
+//! to a new connection to a random server. After that, a client syncs and reads the tree to find
+//! out which unanswered writes were applied. The sessions move before this read, so that no request
+//! from an old connection can be applied after the read.
 
 use super::{Closes, Load, read_synced_tree};
 use crate::ensemble::Ensemble;
@@ -17,8 +17,9 @@ use std::time::{Duration, Instant};
 /// The node that every server writes for itself when it starts.
 const OWN_NODE: &str = "/zookeeper/config";
 /// The maximum number of digest mismatches that a ZooKeeper server may report. When a ZooKeeper
-/// learner loses its leader, one thread applies the tail of its log while another still applies
-/// commits, so a few digests may be wrong and some entries may be applied twice.
+/// learner loses its leader, one of its threads applies the tail of the log while another thread is
+/// still applying commits. Because of this race, a few digests may be wrong and some entries may be
+/// applied twice.
 const RACED_DIGESTS_MAX: u64 = 20;
 /// The longest time for which a server that has lost its leader may refuse to serve.
 const READ_TIME_MAX: Duration = Duration::from_secs(35);
@@ -30,7 +31,7 @@ const CLOSES_PERCENT: u64 = 15;
 impl Load {
     /// Makes every worker send a burst. Reads at most `replies_max` replies, calls `happening` to
     /// inject the fault, and then reads the remaining replies. After that each worker moves to a
-    /// random running server, and the tree shows which writes were applied.
+    /// random running server. Finally the tree is read to find out which writes were applied.
     ///
     /// # Errors
     /// If a reply is wrong, or a session or an acknowledged write is lost.
@@ -72,16 +73,17 @@ impl Load {
         Ok(())
     }
 
-    /// Compares the members while there is no load. All running members must have the same tree
-    /// with all acknowledged writes, know every session, and report no digest mismatch.
+    /// Compares the members while there is no load. Every running member must have the same tree,
+    /// and that tree must include all acknowledged writes. Every running member must also know
+    /// every session, and report no digest mismatch.
     ///
     /// # Errors
     /// If a member fails one of these checks.
     pub fn check_members(&mut self, ensemble: &Ensemble) -> Result<()> {
         self.check_trees(&sound(ensemble)?)?;
         for n in ensemble.running() {
-            // ZooKeeper also writes its wrong digests to snapshots. A Quorate server that later
-            // starts from those files reports them as mismatches too.
+            // ZooKeeper also writes its wrong digests to snapshots. So a Quorate server that later
+            // starts from those snapshots reports digest mismatches too.
             let most = if ensemble.was_foreign(n) { RACED_DIGESTS_MAX } else { 0 };
             let count = wrong_digests(ensemble.address(n))?;
             ensure!(count <= most, "member {}: {count} digests do not match", n + 1);

@@ -19,11 +19,11 @@ use wire::ReplyHeader;
 /// Whether a worker's session still exists, as far as the worker knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SessionStatus {
-    /// The session must exist.
+    /// The session is required to exist.
     Open,
-    /// The worker asked to close the session and got no reply, so it may or may not exist.
+    /// The worker asked to close the session and got no reply, so the session may or may not exist.
     Unclear,
-    /// The server has acknowledged closing the session, or there never was one.
+    /// The server has acknowledged closing the session, or the worker never had a session.
     Ended,
 }
 
@@ -47,11 +47,11 @@ pub struct Worker {
     rng: Rng,
     /// The names of the nodes that this worker created under the shared node and may still delete.
     names: Vec<String>,
-    /// The names of this worker's znodes under the shared znode that must exist: their creation was
-    /// acknowledged, and no delete was sent.
+    /// The names of the znodes that this worker created under the shared parent and that are
+    /// required to exist: their creation was acknowledged, and no delete was sent.
     present: BTreeSet<String>,
-    /// The names of this worker's znodes under the shared znode that must not exist, since their
-    /// deletion was acknowledged.
+    /// The names of the znodes that this worker created under the shared parent and that are
+    /// required to be gone: their deletion was acknowledged.
     absent: BTreeSet<String>,
     last_zxid: i64,
 }
@@ -196,8 +196,8 @@ impl Worker {
         items.into_iter().filter(heard).try_for_each(|item| self.take(item))
     }
 
-    /// Connects to one of the servers. The session moves to the new connection; if it was closed, a
-    /// new session is opened.
+    /// Connects to one of the servers. The session moves to the new connection. If the session was
+    /// closed, a new one is opened.
     pub(super) fn move_to(&mut self, addresses: &[SocketAddr]) -> Result<()> {
         let deadline = Instant::now() + MOVE_TIME_MAX;
         let again = self.standing == SessionStatus::Open;
@@ -205,7 +205,8 @@ impl Worker {
         if self.rng.one_in(2) {
             self.client.drop_connection()?;
         }
-        // The old connection stays open meanwhile, since servers must also handle that.
+        // If the old connection is still open, keep it open while the session moves, because
+        // servers must handle that case too.
         let old = self.client.detach();
         loop {
             let address = *self.rng.pick(addresses);
@@ -236,8 +237,8 @@ impl Worker {
         Outcome::Done.check_reply(header, &body)
     }
 
-    /// Determines which unanswered writes were applied. They must be a prefix of the writes in the
-    /// order sent. Returns their number.
+    /// Determines which unanswered writes were applied, and returns their number. The applied
+    /// writes must be a prefix of the unanswered writes, in the order in which they were sent.
     pub(super) fn settle(&mut self, tree: &Tree) -> Result<usize> {
         let session = self.session();
         let floor = self.last_zxid;

@@ -1,7 +1,8 @@
 //! One client of a program: its connection, its session, and its outstanding requests.
 //!
 //! Guarantees: every frame that arrives becomes one [`Item`], in order. A reply is matched to the
-//! oldest request with its xid, and any requests that it overtook are reported as missing.
+//! oldest request with the same xid. Any earlier requests that still have no reply are reported as
+//! missing.
 
 use crate::program::{Form, Hello, Password, Request, Seen};
 use crate::raw::{Connection, Received, framed};
@@ -19,7 +20,8 @@ pub enum Item {
     Hello(Vec<u8>),
     /// The reply to a request.
     Reply { op: i32, header: ReplyHeader, body: Vec<u8> },
-    /// The reply to the ping sent after the requests, which marks the end of their replies.
+    /// The reply to the ping that was sent after the requests. It marks the end of the replies to
+    /// those requests.
     Barrier(ReplyHeader),
     /// A watch event.
     Event { header: ReplyHeader, body: Vec<u8> },
@@ -61,8 +63,8 @@ pub struct Client {
     expected: VecDeque<Expected>,
 }
 
-/// How many transactions ahead of the server a client claims to be for `Seen::Ahead`. No program
-/// creates that many.
+/// With `Seen::Ahead`, a client claims to be this many transactions ahead of the server. No program
+/// creates that many transactions.
 const AHEAD: i64 = 1 << 30;
 /// A password that no session has.
 const WRONG_PASSWORD: [u8; 16] = [0x5a; 16];

@@ -96,7 +96,8 @@ impl Player<'_> {
         Ok(())
     }
 
-    /// Deletes all nodes except the reserved ones, whose data and ACLs are restored.
+    /// Deletes all nodes except the reserved ones. Restores the data and ACLs of the reserved
+    /// nodes.
     fn delete(&mut self, paths: &[String]) -> Result<()> {
         let doomed = paths.iter().rev().filter(|path| !RESERVED.contains(&path.as_str()));
         let mut requests: Vec<Request> = doomed

@@ -1,7 +1,7 @@
 //! Runs a program against one server and records what its clients see.
 //!
-//! After each step that can affect other clients, every client sends a ping and reads until the
-//! reply, which arrives after all events of the step. A transcript therefore depends only on the
+//! After each step that can affect other clients, every client sends a ping and reads until it gets
+//! the reply. That reply arrives after all events of the step, so a transcript depends only on the
 //! program and the server's behaviour. At the end the whole tree is read and then deleted.
 
 mod client;
@@ -202,8 +202,8 @@ impl Player<'_> {
         self.connect_supervisor(&Hello { again: true, ..Hello::new_session() })
     }
 
-    /// Reads what clients other than `acting` have received in this step. The replies to `acting`
-    /// are already read.
+    /// Reads what the other clients have received in this step. The client that performed the step
+    /// (`acting`) is skipped, because its replies have already been read.
     fn barrier(&mut self, acting: Option<Slot>) -> Result<()> {
         for (slot, client) in self.clients.iter_mut().enumerate() {
             if Some(slot) != acting && client.is_connected() {

@@ -1,9 +1,9 @@
-//! Replaces values that differ between any two servers, such as zxids, session ids and times, with
-//! symbolic names that are equal if the servers agree.
+//! Gives symbolic names to values that differ between any two servers, such as zxids, session ids
+//! and times. If two servers behave the same, their values get the same names.
 //!
-//! Zxids are relative to the program's start, and sessions are named in the order in which they
-//! were opened. Times are only compared with each other: all nodes that refer to the same zxid must
-//! have the same time for it.
+//! Zxids are shown relative to the zxid at the program's start. Sessions are named in the order in
+//! which they were opened. Times are only compared with each other: if several nodes refer to the
+//! same zxid, they must have the same time for that zxid.
 
 use jute::{Decode, Error, Reader};
 use std::collections::BTreeMap;

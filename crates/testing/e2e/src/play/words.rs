@@ -15,8 +15,9 @@ pub const WORDS: &[&str] = &[
 pub(super) fn stable(word: &str, reply: &str, names: &Names) -> String {
     match word {
         "wchc" | "wchp" => blocks(reply, names),
-        // The number of connections is not compared. ZooKeeper still counts a connection whose last
-        // watch was filtered out when the watch's event was sent.
+        // The number of connections is not compared, because ZooKeeper may count too many. If a
+        // connection's last watch fires but the event is filtered out at delivery, ZooKeeper still
+        // counts the connection as having watches.
         "wchs" => format!("{:?}", reply.split_once(" connections ").map(|(_, rest)| rest)),
         "dump" => {
             let start = reply.find("ephemeral nodes dump:").unwrap_or(0);
@@ -31,8 +32,8 @@ pub(super) fn stable(word: &str, reply: &str, names: &Names) -> String {
     }
 }
 
-/// The metrics that are compared. The approximate data size is excluded: the reference's value
-/// becomes wrong when the usage string in a quota node changes length.
+/// The metrics that are compared. The approximate data size is excluded, because the reference's
+/// value becomes wrong when the length of the usage string in a quota node changes.
 const MONITORED: &[&str] = &[
     "zk_znode_count\t",
     "zk_watch_count\t",
@@ -57,8 +58,8 @@ fn lines(reply: &str, names: &Names, wanted: &[&str]) -> String {
     format!("{kept:?}")
 }
 
-/// Sorts a reply that consists of headings with indented lines, since servers send both in any
-/// order. Replaces session ids with names.
+/// Sorts a reply that consists of headings with indented lines, since servers send both the
+/// headings and the lines in any order. Replaces session ids with names.
 fn blocks(reply: &str, names: &Names) -> String {
     let named = |text: &str| match text.strip_prefix("0x").map(|t| t.trim_end_matches(':')) {
         Some(digits) => match u64::from_str_radix(digits, 16) {
@@ -84,8 +85,8 @@ fn blocks(reply: &str, names: &Names) -> String {
         items.sort();
         items.dedup();
     }
-    // The reference still lists a session whose last watch was filtered out when its event was
-    // sent.
+    // Drop headings without items. If a session's last watch fires but the event is filtered out at
+    // delivery, ZooKeeper still lists the session.
     blocks.retain(|heading, items| heading.is_empty() || !items.is_empty());
     format!("{blocks:?}")
 }

@@ -39,7 +39,7 @@ pub enum Step {
     Last { slot: Slot, requests: Vec<Request> },
     /// The client closes its connection and keeps its session.
     Drop { slot: Slot },
-    /// The client sends bytes after which a server has to close the connection.
+    /// The client sends bytes that must make the server close the connection.
     Garbage { slot: Slot, bytes: Vec<u8> },
     /// A new connection sends these bytes, and then nothing more.
     Stray { bytes: Vec<u8> },
@@ -143,9 +143,9 @@ words! {
 /// A request, which is sent as one frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request {
-    /// The opcode, which may be unknown to all servers.
+    /// The opcode. It may be one that no server knows.
     pub op: i32,
-    /// The xid; `None` for the client's next one.
+    /// The xid, or `None` to use the client's next xid.
     pub xid: Option<i32>,
     /// The values that make up the body, in order.
     pub values: Vec<Value>,
@@ -170,7 +170,7 @@ pub enum Value {
     Long(i64),
     /// A boolean: `true`.
     Bool(bool),
-    /// A long, which is the last zxid that the client has seen plus this number: `z-3`.
+    /// A long whose value is this offset added to the last zxid that the client has seen: `z-3`.
     Zxid(i64),
     /// Bytes without a length prefix: `r00ff`.
     Raw(Vec<u8>),
@@ -296,8 +296,8 @@ impl Step {
 }
 
 impl Program {
-    /// The number of requests in the program. Each connect, word and stray connection counts as
-    /// one.
+    /// The number of requests in the program. Each `Connect`, `Word` and `Stray` step counts as one
+    /// request.
     #[must_use]
     pub fn request_count(&self) -> usize {
         let own = |step: &Step| {

@@ -1,8 +1,9 @@
 //! Programs as text: a line for each step, and an indented line for each request.
 //!
-//! The values are `"text"`; `x00ff`, a buffer; `f300`, a buffer of 300 bytes; `null`; `i5`, an int;
-//! `l5`, a long; `true`; `z-3`, the last zxid that the client has seen, less 3; `r00ff`, bytes
-//! without a length; and `{ op values ; op values }`, the operations of a multi.
+//! Values are written as follows: `"text"` (a string), `x00ff` (a buffer), `f300` (a buffer of 300
+//! bytes), `null`, `i5` (an int), `l5` (a long), `true`, `z-3` (the last zxid that the client has
+//! seen, minus 3), `r00ff` (bytes without a length prefix), and `{ op values ; op values }` (the
+//! operations of a multi).
 
 use super::{Form, Hello, Password, Program, Request, Seen, Step, Value};
 use anyhow::{Context, Result, bail};

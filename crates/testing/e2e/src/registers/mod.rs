@@ -98,7 +98,8 @@ impl Load {
     }
 
     /// Stops the clients, then syncs and reads all registers at every member. These reads are part
-    /// of the history, so lost writes are detected. Fault injection must have ended.
+    /// of the history, so that the checker detects lost writes. Call this only after fault
+    /// injection has ended.
     ///
     /// # Errors
     /// If a client received an invalid response, or a member does not serve.

@@ -30,7 +30,7 @@ pub(super) struct Worker {
     xid: i32,
     /// The number of values written so far, used to generate the next value.
     values: u64,
-    /// The registers, by group and index, whose watches are set and have not reported a change.
+    /// The registers that have a watch which has not fired yet, each given by group and index.
     watched: BTreeSet<(usize, usize)>,
     /// The last version seen of each register.
     versions: BTreeMap<(usize, usize), i32>,
@@ -43,10 +43,10 @@ pub(super) struct Worker {
 const BURST_MAX: u64 = 6;
 /// The time between two attempts to connect.
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(20);
-/// The high half of a value identifies the client, so that no two clients write the same value.
+/// The high 32 bits of a value identify the client, so that no two clients write the same value.
 const VALUES_SHIFT: u32 = 32;
-/// Errors after which the session is unusable here: it has expired, or has moved to another
-/// connection.
+/// Errors after which this connection cannot use the session: the session has expired, or has moved
+/// to another connection.
 const SESSION_ENDS: [i32; 2] = [-112, -118];
 
 impl Worker {
@@ -308,6 +308,6 @@ impl Worker {
 /// Whether the server reported that the session no longer exists.
 fn is_expired(items: &[Item]) -> bool {
     let Some(Item::Hello(answer)) = items.first() else { return false };
-    // The session's id follows the version and the timeout.
+    // In the connect response, the session id follows the protocol version and the timeout.
     answer.get(8..16).is_some_and(|id| id.iter().all(|byte| *byte == 0))
 }

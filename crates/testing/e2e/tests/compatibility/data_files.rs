@@ -1,15 +1,17 @@
 //! Quorate and ZooKeeper take turns on one data directory: each must be able to start from the
 //! other's files.
 //!
-//! A server is stopped in the middle of a load, while it writes snapshots. The other implementation
-//! then starts on its files, and the same implementation starts on a copy of them. Both servers
-//! must have the same tree, sessions and digests, and all acknowledged writes. Then the load
-//! continues. `E2E_ROUNDS` sets the number of rounds, and `E2E_SEED` changes the seed.
+//! A server is stopped under load, while it writes snapshots. Two servers then start: the other
+//! implementation on the stopped server's files, and the same implementation on a copy of those
+//! files. Both servers must have the same tree, sessions and digests, and all acknowledged writes.
+//! Then the load continues. `E2E_ROUNDS` sets the number of rounds, and `E2E_SEED` changes the
+//! seed.
 //!
-//! On a busy machine, two defects of the reference appear. First, it rejects its own files if it
-//! was killed before writing the header of a new log. The test removes such a log before ZooKeeper
-//! starts; Quorate tolerates it. Second, a snapshot may carry the digest from before a multi
-//! although it contains part of that multi. That one digest is then wrong for both servers.
+//! On a busy machine, two defects of ZooKeeper appear. First, ZooKeeper rejects its own files if it
+//! was killed before it wrote the header of a new log. The test removes such a log before ZooKeeper
+//! starts; Quorate tolerates the log. Second, a ZooKeeper snapshot may contain part of a multi but
+//! carry the digest from before that multi. Both servers then report a mismatch for that snapshot's
+//! digest.
 
 use anyhow::{Context, Result, ensure};
 use base::Rng;
@@ -22,7 +24,8 @@ use e2e::tree;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
-/// The number of server switches in a run. After each switch, both kinds start once.
+/// How often a run switches between ZooKeeper and Quorate. After each switch, one server of each
+/// kind starts.
 const HOPS: u64 = 6;
 const WORKERS: usize = 4;
 const WRITES: usize = 600;
@@ -55,7 +58,8 @@ struct State {
     ephemerals: BTreeMap<String, BTreeSet<String>>,
 }
 
-/// Reads `dump`; sessions are lines or words of hexadecimal digits.
+/// Parses the reply to the four-letter word `dump`, in which session ids are the words that start
+/// with `0x`.
 fn state(server: &Server) -> Result<State> {
     let reply = raw::word(server.address(), "dump")?;
     let (sessions, rest) = reply.split_once("ephemeral nodes dump:").context("no dump")?;
@@ -87,8 +91,8 @@ fn mismatches(server: &Server) -> Result<u32> {
     Ok(line.context("no count of mismatches")?.parse()?)
 }
 
-/// The maximum number of mismatches that a server may count for one wrong digest in a ZooKeeper
-/// snapshot. ZooKeeper counts two, because it also compares that digest with the transaction's
+/// How many digest mismatches a server may count when a ZooKeeper snapshot has one wrong digest.
+/// ZooKeeper counts two, because it also compares the snapshot's digest with the transaction's
 /// digest.
 fn mismatches_max(kind: &Kind) -> u32 {
     if kind.is_ours() { 1 } else { 2 }
@@ -117,8 +121,8 @@ impl Seen {
         Ok(())
     }
 
-    /// Whether servers start from a snapshot written by the reference, which may have a wrong
-    /// digest.
+    /// Whether the servers start from a snapshot that ZooKeeper wrote. Such a snapshot may have a
+    /// wrong digest.
     fn starts_on_theirs(&self) -> bool {
         let zxid =
             |name: &str| name.split('.').nth(1).and_then(|zxid| u64::from_str_radix(zxid, 16).ok());

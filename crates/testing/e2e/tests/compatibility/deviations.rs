@@ -1,5 +1,4 @@
-//! Tests that requests which harm the reference do not harm our server. Each test has a server of
-//! its own.
+//! Tests that requests which harm ZooKeeper do not harm Quorate. Each test has a server of its own.
 //!
 //! While one client misbehaves, another one must be served as before. Then the server is killed and
 //! restarts from its log, and must have the same tree and the same digests.
@@ -91,8 +90,8 @@ fn ask(client: &mut Client, request: Request) -> Result<(ReplyHeader, Vec<u8>)> 
     Ok(tree::answers(client, &[request])?.remove(0))
 }
 
-/// Sends one request, after which the server must close the connection. Returns the error code of
-/// the reply.
+/// Sends one request that must make the server close the connection. Returns the error code of the
+/// reply.
 fn ask_to_end(client: &mut Client, request: Request) -> Result<i32> {
     let items = client.exchange_to_end(&[request])?;
     match items.as_slice() {
@@ -126,7 +125,8 @@ fn is_container(client: &mut Client, path: &str) -> Result<()> {
 fn create_ttl_with_non_ttl_flags_is_refused() {
     check(|_, client| {
         for flags in 0..=4 {
-            // The other create modes are stored with a negative TTL, and the reference accepts one.
+            // Try negative TTLs too: the non-TTL create modes are stored with a negative TTL, and
+            // ZooKeeper accepts such a TTL in this request.
             for ttl in [3_600_000, 0, -1, i64::MIN] {
                 let (header, _) = ask(client, create_ttl("/a", flags, ttl))?;
                 ensure!(header.err == BAD_ARGUMENTS, "flags {flags} ttl {ttl}: {}", header.err);

@@ -10,7 +10,7 @@ use std::{env, fs};
 
 /// The seed of the first program.
 const SEED: u64 = 1;
-/// The number of requests. They take about a minute.
+/// The number of requests. Running them all takes about a minute.
 const REQUESTS: usize = 20_000;
 
 fn campaign() -> Campaign {
@@ -58,8 +58,8 @@ fn kept_programs_agree() {
     }
 }
 
-/// The comparison must fail for two servers of the same kind if one of them has quota enforcement
-/// and TTL nodes disabled.
+/// The comparison must detect a difference between two servers of the same kind, one of which has
+/// quota enforcement and TTL nodes disabled.
 #[test]
 #[ignore = "needs ZooKeeper"]
 fn a_differently_configured_server_is_detected() {

@@ -72,9 +72,9 @@ fn number(items: &[Item]) -> Result<i32> {
     Ok(i32::from_be_bytes(data.try_into()?))
 }
 
-/// Pauses a member while the others acknowledge a write. Reads sent to the member then wait in its
-/// sockets, as do the leader's messages about the write. A linearizable read must still return the
-/// write; a local read may or may not.
+/// Pauses a member while the other members acknowledge a write. Both the reads sent to the paused
+/// member and the leader's messages about the write then wait in the member's sockets. A
+/// linearizable read must still see the write; a local read may or may not.
 fn reads_at_a_member_that_lags(members: &[(Kind, PeerType)]) -> Result<()> {
     let config = faults::config_of(&members[0].0);
     let mut ensemble = Ensemble::with_roles(members, config)?;

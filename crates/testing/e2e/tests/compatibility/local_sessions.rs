@@ -1,5 +1,5 @@
-//! Local sessions, step by step, with clients of each member. ZooKeeper and Quorate members must
-//! behave the same, whichever of them leads.
+//! Tests local sessions step by step, with clients at each member. ZooKeeper and Quorate members
+//! must behave the same, whichever of them leads.
 
 use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
@@ -64,9 +64,9 @@ impl Recorder<'_> {
         Ok(())
     }
 
-    /// Records an attempt to create an ephemeral node, which is refused if session upgrading is
-    /// disabled. ZooKeeper followers contact the leader before refusing, so the number of
-    /// transactions is not compared in that case.
+    /// Records an attempt to create an ephemeral node. If session upgrading is disabled, the
+    /// attempt is refused. The number of transactions is then not compared, because ZooKeeper
+    /// followers contact the leader before they refuse.
     fn record_ephemeral(&mut self, what: &str) -> Result<()> {
         if self.upgrading {
             return self.record(what);
@@ -182,8 +182,8 @@ fn multi(parts: Vec<Request>) -> Request {
     Request::new(OpCode::Multi, vec![Value::Operations(parts)])
 }
 
-/// Records what clients see at a member. One client never owns an ephemeral node, and others try to
-/// create one in several ways.
+/// Records what clients see at a member. The first client creates no ephemeral node. Each of the
+/// other clients tries to create one with a different request.
 fn observe(ensemble: &Ensemble, of: usize, upgrading: bool) -> Result<Vec<String>> {
     let mut recorder = Recorder::new(ensemble, of, upgrading)?;
     let mut plain = recorder.open(40_000)?;
@@ -228,8 +228,8 @@ fn observe(ensemble: &Ensemble, of: usize, upgrading: bool) -> Result<Vec<String
     Ok(recorder.lines)
 }
 
-/// Checks that the local session of a silent client expires, not too early, and without a
-/// transaction.
+/// Checks that the local session of a silent client expires, that it does not expire too early, and
+/// that the expiry causes no transaction.
 fn expire(ensemble: &Ensemble, of: usize) -> Result<()> {
     let mut recorder = Recorder::new(ensemble, of, true)?;
     let others = recorder.local_sessions()?;

@@ -1,9 +1,9 @@
 //! Sequence numbers at their limit, in mixed ensembles of ZooKeeper and Quorate.
 //!
-//! Sequence numbers are taken from a counter that transactions can only increase, so the counter
-//! stops at its maximum. A ZooKeeper leader then assigns the maximum again whenever the znode with
-//! that number has been deleted. A Quorate leader refuses the create instead. Members of both kinds
-//! can follow either leader.
+//! Sequence numbers are taken from a counter that transactions can only increase. The counter
+//! therefore cannot wrap around, and stops at its maximum. A ZooKeeper leader then assigns the
+//! maximum again whenever the znode with that number has been deleted. A Quorate leader refuses the
+//! create instead. Members of both kinds can follow either leader.
 
 use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
@@ -20,7 +20,8 @@ use wire::{Acl, Acls, CreateKind, CreateTxn, OpCode, Txn, TxnHeader, TxnRecord};
 const SEQUENTIAL: i32 = 2;
 const NODE_EXISTS: i32 = -110;
 
-/// The bytes of a transaction log after which the next sequential child of `/q` gets this number.
+/// Builds a transaction log. After a server has replayed it, the next sequential child of `/q` gets
+/// `number`.
 fn log(number: i32) -> Result<Vec<u8>> {
     let mut log = b"ZKLG\0\0\0\x02\0\0\0\0\0\0\0\0".to_vec();
     for (zxid, path, parent_cversion) in [(1, "/q", 1), (2, "/q/x", number)] {

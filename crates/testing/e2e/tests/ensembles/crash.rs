@@ -24,7 +24,7 @@ const WORKERS: usize = 4;
 const WRITES: usize = 600;
 /// The number of watches that a client keeps set.
 const WATCHES: usize = 60;
-/// Once every this many rounds, the test lets a session expire and waits for the expiry.
+/// The test lets a session expire, and waits for the expiry, at intervals of this many rounds.
 const EXPIRY_EVERY: u64 = 5;
 /// The timeout of that session in ms.
 const SHORT_TIMEOUT_MS: i32 = 300;
@@ -88,7 +88,7 @@ impl Watcher {
                 _ => (Watch::Exist, format!("{path}/n{}", rng.below(12))),
             };
             let is_right = tree.contains_key(&path) != (watch == Watch::Exist);
-            // Only one watch is set on a path, since two kinds may share one event.
+            // Set only one watch on each path, because a single event may serve two kinds of watch.
             if !is_right || taken(&self.armed, &path) {
                 continue;
             }
@@ -127,7 +127,7 @@ impl Watcher {
         Ok(())
     }
 
-    /// The events that the remaining watches should have caused, according to the tree.
+    /// The events that the remaining watches should have fired, derived from the current tree.
     fn expected(&self, tree: &Tree, since: i64) -> BTreeSet<Event> {
         let expected = self.armed.iter().filter_map(|(watch, path)| {
             let stat = tree.get(path).map(|node| node.stat);
@@ -277,7 +277,7 @@ fn crashes_lose_no_acknowledged_write_and_revive_no_session() {
     );
 }
 
-/// The test above relies on this: as long as the server runs, no event is missing.
+/// Without a crash, no watch event is missing. The test above relies on this property.
 #[test]
 fn every_change_triggers_its_watch_while_the_server_runs() {
     let mut server = Server::start(Kind::QUORATE, config()).unwrap();

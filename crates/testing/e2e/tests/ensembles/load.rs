@@ -37,8 +37,8 @@ fn kill_leader(campaign: &mut Campaign) -> Result<()> {
     campaign.round(Fault::None)
 }
 
-/// Starts members of these kinds. The last one leads, since it has the highest id and all begin
-/// with the same history.
+/// Starts members of these kinds. The last member becomes leader, because all members begin with
+/// the same history and it has the highest id.
 fn with_leader(kinds: [Kind; 3]) -> Result<()> {
     let last = kinds[2].clone();
     let members = kinds.map(|kind| (kind, Participant));

@@ -1,6 +1,6 @@
-//! Observers that connect to a follower (an observer master) instead of the leader. Each may run
-//! ZooKeeper or Quorate. The observers read, write and keep sessions alive through the follower,
-//! and reconnect to it after it restarts.
+//! Observers that connect to a follower (an observer master) instead of the leader. Each member may
+//! run ZooKeeper or Quorate. The observers read, write and keep sessions alive through the
+//! follower, and reconnect to it after it restarts.
 
 use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
@@ -22,8 +22,8 @@ const OURS: Kind = Kind::QUORATE;
 const MASTER: usize = 0;
 const LEADER: usize = 2;
 const OBSERVERS: [usize; 2] = [3, 4];
-/// The timeout in ms of a session that would expire if the leader did not learn that its client is
-/// alive.
+/// A session timeout in ms. It is so short that the session expires unless the leader learns that
+/// the client is alive.
 const SHORT_TIMEOUT_MS: i32 = 1_500;
 /// How long such a client sends pings.
 const PING_TIME: Duration = Duration::from_secs(4);

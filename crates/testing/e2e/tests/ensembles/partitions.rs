@@ -1,5 +1,5 @@
-//! Partitions, kills and pauses members in network namespaces, and checks the clients' histories.
-//! `E2E_SEED` changes the seed. For longer runs use `--bin partitions`.
+//! Runs members in network namespaces, where they are partitioned, killed and paused. Then checks
+//! the clients' histories. `E2E_SEED` changes the seed. For longer runs use `--bin partitions`.
 
 use checker::registers::{Answer, Reads, Registers, judge_registers};
 use e2e::network::Network;

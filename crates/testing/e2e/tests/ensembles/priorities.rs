@@ -1,4 +1,4 @@
-//! `quorate.paxos.priority` when not all members can dial each other.
+//! Tests the setting `quorate.paxos.priority` when some members cannot dial each other.
 
 use anyhow::{Result, ensure};
 use e2e::ensemble::Ensemble;

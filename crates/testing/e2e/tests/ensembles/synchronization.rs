@@ -22,8 +22,9 @@ const MANY: usize = 600;
 /// The time between two checks of a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The usual configuration, except that a leader keeps as few entries in memory as it may, and
-/// sends only as much of its log as the default allows.
+/// The usual test configuration, without two of its settings. As a result the leader keeps only the
+/// minimum number of entries in memory, and applies the default limit to the amount of log that it
+/// sends.
 fn config() -> Config {
     let mut config = faults::config();
     config.lines.retain(|line| !line.starts_with("commitLogCount"));
@@ -48,8 +49,8 @@ fn methods(log: &str) -> Vec<&'static str> {
     learner.filter_map(method).map(|(_, method)| *method).collect()
 }
 
-/// Starts a member that is down, and checks in its log that it got the leader's history by this
-/// method.
+/// Starts a member that is down, and checks in its log that it received the leader's history by the
+/// method `wanted`.
 fn come_back(ensemble: &mut Ensemble, n: usize, wanted: &str) -> Result<()> {
     let before = ensemble.log_text(n)?.len();
     ensemble.start(n)?;
@@ -112,7 +113,7 @@ fn last_record(log: &[u8]) -> Result<(&[u8], usize)> {
     Ok((last.context("no record")?, at))
 }
 
-/// Adds a transaction to the log of a member that is down. No other member has it.
+/// Appends a transaction that no other member has to the log of a member that is down.
 fn log_one_more(ensemble: &Ensemble, n: usize, path: &str) -> Result<()> {
     let log = newest_log(&ensemble.data_directory(n))?;
     let bytes = fs::read(&log)?;
@@ -153,8 +154,9 @@ fn compare(ensemble: &Ensemble, n: usize, with: usize) -> Result<()> {
     }
 }
 
-/// Restarts the first of three members with a history that is, in turn, slightly behind the
-/// leader's, ahead of it, and far behind it. One of the two runs ZooKeeper, and the other Quorate.
+/// Restarts the first of three members three times. At the first restart its history is slightly
+/// behind the leader's, at the second ahead, and at the third far behind. Either this member or the
+/// leader runs ZooKeeper, and the other runs Quorate.
 fn all_ways(learner: Kind, leader: Kind) -> Result<()> {
     let mut ensemble = Ensemble::new(&[learner, leader.clone(), leader], config())?;
     ensemble.start_led_by_last_voter()?;

@@ -1,5 +1,5 @@
-//! Compares our admin server with ZooKeeper's: every command, field by field, and snapshots taken
-//! by one and restored by the other.
+//! Compares our admin server with ZooKeeper's. The responses to every command are compared field by
+//! field, and a snapshot taken by one server is restored by the other.
 
 use anyhow::{Context, Result, bail, ensure};
 use e2e::ensemble::Ensemble;
@@ -99,8 +99,8 @@ fn client(address: SocketAddr) -> Result<Client> {
     Ok(client)
 }
 
-/// The parts of a response that must match: all keys, the types of their values, and the values
-/// themselves, except those that differ between any two servers.
+/// Extracts the parts of a response that must match: all keys, the types of their values, and the
+/// values themselves. Values that always differ between servers are left out.
 fn comparable(value: &Json, key: &str) -> Json {
     match value {
         Json::Object(entries) => {
@@ -127,7 +127,8 @@ fn comparable(value: &Json, key: &str) -> Json {
     }
 }
 
-/// Checks that two responses match. Release 3.8 lacks some keys but has no extra ones.
+/// Checks that two responses match. ZooKeeper 3.8 may lack some of our keys, but must have no key
+/// that we lack.
 fn compare(reference: &Kind, command: &str, theirs: &Json, ours: &Json) {
     if *reference == Kind::Reference39 {
         assert_eq!(comparable(theirs, ""), comparable(ours, ""), "{command}");
@@ -136,7 +137,7 @@ fn compare(reference: &Kind, command: &str, theirs: &Json, ours: &Json) {
     }
 }
 
-/// Parts of keys whose values differ between any two servers.
+/// The value of a key always differs between servers if the key contains one of these strings.
 const VARIES: &[&str] = &[
     "latency",
     "packets",

@@ -44,7 +44,8 @@ fn multi(parts: Vec<Request>) -> Request {
     Request::new(OpCode::Multi, vec![Value::Operations(parts)])
 }
 
-/// Every audited operation, and some that are not audited, below one node.
+/// Requests for every audited operation, and for some that are not audited. All use paths below
+/// `root`.
 fn requests(root: &str) -> Vec<Request> {
     let at = |name: &str| format!("{root}/{name}");
     let credentials = Value::Bytes(b"alice:secret".to_vec());
@@ -135,7 +136,7 @@ fn the_audit_log_has_the_lines_of_the_reference_on_the_same_servers() -> Result<
         "reconfigEnabled=true",
         SUPER_DIGEST,
     ];
-    // The reference logs successes at a level that tests otherwise suppress.
+    // ZooKeeper logs successful operations at a log level that the tests normally suppress.
     let levels =
         ["reference.log=info", "org.slf4j.simpleLogger.log.org.apache.zookeeper.audit=info"];
     let config = Config {

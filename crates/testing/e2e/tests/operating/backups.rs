@@ -1,4 +1,5 @@
-//! Backs up one server and restores to another, with every method, between Quorate and ZooKeeper.
+//! Tests every backup method by backing up one server and restoring the backup to another. Backups
+//! move between Quorate and ZooKeeper.
 
 use crate::operating::admin::ask;
 use anyhow::{Context, Result, ensure};
@@ -15,7 +16,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Output, Stdio};
 
-/// Exercises every property that a node can have, except an owning session.
+/// The first writes. Together they use every property that a node can have, except being ephemeral.
 const FIRST: &str = "\
 create /app one
 create /app/config two
@@ -28,7 +29,7 @@ create /app/closed secret world:anyone:ra
 create /other four
 setquota -n 100 /app
 ";
-/// The writes that follow the backed-up point in time.
+/// The writes that happen after the point in time that is backed up.
 const LATER: &str = "\
 set /app/config lost
 delete /app/null
@@ -76,7 +77,7 @@ fn see(address: SocketAddr) -> Result<Tree> {
     Ok(tree)
 }
 
-/// Starts a server of this kind on a backup, and compares its tree.
+/// Starts a server of this kind from a backup, and compares the server's tree with `expected`.
 fn starts_from(file: &Path, kind: Kind, expected: &Tree) -> Result<()> {
     // Start Quorate first only to create the directories, which it does quickly.
     let mut server = Server::start(Kind::QUORATE, config(&[]))?;
@@ -91,7 +92,7 @@ fn starts_from(file: &Path, kind: Kind, expected: &Tree) -> Result<()> {
 }
 
 /// Backs up a running server twice: over a client connection, and from its files. Then starts a
-/// server of the kind `to` from each backup.
+/// server from each backup; `to` is the kind of that server.
 fn backup_and_restore(from: Kind, to: Kind) -> Result<()> {
     let server = Server::start(from, config(&[]))?;
     let (address, dir) = (server.address(), tempfile::tempdir()?);
@@ -145,8 +146,8 @@ fn quorate_starts_from_zookeeper_backups() -> Result<()> {
     backup_and_restore(reference(), Kind::QUORATE)
 }
 
-/// Backs up the files of a running member at three points: its latest state, an earlier zxid, and
-/// an earlier time. The earlier points precede its latest snapshots.
+/// Makes three backups from the files of a running member: of its latest state, of an earlier zxid,
+/// and of an earlier time. The earlier zxid and time precede the member's latest snapshots.
 fn backup_from_journal(kind: &Kind) -> Result<()> {
     let mut config = faults::config_of(kind);
     config.lines.push("snapCount=10".to_owned());
@@ -253,7 +254,7 @@ fn our_admin_server_gives_a_backup() -> Result<()> {
 }
 
 /// Two nodes are written in turn, so their versions never differ by more than one. A backup that
-/// reads them at different times would show a larger difference.
+/// read the two nodes at different times would show a larger difference.
 fn check_backup_consistency(kind: Kind) -> Result<()> {
     let server = Server::start(kind, config(&[]))?;
     let (hosts, dir) = (server.address().to_string(), tempfile::tempdir()?);

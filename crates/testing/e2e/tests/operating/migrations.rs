@@ -92,8 +92,8 @@ fn read(ensemble: &Ensemble, n: usize) -> Result<Tree> {
     let mut client = open(ensemble, n)?;
     tree::answers(&mut client, &[Request::new(OpCode::Sync, vec![path("/")])])?;
     let mut tree = tree::read(&mut client)?;
-    // Each member writes the first configuration itself when it starts, with the time of its own
-    // clock.
+    // Ignore this node's modification time: each member writes the first configuration itself when
+    // it starts, and takes the time from its own clock.
     tree.get_mut("/zookeeper/config").context("no configuration")?.stat.mtime = 0;
     close(&mut client)?;
     Ok(tree)
@@ -136,8 +136,8 @@ fn data_summary(line: &str) -> Result<String> {
     Ok(found.join(" "))
 }
 
-/// Migrates the data of all members, which must be down, and starts them. The data must be the same
-/// on all members, before and after.
+/// Migrates the data of all members, and starts them. The members must be down when this is called.
+/// Checks that all members have the same data, both before and after the migration.
 fn move_all(ensemble: &mut Ensemble, to: &Kind) -> Result<()> {
     let checked: Vec<String> =
         (0..3).map(|n| ensemble.migrate(n, &["--check"])).collect::<Result<_>>()?;
@@ -246,8 +246,8 @@ fn refuse_each_other() -> Result<()> {
     create(&mut client, "/without-it", "")?;
     close(&mut client)?;
 
-    // The operator moves the wrong data aside and uses a copy of another member's data from before
-    // its migration.
+    // The operator moves the member's wrong data aside, and replaces it with a copy of the data
+    // that another member had before the migration.
     ensemble.stop(0)?;
     let (own, others) = (ensemble.data_directory(0), ensemble.data_directory(1));
     let copy = own.with_file_name("copy");

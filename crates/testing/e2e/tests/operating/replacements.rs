@@ -1,5 +1,5 @@
 //! Reconfigurations after which the old members are stopped immediately. ZooKeeper, and Quorate
-//! over ZAB, refuse to move all votes to observers in one step.
+//! over ZAB, refuse to replace all voters with observers in one step.
 
 use anyhow::{Result, ensure};
 use e2e::ensemble::Ensemble;

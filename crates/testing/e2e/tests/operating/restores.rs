@@ -1,5 +1,6 @@
-//! A snapshot that an operator posts to one member is restored on all members: over ZAB, over Raft,
-//! and in a mixed ensemble with ZooKeeper, even if members are killed during the restore.
+//! Tests that a snapshot which an operator posts to one member is restored on all members, even if
+//! members are killed during the restore. The tests run over ZAB, over Raft, and in a mixed
+//! ensemble with ZooKeeper.
 
 use crate::operating::admin::{ask, create};
 use anyhow::{Context, Result, anyhow, ensure};
@@ -33,7 +34,7 @@ fn ensemble(kinds: &[Kind]) -> Result<(Ensemble, Vec<SocketAddr>)> {
     Ensemble::new(kinds, config)?.with_admin_servers()
 }
 
-/// A snapshot of a queue, and of `count` nodes below `/many`.
+/// A snapshot that contains a queue, and `count` nodes below `/many`.
 fn snapshot(count: usize, lists: &[(i64, Vec<Acl>)]) -> Result<Vec<u8>> {
     let dir = tempfile::tempdir()?;
     let mut writer = SnapshotWriter::create(StdDisk, dir.path(), Zxid(9), Compression::None)?;
@@ -53,7 +54,8 @@ fn snapshot(count: usize, lists: &[(i64, Vec<Acl>)]) -> Result<Vec<u8>> {
     node("/queue", None, OPEN_ACL_ID, 0, COUNTER)?;
     node("/queue/n-0000000999", Some(b"last"), OPEN_ACL_ID, 0, 0)?;
     for (id, _) in lists {
-        // Only the superuser may create a child of a read-only node.
+        // Give this node a child. If the node's ACL is read-only, only the superuser may create
+        // that child.
         node(&format!("/list-{id}"), Some(b"closed"), *id, 0, 0)?;
         node(&format!("/list-{id}/below"), None, OPEN_ACL_ID, 0, 0)?;
     }

@@ -1,5 +1,5 @@
-//! The runbook in `docs/operating/ensembles.md`, and common mistakes in following it. The `zab`
-//! module tests the procedures that are specific to ZAB.
+//! Tests the runbook in `docs/operating/ensembles.md`, and common mistakes in following it. The
+//! `zab` module tests the procedures that are specific to ZAB.
 
 mod disks;
 mod scaling;
@@ -11,7 +11,8 @@ use e2e::ensemble::Ensemble;
 use e2e::faults;
 use e2e::servers::Kind;
 
-/// Declares a test for each engine with a journal, in a module named after the function.
+/// Declares one test for each engine that has a journal. The tests go into a module that is named
+/// after the test function.
 macro_rules! on_each_engine {
     ($($test:ident),* $(,)?) => {$(
         mod $test {

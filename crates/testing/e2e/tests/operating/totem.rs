@@ -38,7 +38,8 @@ async fn wait_for_log(ensemble: &Ensemble, n: usize, text: &str) -> Result<()> {
     Ok(())
 }
 
-/// Builds `faulty.c` with the C compiler that Rust links with, and preloads it into a member.
+/// Compiles `faulty.c` and preloads the library into a member. The C compiler is the one that Rust
+/// uses for linking.
 fn preload(ensemble: &mut Ensemble, n: usize) -> Result<()> {
     let library = ensemble.log_path(n).with_extension("so");
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/operating/totem/faulty.c");
@@ -114,8 +115,8 @@ fn a_rolling_restart_changes_a_setting_while_writes_continue() -> Result<()> {
 #[test]
 fn a_member_that_cannot_dial_catches_up_and_keeps_its_sessions() -> Result<()> {
     let mut ensemble = three(&["commitLogCount=500"])?;
-    // Wrong ports in member 3's configuration simulate a firewall. They are set only after its
-    // first start, because an empty member could not join with them.
+    // Wrong ports in member 3's configuration simulate a firewall. The test sets them only after
+    // the member's first start, because a member without data could not join through that firewall.
     ensemble.start_all()?;
     ensemble.kill(2)?;
     (0..2).try_for_each(|n| ensemble.prevent_dialling(2, n))?;

@@ -40,7 +40,7 @@ fn move_data(from: &Path, to: &Path) -> Result<()> {
     Ok(fs::rename(from.join("version-2"), to.join("version-2"))?)
 }
 
-/// The `server.N` lines in the file of a member that was started.
+/// The `server.N` lines in the configuration file of a member that has been started.
 fn server_lines(ensemble: &Ensemble, n: usize) -> Result<Vec<String>> {
     let file = ensemble.data_directory(n).with_extension("cfg");
     let text = fs::read_to_string(file)?;
@@ -165,7 +165,7 @@ fn growing_from_three_voters_to_five_by_edited_files_keeps_one_leader() -> Resul
 }
 
 /// Recreates the files of a member that crashed just after it stored a snapshot. The snapshot
-/// replaced a history with an uncommitted reconfiguration, but the file with that pending
+/// replaced a history that contained an uncommitted reconfiguration. The file with that pending
 /// configuration still exists.
 #[test]
 fn a_reconfiguration_that_is_not_in_the_history_is_not_activated() -> Result<()> {

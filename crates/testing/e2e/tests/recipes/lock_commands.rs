@@ -20,7 +20,7 @@ with client.Lock("/locks/a", "kazoo"):
 client.stop()
 "#;
 
-/// The same with Curator.
+/// The same program with Curator.
 const CURATOR: &str = r#"
 import org.apache.curator.framework.CuratorFrameworkFactory;
 import org.apache.curator.framework.recipes.locks.InterProcessMutex;
@@ -56,7 +56,8 @@ fn shell(server: &Server, words: &[&str]) -> Result<String> {
     Ok(String::from_utf8(output.stdout)?)
 }
 
-/// Whether the partner stays silent although its lock node exists.
+/// Whether the partner process is waiting for the lock: its lock node exists, but it prints
+/// nothing.
 fn is_waiting(partner: &mut Partner, server: &Server) -> Result<bool> {
     while shell(server, &["ls", "/locks/a"])?.matches("00000").count() < 2 {}
     partner.is_silent()
@@ -119,7 +120,8 @@ fn a_command_is_killed_when_its_lock_is_lost_or_its_parent_dies() -> Result<()> 
     Ok(())
 }
 
-/// Prints the id of a process that ignores SIGTERM, has lost its parent, and has its own session.
+/// A script that starts a process and prints its id. That process ignores SIGTERM, has lost its
+/// parent, and runs in its own Unix session.
 const STUBBORN: &str = "trap '' TERM; (setsid sleep 300 & echo $!); sleep 300";
 
 #[test]
@@ -227,7 +229,8 @@ fn the_next_candidate_leads_when_the_leader_dies() -> Result<()> {
     let mut second = Partner::start(held("elect", &server, &[], "echo $QUORATE_TOKEN")?)?;
     first.process.kill()?;
     ensure!(second.wait()?.parse::<i64>()? > token);
-    // The second candidate's command exits immediately, so that candidate is elected once more.
+    // The second candidate's command exits immediately. The candidate then runs for election again,
+    // and wins again.
     ensure!(second.wait()?.parse::<i64>()? > token);
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! Groups ("fleets") of Curator or kazoo programs contend with `quorate lock` for one lock.
-//! Meanwhile processes are killed, or paused beyond their session timeout, and leaders are isolated
-//! from members and clients.
+//! Meanwhile the test kills processes, pauses them beyond their session timeout, and cuts the
+//! leader off from the other members and the clients.
 
 use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
@@ -30,8 +30,9 @@ enum Fate {
     Sleep,
 }
 
-/// What the test does to each successive lock holder. Third-party programs and ours often hold the
-/// lock alternately, so this order applies every action to both kinds of program.
+/// What the test does to each successive lock holder. The lock often alternates between third-party
+/// programs and ours. The order of the list ensures that each kind of program gets every action
+/// even then.
 const FATES: [Fate; 9] = [
     Fate::Release,
     Fate::Sleep,
@@ -47,8 +48,8 @@ const FATES: [Fate; 9] = [
 const PROGRAMS: [bool; 4] = [false, true, false, true];
 /// The maximum time without a lock holder: a session has to expire, and a JVM has to start.
 const GAP_MAX: Duration = Duration::from_secs(60);
-/// How long a program may keep running after another has acquired the lock. Every program is
-/// notified of the loss, but a resumed JVM is slow.
+/// How long a program that has lost the lock may keep running after another program has acquired
+/// it. Every program is notified of the loss, but a JVM that was paused reacts slowly.
 const END_MAX: Duration = Duration::from_secs(20);
 /// How long a fleet must be silent before the test inspects the lock's queue.
 const LOOK_TIME: Duration = Duration::from_millis(100);
@@ -145,8 +146,8 @@ impl Fleet<'_> {
         Ok(())
     }
 
-    /// Applies a fate to each holder in turn, and checks that no other program holds the lock at
-    /// the same time.
+    /// Applies one entry of `FATES` to each holder in turn, and checks that no other program holds
+    /// the lock at the same time.
     fn run(&mut self) -> Result<()> {
         PROGRAMS.into_iter().try_for_each(|is_ours| self.start(is_ours))?;
         let mut fates = FATES.into_iter().peekable();
@@ -214,8 +215,8 @@ impl Fleet<'_> {
     }
 }
 
-/// A server that has lost its leader keeps responding to its clients for a few ticks. Meanwhile the
-/// leader expires their sessions and grants their locks to other clients.
+/// A server that is cut off from its leader keeps responding to its clients for a few ticks.
+/// Meanwhile the leader expires their sessions and grants their locks to other clients.
 #[test]
 #[ignore = "needs root"]
 fn a_holder_detects_lock_loss_before_its_partitioned_server_does() -> Result<()> {

@@ -9,7 +9,7 @@ use std::time::Duration;
 const KAZOO: &str = include_str!("other_clients/recipes.py");
 const CURATOR: &str = include_str!("other_clients/Recipes.java");
 
-/// A program that uses the other library, and our client, on the same server.
+/// Two users of the same server: a program that uses Curator or kazoo, and our client.
 struct Pair {
     partner: Partner,
     client: Client,

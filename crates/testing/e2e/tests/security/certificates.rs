@@ -64,7 +64,8 @@ fn start(kind: Kind, dir: &Path, key_store: &str, lines: &[&str]) -> Result<(Ser
     Ok((Server::start(kind, Config { lines, properties: Vec::new() })?, port))
 }
 
-/// Whether the OpenSSL client gets a response over TLS. The client also offers weak certificates.
+/// Whether the OpenSSL client gets a response over TLS. The client's security level is lowered, so
+/// that it can present weak certificates too.
 fn is_served(dir: &Path, port: u16, options: &str) -> Result<bool> {
     let client = "timeout 60 openssl s_client -quiet -cipher DEFAULT:@SECLEVEL=0";
     let output =
@@ -115,7 +116,8 @@ fn chains_get_the_verdict_that_zookeeper_gives() -> Result<()> {
     causes_are_named(dir)
 }
 
-/// The server logs only one refusal per second, so this gets the causes from the `tls` library.
+/// Gets the cause of each refusal from the `tls` library, because the server logs only one refusal
+/// per second.
 fn causes_are_named(dir: &Path) -> Result<()> {
     let store = |name| Some(tls::Store::at(dir.join(name)));
     let (key_store, trust_store) = (store("server.pem"), store("trust.pem"));
@@ -139,7 +141,8 @@ fn causes_are_named(dir: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Key store names, each with the command that creates it from the `NAME-0.*` files of a chain.
+/// The names of the key stores. Each comes with the command that creates the store from a chain's
+/// `NAME-0.*` files.
 const KEY_STORES: [(&str, &str); 14] = [
     ("p521.pem", "cat p521-0.key p521.chain > p521.pem"),
     (

@@ -1,7 +1,8 @@
 //! A CA whose certificates name an OCSP responder on loopback.
 //!
-//! `openssl ocsp` creates the responses. It does not listen itself, because it would bind all
-//! addresses of the machine. A test thread accepts the requests and passes them to it.
+//! `openssl ocsp` creates the responses. It is not run as a server, because it would listen on all
+//! addresses of the machine. Instead, a test thread accepts the requests and passes them to
+//! `openssl ocsp`.
 
 use anyhow::{Context, Result, ensure};
 use e2e::servers::repository;
@@ -48,8 +49,8 @@ impl Responder {
         self.asked.load(Ordering::Relaxed)
     }
 
-    /// A key store whose certificate has this serial number and an OCSP URL with this path on the
-    /// responder.
+    /// Creates a key store whose certificate has this serial number. The certificate's OCSP URL
+    /// points to `path` on this responder.
     pub(crate) fn sign(&self, number: u32, path: &str) -> Result<PathBuf> {
         self.sign_for(number, &format!("http://{}{path}", self.address))
     }

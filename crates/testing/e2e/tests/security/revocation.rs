@@ -37,7 +37,8 @@ fn ask(server: &Path, client: &Path) -> Result<(String, String)> {
     let arguments = ["s_client", "-quiet", "-connect", &address, "-cert", &client, "-key", &client];
     // The client may fail, which some of the tests expect.
     let answer = openssl(&arguments, b"srvr").unwrap_or_default();
-    // A separate thread writes the log, so a refusal may reach the client first.
+    // The server writes its log on a separate thread, so the client may see a refusal before it is
+    // logged.
     let deadline = Instant::now() + Duration::from_secs(20);
     while answer.is_empty() && !server.log_tail().contains(REFUSED) && Instant::now() < deadline {
         thread::sleep(Duration::from_millis(20));

@@ -10,14 +10,14 @@ use registry::view::MEMBER_CHECK;
 use sim_kit::Violation;
 use std::time::Duration;
 
-/// The providers on all hosts, and the clients that register external services.
+/// The service providers on all hosts, and the clients that register external services.
 #[derive(Debug)]
 pub(super) struct Clients {
     /// The true health of each host's services.
     pub(super) health: Vec<Status>,
     /// For each host, the last acknowledged report of its TTL check.
     pub(super) reported: Vec<Option<(Time, Status)>>,
-    /// The external nodes, which are named after their positions.
+    /// The external nodes. Each is named after its index in this list.
     external: Vec<External>,
     pub(super) guarded: u64,
 }
@@ -25,9 +25,11 @@ pub(super) struct Clients {
 #[derive(Clone, Copy, Debug)]
 struct External {
     is_registered: bool,
-    /// Whether the first host has seen the last write. Before that, a wiped disk may lose it.
+    /// Whether the first host has seen the last write to this node. Until it has, wiping a disk may
+    /// lose the write.
     is_safe: bool,
-    /// Whether the first host has had the record. Only then does its absence prove a removal.
+    /// Whether the first host has ever had this node's record. Only then does a missing record
+    /// prove that the node was removed.
     was_known: bool,
 }
 
@@ -57,7 +59,8 @@ impl Clients {
         self.external.len() as u64
     }
 
-    /// Lets a host's providers report, and register again if their agent has lost them.
+    /// Makes a host's service providers report their health. They register again if their agent has
+    /// lost their registration.
     pub(super) fn provide(&mut self, swarm: &mut Agents, at: usize, saves_all: bool) {
         let status = self.health[at];
         let verb = if status == Status::Passing { "pass" } else { "fail" };
@@ -143,7 +146,7 @@ impl Clients {
         Ok(())
     }
 
-    /// The first difference between an agent's registry and the truth.
+    /// The first difference between an agent's registry and the true state of the hosts.
     pub(super) fn difference(&self, swarm: &mut Agents) -> Option<String> {
         let running: Vec<usize> = swarm.running().collect();
         let truth: Vec<_> = running

@@ -1,4 +1,4 @@
-//! The process of an agent: performs the commands of its state machine that do not concern gossip.
+//! The process of an agent. It performs the agent's commands, except those that concern gossip.
 
 use crate::gossip::Swarm;
 use crate::gossip::host::{Gossiper, address};
@@ -19,9 +19,9 @@ use trace::view::{Fields, list};
 pub struct AgentProcess {
     core: AgentCore,
     pub(super) keeper: SessionKeeper,
-    /// The host's clock at the start, when the agent's own clock was zero.
+    /// The time on the host's clock when the agent started. The agent's own clock counts from here.
     origin: Time,
-    /// Commands for the network, from calls that were not gossip inputs.
+    /// Gossip commands that wait to be sent. They result from calls other than gossip inputs.
     pending: Vec<swim::Output>,
     /// The checks that are running.
     runs: Vec<RunId>,
@@ -161,13 +161,14 @@ impl AgentProcess {
         self.core.with_registry(now, &mut Vec::new(), |registry, _| query(registry))
     }
 
-    /// The keeper's requests that are due.
+    /// The requests to the ensemble that the agent's session keeper must send now.
     pub(super) fn due(&mut self, now: Time) -> Vec<agent_core::Step> {
         self.core.with_registry(now, &mut Vec::new(), |registry, _| self.keeper.due(now, registry))
     }
 }
 
-/// Runs a closure on an agent, with that agent's time. `None` if the agent is down or paused.
+/// Runs a closure on an agent, passing the time on the agent's clock. Returns `None` if the agent
+/// is down or paused.
 pub(super) fn act<T>(
     swarm: &mut Swarm<AgentProcess>,
     at: usize,
@@ -204,8 +205,9 @@ pub fn ask(
     })
 }
 
-/// Writes a note on the service [`NOTED`] at an agent, which replaces the notes that this agent knows.
-/// `None` if the agent is down or paused, or refuses the note.
+/// Writes a note about the service [`NOTED`] at an agent. The new note replaces all notes that this
+/// agent has seen for the service. Returns `None` if the agent is down or paused, or refuses the
+/// note.
 pub fn annotate(swarm: &mut Swarm<AgentProcess>, at: usize, note: Note) -> Option<()> {
     let subject = Subject::Service(NOTED.to_owned());
     act(swarm, at, |agent, now, out| {
@@ -216,7 +218,7 @@ pub fn annotate(swarm: &mut Swarm<AgentProcess>, at: usize, note: Note) -> Optio
     })?
 }
 
-/// The service whose notes an observer of the trace sees.
+/// The service whose notes are shown to an observer of the trace.
 pub const NOTED: &str = "shop";
 /// The service in every agent's configuration file.
 const WEB: &str = r#"{"Name":"web","Check":{"CheckID":"alive","TTL":"15s"}}"#;

@@ -1,4 +1,5 @@
-//! One seeded run: faults, convergence, and then a duplicate name and a prune.
+//! One seeded run. Faults are injected, and the agents must converge. Then an agent starts under a
+//! duplicate name, and a failed agent is pruned.
 
 use super::clients::{Clients, query};
 use super::process::{AgentProcess, ask};
@@ -26,7 +27,7 @@ pub struct Reached {
     pub faults: u64,
     /// The number of restarts from disk.
     pub restarts: u64,
-    /// How often a client found the guard active.
+    /// How often a client found the mass-failure guard active.
     pub guarded: u64,
     /// The number of external services.
     pub external: u64,
@@ -54,7 +55,7 @@ impl fmt::Display for Reached {
 #[must_use]
 pub fn simulate(mut input: sim_kit::Run) -> Report {
     let mut rng = Rng::new(input.seed);
-    // The last host is a twin, which has the name of the third.
+    // The last host is the twin: it has the same name as the third host.
     let agents = rng.between(4, 7) as usize;
     let names = (0..agents).chain([ORIGINAL]).map(|number| format!("a{number}"));
     let mut swarm = Swarm::new(Config::lan("dc1"), names, rng.next_u64());
@@ -141,7 +142,8 @@ impl Run {
 
     fn tick(&mut self) -> Checked {
         let Run { rng, swarm, clients, ensemble, .. } = self;
-        // The keepers act first, so that they see the status that a restart has restored.
+        // The session keepers act first, so that they see the check status that a restart has
+        // restored.
         ensemble.tick(swarm, &clients.reported)?;
         for host in 0..swarm.hosts.len() {
             clients.provide(swarm, host, rng.one_in(10));
@@ -185,7 +187,8 @@ impl Run {
                 self.clients.health = (0..=twin).map(status).collect();
             }
             Fault::DuplicateName => {
-                // If the twin takes the name over, it lacks the checks that the sessions depend on.
+                // The twin lacks the checks that the sessions depend on, so those sessions may end
+                // if the twin takes the name over.
                 self.starts.push((now, twin));
                 self.ensemble.excuse(&self.swarm.hosts[twin].name);
             }
@@ -249,7 +252,7 @@ impl Run {
         Ok(())
     }
 
-    /// Prunes a failed agent while another agent is down.
+    /// Prunes a failed agent at a time when one of the other agents is down.
     fn prune(&mut self) -> Checked {
         let (absent, pruned) = (1, 3);
         [absent, pruned].into_iter().for_each(|host| self.swarm.stop(host, Power::Off));
@@ -268,10 +271,10 @@ impl Run {
     }
 }
 
-/// The host whose name the twin has.
+/// The index of the host whose name is duplicated by the last host (the twin).
 const ORIGINAL: usize = 2;
 const SECOND: Duration = Duration::from_secs(1);
-/// The longest fault. It exceeds the TTL of checks and the grace period of sessions.
+/// The maximum duration of a fault. It exceeds the TTL of checks and the grace period of sessions.
 const LASTS_MAX: Duration = Duration::from_secs(35);
 const NETWORK_FAULTS: [Fault; 3] = [Fault::Isolate, Fault::Halves, Fault::OneLink];
 const FAULTS: [Fault; 11] = [

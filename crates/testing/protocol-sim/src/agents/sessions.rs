@@ -1,4 +1,5 @@
-//! A model of the ensemble with Consul's sessions, and the check of why each session ends.
+//! A model of the ensemble that stores Consul-style sessions. It also checks that each session ends
+//! for a valid reason.
 
 use super::clients::query;
 use super::process::{AgentProcess, act};
@@ -17,7 +18,7 @@ pub(super) struct Ensemble {
     sessions: SortedMap<String, Stored>,
     /// When each agent was last connected, by name.
     seen: SortedMap<String, Time>,
-    /// The agents whose sessions may end for the lack of a check.
+    /// The agents whose sessions are allowed to end because a check is missing.
     excused: SortedSet<String>,
     pub(super) created: u64,
     pub(super) ended: u64,
@@ -30,7 +31,7 @@ struct Stored {
     renewed: Time,
     /// Whether its client keeps renewing it.
     is_wanted: bool,
-    /// Whether something has happened for which Consul would end it, apart from its TTL.
+    /// Whether Consul would have a reason to end the session, other than its TTL.
     is_doomed: bool,
 }
 
@@ -67,8 +68,8 @@ impl Ensemble {
         self.excused.insert(agent.to_owned());
     }
 
-    /// Lets clients renew, and lets each agent perform the requests of its keeper. `reported` has
-    /// each host's last report to its TTL check.
+    /// Lets clients renew their sessions, and lets each agent perform the requests of its session
+    /// keeper. `reported` has each host's last report to its TTL check.
     pub(super) fn tick(
         &mut self,
         swarm: &mut Agents,
@@ -133,7 +134,7 @@ impl Ensemble {
         Ok(id)
     }
 
-    /// A session that must have ended long ago.
+    /// Describes a session that should have ended long ago, if there is one.
     pub(super) fn overdue(&self, now: Time) -> Option<String> {
         let is_absent =
             |agent| self.seen.get(agent).is_none_or(|seen| now.since(*seen) > GRACE * 2);

@@ -78,7 +78,7 @@ fn act(fleet: &mut AppCluster, rng: &mut Rng, reached: &mut Reached, run: &mut R
 
 /// Longer than any pause, session or timeout.
 const CALM: Duration = Duration::from_secs(10);
-/// The number of sweeps at the end of a run. The first may race with requests that are still in
-/// flight, and each later sweep deletes the records of the transactions that the previous one
+/// The number of sweeps at the end of a run. The first sweep may race with requests that are still
+/// in flight. Each later sweep deletes the records of the transactions that the previous sweep
 /// finished.
 const SWEEPS: usize = 3;

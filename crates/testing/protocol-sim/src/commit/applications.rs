@@ -184,7 +184,7 @@ impl AppCluster {
             self.plan(PATIENCE, Event::Heard { by, life, id, fact });
         }
         if self.rng.one_in(2) {
-            // Deliver the request, but address the response to no process.
+            // Deliver the request, but discard its response.
             let late = self.rng.below(3) as u32 * PATIENCE;
             self.plan(takes + late, without_response(request));
         }
@@ -408,8 +408,8 @@ impl AppCluster {
         }
     }
 
-    /// Checks, after a long enough time without faults, that nothing is left unfinished and that
-    /// the total balance is unchanged.
+    /// Checks that nothing is left unfinished and that the total balance is unchanged. Call this
+    /// only after a long enough time without faults.
     pub(crate) fn leftovers(&self) -> Option<Violation> {
         let prepared: usize = self.databases.iter().map(|database| database.branches.len()).sum();
         let records = self.ledger.view.records.len();

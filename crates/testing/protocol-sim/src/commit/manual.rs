@@ -1,4 +1,5 @@
-//! A transaction as a [`Simulation`], which a caller steps and injects faults into.
+//! Exposes a transaction as a [`Simulation`], so that a caller can run it step by step and inject
+//! faults.
 
 use crate::commit::world::{COORDINATOR, Event, Role, World, name};
 use atomic_commit::{Input, Stage};

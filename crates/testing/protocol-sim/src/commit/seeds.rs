@@ -32,8 +32,8 @@ pub struct Reached {
 }
 
 /// Runs a transaction with faults. Three-phase commit is correct only if no slow or unreachable
-/// process is mistaken for a dead one, so it runs without partitions and message loss unless
-/// `is_unfair` is set.
+/// process is mistaken for a dead one. It therefore runs without partitions and message loss,
+/// unless `is_unfair` is set.
 #[must_use]
 pub fn run_seed(protocol: Protocol, is_unfair: bool, mut run: Run) -> Report {
     let mut rng = Rng::new(run.seed);

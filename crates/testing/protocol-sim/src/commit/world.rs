@@ -453,5 +453,5 @@ pub(super) const fn shown(outcome: Outcome) -> &'static str {
     }
 }
 
-/// Longer than a request, an fsync and the response take together.
+/// A timeout that is longer than the combined latency of a request, an fsync and the response.
 const PATIENCE: Duration = Duration::from_millis(50);

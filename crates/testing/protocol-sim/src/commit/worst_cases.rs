@@ -1,4 +1,4 @@
-//! The worst-case scenarios in which the protocols differ, and their traces.
+//! The worst-case scenarios in which the commit protocols behave differently, and their traces.
 
 use crate::commit::world::{COORDINATOR, World, name};
 use atomic_commit::{Input, Outcome, Protocol, Stage};
@@ -38,8 +38,9 @@ fn crash_coordinator(world: &mut World) {
     world.run(LATER);
 }
 
-/// Partitions the most advanced participant, together with a minority of the ensemble, from the
-/// others. The coordinator crashes, so no participant can ask it.
+/// Partitions the network. One side has the participant that is furthest along in the protocol, and
+/// a minority of the ensemble. The coordinator crashes, so no participant can ask it for the
+/// outcome.
 fn partition_network(world: &mut World) {
     let all = world.participants().to_vec();
     let knows = |world: &World, id: NodeId| {

@@ -23,8 +23,9 @@ pub fn simulate<S: Subject>(run: Run) -> Report {
     World::new(subject, options, rng, run).run()
 }
 
-/// [`simulate`] for a built-in engine. Because this function is not generic, the subjects are
-/// compiled in this crate, and its tests and other crates reuse them.
+/// Returns [`simulate`] for a built-in engine. This function is not generic, so the engines'
+/// simulators are compiled only once, in this crate. This crate's tests and other crates reuse the
+/// compiled code.
 #[must_use]
 #[inline(never)]
 pub fn simulator(engine: EngineKind) -> fn(Run) -> Report {
@@ -43,8 +44,8 @@ pub fn run_drawn<S: Subject>(seed: u64, make: impl Fn(&Setup, &mut Rng) -> S) ->
     World::new(subject, options, rng, Run::new(seed)).run()
 }
 
-/// Runs a seed after `plan` has changed its parameters. `plan` also receives the subject's timeout,
-/// [`Subject::patience`].
+/// Runs a seed, but first lets `plan` change the drawn parameters. `plan` also receives the
+/// subject's timeout, [`Subject::patience`].
 #[must_use]
 pub fn run_planned<S: Subject>(seed: u64, plan: impl Fn(&mut Options, Duration)) -> Report {
     let (subject, mut options, rng) = draw(seed, S::draw);
@@ -84,8 +85,8 @@ fn draw_any(
     if subject.stores_identity() {
         options.add_operators(&mut rng, subject.patience(), &IDENTITY_FAULTS);
     } else if properties.lost_voters {
-        // ZAB members can detect a member of another ensemble, but not that their own disk is an
-        // old copy. So only the first of these faults is injected.
+        // ZAB members can detect a member of another ensemble, but cannot detect that their own
+        // disk is an old copy. So inject the fault `ReusedAddress`, but not `OldCopy`.
         options.add_operators(
             &mut rng.clone().fork(),
             subject.patience(),

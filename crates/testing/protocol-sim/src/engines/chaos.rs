@@ -1,4 +1,4 @@
-//! Injects faults into the members and the network, and ends them.
+//! Injects faults into the members and the network, and ends those faults.
 
 use crate::engines::events::{Event, World};
 use crate::engines::heal::Phase;
@@ -89,9 +89,9 @@ impl World {
         self.inject(Fault::Isolate, old_primary, failover, rng).map(drop)
     }
 
-    /// Wipes a member's disk, so that it forgets the failover. Then partitions that member and the
-    /// old primary together from all others. If the wiped member's vote counted, these two might
-    /// form a quorum.
+    /// Wipes a member's disk, so that it forgets the failover. Then cuts that member and the old
+    /// primary off from all other members. If the wiped member's vote counted, these two might form
+    /// a quorum.
     fn wipe_beside(&mut self, member: usize, old_primary: usize, rng: &mut Rng) -> Step {
         let is_inside = |other: usize| other == member || other == old_primary;
         let crosses = |(from, to): &(usize, usize)| is_inside(*from) != is_inside(*to);

@@ -1,5 +1,5 @@
-//! Checks what a member claims, in its frames and in its engine's state, against its disk and the
-//! other members.
+//! Checks the claims that a member makes in its frames and in its engine's state. They must agree
+//! with the member's disk and with the other members.
 
 use crate::engines::host::{Host, StepContext};
 use crate::engines::judge::{Step, violated};
@@ -74,8 +74,8 @@ impl Host {
         }
     }
 
-    /// Checks a member's claim to have installed a period: its disk must hold the period and the
-    /// period's initial history.
+    /// Checks a member's claim to have installed a period (an epoch or term). Its disk must hold
+    /// the period's number and the period's initial history.
     fn check_installed(&mut self, id: LinkId, period: i64, scene: &StepContext<'_>) -> Step {
         if let Some(link) = self.links.get_mut(&id) {
             // Check only the first claim on each link: the member repeats the message when the

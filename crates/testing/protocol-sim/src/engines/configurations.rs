@@ -8,7 +8,8 @@ use crate::engines::quorums::Quorums;
 use base::NodeId;
 
 impl Checker {
-    /// Whether a member's vote counts in the configurations in which it is a voter.
+    /// Whether a member is able to vote. This does not check whether any configuration lists the
+    /// member as a voter.
     pub(crate) fn has_vote(&self, index: usize) -> bool {
         !self.lost[index] && !self.waiting[index]
     }
@@ -20,7 +21,8 @@ impl Checker {
 
     /// Whether a member with this history can decide without any other.
     pub(crate) fn decides_alone(&self, index: usize, chain: Chain) -> bool {
-        // The member may not know that the last change is decided.
+        // Check the previous configuration too, because the member may not know that the last
+        // change is decided.
         let last = self.configuration(chain);
         let is_alone = |member: usize| member == index;
         [&last.quorums, &self.changes[&last.before].quorums]
@@ -123,8 +125,8 @@ impl Checker {
     }
 
     /// Whether these members, excluding any that lost their vote, can elect a leader. They must be
-    /// a quorum of the current configuration, of the previous one, and of every one that may still
-    /// be decided.
+    /// a quorum of the current configuration, of the previous one, and of every configuration that
+    /// may still be decided.
     pub(crate) fn can_elect(&self, is_in: impl Fn(usize) -> bool) -> bool {
         let votes = |member: usize| self.has_vote(member) && is_in(member);
         let in_force = self.configuration(self.frontier());
@@ -138,7 +140,7 @@ impl Checker {
             .all(|change| can(&change.quorums) && can(&self.changes[&change.before].quorums))
     }
 
-    /// For an engine with its own log, records the history that ends with this slot. All members
+    /// Records the history that ends with this slot, for an engine with its own log. All members
     /// must have the same history for the slot.
     pub(crate) fn slot(&mut self, by: NodeId, slot: (u64, u64), chain: Chain) -> Step {
         let known = *self.slots.entry(slot).or_insert(chain);

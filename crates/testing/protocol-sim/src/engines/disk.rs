@@ -22,7 +22,7 @@ pub(crate) struct Logged {
     pub(crate) chain: Chain,
 }
 
-/// The content of a journal after all its records were applied, and the snapshots.
+/// The contents of a disk: the result of applying all journal records, and the snapshots.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Image {
     /// The entries of the log, without gaps.
@@ -31,14 +31,14 @@ pub(crate) struct Image {
     pub(crate) purged: (Zxid, Chain),
     pub(crate) registers: SortedMap<&'static str, i64>,
     pub(crate) texts: SortedMap<&'static str, String>,
-    /// For an engine with its own log, the slots after the first `Base` (a starting point of that
-    /// log).
+    /// For an engine with its own log: the slots that follow the first `Base`. A base is a point at
+    /// which that log can start.
     pub(crate) slots: VecDeque<Slot>,
     /// The starting points of the engine's own log: the one in effect, and later ones whose
     /// snapshots have not arrived yet.
     pub(crate) bases: Vec<Base>,
-    /// The votes, for an engine that votes on each slot separately. `entries` is then the history
-    /// that results from the votes.
+    /// The member's votes, if the engine votes on each slot separately. In that case `entries` is
+    /// derived from the votes.
     pub(crate) votes: Option<Votes>,
     /// The snapshots, by the zxids in their names. A snapshot may hold a few later entries.
     pub(crate) snapshots: Vec<(Zxid, State)>,
@@ -125,8 +125,8 @@ impl Image {
         let begins = self.bases.iter().filter(|base| base.at == at).max_by_key(|base| base.index);
         let is_held = begins.is_some_and(|base| {
             let is_it = |slot: &Slot| (slot.index, slot.period) == (base.index, base.period);
-            // If that base was already in effect with the old snapshot, its slot has been purged,
-            // but still counts as held.
+            // The new base may be the one that was already in effect with the old snapshot. In that
+            // case the base's slot has been purged, but the log still counts as holding it.
             self.in_force() == Some(base) || self.slots.iter().any(is_it)
         });
         // The slots after the new base are kept only if the log holds the base's slot.
@@ -145,8 +145,8 @@ impl Image {
         self.bases.iter().filter(|base| base.at <= reached).max_by_key(|base| base.index)
     }
 
-    /// Puts into effect the last base that the newest snapshot covers, and drops the slots up to
-    /// that base.
+    /// Moves the start of the log to the last base that the newest snapshot covers, and drops the
+    /// slots up to that base.
     fn rebase(&mut self) {
         let Some(index) = self.in_force().map(|base| base.index) else { return };
         self.bases.retain(|base| base.index >= index);
@@ -200,8 +200,8 @@ pub struct Durable {
     pub texts: SortedMap<&'static str, String>,
     /// The slots, for an engine with its own log.
     pub slots: Vec<Slot>,
-    /// The possible starting points of the engine's own log. The last one that the recovered state
-    /// covers is in effect.
+    /// The possible starting points of the engine's own log. The log starts at the last of these
+    /// that the recovered state covers.
     pub bases: Vec<Base>,
     /// The newest snapshot.
     pub snapshot: Option<(Zxid, State)>,
@@ -214,7 +214,8 @@ pub struct Durable {
 }
 
 impl Durable {
-    /// The journal as a server passes it to an engine whose state is at `applied`.
+    /// The journal in the form in which a server passes it to an engine. `applied` is the last
+    /// entry in the server's state.
     #[must_use]
     pub fn journal(&self, applied: Zxid) -> Log {
         let InForce { base, slots, .. } = in_force(self.bases.clone(), self.slots.clone(), applied);
@@ -275,8 +276,8 @@ impl Disk {
         true
     }
 
-    /// Completes the sync. Returns the last durable record or, on failure, the first record that is
-    /// not durable.
+    /// Completes the sync. Returns the last durable record. If the sync fails, returns the first
+    /// record that is not durable as the error.
     pub(crate) fn end_sync(&mut self) -> Result<Lsn, Lsn> {
         let upto = self.syncing.take().expect("a sync is in progress");
         if self.fails_next {
@@ -289,7 +290,7 @@ impl Disk {
         Ok(upto)
     }
 
-    /// Discards the records that are not durable, except the first `kept`.
+    /// Discards the records that are not durable, except for the first `kept` of them.
     pub(crate) fn crash(&mut self, kept: usize) {
         for record in self.writes.crash(kept) {
             self.durable.apply(&record);
@@ -313,8 +314,8 @@ impl Disk {
         Durable { lost: self.lost, ..self.durable.durable() }
     }
 
-    /// Stores a snapshot of the member's own state. Keeps the newest `kept` snapshots, and purges
-    /// the log before the oldest of them.
+    /// Stores a snapshot of the member's own state. Keeps only the newest snapshots (`kept` of
+    /// them), and purges the log up to the oldest one that remains.
     pub(crate) fn checkpoint(
         &mut self,
         state: State,
@@ -325,8 +326,8 @@ impl Disk {
             image.snapshots.retain(|(at, _)| *at < state.last);
             image.snapshots.push((state.last, state));
             let surplus = image.snapshots.len().saturating_sub(kept);
-            // The log can never be truncated to a point before the oldest snapshot. So purge only
-            // if that snapshot holds nothing but decided entries.
+            // After a purge, the log can no longer be truncated to a point before the oldest
+            // snapshot. So purge only if that snapshot holds nothing but decided entries.
             let Some((oldest, held)) = image.snapshots.get(surplus).copied() else { continue };
             if surplus == 0 || held.last != oldest || !decided(held.chain) {
                 continue;

@@ -125,8 +125,8 @@ impl World {
         let deferred = std::mem::take(&mut member.deferred);
         self.net.abandon_all(self.now, index, &mut self.rng);
         self.plan_net();
-        // Bytes that had arrived for the paused process are lost with it. Their deferred `Flow`
-        // events are still rescheduled.
+        // Bytes that arrived while the process was paused are lost in the crash. The deferred
+        // `Flow` events for those bytes are rescheduled anyway.
         for event in deferred {
             if let Event::Net(net::Event::Flow { .. }) = event {
                 self.schedule(Duration::ZERO, event);
@@ -140,9 +140,9 @@ impl World {
         Ok(())
     }
 
-    /// Resumes a paused member. The simulator sends it a read before the events that it missed. At
-    /// that point the member does not know that time has passed, and may believe that it is still
-    /// the leader.
+    /// Resumes a paused member, and sends it a read request before the events that it missed. The
+    /// member does not yet know that time has passed, so it may believe that it is still the
+    /// leader.
     pub(crate) fn resume(&mut self, index: usize) -> Step {
         let member = &mut self.members[index];
         if member.frozen || !std::mem::take(&mut member.paused) {

@@ -58,7 +58,7 @@ pub(crate) struct SimMember {
     pub(crate) store_fails: bool,
     /// Crashes the member at the start (`true`) or the end (`false`) of its next sync.
     pub(crate) sync_trap: Option<bool>,
-    /// How many of the next starts end in a crash.
+    /// How many of the member's next starts will end in a crash.
     pub(crate) crash_loop: u32,
 }
 
@@ -86,8 +86,8 @@ pub(crate) struct World {
     pub(crate) counts: Counts,
     hash: u64,
     pub(crate) run: Run,
-    /// Whether a caller steps the simulation. A crashed member then stays down until the caller
-    /// starts it.
+    /// Whether a caller drives the simulation step by step. A crashed member then stays down until
+    /// the caller starts it.
     pub(crate) is_manual: bool,
 }
 
@@ -154,8 +154,8 @@ impl World {
         self.judge.shown(NodeId(0), chain).expect("all members have the first entry");
     }
 
-    /// Schedules the starts of the members and, unless a caller steps the simulation, the load and
-    /// the faults.
+    /// Schedules the starts of the members. Also schedules the load and the faults, unless a caller
+    /// drives the simulation step by step.
     pub(crate) fn begin(&mut self) {
         self.found();
         for member in 0..self.members.len() {
@@ -211,9 +211,9 @@ impl World {
         self.run.report(self.now, self.hash, ending.err(), self.counts)
     }
 
-    /// Whether the run has exceeded its step budget. Members without a quorum may resend their
-    /// votes at the configured rate for the whole run, which is not a livelock, so the budget
-    /// allows for it.
+    /// Whether the run has exceeded its step budget. The budget has an allowance for the votes that
+    /// members without a quorum resend at the configured rate. Such members may resend votes for
+    /// the whole run, which is not a livelock.
     fn has_run_too_long(&self) -> bool {
         let repeated = self.subject.repeats_votes_every().map_or(0, |interval| {
             let rounds = self.now.0 / interval.as_nanos() as u64;
@@ -462,7 +462,8 @@ impl SimMember {
 
 /// A run with more events than this is reported as not terminating.
 const STEPS_MAX: u64 = 1_000_000;
-/// The step budget of one vote, which may need a new connection and arrive in fragments.
+/// The number of steps allowed for each resent vote. A vote may need a new connection, and may
+/// arrive in fragments.
 const STEPS_PER_VOTE: u64 = 4;
 /// How often a member's timer may expire without time advancing. An engine that does not move its
 /// deadline would spin forever.

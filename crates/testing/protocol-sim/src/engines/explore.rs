@@ -1,18 +1,19 @@
 //! A bounded model checker: tries every schedule of a small ensemble.
 //!
-//! From one initial state it tries all orders in which frames arrive, connections are established,
-//! syncs complete, timers expire, members crash and restart, and entries are proposed. It does not
-//! expand a state that it has already visited. The checker verifies every step. In a state where no
-//! step is possible, the ensemble must have converged.
+//! Starting from one initial state, the explorer tries all orders of these events: a frame arrives,
+//! a connection is established, a sync completes, a timer expires, a member crashes or restarts,
+//! and an entry is proposed. It does not expand a state that it has already visited. The checker
+//! verifies every step. In a state where no step is possible, the ensemble must have converged.
 //!
 //! Some schedules are left out. Frames arrive whole and one at a time. A connection is established
 //! at both ends in one step. Time advances only when nothing else can happen, or for a timeout that
-//! the bounds allow. A connection to a closed port is refused only at those points too.
+//! the bounds allow. A connection to a closed port is refused only when time may advance.
 //!
-//! The state space is large because the members' states combine freely. With Paxos, two proposals
-//! and a crash, each member has at most a few thousand states, and most combinations occur after
-//! the last fault. Sleep sets, which try only one order of two independent steps, save a sixth of
-//! the steps in that case but do not reduce the number of states.
+//! The state space is large because nearly every combination of the members' states is reachable.
+//! For example, take Paxos with two proposals and a crash. Each member has at most a few thousand
+//! states, and most combinations occur after the last fault. Sleep sets (a technique that tries
+//! only one order of two independent steps) save a sixth of the steps in this example, but do not
+//! reduce the number of states.
 //!
 //! Source: depth-first search with stored states (Holzmann, "The model checker SPIN", 1997).
 
@@ -44,8 +45,8 @@ pub struct Bounds {
     pub cold: bool,
     /// How many entries are proposed.
     pub proposals: u32,
-    /// The number of crashes, each at any moment. A crashed member restarts when nothing else can
-    /// happen.
+    /// The number of crashes. Each may happen at any moment. A crashed member restarts when nothing
+    /// else can happen.
     pub crashes: u32,
     /// The number of starts or restarts that may happen at any moment, without waiting until
     /// nothing else can happen.
@@ -75,8 +76,8 @@ impl Bounds {
         Bounds { crashes: 0, timeouts: 1, ..Bounds::SMALLEST },
         Bounds { cold: true, proposals: 0, crashes: 0, ..Bounds::SMALLEST },
     ];
-    /// The explorations that `cargo xtask ci` runs for Raft. A cold start of three members has too
-    /// many states, because each dials both others.
+    /// The explorations that `cargo xtask ci` runs for Raft. A cold start of three members is left
+    /// out: it has too many states, because each member dials the other two.
     pub const GATE_RAFT: [Bounds; 4] = [
         Bounds::SMALLEST,
         Bounds { proposals: 2, crashes: 0, breaks: 1, ..Bounds::SMALLEST },
@@ -147,8 +148,8 @@ impl fmt::Display for Explored {
     }
 }
 
-/// The function that tries all schedules of an engine within given bounds; `None` for an engine
-/// whose state cannot be hashed.
+/// Returns the function that tries all schedules of this engine within given bounds. Returns `None`
+/// if the engine's state cannot be hashed.
 #[must_use]
 #[inline(never)]
 pub fn explorer(engine: EngineKind) -> Option<fn(&Bounds) -> Explored> {

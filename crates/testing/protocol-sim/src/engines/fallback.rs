@@ -1,8 +1,9 @@
-//! Tracks the fallback, during which a majority decides entries although a different write quorum
-//! size is configured.
+//! Tracks the fallback: a time during which a majority decides entries, although a different write
+//! quorum size is configured.
 //!
-//! Paxos falls back to majorities for a reconfiguration whose new voters may not be able to vote
-//! yet (`docs/protocols/paxos.md`). At any other time the checker requires the write quorum.
+//! Paxos falls back to majority quorums during a reconfiguration if the new voters may not be able
+//! to vote yet (`docs/protocols/paxos.md`). At any other time the checker requires the configured
+//! write quorum.
 
 use base::Zxid;
 

@@ -1,5 +1,6 @@
-//! Checks liveness. In the final phase of a run, the faults end for a core of members that can form
-//! a quorum. The other members are not repaired, and the core must make progress.
+//! Checks liveness. In the final phase of a run, the faults end for a set of members that can form
+//! a quorum. This set is called the core, and must make progress. The other members are not
+//! repaired.
 
 use crate::engines::events::{Event, World};
 use crate::engines::judge::{Step, violated};
@@ -21,9 +22,10 @@ pub(crate) enum Phase {
 
 /// The core's progress through the entries that were decided before the faults ended.
 ///
-/// A member that no quorum needs can lag by any number of entries, and needs proportional time to
-/// catch up. So the time limit restarts whenever the slowest member applies more of this backlog.
-/// Later entries do not count, which keeps the limit finite.
+/// These entries are the backlog. A member that is not needed for any quorum can lag by any number
+/// of entries, and the further it lags, the longer it takes to catch up. So the time limit restarts
+/// whenever the slowest member applies more of the backlog. Entries decided later do not restart
+/// the limit, so the total wait is finite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Progress {
     /// The last entry of the backlog.
@@ -198,8 +200,8 @@ impl World {
         Ok(())
     }
 
-    /// Whether one of these members is an electable voter with a higher priority than their
-    /// primary. Such a voter must take over, and the core has not converged until it has.
+    /// Whether one of these members is an electable voter whose priority is higher than the
+    /// primary's. The core has not converged until such a voter has taken over.
     pub(crate) fn awaits_hand_over(&self, members: &[usize]) -> bool {
         let hosts = || members.iter().map(|member| &self.members[*member].host);
         let primary = hosts().find(|host| matches!(host.view, Some(View::Primary { .. })));
@@ -264,9 +266,10 @@ impl World {
 
     fn check_quiet(&mut self, until: Time, roles: u64, frames: u64, core: Vec<usize>) -> Step {
         assert!(self.now >= until, "the quiet phase is checked after it ends");
-        // A member remembers its stalls for some seconds, so it may withdraw from the ensemble now
-        // because of stalls during the fault phase. This is allowed once: the ensemble must
-        // converge again, and must then stay quiet.
+        // A member that has stalled may withdraw from the ensemble, and it remembers its stalls for
+        // some seconds. Stalls during the fault phase can therefore cause a withdrawal as late as
+        // the quiet phase. This is allowed once: the ensemble must converge again, and must then
+        // stay quiet.
         let was_slow =
             [Fault::SlowDisk, Fault::Pause].iter().any(|it| self.counts.faults.contains_key(it));
         if self.take_withdrawals()

@@ -27,7 +27,8 @@ pub struct State {
     pub count: u64,
     /// The history of all entries.
     pub chain: Chain,
-    /// The last entry that the service has proposed. Entries of the engine itself do not count.
+    /// The last entry that the service has proposed. Entries that the engine creates for itself do
+    /// not count.
     pub work: Zxid,
 }
 

@@ -1,9 +1,10 @@
-//! A member's host: performs the engine's outputs, and holds back those that wait for the disk.
+//! A member's host. It performs the engine's outputs, and holds back those that must wait for the
+//! disk.
 //!
-//! It gives the guarantees of a real host. Frames keep their order on a link, and the service
-//! receives its outputs in one order. No output is released before its gate opens, that is, before
-//! the records that it depends on are durable. When a frame is sent, the checker compares its
-//! claims with the disk. Network and disk work is returned as effects.
+//! The host gives the same guarantees as a real one. Frames keep their order on a link, and all
+//! outputs for the service form one ordered stream. An output is released only after the records
+//! that it depends on are durable; its gate is then said to be open. When a frame is sent, the
+//! checker compares the frame's claims with the disk. Network and disk work is returned as effects.
 
 use crate::engines::disk::{Disk, Durable};
 use crate::engines::history::State;
@@ -178,7 +179,7 @@ impl Host {
         self.settle(now, scene)
     }
 
-    /// Ends the process. Records that were not durable are lost, except the first `kept`.
+    /// Ends the process. Unsynced records are lost, except for the first `kept` of them.
     pub(crate) fn crash(&mut self, kept: usize) {
         self.disk.crash(kept);
         self.engine = None;
@@ -252,8 +253,8 @@ impl Host {
                 return self.hold(link, Held::Frame { bytes: frame, after }, scene);
             }
             Output::SendSnapshot { link } => {
-                // Before the state is sent, apply every delivered entry whose gate is open, so that
-                // the state contains it.
+                // Before the state is sent, apply every delivered entry that no longer waits for
+                // the disk, so that the state includes those entries.
                 self.serve(scene)?;
                 return self.hold(link, Held::State, scene);
             }
@@ -338,8 +339,8 @@ impl Host {
         }
     }
 
-    /// Reports to the checker the log entries that result from the Paxos votes. Skips the first
-    /// `known` entries, which the checker already has.
+    /// Reports to the checker the log entries that result from the Paxos votes. `known` is the
+    /// number of entries at the start that the checker already has; they are skipped.
     fn check_votes(&self, known: usize, scene: &mut StepContext<'_>) -> Step {
         let log = &self.disk.live;
         let mut before = match known.checked_sub(1) {

@@ -1,9 +1,10 @@
-//! The checker. It tracks all histories that ever existed, which of their entries are decided, and
-//! which members hold them.
+//! The checker. It tracks every history that has existed during the run, which entries are decided,
+//! and which members hold those entries.
 //!
-//! It shares no code with any engine. The histories that members deliver or expose must be prefixes
-//! of one order. Every decided entry must be on the disks of a quorum, and on every member that
-//! could win an election. Source: the invariants that the published specifications of Zab check.
+//! The checker shares no code with any engine. All histories that members deliver or expose must be
+//! prefixes of one total order. Every decided entry must be on the disks of a quorum, and on every
+//! member that could win an election. Source: the invariants in the published specifications of
+//! Zab.
 
 use crate::engines::change::Members;
 use crate::engines::fallback::Fallback;
@@ -76,8 +77,8 @@ pub(crate) struct Checker {
     /// For an engine that orders requests: the position at which each request was delivered, or
     /// `None` if it was dropped.
     requests: SortedMap<u64, Option<Zxid>>,
-    /// For each member, whether it is a voter whose disk was wiped and that has not received a
-    /// snapshot since. Such a member cannot vote.
+    /// For each member, whether it has lost its vote: it is a voter, its disk was wiped, and it has
+    /// not received a snapshot since.
     pub(crate) lost: Vec<bool>,
     /// The history that each member held before its disk was wiped.
     forgotten: Vec<Chain>,
@@ -89,9 +90,9 @@ pub(crate) struct Checker {
 }
 
 impl Checker {
-    /// Creates a checker that numbers the members as the setup does, voters first. If `unique` is
-    /// set, a zxid may belong to only one entry. `accept` is the size of the write quorum, or 0 for
-    /// a majority.
+    /// Creates a checker. Members are numbered as in `setup`, voters first. If `unique` is set, a
+    /// zxid may belong to only one entry. `accept` is the size of the write quorum, or 0 for a
+    /// majority.
     pub(crate) fn new(unique: bool, setup: &Setup, accept: u16) -> Checker {
         let nodes = setup.all_nodes();
         let members = nodes.len();
@@ -174,7 +175,7 @@ impl Checker {
         Ok(chain)
     }
 
-    /// Creates the entry, at this zxid, with which all histories begin.
+    /// Creates the first entry of all histories, with this zxid.
     pub(crate) fn found(&mut self, at: Zxid) -> Chain {
         let chain = Chain::ROOT.then(at, 0);
         let entry = Entry {
@@ -202,7 +203,7 @@ impl Checker {
         self.entries.get(&chain).is_some_and(|entry| entry.at == at && entry.item == item)
     }
 
-    /// Whether a history lacks the entry `at` because it ends earlier in the same period.
+    /// Whether a history ends before the entry `at`, but in the same period as that entry.
     pub(crate) fn lacks(&self, chain: Chain, at: Zxid) -> bool {
         let last = self.zxid_of(chain);
         last < at && last.epoch() == at.epoch()
@@ -214,8 +215,8 @@ impl Checker {
             if self.order.get(entry.depth - 1) == Some(&chain) {
                 return entry.depth;
             }
-            // No entry deeper than the number of decided entries can be decided, so skip over those
-            // quickly.
+            // An entry cannot be decided if it lies further into its history than the decided order
+            // is long. Skip over such entries quickly.
             chain = if entry.depth > self.order.len() + SKIP { entry.skip } else { entry.before };
         }
         0
@@ -295,8 +296,8 @@ impl Checker {
         self.readmitted += u64::from(std::mem::take(&mut self.lost[index]));
     }
 
-    /// Checks that a quorum holds every decided entry, and that no member that lacks one could win
-    /// an election.
+    /// Checks that a quorum holds every decided entry, and that no member could win an election
+    /// while it lacks a decided entry.
     fn durability(&self) -> Step {
         if self.order.is_empty() {
             return Ok(());
@@ -319,9 +320,10 @@ impl Checker {
         }
         for (index, holding) in self.holdings.iter().enumerate() {
             let Some(rank) = holding.rank.filter(|_| !holds(index)) else { continue };
-            // A candidate campaigns in the last configuration that it knows. Once a joint
-            // configuration has ended, it asks only the new voters. This check also requires a
-            // quorum of the old voters, so it overlooks some candidates that could win.
+            // This check overlooks some candidates that could win. A candidate campaigns in the
+            // last configuration that it knows, and once a joint configuration has ended, it asks
+            // only the new voters. The check, however, counts a candidate as a winner only if it
+            // has a quorum of the old voters too.
             let own = self.configuration(holding.tip);
             let halves = [&own.quorums, &self.changes[&own.before].quorums];
             let votes =
@@ -338,9 +340,9 @@ impl Checker {
         Ok(())
     }
 
-    /// Checks that a new primary has everything decided in earlier periods. It may lack entries
-    /// decided in a later period, because such a primary is stale and can no longer decide
-    /// anything.
+    /// Checks that a new primary has every entry that was decided in earlier periods. The primary
+    /// may lack entries that were decided in a later period: it is then stale, and can no longer
+    /// decide anything.
     pub(crate) fn primary(&self, by: NodeId, log: Chain, last: Zxid) -> Step {
         let earlier = |chain: &Chain| self.zxid_of(*chain).epoch() < last.epoch();
         let owed = self.order.partition_point(earlier);

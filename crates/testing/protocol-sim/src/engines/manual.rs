@@ -1,4 +1,5 @@
-//! An ensemble of bare engines as a [`Simulation`], which a caller steps and injects faults into.
+//! Exposes an ensemble of engines as a [`Simulation`], so that a caller can run it step by step and
+//! inject faults.
 
 use crate::engines::chaos::FaultStep;
 use crate::engines::events::{Event, World};

@@ -1,8 +1,8 @@
 //! Operator actions on disks and addresses: emptying a data directory, restoring an old copy, and
 //! giving a member's address to a member of another ensemble.
 //!
-//! No protocol survives all of these at once. Each action is therefore performed only if the
-//! members that keep their data can still elect a leader.
+//! No protocol survives all of these actions at once. Each action is therefore performed only if
+//! the members that keep their data can still elect a leader.
 
 use crate::engines::change::Members;
 use crate::engines::chaos::FaultStep;
@@ -52,7 +52,8 @@ impl World {
             return Ok(());
         }
         self.crash(member)?;
-        // A member that stores its identity detects the wipe without a marker.
+        // Sometimes leave the disk unmarked: a member that stores its ensemble's identity can
+        // detect the wipe without a marker.
         let is_marked = votes && !(self.subject.stores_identity() && rng.one_in(2));
         let host = &mut self.members[member].host;
         host.disk.wipe(is_marked);
@@ -62,9 +63,9 @@ impl World {
         self.with(member, |host, _, scene| host.declare(scene))
     }
 
-    /// Copies a member's disk, or restores an earlier copy. A copy is restored only if all other
-    /// members have seen this member start after the copy was made, because that is the only way to
-    /// detect an old copy.
+    /// Copies a member's disk, or restores an earlier copy. A copy is restored only if the member
+    /// has started since the copy was made, and all other members have seen that start. Otherwise
+    /// the old copy could not be detected.
     pub(crate) fn restore_copy(&mut self, member: usize) -> Step {
         if self.is_tampered_with() {
             return Ok(());
@@ -103,8 +104,9 @@ impl World {
 
     /// Runs a member of another ensemble, with the same id, in place of this member for a while.
     pub(crate) fn reuse_address(&mut self, member: usize, hold: Duration) -> Step {
-        // If members of two ensembles respond at its peers' addresses, an empty member cannot tell
-        // which ensemble is its own.
+        // Inject this fault only if every member knows which ensemble it belongs to. Members of two
+        // ensembles will respond at the peers' addresses, and a member with an empty disk could not
+        // tell which ensemble is its own.
         let mut hosts = self.members.iter().map(|member| &member.host);
         let are_known = hosts.all(|host| self.subject.knows_ensemble(&host.disk.durable.registers));
         if self.is_tampered_with() || !are_known || self.judge.may_have_led_alone(member) {
@@ -142,8 +144,8 @@ impl World {
         Ok(())
     }
 
-    /// Updates the configuration file of a member without an ensemble identity to list the current
-    /// members, as an operator would. Returns whether the file changed.
+    /// If a member has no ensemble identity yet, writes the current membership into its
+    /// configuration file, as an operator would. Returns whether the file changed.
     pub(crate) fn update_file(&mut self, member: usize) -> bool {
         let (now, is_first) = (self.judge.members().clone(), self.judge.decided_changes() == 0);
         let host = &mut self.members[member].host;
@@ -157,8 +159,8 @@ impl World {
     }
 
     /// Whether a ZAB member is not a voter yet and has never had a history. Such a member cannot
-    /// tell whether it is new or its disk was wiped, so it cannot replace a wiped voter in a
-    /// quorum.
+    /// tell whether it is new or has had its disk wiped. It therefore cannot replace a wiped voter
+    /// in a quorum.
     fn is_blank_newcomer(&self, member: usize) -> bool {
         let host = &self.members[member].host;
         let periods = self.subject.periods(&host.disk.durable.registers);

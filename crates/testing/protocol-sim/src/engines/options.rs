@@ -80,8 +80,8 @@ pub struct Options {
 }
 
 impl Options {
-    /// A fast network and fast disks, with no faults and no end. `think` is the mean time between
-    /// requests.
+    /// Options for an endless run with a fast network, fast disks and no faults. `think` is the
+    /// mean time between requests.
     pub(crate) fn calm(setup: Setup, think: Duration) -> Options {
         Options {
             setup,

@@ -1,7 +1,7 @@
 //! Measures write downtime under partial network partitions.
 //!
-//! An ensemble serves clients, then some of its links fail, and nothing else does. Engines differ
-//! in how they cope with that.
+//! While an ensemble serves clients, some of its links fail. There are no other faults. Engines
+//! differ in how well they cope with such a partition.
 
 use crate::engines::events::World;
 use crate::engines::options::Options;
@@ -13,8 +13,8 @@ use sim_kit::damage::Damage;
 use sim_kit::{Run, Simulation};
 use std::time::Duration;
 
-/// Runs an ensemble with a server's default settings through this partition. Returns the total time
-/// in which no write succeeded.
+/// Runs an ensemble with a server's default settings, and applies this partition to it. Returns the
+/// total time in which no write succeeded.
 ///
 /// # Panics
 /// If the engine violates an invariant, or there is no leader before the partition.
@@ -39,8 +39,8 @@ impl World {
         let leader = self.primary().expect("an ensemble without faults has a leader");
         let hub = (leader + 1) % self.members.len();
         if damage == Damage::Constrained {
-            // First cut the hub off from the leader briefly, so that its log falls behind before it
-            // notices the partition.
+            // The hub is the one member that the others will still reach. First cut it off from the
+            // leader briefly, so that its log falls behind before it notices the partition.
             let both = [(leader, hub), (hub, leader)];
             self.net.block(&both);
             self.run_for(Damage::LAG)?;

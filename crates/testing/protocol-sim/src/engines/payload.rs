@@ -4,7 +4,8 @@
 use crate::engines::change::Members;
 use base::Zxid;
 
-/// Encodes the request id, the entry after which the request is proposed, and `more`.
+/// Encodes the request id, the zxid of the entry that precedes the proposal, and the request body
+/// `more`.
 pub(crate) fn write(id: u64, before: Zxid, more: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(72);
     bytes.extend_from_slice(&id.to_be_bytes());
@@ -13,7 +14,7 @@ pub(crate) fn write(id: u64, before: Zxid, more: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Decodes the request id and the entry after which the request was proposed.
+/// Decodes the request id and the zxid of the entry that preceded the proposal.
 pub(crate) fn read(bytes: &[u8]) -> Option<(u64, Zxid)> {
     Some((word(bytes, 0)?, Zxid(word(bytes, 8)?.cast_signed())))
 }

@@ -41,7 +41,8 @@ pub struct Counts {
     pub refused: u64,
     pub changes: u64,
     pub faults: SortedMap<Fault, u64>,
-    /// The slowest convergence of a healed core, in thousandths of the allowed time, and its seed.
+    /// The longest time that the healed members took to converge, in thousandths of the allowed
+    /// time, and the seed of that run.
     pub slowest: (u64, u64),
 }
 

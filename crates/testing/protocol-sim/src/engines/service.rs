@@ -1,9 +1,10 @@
 //! A minimal service on top of an engine: it proposes, applies, reads, and sends messages to other
 //! members.
 //!
-//! It handles the engine's outputs in order, each as soon as the records that it depends on are
-//! durable (its gate is open). It also checks the engine's guarantees: one outcome per proposal,
-//! primary order, and reads that see every decided entry.
+//! The service handles the engine's outputs in order. Each output waits until the records that it
+//! depends on are durable; its gate is then said to be open. The service also checks the engine's
+//! guarantees: each proposal has one outcome, entries are delivered in primary order, and reads see
+//! every decided entry.
 
 mod messages;
 mod requests;
@@ -35,7 +36,7 @@ pub(crate) enum Busy {
     Store { link: LinkId },
 }
 
-/// The position in the order after which the primary's service makes its next proposal.
+/// The position in the order from which the primary's service continues to propose.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Proposer {
     /// The last zxid assigned to a proposal.
@@ -84,7 +85,7 @@ pub(crate) struct Service {
     /// Proposals without an outcome, from this view and from earlier views.
     outstanding: SortedMap<u64, PendingProposal>,
     lapsed: SortedMap<u64, PendingProposal>,
-    /// Proposals that followed a refused one, and so must be refused as well.
+    /// Proposals that were made after a refused proposal. The engine must refuse these too.
     void: SortedMap<u64, PendingProposal>,
     reads: SortedMap<u64, Read>,
     /// On a primary: the reads that replicas have requested, and the links to respond on.
@@ -112,10 +113,10 @@ impl Service {
     }
 
     pub(crate) fn queue(&mut self, output: Output, mark: Lsn, order: Order) {
-        // Stop proposing as soon as this view is queued, even if the service has not yet handled
-        // earlier outputs. For an engine that orders requests this applies to every view: a view
-        // drops the outstanding proposals, and later proposals must not be mistaken for the dropped
-        // ones.
+        // Stop proposing as soon as a `WithoutQuorum` or `Silent` view is queued, even if the
+        // service has not yet handled earlier outputs. If the engine orders requests, stop at every
+        // view. With such an engine each view drops the outstanding proposals, and later proposals
+        // must not be mistaken for the dropped ones.
         if let Output::View(view) = output
             && (matches!(view, View::WithoutQuorum | View::Silent) || order == Order::Requests)
             && let Some(proposer) = &mut self.proposer
@@ -173,8 +174,8 @@ impl Service {
         self.lapsed.extend(std::mem::take(&mut self.outstanding));
     }
 
-    /// Rolls back a proposal that the engine has refused while it continues to accept others. The
-    /// next proposal reuses the zxid of the refused one.
+    /// Rolls back a proposal that the engine has refused. This applies only if the engine still
+    /// accepts other proposals. The next proposal reuses the zxid of the refused one.
     fn turn_back(&mut self, asked: PendingProposal) {
         let behind = self.outstanding.remove_where(|_, other| other.at > asked.at);
         self.void.extend(behind);
@@ -185,7 +186,7 @@ impl Service {
 }
 
 impl Host {
-    /// Handles the queued outputs whose gates are open.
+    /// Handles the queued outputs that no longer wait for the disk.
     pub(crate) fn serve(&mut self, scene: &mut StepContext<'_>) -> Step {
         while self.service.busy.is_none() {
             let upto = self.disk.writes.durable();

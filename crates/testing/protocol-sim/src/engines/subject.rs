@@ -38,14 +38,14 @@ pub struct Setup {
     pub changes: bool,
 }
 
-/// The seeds in which log entries can change the membership.
+/// Which seeds allow log entries to change the membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Changes {
     /// No seeds.
     Never,
     /// All seeds.
     Always,
-    /// Half of the seeds whose voters have no groups.
+    /// Half of the seeds, among those in which the voters have no groups.
     Half,
 }
 
@@ -69,7 +69,7 @@ impl Setup {
         self.members().into_iter().chain(self.spares.iter().copied()).collect()
     }
 
-    /// The address at which every member reaches this one for a channel.
+    /// The address at which `node` listens on this channel. All members use it to reach `node`.
     #[must_use]
     pub fn address(node: NodeId, channel: Channel) -> String {
         format!("10.0.0.{}:{}", node.0, 2000 + u16::from(channel.0))
@@ -92,8 +92,8 @@ pub struct Observation {
     pub committed: Zxid,
 }
 
-/// What a frame asserts about its sender's disk. It must be true when the frame is sent, because
-/// other members rely on it and a crash could undo anything that is not durable.
+/// What a frame asserts about its sender's disk. The assertion must already be true when the frame
+/// is sent: other members rely on it, and a crash could undo anything that is not durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Claim {
     /// All entries up to this one are durable.
@@ -102,7 +102,7 @@ pub enum Claim {
     Register(&'static str, i64),
     /// The promise to follow this period is durable.
     Promised(i64),
-    /// The initial history of this period is durable, and so is the period itself.
+    /// This period's initial history is durable, and so is the period's number.
     Installed(i64),
     /// The engine's own log is durable up to this index.
     Slots(u64),
@@ -126,7 +126,8 @@ pub struct Properties {
     /// Whether a zxid permanently belongs to one entry, even if that entry is never delivered. The
     /// checker then verifies that no zxid is used twice.
     pub unique_zxids: bool,
-    /// What the engine orders, which determines the guarantees of the contract that are checked.
+    /// Whether the engine orders transactions or requests. This determines which guarantees of the
+    /// contract are checked.
     pub order: Order,
     /// Whether a member whose disk fails announces that it is leaving before it goes silent.
     pub announces_leave: bool,
@@ -139,13 +140,13 @@ pub struct Properties {
     /// Whether a voter that lost its disk may rejoin, and votes again once it has set its register
     /// `lost` to 0.
     pub readmits: bool,
-    /// Whether a replica may ask its own engine for the position at which a read may run. Otherwise
-    /// the replica's service forwards the read to the primary's service.
+    /// Whether a replica may ask its own engine which position a read must wait for. Otherwise the
+    /// replica's service forwards the read to the primary's service.
     pub reads_at_replicas: bool,
-    /// The seeds in which log entries can change the membership.
+    /// Which seeds allow log entries to change the membership.
     pub changes: Changes,
-    /// Whether the engine refuses a membership change that it cannot make now, and continues to
-    /// accept other proposals.
+    /// Whether the engine can refuse a membership change that is not possible now, while it
+    /// continues to accept other proposals.
     pub refuses_changes: bool,
     /// Whether elections compare the ends of the engine's own logs: the later period wins, then the
     /// longer log. Otherwise elections compare the value of [`Subject::rank`].
@@ -222,8 +223,8 @@ pub trait Subject: Send + Sync + 'static {
         crate::engines::operator::has_identity(registers)
     }
 
-    /// Whether the engine guarantees to survive this fault with the drawn parameters. Other faults
-    /// are not injected.
+    /// Whether the engine, with the drawn parameters, guarantees to survive this fault. If not, the
+    /// fault is not injected.
     fn tolerates(&self, _fault: Fault) -> bool {
         true
     }
@@ -242,7 +243,8 @@ pub trait Subject: Send + Sync + 'static {
         0
     }
 
-    /// The quorum size that an engine has in effect, if `accept_size` is not 0.
+    /// The quorum size that the engine currently uses. This is relevant only if `accept_size` is
+    /// not 0.
     fn quorum_in_force(&self, _engine: &Self::Engine) -> Option<QuorumInForce>
     where
         Self: Sized,
@@ -265,8 +267,8 @@ pub trait Subject: Send + Sync + 'static {
         true
     }
 
-    /// Whether a member has withdrawn from its ensemble for being slow since this method was last
-    /// called.
+    /// Whether the member has withdrawn from its ensemble because it was too slow. Only withdrawals
+    /// since the previous call count.
     fn has_withdrawn(_engine: &mut Self::Engine) -> bool
     where
         Self: Sized,
@@ -274,8 +276,9 @@ pub trait Subject: Send + Sync + 'static {
         false
     }
 
-    /// The longest interval at which a member without a leader resends its vote to all others, if
-    /// that does not depend on [`Subject::patience`].
+    /// The longest interval at which a member without a leader resends its vote to all other
+    /// members. Only an engine whose interval is independent of [`Subject::patience`] returns
+    /// `Some`.
     fn repeats_votes_every(&self) -> Option<Duration> {
         None
     }
@@ -303,8 +306,8 @@ pub trait Subject: Send + Sync + 'static {
     {
     }
 
-    /// How many frames a member of an idle ensemble of this size may send per
-    /// [`Subject::patience`].
+    /// How many frames a member may send per [`Subject::patience`] while an ensemble of this size
+    /// is idle.
     fn frames_per_unit(&self, _members: u64) -> u64 {
         QUIET_FRAMES
     }
@@ -346,8 +349,8 @@ pub trait Subject: Send + Sync + 'static {
         None
     }
 
-    /// The latest period that the member has promised to follow, and the latest whose initial
-    /// history it has, both as stored on its disk. Neither may ever decrease.
+    /// Two periods as stored on the member's disk: the latest period that the member has promised
+    /// to follow, and the latest period whose initial history it has. Neither may ever decrease.
     fn periods(&self, _registers: &Registers) -> Option<(i64, i64)> {
         None
     }

@@ -19,8 +19,8 @@ pub(crate) struct Fetch {
 }
 
 impl Host {
-    /// Starts to receive a snapshot as the next bytes on this link. `rest` holds the bytes that
-    /// have already arrived.
+    /// Starts to receive a snapshot, which consists of the next bytes on this link. `rest` holds
+    /// the bytes that have already arrived.
     pub(crate) fn fetch(
         &mut self,
         id: LinkId,
@@ -71,8 +71,8 @@ impl Host {
         }
         if let Some((state, _)) = fetch.complete {
             let (at, has) = (fetch.at, state.last);
-            // The announced zxid may be later than the snapshot's last entry if no entry has that
-            // zxid, as at the beginning of a period.
+            // The announced zxid may be later than the snapshot's last entry only if no entry has
+            // that zxid. This is the case for the zxid that marks the beginning of a period.
             if scene.judge.lacks(state.chain, at) {
                 let evidence = format!("node {}: named {at}, holds {has}", self.node.0);
                 return violated("a snapshot holds everything up to its zxid", evidence);

@@ -1,9 +1,9 @@
-//! The log of a Paxos member, which votes slot by slot and rewrites a slot when it votes in a later
-//! ballot.
+//! The log of a Paxos member. The member votes slot by slot, and rewrites a slot when it votes in a
+//! later ballot.
 //!
 //! The checkers decode these votes with their own code. They treat a member's log as the sequence
-//! of valid items (log entries) that it has voted for. An item is void, not valid, if the previous
-//! slot holds another proposer's value.
+//! of valid items (log entries) that the member has voted for. An item is invalid, or void, if the
+//! previous slot holds another proposer's value.
 
 use crate::engines::disk::{Image, Logged};
 use base::Zxid;
@@ -28,7 +28,7 @@ struct Vote {
 /// A valid item: the number of its proposer's ballot, its zxid, and its bytes.
 pub type Counted = (u64, Zxid, Item);
 
-/// A member's votes by slot, after the base slot of its log.
+/// A member's votes for the slots that follow the base slot of its log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Votes {
     slots: SortedMap<u64, Vote>,
@@ -52,8 +52,8 @@ impl Votes {
         self.counted.len()
     }
 
-    /// Adds a record. Returns how many valid items at the start of the log are unchanged, and the
-    /// valid items that now follow them.
+    /// Adds a record. Returns the number of valid items at the start of the log that are unchanged,
+    /// and the valid items that now follow the unchanged ones.
     pub fn take(&mut self, slot: &Slot) -> (usize, Vec<Counted>) {
         if slot.kind != SlotKind::Control {
             return (self.counted.len(), Vec::new());
@@ -131,7 +131,7 @@ impl Image {
     }
 }
 
-/// Maps ballots to numbers in the same order. Node ids are small here.
+/// Maps a ballot to a number, preserving the order of ballots. This relies on node ids being small.
 #[must_use]
 pub fn ballot(round: u64, node: u64) -> u64 {
     round << 8 | node

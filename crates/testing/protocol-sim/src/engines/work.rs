@@ -36,7 +36,8 @@ impl World {
         self.want(primary.unwrap_or(member), &ids)
     }
 
-    /// Has an operator change the membership, usually the roles of one or two nodes.
+    /// Simulates an operator who changes the membership. Usually the roles of one or two nodes
+    /// change.
     pub(crate) fn reconfigure(&mut self, rng: &mut Rng) -> Step {
         let Some(primary) = self.primary() else { return Ok(()) };
         // Sometimes request a membership change although none is possible now. The engine must
@@ -58,8 +59,9 @@ impl World {
         let may_be = |engine: &AnyEngine| is_asked || engine.may_reconfigure(&target);
         let engine = self.members[primary].host.engine.as_ref();
         // When a server checks that the new voters have a quorum, it counts only connected members
-        // that can vote. That excludes a member that has not joined yet, which will get no vote. It
-        // also excludes a member on an old copy of its disk, which loses its vote when it connects.
+        // that can vote. This excludes a member that has not joined yet, because it will get no
+        // vote. It also excludes a member that runs on an old copy of its disk, because that member
+        // loses its vote when it connects.
         let lacks_vote = |member: usize| {
             let host = &self.members[member].host;
             let is_new = self.subject.properties.readmits
@@ -81,7 +83,7 @@ impl World {
         })
     }
 
-    /// Has an operator ask the primary to transfer leadership to this member.
+    /// Simulates an operator who asks the primary to transfer leadership to this member.
     pub(crate) fn transfer(&mut self, to: usize) -> Step {
         let Some(primary) = self.primary() else { return Ok(()) };
         let to = self.members[to].host.node;

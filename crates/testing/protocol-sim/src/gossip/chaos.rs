@@ -40,7 +40,8 @@ pub(crate) enum FaultStep {
     StallAgain(usize, u32),
 }
 
-/// The seed hosts, which each member contacts first. They are always restarted.
+/// The hosts that each member contacts first when it joins (the seed hosts). They are always
+/// restarted.
 pub(crate) const SEEDS: [usize; 2] = [0, 1];
 
 /// Draws the duration of a fault, from very short to far longer than any timer.
@@ -48,7 +49,7 @@ fn lasts(rng: &mut Rng) -> Duration {
     Duration::from_millis(log_uniform(rng, 50, 30_000))
 }
 
-/// Injects a fault. Returns the step that ends it, and when.
+/// Injects a fault. Returns the step that ends the fault, and the time of that step.
 #[expect(
     clippy::wildcard_enum_match_arm,
     reason = "the fault is not modelled, or not possible now"
@@ -83,7 +84,9 @@ pub(crate) fn strike(
         }
         Fault::PacketLoss => {
             swarm.net.loss = log_uniform(&mut rng, 10, 500);
-            // The default settings must tolerate this much loss.
+            // With the default settings, members must tolerate the loss of up to 50 packets per
+            // 1,000. So the checker treats the members as affected by a fault only at a higher
+            // loss.
             if swarm.net.loss > 50 {
                 disturb_all(judge, swarm);
             }
@@ -117,7 +120,8 @@ pub(crate) fn strike(
         Fault::Leave if swarm.hosts[host].is_running() => {
             judge.disturb(host, until);
             swarm.give(host, Input::Leave);
-            // Otherwise the member would restart before it has finished leaving.
+            // Wait at least two seconds, so that the member has finished leaving before it
+            // restarts.
             let until = until.max(swarm.now + Duration::from_secs(2));
             Some((until, FaultStep::Start(host, rng.one_in(2))))
         }

@@ -31,7 +31,7 @@ pub trait Gossiper: Machine<Input = Input, Output = Output> + Debug + Sized {
     /// What the program keeps on its disk.
     type Stored: Debug + Default;
 
-    /// Its member of the cluster.
+    /// The program's SWIM member.
     fn swim(&self) -> &Swim;
 
     /// Updates the disk when the process ends.
@@ -43,14 +43,15 @@ pub trait Gossiper: Machine<Input = Input, Output = Output> + Debug + Sized {
     /// Performs a request of a client on a host.
     fn request(swarm: &mut Swarm<Self>, host: usize);
 
-    /// What an observer of the trace sees of the program, besides its view of the members.
+    /// The program's fields for an observer of the trace, in addition to the program's view of the
+    /// members.
     fn fields(&self) -> Fields {
         Vec::new()
     }
 }
 
 impl Gossiper for Swim {
-    /// The generation, and the members that it knew.
+    /// The member's generation, and the other members that it knew.
     type Stored = (u64, Vec<Arc<Record>>);
 
     fn swim(&self) -> &Swim {
@@ -96,7 +97,7 @@ pub struct Host<G: Gossiper = Swim> {
     pub clock: Clock,
     /// The time of the next scheduled wake-up.
     pub wakes_at: Option<Time>,
-    /// Whether the member has the broadcast that [`Gossiper::request`] started last.
+    /// Whether the member has received the latest broadcast that [`Gossiper::request`] started.
     pub(super) is_informed: bool,
 }
 

@@ -19,13 +19,14 @@ struct Belief {
 /// Checks the members after each input.
 #[derive(Debug, Default)]
 pub(crate) struct Checker {
-    /// For each host, the start count of its process and that process's view.
+    /// For each host, how often its process has started, and the current process's view of the
+    /// members.
     beliefs: SortedMap<usize, (u32, SortedMap<Name, Belief>)>,
     /// The highest generation and incarnation that each member has announced for itself.
     own: SortedMap<Name, (u64, u32)>,
     /// How often each broadcast was received, by host, start count and payload.
     heard: SortedMap<(usize, u32, Vec<u8>), u32>,
-    /// Until when each host, or its network, was affected by a fault.
+    /// For each host, the time until which a fault affected the host or its network.
     disturbed: SortedMap<usize, Time>,
     /// Whether members forget departed members in this run. If so, a member may later learn of a
     /// forgotten member again.
@@ -33,8 +34,8 @@ pub(crate) struct Checker {
     pub(crate) breach: Option<Violation>,
 }
 
-/// A member unaffected by faults for this long must not be declared dead: suspicions of a stalled
-/// process last at most 15 s.
+/// A member that no fault has affected for this long must not be declared dead. The value exceeds
+/// 15 s, the longest time for which a stalled process is suspected.
 const CALM: Duration = Duration::from_secs(20);
 
 impl Checker {
@@ -136,8 +137,8 @@ impl Checker {
     }
 }
 
-/// Whether a member's new view of a peer is older than its previous view. A member may retract a
-/// conclusion that it reached while it was isolated; that does not count as going back.
+/// Whether a member's new view of a peer is older than its previous view. It does not count as
+/// older if the member retracts a conclusion that it reached while it was isolated.
 fn goes_back(before: &Belief, after: &Belief) -> bool {
     let is_free = before.is_private && before.version == after.version;
     !is_free && (after.version, after.state) < (before.version, before.state)

@@ -1,4 +1,5 @@
-//! A gossip cluster as a [`Simulation`], which a caller steps and injects faults into.
+//! Exposes a gossip cluster as a [`Simulation`], so that a caller can run it step by step and
+//! inject faults.
 
 use crate::gossip::host::{Gossiper, Power, host_at};
 use crate::gossip::swarm::{Swarm, SwarmEvent};

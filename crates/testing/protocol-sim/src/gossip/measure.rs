@@ -14,7 +14,7 @@ use swim::{Config, Event, Input};
 pub struct Measure {
     /// The number of members.
     pub members: usize,
-    /// How often each kind of change happens.
+    /// How many times each kind of change is measured.
     pub trials: usize,
     /// The number of packets lost per 1,000, over both UDP and TCP.
     pub loss: u64,
@@ -53,8 +53,8 @@ const CHANGES: [(Change, &str); 6] = [
     (Change::Leave, "a member leaves"),
 ];
 
-/// The times until half, 99.9 % and all of the other members know of a change, excluding the
-/// members that stall.
+/// How long it takes until half, 99.9 % and all of the other members know of a change. Members that
+/// stall are not counted.
 type Times = [Option<Duration>; 3];
 
 impl Measure {

@@ -16,8 +16,8 @@ use swim::{Config, Event, Input, Record, State, Swim};
 /// The length of the phase in which faults are injected.
 const CHAOS: Duration = Duration::from_secs(60);
 /// How long the members may take to converge. In the slowest case, the two sides of a partition
-/// have already forgotten each other. They then reconnect when a member contacts a seed host, which
-/// happens every 10 s, and anti-entropy reconciles the differences.
+/// have already forgotten each other. They reconnect only when a member contacts a seed host, as
+/// members do every 10 s. Anti-entropy then reconciles the differences.
 const AGREEMENT: Duration = Duration::from_secs(60);
 /// How long the cluster must be quiet.
 const QUIET: Duration = Duration::from_secs(20);
@@ -82,7 +82,7 @@ struct Run {
     judge: Checker,
     mends: Vec<(Time, FaultStep)>,
     reached: Reached,
-    /// The number of membership events that only a fault can justify.
+    /// The number of membership events that must not occur without a fault.
     unrest: u64,
 }
 
@@ -142,7 +142,8 @@ impl Run {
         for said in &self.swarm.said {
             let is_event = matches!(said.what, NotificationKind::Event(_));
             self.reached.events += u64::from(is_event);
-            // Dead members are reported as left after some time.
+            // `Left` events do not count, because dead members are reported as left after some
+            // time.
             self.unrest += u64::from(
                 is_event && !matches!(said.what, NotificationKind::Event(Event::Left(_))),
             );

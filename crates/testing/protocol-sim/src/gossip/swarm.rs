@@ -1,7 +1,7 @@
 //! The simulated cluster: hosts, the network between them, and the clock.
 //!
-//! It feeds each member its inputs and performs its outputs. The notifications that members give
-//! their hosts are collected as [`Notification`] for tests and checks.
+//! The cluster feeds each member its inputs and performs the member's outputs. It collects the
+//! members' notifications to their hosts as [`Notification`] values, for tests and checks.
 
 use crate::gossip::host::{Gossiper, Host, Power, address, host_at};
 use base::{Machine, Rng, Time};
@@ -121,7 +121,7 @@ impl Swarm {
         swarm
     }
 
-    /// Starts all members, and tells each of all others.
+    /// Starts all members, and tells each member about all the others.
     pub fn start_settled(&mut self) {
         let members = self.hosts.len();
         (0..members).for_each(|host| self.start(host, &[]));
@@ -181,7 +181,7 @@ impl<G: Gossiper> Swarm<G> {
         }
     }
 
-    /// The member of a host, which must be running.
+    /// The member on this host. The member must be running.
     #[must_use]
     pub fn member(&self, host: usize) -> &Swim {
         self.hosts[host].swim.as_ref().expect("the member is running").swim()

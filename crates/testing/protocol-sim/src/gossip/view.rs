@@ -51,7 +51,7 @@ fn role<G: Gossiper>(host: &Host<G>, program: &G) -> RoleView {
     ])
 }
 
-/// A short list by name, and a long one by its length.
+/// Formats a short list as its names, and a long list as its length.
 fn names(names: &[swim::Name]) -> String {
     if names.len() > NAMES_MAX { format!("{} members", names.len()) } else { list(names) }
 }

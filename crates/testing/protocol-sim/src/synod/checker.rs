@@ -1,4 +1,5 @@
-//! Checks a run by the records and messages of the members, without reading their state.
+//! Checks a run using only the members' records and messages. It does not read their internal
+//! state.
 //!
 //! | rule | invariant |
 //! |---|---|
@@ -17,8 +18,8 @@ use paxos::synod::{Message, Record, Vote};
 use sim_kit::Violation;
 use sorted::{SortedMap, SortedSet};
 
-/// The history of a decision. It detects proposals by their messages, so its checks are valid only
-/// with two or more members.
+/// Records and checks the history of one decision. The checker learns of proposals only from
+/// messages between members, so it needs at least two members.
 #[derive(Debug, Default)]
 pub struct Checker {
     members: u64,

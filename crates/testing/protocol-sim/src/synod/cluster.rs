@@ -1,4 +1,4 @@
-//! The members of one decision, with their disks and the messages between them.
+//! The members of one Paxos instance, with their disks and the messages between them.
 
 use super::Checker;
 use super::manual::Scheduled;
@@ -40,7 +40,8 @@ pub struct Host {
     pub(super) paused_until: Time,
 }
 
-/// The members of one decision. Its methods take node IDs, which start at 1.
+/// The members of one Paxos instance, which chooses one value. The methods take node IDs, starting
+/// at 1.
 #[derive(Debug)]
 pub struct Cluster {
     /// The simulated time.
@@ -83,8 +84,8 @@ impl Cluster {
         })
     }
 
-    /// Starts `count` members with a changed configuration. The checker counts a value as chosen
-    /// when it has `accept` votes.
+    /// Starts `count` members whose configuration is modified by `change`. `accept` is the number
+    /// of votes at which the checker counts a value as chosen.
     pub fn with(count: u64, accept: usize, change: impl Fn(Config) -> Config) -> Cluster {
         let host = |id| Host {
             config: change(Config::new(NodeId(id), (1..=count).map(NodeId)).expect("a member")),
@@ -128,7 +129,7 @@ impl Cluster {
         }
     }
 
-    /// Stops a member. Records that are not durable are lost, with the messages that wait for them.
+    /// Stops a member. Its unsynced records are lost, and so are the messages that wait for them.
     pub fn crash(&mut self, id: u64) {
         self.host(id).disk.crash(0);
         if self.host(id).synod.take().is_some() {

@@ -1,4 +1,5 @@
-//! A decision as a [`Simulation`], which a caller steps and injects faults into.
+//! Exposes a Paxos instance as a [`Simulation`], so that a caller can run it step by step and
+//! inject faults.
 
 use super::cluster::{Cluster, Envelope, index};
 use base::{Machine, Time};

@@ -1,7 +1,8 @@
 //! One seeded run. Members propose while messages are lost, duplicated and reordered, and while
 //! members crash and lose their disks. Then the faults end, and all members must learn one value.
 //!
-//! Each step draws from the messages in flight, so leaving a fault out also changes later steps.
+//! Each step picks a random message from those in flight, so leaving out a fault also changes later
+//! steps.
 
 use super::Cluster;
 use super::cluster::index;
@@ -46,7 +47,8 @@ struct Chaos {
     run: Run,
     rng: Rng,
     count: u64,
-    /// How many members may lose their disks, so that the others still form both quorums.
+    /// How many members may lose their disks while the others can still form both a prepare quorum
+    /// and an accept quorum.
     spare: u64,
     /// The percentages of messages that are lost, and that are duplicated.
     loss: u64,

@@ -1,4 +1,4 @@
-//! Shows the members of a decision to the observer of its trace.
+//! Shows the members of a Paxos instance to the observer of the trace.
 
 use super::cluster::{Cluster, Envelope, index};
 use paxos::Ballot;

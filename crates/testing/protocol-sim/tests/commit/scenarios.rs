@@ -20,8 +20,8 @@ fn after(protocol: Protocol, steps: usize) -> Option<World> {
     (0..steps).all(|_| world.step(end)).then_some(world)
 }
 
-/// For each step, runs a transaction in which `victim` crashes after that step and restarts later.
-/// Returns the outcomes.
+/// Runs one transaction for each possible step: the process `victim` crashes after that step, and
+/// restarts later. Returns the outcomes.
 fn crash_at_every_step(
     protocol: Protocol,
     victim: NodeId,
@@ -51,8 +51,7 @@ fn crash_at_every_step(
     outcomes
 }
 
-/// Asserts that early crashes end in an abort and late ones in a commit, with a single switch
-/// between them.
+/// Asserts that all crashes before some step end in an abort, and all later crashes in a commit.
 fn changes_once(outcomes: &[Outcome]) {
     let commits = outcomes.iter().position(|outcome| *outcome == Outcome::Commit);
     let commits = commits.expect("a transaction that has ended stays committed");
@@ -93,7 +92,7 @@ fn three_phase_commit_finishes_without_its_coordinator() {
 }
 
 /// Runs three-phase commit for this many steps. Then the coordinator crashes in the middle of a
-/// broadcast, which reaches only the database `hears`.
+/// broadcast, so that only one database receives the message. `hears` is the id of that database.
 fn broken_off(steps: usize, hears: NodeId) -> Option<World> {
     let mut world = after(Protocol::ThreePhase, steps)?;
     world.crash(COORDINATOR);
@@ -206,7 +205,7 @@ fn after_total_failure_all_wait_for_the_last_process_to_fail() {
             let others = [COORDINATOR, NodeId(1), NodeId(2), NodeId(3)];
             let others: Vec<NodeId> = others.into_iter().filter(|id| *id != last).collect();
             others.iter().for_each(|id| world.crash(*id));
-            // The last process is alone, and decides.
+            // The only surviving process decides the outcome.
             world.run(A_WHILE);
             assert!(is_finished(&world, last), "{steps}, {last:?}");
             world.crash(last);

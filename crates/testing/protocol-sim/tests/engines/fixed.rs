@@ -1,7 +1,8 @@
 //! An engine with a fixed primary, and flawed variants of it that the checkers must detect.
 //!
 //! The first voter is always the primary. It sends an entry once the entry is durable on its own
-//! disk, and decides it once a majority has it. Each start of the primary begins a new period.
+//! disk, and decides the entry once a majority has it. Each start of the primary begins a new
+//! period.
 
 use base::{Lsn, Machine, NodeId, Rng, Time, Zxid};
 use broadcast::{Channel, Context, Engine, Input, Item, LinkId, Output, ReadLevel, Record, View};
@@ -112,9 +113,9 @@ impl Subject for Fixed {
 #[derive(Clone, Debug, Hash)]
 struct Peer {
     acked: Zxid,
-    /// Whether a snapshot is being sent to this member. The snapshot may hold entries beyond its
-    /// zxid. The member must therefore serve no read until it has delivered everything that was
-    /// decided when the snapshot arrived.
+    /// Whether a snapshot is being sent to this member. The snapshot may hold entries beyond the
+    /// zxid that was announced for it. The member must therefore serve no read until it has
+    /// delivered everything that was decided by the time the snapshot arrived.
     fetches: bool,
     votes: bool,
     node: NodeId,
@@ -217,8 +218,8 @@ impl FixedEngine {
         self.lsn
     }
 
-    /// Advances the period to that of `at`, so that no entry belongs to a later period than the
-    /// registers hold. The registers are named after ZooKeeper's files.
+    /// Advances the period to that of `at`, so that the period in the registers is never older than
+    /// any entry's. The registers are named after ZooKeeper's files.
     fn follow_period(&mut self, at: Zxid, out: &mut Vec<Output>) {
         if i64::from(at.epoch()) > self.period {
             self.period = i64::from(at.epoch());

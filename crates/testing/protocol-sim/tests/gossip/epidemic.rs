@@ -36,8 +36,8 @@ fn broadcast_latency_matches_the_epidemic_model_within_a_factor_of_two() {
     let hop = config.batch + Duration::from_micros(375);
     for members in [50, 200, 800] {
         let (count, fanout) = (members as f64, config.fanout as f64);
-        // The informed set first grows by a factor of fanout + 1 per hop; the remaining members are
-        // then reached by chance.
+        // At first, the number of informed members grows by a factor of fanout + 1 per hop. The
+        // remaining members are then reached by chance.
         let hops = count.ln() / (fanout + 1.0).ln() + count.ln() / fanout;
         let ratio = spreads_in(members).as_secs_f64() / (hop.as_secs_f64() * hops);
         assert!((0.5..2.0).contains(&ratio), "{ratio} times the law with {members} members");

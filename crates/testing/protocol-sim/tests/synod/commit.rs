@@ -1,16 +1,17 @@
-//! Paxos Commit: each participant's vote is a separate decision, and the transaction commits if all
-//! decisions are "prepared". It needs no coordinator to recover: a member that lacks a vote
-//! proposes "aborted" for it, and learns whichever value is chosen.
+//! Paxos Commit: each participant's vote is decided in a separate Paxos instance, and the
+//! transaction commits if all instances decide "prepared". Recovery needs no coordinator. A member
+//! that does not know a participant's vote proposes "aborted" in that instance, and learns
+//! whichever value is chosen.
 //!
-//! Source: Gray, Lamport, "Consensus on transaction commit", 2006. Deviation: a participant runs
-//! the prepare phase first, whereas the paper lets it skip that phase by giving it the first
-//! ballot.
+//! Source: Gray, Lamport, "Consensus on transaction commit", 2006. Deviation: here a participant
+//! runs the prepare phase first. In the paper, the participant owns the first ballot and so can
+//! skip that phase.
 
 use super::script::Script;
 use paxos::synod::{Input, Message};
 use protocol_sim::synod::Cluster;
 
-/// The votes of three participants. Each of them runs beside the member with its number.
+/// The votes of three participants. Participant N runs beside member N.
 struct Votes([Cluster; 3]);
 
 impl Votes {

@@ -15,9 +15,9 @@ pub trait Script {
     /// Connects these members and fires timers until one of them knows the chosen value.
     fn decide(&mut self, ids: &[u64]);
 
-    /// Makes member `id` propose `value`. The members in `promise` send it their promises. Then the
-    /// proposer and the members in `vote` accept the value, but the proposer restarts before it
-    /// receives their responses.
+    /// Makes member `id` propose `value`. The members listed in `promise` promise to follow its
+    /// ballot. Then the proposer and the members listed in `vote` accept the value, but the
+    /// proposer restarts before it receives their responses.
     fn attempt(&mut self, id: u64, value: &str, promise: &[u64], vote: &[u64]);
 
     /// Delivers a message as if `from` had sent it, and returns the responses.

@@ -1,4 +1,4 @@
-//! Seeded runs, and a run that a caller steps.
+//! Seeded runs, and a run that the test drives step by step.
 
 use protocol_sim::synod::{Cluster, Reached, simulate};
 use sim_kit::{Command, Counts, Fault, Run, Simulation, Trace, Violation, explain, seeds};

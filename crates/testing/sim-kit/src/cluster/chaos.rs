@@ -8,7 +8,8 @@ use base::{NodeId, Rng, Time};
 use broadcast::{Input, ReadLevel};
 use std::fmt;
 
-/// The activity of random runs. A run without a failure proves little if these counts are low.
+/// Counts of what happened in random runs. A run without a failure proves little if these counts
+/// are low.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Reached {
     /// The number of entries that were applied.
@@ -35,11 +36,11 @@ impl fmt::Display for Reached {
     }
 }
 
-/// Runs the first `count` seeds, and returns their total activity.
+/// Runs the first `count` seeds, and returns the totals of their counts.
 ///
 /// The environment variables `NAME_SEED` and `NAME_SEEDS` select other seeds: see
-/// [`seeds::from_env`]. If they select fewer than `count`, the function returns `None`, because the
-/// caller cannot expect the usual activity.
+/// [`seeds::from_env`]. If they select fewer than `count` seeds, the function returns `None`,
+/// because the totals would be lower than the caller expects.
 ///
 /// # Panics
 /// If an invariant is violated, or the members do not converge.

@@ -90,14 +90,14 @@ impl Disk {
         }
     }
 
-    /// The index of the last durable slot, or of the base if the log is empty.
+    /// The index of the last durable slot. If the log is empty, the index of the base.
     #[must_use]
     pub fn last(&self) -> u64 {
         let slot = self.slots.last().map(|slot| slot.index);
         slot.or(self.base.as_ref().map(|base| base.index)).unwrap_or(0)
     }
 
-    /// Whether the durable log, or the state, holds this slot.
+    /// Whether this slot is in the durable log or is covered by the snapshot.
     #[must_use]
     pub fn holds(&self, index: u64, period: u64) -> bool {
         self.base.as_ref().is_some_and(|base| index <= base.index) || self.has_slot(index, period)
@@ -161,7 +161,7 @@ impl Disk {
         synced
     }
 
-    /// Discards the unsynced writes, except for the first `kept` records.
+    /// Discards the unsynced writes. The first records among them survive; `kept` says how many.
     pub(super) fn crash(&mut self, kept: usize, growing: &[&str]) {
         // A snapshot is atomic, and survives only if it was synced.
         for written in self.written.crash(kept) {

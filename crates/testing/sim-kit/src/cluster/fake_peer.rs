@@ -1,4 +1,4 @@
-//! Fake peers: members that the test plays by sending and receiving their messages.
+//! Fake peers: members that run no engine. The test sends and receives their messages itself.
 
 use super::net::Packet;
 use super::{CLUSTER, Cluster, Harness, Protocol};
@@ -12,7 +12,7 @@ impl<P: Protocol> Cluster<P> {
         self.played.insert(id);
     }
 
-    /// Whether the test plays this member.
+    /// Whether this member is a fake peer.
     #[must_use]
     pub fn is_played(&self, id: u64) -> bool {
         self.played.contains(&id)
@@ -73,7 +73,8 @@ impl<P: Protocol> Cluster<P> {
         Some(received)
     }
 
-    /// Takes the messages that a fake peer has received on the connections that `from` dialled.
+    /// Takes the messages that a fake peer has received on the connections that the member `from`
+    /// has dialled.
     pub fn requests_from(&mut self, id: u64, from: u64) -> Vec<P::Message> {
         let links = self
             .net
@@ -85,7 +86,7 @@ impl<P: Protocol> Cluster<P> {
         received.collect::<Vec<_>>().concat()
     }
 
-    /// Sends a message from a fake peer on the connection that `to` dialled.
+    /// Sends a message from a fake peer on the connection that the member `to` has dialled.
     pub fn answer_as(&mut self, id: u64, to: u64, message: &P::Message) {
         let found = self
             .net

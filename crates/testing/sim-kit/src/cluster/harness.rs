@@ -40,7 +40,7 @@ pub trait Harness: Sized {
     /// Runs all steps that are possible without advancing time.
     fn flow(&mut self);
 
-    /// The engine's state in one line, for the message of a failed wait.
+    /// The engine's state in one line, for the panic message when a wait times out.
     fn describe(engine: &Self::Engine) -> String;
 
     /// Advances time.
@@ -61,7 +61,8 @@ pub trait Harness: Sized {
         assert!(done(self), "timed out waiting until {what}: {:#?}", states());
     }
 
-    /// The earliest deadline among the members that are not paused, and its member.
+    /// The earliest deadline among the members that are not paused, and the member that has this
+    /// deadline.
     fn next_deadline(&self) -> Option<(Time, u64)> {
         let active = self.nodes().iter().filter(|(_, node)| !node.paused);
         active.filter_map(|(id, node)| Some((node.engine.deadline()?, *id))).min()

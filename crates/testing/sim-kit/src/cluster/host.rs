@@ -149,11 +149,12 @@ impl<P: Protocol> Cluster<P> {
         }
     }
 
-    /// Performs the outputs whose gates are open, that is, whose records have become durable.
+    /// Performs the outputs that no longer wait for a record to become durable.
     fn pump(&mut self, id: u64) {
         let Some(member) = self.members.get_mut(&id) else { return };
         let mut open = member.release();
-        // Deliveries go first, because an outgoing snapshot must contain them.
+        // Perform deliveries first, because an outgoing snapshot must contain the delivered
+        // entries.
         open.stable_sort_by_key(|output| {
             !matches!(output, Output::Deliver { .. } | Output::View(_))
         });

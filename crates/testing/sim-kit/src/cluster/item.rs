@@ -1,5 +1,5 @@
-//! Log entries (items) for tests, which hold text or a reconfiguration, and the addresses of
-//! members.
+//! Helpers that build log entries (items) and member addresses for tests. An item holds either text
+//! or a reconfiguration.
 
 use base::NodeId;
 use broadcast::Item;
@@ -29,7 +29,7 @@ pub fn named(item: &[u8]) -> Option<(Vec<u64>, Vec<u64>)> {
     Some((ids(voters), ids(learners)))
 }
 
-/// Like [`named`], as a configuration.
+/// Like [`named`], but returns a configuration.
 #[must_use]
 pub fn named_configuration(item: &[u8]) -> Option<Configuration> {
     named(item).map(|(voters, learners)| configuration(&voters, &learners))

@@ -1,4 +1,4 @@
-//! The cluster: starts and crashes of members, and the order of steps.
+//! The cluster itself. It starts and crashes members, and determines the order of steps.
 
 use super::{Disk, Harness, HostState, Net, Node, Protocol, Transcript};
 use base::{Machine, NodeId, Rng, Time, Zxid};
@@ -23,7 +23,7 @@ pub struct Cluster<P: Protocol> {
     pub transcript: Transcript,
     /// Members with a different history, whose invariants are not checked.
     pub foreign: SortedSet<u64>,
-    /// Members that the test plays.
+    /// The members that are fake peers.
     pub(super) played: SortedSet<u64>,
     /// All items that any member has applied.
     order: Vec<(Zxid, Item)>,
@@ -35,7 +35,7 @@ pub struct Cluster<P: Protocol> {
 }
 
 impl<P: Protocol> Cluster<P> {
-    /// Voters 1 to `size`, all running.
+    /// Creates a cluster of running voters with the ids 1 to `size`.
     #[must_use]
     pub fn of(size: u64) -> Cluster<P> {
         let mut cluster = Cluster::empty(&(1..=size).collect::<Vec<_>>(), &[]);
@@ -85,7 +85,8 @@ impl<P: Protocol> Cluster<P> {
         self.perform(id, out);
     }
 
-    /// Crashes a member and closes its connections. Only the first `kept` unsynced records survive.
+    /// Crashes a member and closes its connections. Of its unsynced records, only the first `kept`
+    /// survive.
     pub fn crash_keeping(&mut self, id: u64, kept: usize) {
         self.note(format!("{id} crashes, keeps {kept}"));
         assert!(self.members.remove(&id).is_some(), "member {id} does not run");

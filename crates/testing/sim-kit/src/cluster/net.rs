@@ -19,7 +19,7 @@ pub enum Packet {
     Down(&'static str),
 }
 
-/// One side of a connection, as its member names it.
+/// One side of a connection, identified by the member and that member's id for the link.
 pub type End = (u64, LinkId);
 
 /// One side of a connection.
@@ -44,7 +44,8 @@ pub struct Net {
 }
 
 impl Net {
-    /// Opens a connection to a member, or one that is refused. Returns its number.
+    /// Opens a connection to a member. If `to` is `None`, the connection is refused. Returns the
+    /// connection's number.
     pub fn dial(&mut self, from: End, to: Option<u64>) -> u64 {
         self.numbers += 1;
         let side = |(node, link), first| Side { node, link, queue: [first].into(), gone: false };
@@ -68,7 +69,7 @@ impl Net {
         })
     }
 
-    /// The connection and side of an end that its member has not closed.
+    /// Finds the connection and the side for `end`, unless its member has closed it.
     pub fn find_open(&self, end: End) -> Option<(u64, usize)> {
         self.conns.iter().find_map(|(conn, sides)| {
             Some((*conn, sides.iter().position(|it| (it.node, it.link) == end && !it.gone)?))
@@ -108,7 +109,8 @@ impl Net {
         open.map(|(conn, side, _)| (conn, side)).collect()
     }
 
-    /// Closes one side. The other side learns of it after all packets in flight.
+    /// Closes one side. The other side learns of the close after it has received all packets in
+    /// flight.
     pub fn leave(&mut self, conn: u64, side: usize) {
         let Some(sides) = self.conns.get_mut(&conn) else { return };
         sides[side].gone = true;
@@ -158,8 +160,8 @@ impl Net {
         self.blocked.remove(&(from, to));
     }
 
-    /// New connections from one member to the other fail, as behind a one-way firewall. Connections
-    /// that the other member dials work in both directions.
+    /// Makes new connections from one member to the other fail, as behind a one-way firewall.
+    /// Connections that the other member dials still carry data in both directions.
     pub fn refuse_dials(&mut self, from: u64, to: u64) {
         self.undialable.insert((from, to));
     }

@@ -40,7 +40,7 @@ pub struct Node<E, H> {
     pub fatal: Option<String>,
     /// The earliest position at which each requested read may run.
     pub(super) read_bounds: SortedMap<Context, Zxid>,
-    /// The outputs that wait for their gates: a queue for each link, and one for the service.
+    /// The outputs that wait for the disk. There is a queue for each link, and one for the service.
     pub(super) links: SortedMap<LinkId, VecDeque<Output>>,
     pub(super) stream: VecDeque<Output>,
 }
@@ -70,11 +70,12 @@ impl<E, H: Default> Node<E, H> {
         }
     }
 
-    /// Queues an output until the records that it depends on are durable, or records it as received
-    /// by the service.
+    /// Takes an output of the engine. The output is either queued until the records that it depends
+    /// on are durable, or recorded as received by the service.
     ///
     /// # Panics
-    /// If a read is stale or answered twice, or the harness must perform the output itself.
+    /// If a read is stale or is answered twice. Also if the output is of a kind that the harness
+    /// must perform itself.
     pub fn accept(&mut self, output: Output) {
         match output {
             Output::Send { link, .. } | Output::SendSnapshot { link } | Output::Close { link } => {

@@ -52,7 +52,7 @@ pub trait Protocol: Sized {
     /// The status that the engine reports.
     fn status(engine: &Self::Engine) -> Self::Status;
 
-    /// The engine's state in one line, for the message of a failed wait.
+    /// The engine's state in one line, for the panic message when a wait times out.
     fn describe(engine: &Self::Engine) -> String;
 
     /// The member's leadership period. If several members claim to be primary, the one with the
@@ -114,7 +114,7 @@ pub trait Protocol: Sized {
     fn record_text(record: &Record) -> String;
 }
 
-/// Draws limits for a random run, among them the smallest ones that work.
+/// Draws limits for a random run. The possible values include the smallest limits that work.
 pub fn random_limits(rng: &mut Rng) -> Limits {
     Limits {
         append_size_max: *rng.pick(&[1, 100, 1 << 20]),

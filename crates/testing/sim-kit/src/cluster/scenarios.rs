@@ -9,7 +9,7 @@ use replication::{Greeting, Message};
 
 /// Checks that the third member catches up with a single snapshot, although the other two keep
 /// writing while it stores that snapshot. `cluster` must have three voters that are not running
-/// yet, and that keep few entries in memory.
+/// yet. They must be configured to keep few entries in memory.
 pub fn one_state_is_enough_beside_writes<P: Protocol>(mut cluster: Cluster<P>) {
     (1..=2).for_each(|id| cluster.start(id));
     let write = |cluster: &mut Cluster<P>| {
@@ -34,7 +34,7 @@ pub fn one_state_is_enough_beside_writes<P: Protocol>(mut cluster: Cluster<P>) {
     assert_eq!(cluster.installed(), 1);
 }
 
-/// Random runs keep all invariants, converge, and have enough activity to prove something.
+/// Checks that random runs keep all invariants, converge, and do enough work to be meaningful.
 pub fn random_runs<P: Protocol>(name: &str) {
     if let Some(reached) = chaos::run::<P>(name, 150) {
         assert!(reached.applied > 1000 && reached.led > 300, "the run has too little activity");
@@ -62,7 +62,7 @@ pub fn alone<P: Protocol>() -> Cluster<P> {
     cluster
 }
 
-/// Asserts that member 1 has closed this link of member 2, and has reported exactly one reason.
+/// Asserts that member 1 has closed this link to member 2, and has reported exactly one reason.
 #[track_caller]
 pub fn assert_refused<P: Protocol>(cluster: &mut Cluster<P>, link: LinkId, reason: &str) {
     assert!(cluster.received(2, link).is_none(), "the connection is closed");
@@ -70,8 +70,8 @@ pub fn assert_refused<P: Protocol>(cluster: &mut Cluster<P>, link: LinkId, reaso
     assert!(reasons.len() == 1 && reasons[0].contains(reason), "{reasons:?}");
 }
 
-/// A member refuses incompatible greetings, and a `request` without a greeting. `check` verifies
-/// that the member's status is unchanged.
+/// Checks that a member refuses incompatible greetings, and refuses `request` if no greeting
+/// precedes it. The closure `check` verifies that the member's status is unchanged.
 pub fn incompatible_peers<P: Protocol>(request: P::Message, check: impl Fn(P::Status)) {
     let hello = |greeting, to| P::Message::hello(greeting, NodeId(to));
     let good = Cluster::<P>::greeting(2);
@@ -90,7 +90,8 @@ pub fn incompatible_peers<P: Protocol>(request: P::Message, check: impl Fn(P::St
     }
 }
 
-/// Unreadable bytes, among them a corrupted `request`, close only their own connection.
+/// Checks that unreadable bytes, such as a corrupted copy of `request`, close only the connection
+/// on which they arrive.
 pub fn unreadable_bytes<P: Protocol>(request: &P::Message) {
     let mut corrupted = request.to_frame().to_vec();
     corrupted[9] ^= 1;
@@ -158,9 +159,9 @@ pub struct Import<P: Protocol> {
 }
 
 impl<P: Protocol> Import<P> {
-    /// Starts three voters. Members 1 and 2 begin with the imported state. Member 3 begins with a
-    /// state that has the zxid and history id in `third`, or with an empty disk if `third` is
-    /// `None`.
+    /// Starts three voters. Members 1 and 2 begin with the imported state. The parameter `third`
+    /// gives the zxid and history id of member 3's initial state. If it is `None`, member 3 begins
+    /// with an empty disk.
     #[must_use]
     pub fn cluster(&self, third: Option<(Zxid, u64)>) -> Cluster<P> {
         let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
@@ -176,7 +177,7 @@ impl<P: Protocol> Import<P> {
         cluster
     }
 
-    /// The order continues after the imported state, also across a restart.
+    /// Checks that new entries follow the imported state, both before and after a restart.
     pub fn order_continues(&self) {
         let mut cluster = self.cluster(Some((IMPORTED, self.history)));
         let leader = cluster.elect();

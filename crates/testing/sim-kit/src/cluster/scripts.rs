@@ -21,8 +21,8 @@ pub fn check<P: Protocol>(directory: &Path) {
     });
 }
 
-/// Checks the scripts below a directory, each on a `new` harness. `run` executes the words of one
-/// command and returns its output.
+/// Checks the scripts below a directory. The closure `new` creates a harness for each script. The
+/// closure `run` executes one command, given as words, and returns its output.
 ///
 /// # Panics
 /// If there are fewer than `scripts_min` scripts, or the output of a script differs from its file.

@@ -27,8 +27,8 @@ impl Net {
         self.conns.keys().copied().collect()
     }
 
-    /// Blocks these directions. Blocks are counted and must each be removed, because partitions may
-    /// overlap.
+    /// Blocks these directions. Because partitions may overlap, blocks are counted: a direction
+    /// opens again only when all its blocks have been removed.
     pub fn block(&mut self, pairs: &[(usize, usize)]) {
         for (from, to) in pairs {
             let pair = self.pair(*from, *to);

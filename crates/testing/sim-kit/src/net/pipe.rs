@@ -41,8 +41,8 @@ impl Pipe {
         log.extend(messages.map(|it| Event::Lost { id: it.id }));
     }
 
-    /// Adds a packet that arrives at `at` at the earliest. Returns the time for which the caller
-    /// must schedule an event, or `None` if an event is already scheduled.
+    /// Adds a packet that arrives no earlier than the time `at`. Returns the time for which the
+    /// caller must schedule an event, or `None` if an event is already scheduled.
     pub(super) fn push(&mut self, at: Time, id: u64, packet: Packet) -> Option<Time> {
         let at = self.last.max(at);
         self.last = at;

@@ -48,7 +48,7 @@ impl Net {
         self.payloads.clear();
     }
 
-    /// Takes the next id, for a message that the simulator carries by other means.
+    /// Allocates an id for a message that the simulator delivers without this network.
     pub fn next_message_id(&mut self) -> u64 {
         self.messages += 1;
         self.messages

@@ -1,5 +1,5 @@
 //! Datagrams between members. They can be lost, duplicated and reordered, and a blocked link drops
-//! them. A datagram may also reach a later process than the one that it was sent to.
+//! them. A datagram may also arrive after its receiver has restarted.
 
 use super::{Event, LinkEvent, LinkNotice, Net};
 use crate::InFlight;

@@ -67,8 +67,8 @@ impl World {
         let names: Vec<String> = (0..self.sites.len()).map(|at| format!("member{at}")).collect();
         let servers: ConnectString = names.join(",").parse().expect("the names are valid");
         let mut config = Config::new(servers);
-        // Members that have lost the leader keep serving for a few ticks, often longer than this
-        // timeout.
+        // Members keep serving for a few ticks after they have lost the leader. Often draw a
+        // session timeout that is shorter than that.
         let drawn = self.options.tick * *self.rng.pick(&[2, 3, 4, 6, 16]);
         // Only responses prove to a client that its session is alive. With Totem, a ping may queue
         // behind a write, which takes up to three token rotations. The timeout must allow for that,

@@ -69,8 +69,8 @@ impl World {
         Some(true)
     }
 
-    /// Picks a process, preferring one that holds a contended resource, where a fault does the most
-    /// harm.
+    /// Picks a process. Prefers one that holds a contended resource, because a fault does the most
+    /// harm there.
     fn victim(&mut self) -> usize {
         let holds = |at: &usize| self.program.as_ref().is_some_and(|program| program.holds(*at));
         let holders: Vec<usize> = (0..self.apps.len()).filter(holds).collect();

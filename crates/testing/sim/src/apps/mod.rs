@@ -89,9 +89,9 @@ impl World {
         }
     }
 
-    /// Draws the rate of a client's clock. With `even_clocks`, the rate deviates by at most half of
-    /// the drift that [`client_core::Session::certain_until`] allows for between a client and the
-    /// members.
+    /// Draws the rate of a client's clock. [`client_core::Session::certain_until`] tolerates some
+    /// drift between a client and the members. If `even_clocks` is set, the drawn rate deviates by
+    /// at most half of the tolerated drift.
     pub(crate) fn app_rate(&mut self) -> u64 {
         let is_even = self.options.apps.is_none_or(|apps| apps.even_clocks);
         let off = if is_even { DRIFT_MAX } else { UNIT / 2 };
@@ -99,6 +99,6 @@ impl World {
     }
 }
 
-/// The maximum drift of one clock with `even_clocks`: 0.9 percent, because two clocks may differ by
-/// at most 2 percent.
+/// The maximum drift of one clock if `even_clocks` is set: 0.9 percent. Two clocks may drift in
+/// opposite directions, and must differ by at most 2 percent.
 pub(crate) const DRIFT_MAX: u64 = UNIT * 9 / 1000;

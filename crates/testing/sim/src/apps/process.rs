@@ -25,10 +25,11 @@ pub(crate) struct Process {
     pub(crate) orders: VecDeque<Order>,
     /// When the next timer event of the session is scheduled.
     pub(crate) wake_at: Option<Time>,
-    /// If set, the connection breaks during the next write, and this message is lost.
+    /// If set, the connection breaks during the next write. The value says whether the request or
+    /// the response is lost.
     pub(crate) loses: Option<Lost>,
-    /// How long the process pauses right after sending its next read, so that the response is stale
-    /// when it resumes.
+    /// How long the process pauses right after sending its next read. The pause makes the response
+    /// stale by the time the process resumes.
     pub(crate) dozes: Option<Duration>,
     /// If set, every connection goes to this member, whichever host the session dials.
     pub(crate) pinned: Option<usize>,

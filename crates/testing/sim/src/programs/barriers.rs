@@ -40,8 +40,8 @@ impl Kind for Barriers {
         Ok(())
     }
 
-    /// Checks that every client that passed the barrier was a member at some moment when the
-    /// barrier had enough members.
+    /// Checks each client that passed the barrier. There must have been a moment when the client
+    /// was a member of the barrier and the barrier had enough members.
     fn judge(&self, changes: &[Change]) -> Step {
         let parent_path = format!("{ROOT}/b/");
         // For each member, whether it was present when there were enough members.

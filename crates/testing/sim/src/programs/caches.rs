@@ -1,14 +1,15 @@
-//! Caches: copies of a small tree that all clients change.
+//! Caches: each client keeps a copy of a small tree, and all clients change that tree.
 //!
-//! Each client keeps a copy, which it occasionally stops and reopens, and writes to random znodes.
-//! When all faults have ended, it stops writing and creates a final znode. A copy that has the
-//! final znodes of all clients and reports that it is current must equal the final tree.
+//! Each client writes to random znodes, and occasionally stops and reopens its cache. When all
+//! faults have ended, the client stops writing and creates a final znode. A copy must equal the
+//! final tree once it contains the final znodes of all clients and the cache reports that it is up
+//! to date.
 //!
 //! Invariants:
 //! - No znode of a copy reverts to an older state, and each change is consistent with the previous
 //!   copy.
 //! - Changes are reported in the order in which they were made. Several changes of one znode may be
-//!   reported as one, at the position of any of them.
+//!   merged into one report, which may take the position of any of those changes.
 //! - At the end each copy equals the tree.
 
 use super::{Change, Changed, Program, ProgramContext, ROOT, Step};
@@ -79,7 +80,7 @@ impl Caches {
         if cx.is_calm() {
             // All earlier writes complete before the final one.
             if !client.has_last && client.last.is_none() && client.writes.is_empty() {
-                // Faults may have made every earlier attempt to create the parents fail.
+                // Create the parents again, in case faults made every earlier attempt fail.
                 cx.ask(create(ROOT.to_owned(), ""));
                 cx.ask(create(tree(), ""));
                 client.last = Some(cx.ask(create(last(at), "")));

@@ -6,9 +6,10 @@
 //! keeps working for a while, as real programs do.
 //!
 //! Invariants:
-//! - Two clients with conflicting claims never both count as holders, each by its own clock.
-//! - A client that counts as a holder never offers the store a token smaller than one that the
-//!   store has already seen.
+//! - Two clients with conflicting claims never hold the lock at the same time. Each client judges
+//!   by its own clock whether it still holds the lock.
+//! - A client that counts as a holder never offers the store a token that is smaller than any token
+//!   the store has already seen.
 //! - Guarded writes of different holders never interleave, regardless of clock drift and manual
 //!   deletions.
 
@@ -27,7 +28,8 @@ use wire::Acl;
 /// Creates the program for this number of clients.
 pub(super) fn program(rng: &mut Rng, clients: usize) -> Box<dyn Program> {
     let roles = *rng.pick(ROLES);
-    // Leaders that use different layouts do not exclude each other.
+    // Elections use only one layout (naming scheme of znodes), because candidates with different
+    // layouts could lead at the same time.
     let layouts = if roles == [Role::Lead] { LAYOUTS[0] } else { *rng.pick(LAYOUTS) };
     Box::new(Locks {
         roles,
@@ -58,7 +60,8 @@ struct Locks {
     /// The number of locks.
     locks: u64,
     turns: Turns<LockRequest>,
-    /// The pending child listings that look for a znode to delete, each with its parent path.
+    /// The pending requests that list a parent's children in order to pick a znode to delete. Each
+    /// maps to the parent's path.
     looks: SortedMap<u64, String>,
     /// For each lock, the greatest token that the store has seen from an exclusive holder.
     store: SortedMap<u64, i64>,
@@ -71,8 +74,8 @@ struct Locks {
 struct LockRequest {
     lock: u64,
     role: Role,
-    /// Whether the holder makes guarded writes. This changes what the client receives from the
-    /// ensemble: an unanswered write blocks all responses after it.
+    /// Whether the holder makes guarded writes. Such writes affect what the client receives from
+    /// the ensemble, because an unanswered write blocks all later responses.
     is_guarded: bool,
     /// The path and the token, once the lock is held. They are kept when the lock is lost, because
     /// the caller keeps working.

@@ -1,8 +1,8 @@
 //! Programs: how the users of a recipe behave, and the invariants that must hold among them.
 //!
 //! `sim recipes` runs an ensemble and a few clients, each in its own process with the production
-//! client. One *program* drives all of them. Each recipe has a file here. The simulator injects the
-//! faults; a program is unaware of them.
+//! client. One *program* drives all the clients. Each recipe's program has a file in this
+//! directory. The simulator injects the faults; a program is unaware of them.
 //!
 //! # Adding a program
 //!
@@ -14,9 +14,9 @@
 //!
 //! # How a program works
 //!
-//! A single instance of the program drives all clients of a run, so it can compare their views. The
-//! simulator calls the program whenever something happens to a client, identified by its index
-//! `at`:
+//! A single instance of the program drives all clients of a run, so the program can compare the
+//! clients' views. The simulator calls the program whenever something happens to a client. The
+//! parameter `at` is the index of that client:
 //!
 //! - [`Program::begin`]: the process has started, or has opened a new session after the previous
 //!   one ended. The client has lost all its state and everything that it held.
@@ -26,19 +26,20 @@
 //! - [`Program::alarm`]: an alarm that the client set has fired.
 //!
 //! The program acts through the [`ProgramContext`]: it starts and stops recipes, sends requests and
-//! sets alarms. These actions reach the session a moment later, as if from another task, or after a
-//! pause of the whole process. To model a caller that cancels at a random moment, set an alarm that
-//! stops the recipe.
+//! sets alarms. These actions reach the session a moment later, as if they came from another task.
+//! If the process is paused, they reach the session after the pause. To model a caller that cancels
+//! at a random moment, set an alarm that stops the recipe.
 //!
 //! Invariants are checked in three places:
 //!
-//! - [`Program::check`], after each step of any client, compares what clients believe *now*. Use
-//!   [`ProgramContext::is_certain`] for what a client believes by its own clock. Do not check
-//!   anything that manual deletions may break (see [`Program::meddle`]), or anything that needs
-//!   bounded clock drift while [`ProgramContext::has_even_clocks`] is false.
-//! - [`Program::judge`], at the end, receives all changes under [`ROOT`] in the order in which the
-//!   ensemble decided them, whether or not a client saw them. Check a recipe's guarantees about its
-//!   writes here.
+//! - [`Program::check`] runs after each step of any client, and compares what the clients believe
+//!   *now*. Use [`ProgramContext::is_certain`] to find out whether a client, going by its own
+//!   clock, is sure that its session is alive. Do not check anything that manual deletions may
+//!   break (see [`Program::meddle`]). While [`ProgramContext::has_even_clocks`] is false, skip the
+//!   checks that need bounded clock drift.
+//! - [`Program::judge`] runs at the end. It receives all changes under [`ROOT`] in the order in
+//!   which the ensemble decided them, whether or not a client saw them. Check a recipe's guarantees
+//!   about its writes here.
 //! - [`Program::is_done`] checks liveness. After all faults have ended
 //!   ([`ProgramContext::is_calm`]), every client must succeed once more, stop all its recipes and
 //!   report that it is done. A client that does not finish in time has starved. When all are done,
@@ -111,7 +112,7 @@ pub(crate) trait Program {
         Ok(())
     }
 
-    /// Called when a watch fires that a request of the client has set.
+    /// Called when a watch fires that one of the client's own requests has set.
     fn watched(&mut self, at: usize, event: client_core::Event) -> Step {
         Ok(())
     }
@@ -163,7 +164,7 @@ pub(crate) enum Changed {
     Deleted,
 }
 
-/// An action that a program orders a client to take.
+/// An action that a program tells a client to take.
 pub(crate) enum Order {
     Begin(RecipeId, Box<dyn Recipe>),
     Stop(RecipeId),
@@ -207,8 +208,8 @@ impl ProgramContext<'_> {
         number
     }
 
-    /// Schedules a call of [`Program::alarm`] after about `mean`, occasionally much sooner or
-    /// later.
+    /// Schedules a call of [`Program::alarm`]. The delay is usually near `mean`, and occasionally
+    /// much shorter or longer.
     pub(crate) fn alarm(&mut self, mean: Duration, name: u64) {
         let after = sim_kit::chance::around(self.rng, mean);
         self.orders.push(Order::Alarm(after, name));

@@ -11,7 +11,8 @@ use std::fmt::Debug;
 
 /// One recipe and its invariants.
 pub(super) trait Kind: Debug {
-    /// Whether the clients depend on each other, so that none may finish before all were served.
+    /// Whether the clients depend on each other. If so, no client may finish before all clients
+    /// have succeeded.
     const TOGETHER: bool = false;
 
     /// Called when a client has opened a new session.
@@ -36,7 +37,8 @@ pub(super) trait Kind: Debug {
         None
     }
 
-    /// Checks the clients that are certain to be holders at this moment.
+    /// Checks an invariant among the holders: the clients that can be sure at this moment that they
+    /// hold the resource.
     fn check(&self, _holders: &[usize]) -> Step {
         Ok(())
     }
@@ -67,7 +69,8 @@ struct Client {
     is_clean: bool,
 }
 
-/// Alarm names. The name of a `LEAVE` alarm is that constant plus the recipe's id.
+/// Alarms are identified by numbers. The number of a `LEAVE` alarm is the constant `LEAVE` plus the
+/// recipe's id.
 const NEXT: u64 = 0;
 const LEAVE: u64 = 1 << 32;
 

@@ -1,8 +1,8 @@
 //! Semaphores: each client acquires some of a small number of leases.
 //!
 //! Invariants:
-//! - The clients that count as holders, each by its own clock, never hold more leases than the
-//!   semaphore has.
+//! - Together, the clients never hold more leases than the semaphore has. Each client judges by its
+//!   own clock whether it still holds its leases.
 //! - There are never more lease znodes than leases, regardless of clock drift, unless some are
 //!   deleted manually.
 

@@ -2,9 +2,10 @@
 //! znode, a cache of the group, and a znode for each task assigned to it.
 //!
 //! Invariants:
-//! - No task has two clients that both count as its owner, each by its own clock.
-//! - A client that counts as owner never offers a smaller token to a store that sees only the
-//!   task's fencing tokens.
+//! - No task has two owners at the same time. Each client judges by its own clock whether it still
+//!   owns a task.
+//! - An external store sees only the fencing tokens of a task. A client that counts as the owner
+//!   never offers the store a token that is smaller than any token the store has already seen.
 //! - After all faults have ended, every client sees the same group and owns all tasks assigned to
 //!   it.
 
@@ -227,7 +228,8 @@ impl Program for Tasks {
         outcome: Result<Reply, Error>,
         cx: &mut ProgramContext<'_>,
     ) -> Step {
-        // A deletion whose response was lost can still take effect while its session is alive.
+        // A deletion whose response was lost can still take effect, as long as the sender's session
+        // is alive.
         if outcome != Err(Error::Unknown)
             && let Some(path) = self.deletions.remove(&(at, ask))
         {

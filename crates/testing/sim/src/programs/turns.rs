@@ -3,7 +3,7 @@
 //!
 //! Each client tries repeatedly, and sometimes cancels at a random moment. A holder works with the
 //! resource and keeps working for a while after losing it, as real programs do. After the faults
-//! have ended, every client acquires it once more and is done.
+//! have ended, every client acquires the resource once more and then stops.
 
 use super::ProgramContext;
 use checker::Violation;
@@ -43,8 +43,8 @@ pub(super) enum Due {
     Nothing,
 }
 
-/// Alarm names. Every alarm except `NEXT` belongs to a turn, and its name is the constant plus the
-/// turn's id.
+/// Alarms are identified by numbers. Every alarm except `NEXT` belongs to a turn, and its number is
+/// one of these constants plus the turn's id.
 const NEXT: u64 = 0;
 const WORK: u64 = 1 << 32;
 const LEAVE: u64 = 2 << 32;

@@ -28,7 +28,7 @@ pub(crate) struct Host {
     /// Disk reads that the member has requested.
     pub(crate) reads: VecDeque<Read>,
     pub(crate) wires: SortedMap<ConnectionId, ServerEnd>,
-    /// The number of accepted connections, from which connection ids are derived.
+    /// The number of accepted connections. Connection ids are derived from this count.
     pub(crate) generation: u32,
     /// The time of the last contact with each session's client.
     pub(crate) contacts: SortedMap<i64, Contact>,

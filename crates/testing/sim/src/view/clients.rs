@@ -18,7 +18,7 @@ pub(crate) enum Direction {
 }
 
 impl World {
-    /// The observer's number of a client.
+    /// The number by which the observer identifies a client.
     pub(super) fn process_of(&self, owner: Owner) -> usize {
         self.sites.len()
             + match owner {

@@ -1,10 +1,10 @@
 //! A test engine that orders requests and runs the whole service: every member proposes, and none
 //! is primary.
 //!
-//! The first voter is special only in that it assigns the positions. It starts a new view whenever
-//! a member joins or is lost, and drops proposals from earlier views. This exposes the service to
-//! everything that [`Order::Requests`] allows, and to members that restart from their journals,
-//! from snapshots and from another member's state.
+//! The first voter is special only in that it assigns each request its position in the order. It
+//! starts a new view whenever a member joins or is lost, and drops proposals from earlier views.
+//! The service is therefore exposed to every behaviour that [`Order::Requests`] allows. Members
+//! restart from their journals, from snapshots and from another member's state.
 
 use crate::fixed::{number, send};
 use base::{Lsn, Machine, NodeId, Time, Zxid};
@@ -96,7 +96,7 @@ const READY: u8 = 10;
 const PING: u8 = 11;
 const BEAT: u8 = 12;
 
-/// The member that proposed an entry, the view, and the proposal's context.
+/// The origin of an entry: the proposing member, the view, and the proposal's context.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Proposer {
     node: i64,
@@ -486,9 +486,9 @@ impl MemberEngine for Ring {
     }
 
     fn is_looking(&self) -> bool {
-        // A connected member that is not serving is catching up, and does not count as looking.
-        // Otherwise it would serve read-only clients, which would miss the changes that arrive in a
-        // state transfer.
+        // A member that is connected but not serving is catching up, so it does not count as
+        // looking for a quorum. Otherwise it would serve read-only clients, and those clients would
+        // miss the changes that arrive in a state transfer.
         !self.is_serving && self.uplink.is_none()
     }
 

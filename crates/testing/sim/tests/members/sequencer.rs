@@ -1,9 +1,9 @@
-//! A test engine with one fixed sequencer, on which the whole service runs. It is not in the
-//! product's table of engines.
+//! A test engine with one fixed sequencer. The whole service runs on this engine, although it is
+//! not in the product's table of engines.
 //!
-//! It wraps the `fixed` engine, which also tests the checkers of bare engines, and adds what a
-//! member needs beyond the engine contract. It shows what a new engine must provide, and that no
-//! other code needs to know about a new engine.
+//! It wraps the `fixed` engine from the tests of `protocol-sim`, and adds what a member needs
+//! beyond the engine contract. It shows what a new engine must provide, and that no other code
+//! needs to know about a new engine.
 
 use crate::fixed::{FixedEngine, Flaw};
 use base::{Machine, NodeId, Time, Zxid};

@@ -1,8 +1,8 @@
 //! Runs steps, and collects their failures.
 //!
-//! Tests with real processes leave the processors idle for much of their time. Steps that only
-//! compute therefore run beside them, at the lowest priority, so that they do not slow down tests
-//! that have timeouts.
+//! Tests with real processes leave the processors idle for much of their time. CPU-bound steps
+//! therefore run in parallel with those tests. These steps get the lowest priority, so that they do
+//! not slow down tests that have timeouts.
 
 use super::steps::{Binary, Step};
 use crate::tree;
@@ -14,7 +14,7 @@ use std::time::Instant;
 
 pub(super) struct Runner {
     keep_going: bool,
-    /// The binaries whose build was started, and whether it succeeded.
+    /// The binaries whose build was started, each with whether its build succeeded.
     built: Mutex<Vec<(Binary, bool)>>,
     passed: Mutex<Vec<String>>,
     failures: Mutex<Vec<Error>>,
@@ -59,8 +59,8 @@ impl Runner {
         }
     }
 
-    /// Fails unless all these steps have passed. Steps do not finish in the order of their list, so
-    /// the error names the remaining ones.
+    /// Fails unless all these steps have passed. The error names every step that has not passed,
+    /// because steps do not finish in the order in which they are listed.
     pub(super) fn finish<'a>(self, steps: impl Iterator<Item = &'a Step>) -> Result<()> {
         let names = steps.map(|step| &step.name).filter(|name| !lock(&self.passed).contains(name));
         let remaining = names.cloned().collect::<Vec<_>>().join(",");

@@ -2,9 +2,9 @@
 //!
 //! Compilation takes most of the time, so the gate generates code only once, for `cargo test`.
 //! Servers, clients and simulators run from that build, with its assertions and overflow checks. A
-//! step that needs another profile or other features belongs to the full tier. Commands name the
-//! whole workspace, because for a single package cargo selects different features and rebuilds the
-//! dependencies.
+//! step that needs another profile or other features belongs to the full tier. The cargo commands
+//! always select the whole workspace. For a single package, cargo would select different features
+//! and rebuild the dependencies.
 
 use crate::{mutants, tree};
 use anyhow::Result;
@@ -21,7 +21,7 @@ pub(super) struct Step {
     pub(super) binary: Option<Binary>,
     /// Adjacent steps of the same group run at the same time.
     pub(super) group: Option<Group>,
-    /// Whether the step only computes, and runs beside the other steps of the gate.
+    /// Whether the step is CPU-bound, and runs in parallel with the other steps of the gate.
     pub(super) in_background: bool,
 }
 
@@ -44,8 +44,8 @@ pub(super) enum Group {
     /// Clients and tools of other projects. They mostly wait: for processes to start, for sessions
     /// to expire, and for servers to restart.
     Clients,
-    /// Runs of kazoo's tests, which also mostly wait. Some allow 200 ms for several writes, and
-    /// time out if JVMs are starting at the same time.
+    /// Runs of kazoo's tests, which also spend most of their time waiting. Some of these tests
+    /// allow only 200 ms for several writes, and time out if JVMs are starting at the same time.
     Kazoo,
 }
 
@@ -95,7 +95,8 @@ pub(super) fn all(commit: u64) -> Result<Vec<Step>> {
 }
 
 fn gate(commit: u64) -> Vec<Step> {
-    // Cargo locks its directory, so in a shared one the other steps would wait for Clippy.
+    // Clippy gets its own target directory. Cargo locks that directory, so if it were shared, the
+    // other steps would wait for Clippy.
     let clippy = format!(
         "cargo clippy --workspace --all-targets --quiet --target-dir {} -- -D warnings",
         tree::target().join("clippy").display()
@@ -151,8 +152,8 @@ fn full(commit: u64) -> Result<Vec<Step>> {
         step("new-properties", format!("PROPTEST_RNG_SEED={commit} {properties}")).on(Binary::Test),
     );
     steps.extend(release().map(|step| step.on(Binary::Release)));
-    // Building one test of the binary also builds the binary, and recompiles only the crates that
-    // the feature affects.
+    // Building one test of the `quorate` package also builds its binary. Only the crates that the
+    // `kerberos` feature affects are recompiled.
     let kerberos = format!(
         "{TESTS} --quiet --features quorate/kerberos --test serve --no-run && interop/kerberos/clients '{} serve {{cfg}}'",
         Binary::Test.path().display()
@@ -197,7 +198,8 @@ fn release() -> impl Iterator<Item = Step> {
 struct Simulation {
     name: &'static str,
     command: &'static str,
-    /// The number of seeds that it must pass. Seeds start at 0, so that none can be skipped.
+    /// The number of seeds that the simulator must pass. The range always starts at 0, so that no
+    /// seed can be left out.
     seeds: u64,
 }
 
@@ -208,7 +210,7 @@ impl Simulation {
         border(commit % PARTS)..border(commit % PARTS + 1)
     }
 
-    /// Seeds beyond the fixed range, which no other commit is likely to get.
+    /// A range of seeds beyond the fixed ones. No other commit is likely to get the same range.
     fn new_seeds(&self, commit: u64) -> Range<u64> {
         let first = (commit + 1) * self.seeds;
         first..first + self.seeds / 4
@@ -261,7 +263,8 @@ fn clients() -> impl Iterator<Item = Step> {
 
 fn kazoo() -> impl Iterator<Item = Step> {
     let ensemble = |name, flags, port| {
-        // On two processors the default is one worker, which would hide races between workers.
+        // Use two workers. On a machine with two processors the default is one worker, which would
+        // hide races between workers.
         let command = serve(&format!("--workers 2 {flags}"));
         let line = format!("interop/kazoo-suite/run --ensemble {command}");
         step(name, format!("ZOOKEEPER_PORT_OFFSET={port} {line}"))
@@ -317,7 +320,7 @@ mod tests {
         }
     }
 
-    /// The runner prints each step's line before it runs it.
+    /// The runner prints a step's command line before it runs the step.
     #[test]
     fn the_line_of_a_step_names_its_new_seeds() {
         let steps = super::all(7).unwrap();

@@ -1,7 +1,7 @@
 //! The socket of a connection, with or without TLS.
 //!
-//! As on a plain socket, a TLS read continues until the socket is drained or the buffer is full, so
-//! that edge-triggered epoll reports data that arrives later.
+//! Like a plain read, a TLS read continues until the socket is drained or the buffer is full.
+//! Otherwise edge-triggered epoll would not report data that arrives later.
 
 use rustix::fd::OwnedFd;
 use rustix::io::Errno;

@@ -52,7 +52,7 @@ pub(crate) struct Connection {
     pub(crate) state: State,
     pub(crate) lane: Lane,
     pub(crate) pending: VecDeque<Pending>,
-    /// Bytes to send. The first `written` of them have already been sent.
+    /// Bytes to send. The field `written` says how many of them have already been sent.
     pub(crate) out: Vec<u8>,
     written: usize,
     pub(crate) scanner: Scanner,
@@ -70,8 +70,8 @@ pub(crate) struct Connection {
     pub(crate) sent_at: u64,
     /// When the ping in flight was sent, if there is one.
     pub(crate) pinged_at: Option<u64>,
-    /// Used only by a watcher. Each of these three fields is the sequence number of a write to the
-    /// watched node:
+    /// These three fields are used only by a connection that watches a node. Each is the sequence
+    /// number of a write to that node:
     /// - `asked`: the write for which the watcher has requested a watch.
     /// - `armed`: the write for which the watch is known to be set.
     /// - `heard`: the last write whose event the watcher has received or does not need.
@@ -236,8 +236,9 @@ pub(crate) fn error_of(frame: &Frame, is_multi: bool) -> Option<i32> {
     }
 }
 
-/// Offsets in the payload of a reply, which starts with xid, zxid and err. In a multi, these are
-/// followed by the type, done and err of the first result, and then by its body.
+/// Offsets in the payload of a reply. The payload starts with `xid`, `zxid` and `err`. In the reply
+/// to a multi, these are followed by the first result: its `type`, `done` and `err`, and then its
+/// body.
 const ERR_OFFSET: usize = 12;
 const FIRST_RESULT_OFFSET: usize = 16;
 const FIRST_ERROR_OFFSET: usize = 25;

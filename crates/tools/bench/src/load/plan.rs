@@ -59,7 +59,7 @@ impl Kind {
         }
     }
 
-    /// The number of leading slots that count as operations.
+    /// The number of leading slots whose requests count as operations.
     #[must_use]
     pub fn counted(self) -> usize {
         match self {
@@ -252,13 +252,13 @@ impl Load {
 
 /// The size of a child's name in a reply, including its length field, in bytes.
 const CHILD_SIZE: u64 = 13;
-/// The reply size, in bytes, from which reading only the start of a reply is worth the extra system
-/// call.
+/// For replies of at least this many bytes, it is worth an extra system call to read only the start
+/// of the reply.
 const LONG_REPLY_MIN: u64 = 16 * 1024;
 /// Key names have eight digits.
 const KEYS_MAX: u64 = 100_000_000;
-/// The names of the per-connection parent znodes have six digits. An IP address has far fewer ports
-/// anyway.
+/// The parent znode of each connection has a six-digit number in its name, which limits the number
+/// of connections. One IP address has far fewer ports than that anyway.
 const CONNECTIONS_MAX: usize = 1_000_000;
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
 //! Waits with epoll for socket events or a deadline.
 //!
 //! Each socket is registered once, edge-triggered for both directions, so no registration happens
-//! under load. A timerfd wakes the thread at the deadline. It is set only when the next deadline
-//! changes, whereas an epoll timeout would have to be set for every wait.
+//! under load. A timerfd wakes the thread at the deadline. The timer is set only when the next
+//! deadline changes, whereas an epoll timeout would have to be set for every wait.
 
 use rustix::event::epoll::{self, EventData, EventFlags};
 use rustix::fd::{AsFd, OwnedFd};

@@ -1,8 +1,8 @@
 //! Finds the frames in the data from a socket, without copying their bodies.
 //!
-//! The data may be split at any byte. For each frame the scanner returns a [`Frame`] with its first
-//! bytes, once the last byte has arrived. Invariant: nothing is allocated, whatever a length field
-//! claims.
+//! The data may be split at any byte. Once the last byte of a frame has arrived, the scanner
+//! returns a [`Frame`] that holds the frame's first bytes. Invariant: nothing is allocated,
+//! whatever a length field claims.
 
 /// The size of the frame prefix that is kept: the reply header, the header of a multi's first
 /// result, and its error code.
@@ -74,8 +74,8 @@ impl Scanner {
         Ok(self.skip(skipped))
     }
 
-    /// How many of the remaining bytes of the current frame the scanner does not need; 0 while the
-    /// frame's length is unknown.
+    /// The number of remaining bytes of the current frame that the scanner does not need. It is 0
+    /// while the frame's length is unknown.
     #[must_use]
     pub fn rest(&self) -> usize {
         if self.kept == HEAD_SIZE { self.left } else { 0 }

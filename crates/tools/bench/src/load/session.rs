@@ -116,7 +116,8 @@ impl Worker<'_> {
         let connection = &mut self.connections[index];
         connection.state = State::Ready;
         let opened_at = connection.opened_at;
-        // Under `churn` a connection counts as opening until its session is closed again.
+        // In the `churn` workload, a connection counts as opening until its session is closed
+        // again.
         if self.load.kind != Kind::Churn {
             self.opening -= 1;
         }
@@ -135,8 +136,8 @@ impl Worker<'_> {
         }
     }
 
-    /// Performs the workload-specific first step on a connection that has a session, for workloads
-    /// that do more than send requests.
+    /// Performs the workload's first step on a connection that has just got a session. Workloads
+    /// that only send requests have no such step.
     fn start_workload(&mut self, index: usize, now: u64) {
         match self.load.kind {
             Kind::Watch if index != SETTER => {
@@ -226,9 +227,9 @@ impl Worker<'_> {
     ///
     /// The reply only confirms that the watch is set, so it stays unread until the event arrives.
     /// The worker requests the next watch before it reads an event. That request then carries the
-    /// TCP ACK for the event; if the worker read first, the kernel would send a separate ACK. If an
-    /// event is due, the worker reads everything immediately: the event may have arrived together
-    /// with the reply, and epoll would not report it again.
+    /// TCP ACK for the event; if the worker read first, the kernel would send a separate ACK. If
+    /// the node has already been written, the worker reads everything immediately. In that case the
+    /// event may have arrived together with the reply, and epoll would not report the socket again.
     pub(crate) fn serve_watcher(&mut self, index: usize) {
         if self.is_owed(index) {
             let now = self.now();
@@ -416,7 +417,7 @@ impl Worker<'_> {
     }
 }
 
-/// The connection that writes the node which the others watch.
+/// The index of the connection that writes the watched node.
 const SETTER: usize = 0;
 /// The delay before a lost connection is reopened, in ns, so that a server that is down is not
 /// flooded with attempts.

@@ -144,8 +144,8 @@ fn bytes(record: &impl Encode) -> Vec<u8> {
     out
 }
 
-/// Generates node data. It contains only letters, so that no byte looks like a hole, and they are
-/// random, so that compression cannot eliminate the data.
+/// Generates node data that consists of random letters. A letter cannot be mistaken for a hole, and
+/// random data cannot be compressed away.
 #[must_use]
 pub fn value(size: usize) -> Vec<u8> {
     let mut rng = base::Rng::new(size as u64);
@@ -202,7 +202,7 @@ mod tests {
         assert!(first < second, "the paths of a multi come in order");
     }
 
-    /// A path of 35 bytes has a length field that ends in the byte of `#`.
+    /// The length field of a 35-byte path ends in the byte 35, which is also the ASCII code of `#`.
     #[test]
     fn length_field_is_not_mistaken_for_a_hole() {
         let (holes, plain) =

@@ -39,7 +39,7 @@ pub(crate) struct Traffic {
     pub(crate) close: Template,
 }
 
-/// The slot of requests that are not counted.
+/// The slot (the index of a latency histogram) that marks a request as not counted.
 pub(crate) const UNCOUNTED: u8 = u8::MAX;
 
 impl Traffic {

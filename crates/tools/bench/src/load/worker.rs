@@ -5,8 +5,8 @@
 //! single clock reading, and sends all new requests that the window allows in one batch. It does
 //! not allocate per request, and copies only the start of a long reply.
 //!
-//! Invariant: each request is counted exactly once: in a slot, under an error code, or as lost with
-//! its connection.
+//! Invariant: each request is counted exactly once: in a latency histogram, under an error code, or
+//! as lost with its connection.
 
 use crate::load::connection::{Connection, Pending, State};
 use crate::load::pace::Schedule;
@@ -24,7 +24,8 @@ use std::{io, mem};
 /// The phase of the worker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
-    /// Sessions are opening, for a workload that needs all of them before it starts.
+    /// Sessions are opening. Only a workload that needs all its sessions before it starts has this
+    /// phase.
     Opening,
     /// Requests are sent and counted.
     Running,
@@ -61,13 +62,13 @@ pub(crate) struct Worker<'a> {
     /// How many bytes are read from a socket at a time.
     read_size: usize,
     next_look: u64,
-    /// The connection at which an open-loop load starts its round-robin search for a free window
-    /// slot.
+    /// In an open-loop load, the connection at which the next round-robin search for a free window
+    /// starts.
     turn: usize,
 }
 
 impl<'a> Worker<'a> {
-    /// Creates a worker with one connection for each of `numbers`.
+    /// Creates a worker with one connection for each connection number in `numbers`.
     pub(crate) fn new(
         load: &'a Load,
         target: &'a Target,
@@ -181,8 +182,8 @@ impl<'a> Worker<'a> {
             && let Some(schedule) = &self.schedule
         {
             let due = schedule.next_due();
-            // An overdue request is waiting for a free window slot, and only a socket event can
-            // free one.
+            // Set no timer for an overdue request. It is waiting for room in a window, and only a
+            // socket event can make room.
             if due > now {
                 wake = wake.min(due);
             }
@@ -207,7 +208,8 @@ impl<'a> Worker<'a> {
     /// blocking reads, which cost less than epoll.
     pub(crate) fn is_alone(&self) -> bool {
         let Load { kind, window, rate, .. } = self.load;
-        // A TLS read drains the socket, so it must not block.
+        // A TLS read continues until the socket has no more data, so it needs a non-blocking
+        // socket.
         self.target.access.tls.is_none()
             && self.connections.len() == 1
             && kind.is_steady()
@@ -372,8 +374,9 @@ impl<'a> Worker<'a> {
                 State::Closed | State::Closing => continue,
                 State::Opening | State::LoggingIn => connection.opened_at,
                 State::Ready => {
-                    // In an open loop, a late request was due long before it was sent, so the wait
-                    // counts from the send time at the earliest.
+                    // In an open loop, `since` is when the request was due, which may be long
+                    // before it was sent. So count the timeout from the send time, if that is
+                    // later.
                     let front = connection.pending.front().map(|p| p.since.max(connection.sent_at));
                     connection.pinged_at.or(front).unwrap_or(now)
                 }
@@ -400,13 +403,14 @@ impl<'a> Worker<'a> {
 
 /// How many bytes are read from a socket at a time. A buffer of this size stays in the CPU cache.
 const READ_SIZE: usize = 64 * 1024;
-/// The read size when most of a reply is discarded: enough for the part that is needed.
+/// The read size for long replies. It covers the start of a reply, and the rest is discarded.
 const READ_SIZE_OF_LONG: usize = 512;
-/// How many bytes are discarded at a time. Only the part of the buffer used for reads is ever
-/// written.
+/// The size of the read buffer. It is also the maximum number of bytes that are discarded at a
+/// time. Without TLS, discarding copies nothing into the buffer, so only the part that is used for
+/// reads is ever written.
 const BUFFER_SIZE: usize = 1024 * 1024;
-/// If fewer bytes than this remain of a frame, they are not discarded, but read together with the
-/// following data.
+/// The remainder of a frame is discarded only if it has at least this many bytes. A shorter
+/// remainder is read together with the data that follows it.
 const DISCARD_MIN: usize = 4 * 1024;
 const NS_PER_MS: u64 = 1_000_000;
 /// The time limit for opening all sessions.

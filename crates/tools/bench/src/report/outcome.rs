@@ -40,8 +40,8 @@ pub struct Outcome {
     pub server_cpu_s_per_million: Option<f64>,
     /// The resource usage of each server process.
     pub servers: Vec<Cost>,
-    /// The growth of the servers' resident memory per session, in bytes; `None` without pids, or if
-    /// the workload does more than hold sessions.
+    /// The growth of the servers' resident memory per session, in bytes. `None` if no pids were
+    /// given, or if the workload does anything besides keeping sessions open.
     pub resident_bytes_per_session: Option<f64>,
     /// The results of each interval.
     pub series: Vec<Point>,
@@ -130,8 +130,8 @@ pub struct Point {
 }
 
 impl Outcome {
-    /// Summarizes a measurement. `costs` holds the client's CPU time and the servers' resource
-    /// usage; `course` holds the intervals and the last error.
+    /// Summarizes a measurement. The parameter `costs` holds the client's CPU time and the servers'
+    /// resource usage. The parameter `course` holds the intervals and the last error.
     pub(crate) fn new(
         name: &str,
         load: &Load,

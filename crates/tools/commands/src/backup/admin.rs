@@ -23,12 +23,12 @@ const TRIES: u32 = 5;
 const PAUSE: Duration = Duration::from_millis(500);
 /// How long a server may take to write its snapshot.
 const SNAPSHOT_TIME_MAX: Duration = Duration::from_secs(3600);
-/// The authentication scheme if no identity is given: the client's IP address, which is sufficient
-/// if the root has an open ACL.
+/// The authentication scheme to use if no identity is given. It identifies the client by its IP
+/// address, which is sufficient if the root has an open ACL.
 const IDENTITY_DEFAULT: &str = "ip";
 
-/// Requests snapshots until one is exact, or else returns the last one. The temporary file is
-/// stored in `dir`.
+/// Requests snapshots until one holds the exact state after a transaction. If none does, returns
+/// the last one. The temporary file is stored in `dir`.
 ///
 /// # Errors
 /// If no snapshot could be fetched. The message says why, and what to do.

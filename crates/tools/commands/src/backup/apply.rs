@@ -1,8 +1,9 @@
 //! Executes a restore plan, with many changes per request and several requests in flight.
 //!
-//! Each request is atomic. Every change is conditional on the version that was compared, so a node
-//! that another client modifies concurrently is never silently overwritten. After a conflict or a
-//! connection loss the subtrees are compared again, just as they are after an interrupted restore.
+//! Each request is atomic. Every change is conditional on the version that the node had when the
+//! plan was made. So if another client modifies a node concurrently, its change is never silently
+//! overwritten. After a conflict or a connection loss, the ensemble's subtree is compared with the
+//! backup again, just as after an interrupted restore.
 
 use crate::backup::progress::Progress;
 use crate::connect::about;

@@ -53,12 +53,12 @@ pub(crate) fn build(nodes: &Nodes, is_exact: bool) -> Result<(State, usize)> {
     Ok((State { tree: builder.finish(last)?, zxid: last, is_exact, partial: None }, left_out))
 }
 
-/// All paths, parents first, including the system nodes that every tree has and the ancestors of
-/// each node.
+/// The paths of `nodes`, of their ancestors, and of the system nodes that every tree has. Parents
+/// come first.
 fn paths(nodes: &Nodes) -> BTreeSet<&str> {
     let mut paths: BTreeSet<&str> = nodes.keys().map(String::as_str).collect();
     paths.extend(["/", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"]);
-    // The subtree was read completely, so only its root can lack ancestors.
+    // The subtree was read completely, so only the ancestors of its root can be missing.
     let top = nodes.keys().find(|path| *path != "/").map(String::as_str).unwrap_or_default();
     paths.extend(top.match_indices('/').skip(1).map(|(at, _)| &top[..at]));
     paths

@@ -1,9 +1,10 @@
 //! Advances the counters from which sequential nodes get their names.
 //!
-//! The counter of a restored parent reflects only the children that the restore has created. New
-//! children would then sort before the restored ones, and creating one would fail with `NodeExists`
-//! once the counter reached the name of a restored child. No request can set a counter, so each
-//! increment is made by creating and deleting a child in one transaction.
+//! The counter of a restored parent reflects only the children that the restore has created, so it
+//! can be lower than the numbers in their names. New children would then sort before the restored
+//! ones. Also, a create would fail with `NodeExists` when the counter reaches the number of a
+//! restored child. No request can set a counter, so each increment is made by creating and deleting
+//! a child in one transaction.
 
 use crate::backup::apply::{Outcome, apply};
 use crate::backup::progress::Progress;
@@ -58,6 +59,7 @@ async fn raise(client: &Client, Counter { parent, from, to }: &Counter) -> Resul
 }
 
 const DIGITS: usize = 10;
-/// The most that a counter is advanced. Each increment takes about 150 bytes in the servers' logs.
+/// The maximum number of increments for one counter. Each increment takes about 150 bytes in the
+/// servers' logs.
 const RAISE_MAX: usize = 10_000_000;
 const RAISES_AT_ONCE: usize = 10_000;

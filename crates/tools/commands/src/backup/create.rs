@@ -19,16 +19,16 @@ use std::path::PathBuf;
     after_help = AFTER_HELP
 )]
 pub struct Backup {
-    /// The file to create; a .gz or .snappy suffix compresses it. If a directory is given, the file
-    /// is named after its zxid. `-` is stdout
+    /// The file to create, or `-` for stdout; a .gz or .snappy suffix compresses it. If this is a
+    /// directory, the file is created in it and named after the backup's zxid
     #[arg(value_name = "FILE | DIR | -")]
     file: PathBuf,
     /// URL of an admin server to fetch a snapshot from, such as http://host:8080 or
     /// https://host:8080
     #[arg(long, value_name = "URL", group = "source")]
     admin: Option<String>,
-    /// Read this ensemble as a client, given as host:port,.../chroot. With --admin, it is the
-    /// fallback if no snapshot can be fetched
+    /// Read this ensemble (host:port,.../chroot) through a client session. If --admin is also
+    /// given, do so only when no snapshot can be fetched
     #[arg(long, value_name = "HOSTS", group = "source")]
     server: Option<String>,
     /// Read this dataDir, which may belong to a running or stopped server, or be a copy

@@ -1,8 +1,8 @@
 //! Reads a state from a data directory: loads the newest snapshot before the requested point, and
 //! replays the log from there.
 //!
-//! The directory may belong to a running or a stopped server, or be a copy, even a copy made file
-//! by file while the server was writing. It is never modified.
+//! The directory is never modified. It may belong to a running or a stopped server, or be a copy.
+//! The copy may even have been made file by file while the server was writing.
 
 use crate::backup::disk::ReadOnly;
 use crate::backup::moment::{Moment, show};

@@ -87,10 +87,10 @@ pub(crate) async fn missing_above(client: &Client, top: &str) -> Result<Vec<Stri
     Ok(missing)
 }
 
-/// Rereads all nodes that have changed. It uses one request, which the server answers from a single
-/// state of its tree. If no other node has changed by then, the whole result is consistent with
-/// that state; otherwise another round follows. Returns false if further nodes change in every
-/// round.
+/// Rereads all changed nodes in one request, which the server answers from a single state of its
+/// tree. If no other node has changed in the meantime, all nodes read so far are consistent with
+/// that state. Otherwise the function repeats this in another round. Returns false if no round
+/// gives a consistent result.
 async fn catch_up(
     client: &Client,
     top: &str,
@@ -224,8 +224,8 @@ enum Asked {
     Children(String, Call<Vec<String>>),
 }
 
-/// Reads the queued nodes, and with `is_deep` their descendants. Nodes that no longer exist are
-/// skipped.
+/// Reads the queued nodes, and also their descendants if `is_deep` is true. Nodes that no longer
+/// exist are skipped.
 async fn read_into(
     client: &Client,
     mut queue: VecDeque<String>,

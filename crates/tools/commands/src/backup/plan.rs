@@ -1,4 +1,5 @@
-//! Plans a restore into a running ensemble, from the differences between two subtrees.
+//! Plans a restore into a running ensemble, from the differences between the subtree in the backup
+//! and the subtree in the ensemble.
 //!
 //! Ephemeral nodes belong to live sessions. Those in the backup cannot be restored, and those in
 //! the ensemble are preserved, together with their ancestors.
@@ -21,8 +22,8 @@ use wire::{OwnerKind, parent_and_name, validate_path};
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Plan {
     pub(crate) steps: Vec<Step>,
-    /// The sequence counters that are currently too low. Creating the children in `steps` advances
-    /// them only part of the way.
+    /// The sequence counters that are currently too low. Creating the children in `steps` raises
+    /// these counters, but not necessarily far enough.
     pub(crate) counters: Vec<Counter>,
     /// How many ephemeral nodes in the backup cannot be restored.
     pub(crate) lost_ephemerals: usize,
@@ -138,8 +139,8 @@ impl Plan {
     }
 }
 
-/// Finds the parents whose next sequential child would not get a higher number than all restored
-/// children.
+/// Finds the parents whose sequence counter is too low: their next sequential child would not be
+/// numbered higher than every restored child.
 fn counters_behind(
     state: &State,
     way: &PathMapping,
@@ -152,8 +153,8 @@ fn counters_behind(
         let in_backup = state.tree.find(&moved(parent, &way.to, &way.from)?)?;
         let to = state.tree.stat_persisted(in_backup).cversion;
         let from = present.get(parent).map_or(0, |node| sequence_counter(&node.stat));
-        // If the backup's counter had not reached the number, it is not a sequence number, but part
-        // of a name that a client chose.
+        // If the parent's counter in the backup had not reached this number, the number was not
+        // assigned by the server. It is just part of a name that a client chose.
         (from..to).contains(&number).then(|| (parent.to_owned(), (from, to)))
     };
     let parents: BTreeMap<String, (i32, i32)> = wanted.iter().filter_map(behind).collect();

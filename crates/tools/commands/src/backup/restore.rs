@@ -60,8 +60,8 @@ versions and timestamps are not, and existing ephemeral nodes are kept.
 
 Exit codes: 0 done, 1 failure, 2 usage";
 
-/// How many times the subtrees are compared before the restore fails because other clients keep
-/// changing them.
+/// The maximum number of times that the ensemble's subtree is compared with the backup. If other
+/// clients keep changing the subtree, the restore then fails.
 const ROUNDS_MAX: u32 = 10;
 
 pub(crate) fn run(arguments: &Restore) -> Result<()> {
@@ -104,11 +104,12 @@ fn load_stdin() -> Result<State> {
     load(copy.path(), None)
 }
 
-/// Rejects a restore that would treat a partial backup as covering more than it does.
+/// Rejects the restore of a partial backup if it would delete nodes that the backup does not cover.
 fn check_partial(partial: &Partial, options: &Restore) -> Result<()> {
     let Partial { chroot, top } = partial;
     let is_inside = options.path.as_deref().is_some_and(|path| is_below(path, top));
-    // Paths in the file omit the chroot, so without the chroot they refer to different nodes.
+    // The paths in the backup are relative to the chroot with which it was taken. On a connection
+    // without a chroot, they would refer to different nodes.
     let is_misplaced = !chroot.is_empty()
         && options.to.is_none()
         && options.server.as_deref().is_some_and(|servers| chroot_of(servers).is_empty());
@@ -148,8 +149,8 @@ async fn carry_out(
     println!("{}", sums(&plan));
     for _ in 0..ROUNDS_MAX {
         let outcome = if plan.steps.is_empty() {
-            // The counters are known only now, because each created node has advanced its parent's
-            // counter.
+            // Raise the counters last. Creating a node also advances its parent's counter, so only
+            // now is it known how far each counter lags.
             raise_all(client, &plan.counters).await
         } else {
             let progress = Progress::new("restoring", plan.steps.len() as u64);

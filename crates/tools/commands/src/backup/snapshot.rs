@@ -1,9 +1,9 @@
 //! Loads a snapshot file into a tree, and writes a tree to a snapshot file.
 //!
-//! A file is loaded completely before it is used. At that point every checksum has been verified,
-//! every node has a parent, and the digest shows whether the nodes are the exact state after one
-//! transaction. The state may be inexact because a server's snapshots are fuzzy: it writes them
-//! while it keeps applying transactions.
+//! A file is loaded completely before it is used. Loading verifies every checksum, and that every
+//! node has a parent. The digest then shows whether the nodes are the exact state after one
+//! transaction. That is not guaranteed, because a server's snapshots are fuzzy: the server keeps
+//! applying transactions while it writes a snapshot.
 
 use crate::backup::disk::ReadOnly;
 use crate::backup::progress::Progress;
@@ -22,8 +22,8 @@ use tempfile::TempDir;
 use tree::{Config, Partial, Tree, TreeBuilder};
 use wire::{OwnerRules, TxnDigest};
 
-/// The configuration of the trees built here. Owner fields are decoded with all node types that a
-/// server may use.
+/// The configuration of the trees built here. It enables all node types that a server may encode in
+/// a node's ephemeral owner field.
 pub(crate) const TREE: Config =
     Config { digest: true, owners: OwnerRules { extended_types: true, emulate_353_ttl: false } };
 
@@ -65,7 +65,7 @@ pub(crate) fn compression(path: &Path) -> Result<Compression> {
 }
 
 /// Loads a snapshot, whatever its file name. `begun` is the last transaction before the server
-/// started writing it, if known.
+/// started writing the snapshot, if known.
 ///
 /// # Errors
 /// If the file is corrupt, truncated or not a snapshot.
@@ -93,9 +93,9 @@ pub(crate) fn load(path: &Path, begun: Option<Zxid>) -> Result<State> {
     let digest = trailer
         .digest
         .filter(|digest| digest.version == TxnDigest::VERSION && digest.tree == tree.digest());
-    // The server may have applied more transactions after it computed the digest, but it had
-    // already read all nodes by then, so the digest's zxid describes them. The start of a new epoch
-    // has no digest.
+    // Prefer the digest's zxid to `last`. The server computed the digest after it had read all
+    // nodes, so transactions that it applied later are not in the file. But use `last` if the
+    // digest is from another epoch, because the start of a new epoch has no digest of its own.
     let zxid = digest.filter(|digest| digest.zxid.epoch() == last.epoch());
     Ok(State {
         is_exact: digest.is_some() || begun == Some(last),

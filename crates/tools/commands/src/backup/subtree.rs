@@ -1,7 +1,8 @@
 //! Extracts a subtree as a separate tree from which any server can start.
 //!
-//! The result contains the subtree, its ancestors without their other children, the nodes under
-//! `/zookeeper` that a server needs, and the quotas of the included nodes.
+//! The result contains the subtree and its ancestors, but not the ancestors' other children. It
+//! also contains the nodes under `/zookeeper` that a server needs, and the quotas of the included
+//! nodes.
 
 use crate::backup::snapshot::{State, TREE};
 use anyhow::{Result, ensure};
@@ -46,7 +47,8 @@ pub(crate) fn select(state: &State, top: &str) -> Result<State> {
     Ok(State { tree: builder.finish(*zxid)?, zxid: *zxid, is_exact: *is_exact, partial })
 }
 
-/// The marker for a partial backup of `top` under a chroot; `None` if that is the whole tree.
+/// The marker that identifies a backup as covering only `top` under `chroot`; `None` if that
+/// subtree is the whole tree.
 pub(crate) fn partial(chroot: &str, top: &str) -> Option<Partial> {
     let is_whole = chroot.is_empty() && top == "/";
     (!is_whole).then(|| Partial { chroot: chroot.to_owned(), top: top.to_owned() })

@@ -171,7 +171,8 @@ mod tests {
             let member = thread::spawn(move || talk(options, Guarantee::Safe, input, &mut output));
             (stdin, BufReader::new(stdout).lines().map(Result::unwrap), member)
         });
-        // Stdin stays open until here: a member that has left misses the other's later messages.
+        // Keep stdin open until here. A member leaves when its stdin closes, and would then miss
+        // the other member's later messages.
         let [first, second] =
             members.each_mut().map(|(_, lines, _)| lines.take(5).collect::<Vec<_>>());
         assert_eq!(first, second);

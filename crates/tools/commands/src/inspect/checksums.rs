@@ -2,9 +2,10 @@
 //! request.
 //!
 //! A checksum mismatch does not show whether the checksum or the record is damaged. A record can be
-//! kept if it ends where its length field says, holds a decodable transaction, and follows the
-//! previous record. Its content is printed so that the operator can review it. Afterwards the
-//! digests in the log show whether the tree is correct (`inspect verify`).
+//! kept if it ends where its length field says, holds a decodable transaction, and has the zxid
+//! that follows the previous record's. Its content is printed so that the operator can review it.
+//! After the repair, `inspect verify` uses the digests in the log to check whether the resulting
+//! tree is correct.
 
 use crate::inspect::Verdict;
 use crate::inspect::backup::back_up;
@@ -66,7 +67,8 @@ pub(crate) fn find(path: &Path) -> Result<Found> {
                     found.wrong.push(Wrong { offset, checksum, text });
                 }
             }
-            // A record with a correct checksum is unchanged since it was written.
+            // The record failed the check, but accept it anyway: its correct checksum shows that it
+            // has not changed since it was written.
             Err(_) if record.is_sealed => {}
             Err(why) => {
                 let name = path.display();

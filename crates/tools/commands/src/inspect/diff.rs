@@ -1,6 +1,6 @@
-//! `inspect diff`: compares two snapshots by the sizes of their subtrees, level by level, in the
-//! form of ZooKeeper's `SnapshotComparer`. With `--exact` it also compares node by node. Two logs
-//! are compared by zxid.
+//! `inspect diff`: compares two snapshots by the sizes of their subtrees, level by level, and
+//! prints the result in the format of ZooKeeper's `SnapshotComparer`. With `--exact` it also
+//! compares node by node. Two logs are compared by zxid.
 
 use crate::inspect::contents::{Contents, Node};
 use crate::inspect::kind::Kind;

@@ -21,7 +21,8 @@ pub(crate) struct Inspected {
 #[derive(Debug)]
 struct Only {
     path: PathBuf,
-    /// The name in the listing: the file's own name, if that is a valid log file name.
+    /// The name in the listing: the file's own name if that is a valid log file name, and otherwise
+    /// `log.0`.
     name: String,
 }
 

@@ -1,9 +1,9 @@
 //! `inspect journal`: prints the records of a journal, the log format of the engines other than
 //! ZAB.
 //!
-//! It reads a journal as a member does at startup, but writes nothing, so a member can start from
-//! any journal that it reports as good. `repair` only truncates a torn tail, as startup also does,
-//! and backs up the file first.
+//! It reads a journal as a member does at startup, but writes nothing. So if it reports a journal
+//! as good, a member can start from that journal. In a journal, `inspect repair` only truncates a
+//! torn tail, as a member also does at startup. It backs up the file first.
 
 use crate::inspect::Verdict;
 use crate::inspect::backup::back_up;
@@ -46,7 +46,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Verdict>
     let read = read_journal(&Inspected::read_only(), path, None, |item| {
         let sum: &mut (u64, u64) = sums.entry(item.record.name()).or_default();
         *sum = (sum.0 + 1, sum.1 + item.size);
-        // A segment repeats some records of earlier segments, where they were already counted.
+        // A segment repeats some records of earlier segments. Do not count those records twice.
         let meaning = if item.is_repeated {
             slots.repeat(&item.record, detail)
         } else {

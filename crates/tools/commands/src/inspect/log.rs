@@ -87,7 +87,7 @@ fn print(
     Ok(())
 }
 
-/// Prints the records after the damage, for as long as their length fields can be followed.
+/// Prints the records after the damage, for as long as each length field leads to another record.
 fn print_past(arguments: &Arguments, offset: u64, out: &mut dyn Write) -> Result<()> {
     if !arguments.path.is_file() {
         bail!("--past-damage takes a single file: it follows the record lengths within that file");

@@ -103,7 +103,7 @@ fn only(side: &Side, name: &str, out: &mut dyn Write) -> Result<()> {
     Ok(())
 }
 
-/// Prints both records, in full if their short texts are equal.
+/// Prints both records. If their short forms look the same, prints them in full.
 fn different(left: &Side, right: &Side, out: &mut dyn Write) -> Result<()> {
     let is_alike = left.line(Detail::Short)? == right.line(Detail::Short)?;
     let detail = if is_alike { Detail::Full } else { Detail::Short };

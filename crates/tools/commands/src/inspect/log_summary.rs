@@ -18,8 +18,8 @@ struct Sums {
     /// The first and the last record, with zxid and time in ms.
     ends: Option<[(Zxid, i64); 2]>,
     sessions: BTreeSet<i64>,
-    /// The transactions by type. A multi is counted itself, and each of its operations is also
-    /// counted.
+    /// The transactions by type. A multi counts once as a multi, and each of its operations also
+    /// counts under its own type.
     types: BTreeMap<&'static str, Sum>,
     /// For each path, the changes to that node and its descendants. The root's path is "/".
     paths: BTreeMap<String, Sum>,

@@ -11,8 +11,8 @@ use std::io::Write;
 /// A writer of an ncdu export.
 pub(crate) struct Ncdu<'a> {
     out: &'a mut dyn Write,
-    /// The last node. It is held back until the next node is added, which shows whether it has
-    /// children.
+    /// The last node that was added. It is not written yet, because only the next node shows
+    /// whether it has children.
     held: Option<(String, usize)>,
     /// The paths of the nodes whose arrays are still open.
     open: Vec<String>,

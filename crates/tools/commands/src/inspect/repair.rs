@@ -16,7 +16,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use storage::{Error, Finding, LogReader, Tail, list_logs, list_snapshots, truncate_log};
 
-/// Report where a log is damaged; given a repair flag and a backup path, repair it.
+/// Report where a log is damaged. With a repair flag and a backup path, also repair the log.
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("way").requires("backup_to"))]
 pub(crate) struct Arguments {
@@ -57,8 +57,8 @@ pub(crate) struct LogDamage {
     /// The last good record before the damage.
     after: Option<Zxid>,
     pub(crate) text: String,
-    /// Whether the damage cannot have been caused by a crash. In that case good records may follow
-    /// it.
+    /// True if a crash cannot have caused the damage. In that case good records may follow the
+    /// damage.
     is_inside: bool,
 }
 

@@ -1,5 +1,5 @@
 //! Decodes the journal records of a slot-based engine for display: terms, kinds, transactions and
-//! bases.
+//! bases. A base is the record that marks the start of the log.
 //!
 //! A journal does not record which engine wrote it. [`Votes`] recognizes and decodes a Paxos
 //! journal. A record that cannot be decoded as a slot or a base is shown by its size.
@@ -73,7 +73,7 @@ impl Slots {
         Slots::default().read(record, detail)
     }
 
-    /// The number of entries that the engine which wrote the journal could not decode.
+    /// The number of entries that the engine which wrote the journal could not read.
     pub(crate) fn unreadable(&self) -> u64 {
         self.votes.unreadable()
     }
@@ -127,8 +127,7 @@ fn slot_line(slot: &Slot, detail: Detail) -> String {
     format!("{index}, term {period}, {what}")
 }
 
-/// Describes the payload (`item`) that the service proposed, which the engine ordered at position
-/// `at`.
+/// Describes `item`, a payload that the service proposed and the engine ordered at position `at`.
 pub(crate) fn item_line(at: Zxid, item: &[u8], detail: Detail) -> String {
     match TxnRecord::decode(item) {
         Ok(txn) if txn.header.zxid == at.0 => txn_text::line(&txn, detail),

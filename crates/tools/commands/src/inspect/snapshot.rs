@@ -50,7 +50,7 @@ pub(crate) struct Census {
 
 impl Census {
     /// The last zxid that had been applied when the snapshot was completed. If the file does not
-    /// record it, it is taken from the file name, or else from the nodes.
+    /// record that zxid, it is taken from the file name, or else from the nodes.
     pub(crate) fn last_zxid(&self, path: &Path) -> Zxid {
         self.trailer.last_zxid.or_else(|| zxid_by_name(path)).unwrap_or(self.latest)
     }

@@ -1,5 +1,5 @@
-//! `inspect summary`: for a snapshot, the number of nodes and bytes under each node that has
-//! children; for logs, the changes that they contain.
+//! `inspect summary`: for a snapshot, prints the number of descendants and their bytes for each
+//! node that has children. For logs, summarizes the changes that they contain.
 
 use crate::inspect::contents::Contents;
 use crate::inspect::kind::Kind;

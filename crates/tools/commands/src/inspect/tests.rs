@@ -293,13 +293,13 @@ fn logs_that_differ_are_compared_by_zxid() {
         out.ends_with("23 transactions in both, 0 only in left, 0 only in right, 1 different.\n")
     );
 
-    // Directories work with or without version-2. Two directories without logs are an error, not a
-    // match.
+    // A directory may be given with or without its `version-2` suffix. Comparing two directories
+    // without logs is an error, not a match.
     let (one, none) = (data_dir(), tempfile::tempdir().unwrap());
     good(&["diff", text(one.path()), text(&one.path().join("version-2"))]);
     assert!(inspect(&["diff", text(none.path()), text(none.path())]).0.is_err());
 
-    // The same client operations on another server have different sessions and times.
+    // Another server has logged the same client operations, but with different sessions and times.
     assert_eq!(inspect(&["diff", text(&with), text(&without)]).0, Ok(Verdict::Bad));
 }
 
@@ -364,8 +364,8 @@ fn a_change_under_a_good_checksum_is_found_by_the_digests() {
     fs::remove_file(inner.join("snapshot.18")).unwrap();
     let log = inner.join("log.1");
     let data_at = position_of(&log, b"hello");
-    // A record is checksum, length, payload. In the payload, the data follows a 32-byte header,
-    // "/a" and two length fields.
+    // A record consists of a checksum, a length and the payload. In the payload, the data follows a
+    // 32-byte header, "/a" and two length fields.
     let payload_at = data_at - (32 + 4 + 2 + 4);
     flip(&log, data_at);
     let mut bytes = fs::read(&log).unwrap();

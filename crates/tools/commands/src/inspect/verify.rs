@@ -1,10 +1,10 @@
 //! `inspect verify`: checks whether a server could start from a directory, and whether its state
 //! would be correct.
 //!
-//! It reads every snapshot through its last checksum, and every log. Then it loads the newest good
-//! snapshot into a tree, and replays the log onto it. After each transaction it compares the tree's
-//! digest with the digest in the log. A server does the same at startup, but this command repairs
-//! nothing.
+//! It reads every snapshot and every log to the end, and verifies their checksums. Then it loads
+//! the newest good snapshot into a tree, and replays the log onto it. After each transaction it
+//! compares the tree's digest with the digest in the log. A server does the same at startup, but
+//! this command repairs nothing.
 
 use crate::inspect::disk::Inspected;
 use crate::inspect::kind::Kind;
@@ -99,8 +99,9 @@ impl Check<'_> {
 
     /// Checks one snapshot, and compares its nodes with its stored digest.
     fn snapshot(&mut self, path: &Path) -> Result<()> {
-        // A renamed file does not reveal the zxid at which it was started. Its digest may then
-        // describe an earlier state than its nodes, so it is not compared.
+        // The file name gives the zxid at which the snapshot was started. For a renamed file that
+        // zxid is unknown. The digest could then describe an earlier state than the nodes, so it is
+        // not compared.
         let begun = zxid_by_name(path).unwrap_or(Zxid(i64::MAX));
         let checked = census(path).and_then(|census| load(path, begun).map(|_| census));
         match checked {
@@ -211,8 +212,8 @@ impl Check<'_> {
             Err(error) => return self.bad(&format!("{error:#}")),
         };
         let start = snapshot.zxid;
-        // There may be a gap between the snapshot and the log, which reading the logs alone cannot
-        // show.
+        // Refuse gaps here. The earlier check read only the logs, so it could not see a gap between
+        // the snapshot and the log.
         let options = ReadOptions { refuse_gaps: true, ..self.options };
         let mut reader = LogReader::open(self.disk.clone(), log_dir, start.next(), options)?;
         let (mut replayed, mut compared, mut wrong) = (0_u64, 0_u64, 0_u64);

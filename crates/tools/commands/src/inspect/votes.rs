@@ -1,11 +1,11 @@
 //! Decodes a Paxos journal for display: promises, the votes for each slot, and where the log
 //! begins.
 //!
-//! A Paxos journal is recognized by a base that names a slot, or by the round of a promise. Such a
-//! record is either the journal's first record, or one that the oldest remaining segment repeats.
-//! Once the journal is recognized, an entry without votes counts as damage, since a member would
-//! reject it.
-//! Source: `docs/internals/journal.md`.
+//! Either of two records identifies a journal as a Paxos journal: a base (the start of the log)
+//! that names a slot, or the round number of a promise. Such a record always comes early: it is the
+//! journal's first record, or the oldest remaining segment repeats it. After that record, an entry
+//! without votes counts as damage, since a member would reject it. Source:
+//! `docs/internals/journal.md`.
 
 use crate::inspect::slots::item_line;
 use crate::inspect::txn_text::Detail;
@@ -37,8 +37,8 @@ struct Sums {
     ballots: Option<(Ballot, Ballot)>,
     /// The ballots that were promised.
     promises: Vec<Ballot>,
-    /// Whether the previous record wrote the round of a promise. If so, the next record may supply
-    /// the proposer of that promise.
+    /// Whether the previous record wrote the round number of a promise. If so, the next record may
+    /// supply the proposer of that promise.
     is_begun: bool,
     unreadable: u64,
 }
@@ -99,8 +99,8 @@ impl Votes {
         self.sums.unreadable
     }
 
-    /// Handles a write to a promise register. A new round is written first, followed by the
-    /// proposer if that has changed.
+    /// Handles a write to one of the two registers that hold the promise. The engine writes a new
+    /// round number first, and then the proposer if it has changed.
     fn promise(&mut self, is_round: bool) -> Option<String> {
         let Sums { promises, is_begun, .. } = &mut self.sums;
         if std::mem::replace(is_begun, is_round) && !is_round {
@@ -171,8 +171,8 @@ impl Sums {
             }
         }
         let (first, last) = self.slots.unwrap_or((run.first, run.first - 1));
-        // The log has no gaps, so every slot up to the last one either had a vote or was covered by
-        // a state transfer.
+        // Count the slots up to `last` as repeated votes. The log has no gaps, so each of them
+        // already had a vote, or was covered by a state transfer.
         self.again += (last.min(run.last()) + 1).saturating_sub(run.first);
         self.slots = Some((first.min(run.first), last.max(run.last())));
         let (lowest, highest) = self.ballots.unwrap_or((run.ballot, run.ballot));

@@ -16,9 +16,9 @@ pub(crate) const KILL_NOW: Signal = Signal::USR2;
 
 /// The running command.
 ///
-/// A dedicated thread waits for it. tokio could do that too, but then every runtime in this binary
-/// would check for exited processes each time it parks, and a server's threads would contend for
-/// one cache line.
+/// A dedicated thread waits for the command to exit. Using tokio's process support instead would
+/// make every runtime in this binary check for exited processes each time it parks. A server's
+/// threads would then contend for one cache line.
 pub(crate) struct Child {
     status: watch::Receiver<Option<ExitStatus>>,
     supervisor: Pid,
@@ -28,7 +28,8 @@ pub(crate) struct Child {
 impl Child {
     pub(crate) fn start(command: &[OsString], token: i64, grace: Duration) -> Result<Child> {
         let mut starter = held(&["--grace-ms", &grace.as_millis().to_string()], command);
-        // In its own process group, the supervisor survives a signal to this process's group.
+        // Give the supervisor its own process group, so that it survives a signal to this process's
+        // group.
         starter.env("QUORATE_TOKEN", token.to_string()).process_group(0);
         let mut process = starter.spawn().context("starting the command")?;
         let supervisor = Pid::from_child(&process);
@@ -45,8 +46,8 @@ impl Child {
             .await
             .context("cannot get the command's exit status")?;
         if status.is_some_and(|status| status.signal().is_some()) {
-            // The supervisor was killed. The command has received SIGTERM, but its exit cannot be
-            // observed.
+            // The supervisor was killed, so the kernel has sent SIGTERM to the command. This
+            // process cannot observe the command's exit, and waits for the grace period instead.
             tokio::time::sleep(self.grace).await;
         }
         Ok(status.map_or(super::FAILED, exit_code))

@@ -51,7 +51,7 @@ impl Held {
 
     fn follow_parent(&self, signal: Signal) -> Result<Pid> {
         set_parent_process_death_signal(Some(signal))?;
-        // The parent may have died before that.
+        // The parent may have died before the death signal was set up.
         getppid()
             .filter(|pid| pid.as_raw_pid() == self.parent)
             .context("the lock holder has exited")
@@ -63,8 +63,8 @@ impl Held {
         let mut kill_now = signal(SignalKind::from_raw(KILL_NOW.as_raw()))?;
         let parent = self.follow_parent(STOP)?;
         set_child_subreaper(Some(getpid()))?;
-        // Only the terminal's foreground process group may read from it, and that is the parent's
-        // group.
+        // If stdin is a terminal, the command joins the parent's process group. That is the
+        // foreground group, and no other group may read from the terminal.
         let has_group = !std::io::stdin().is_terminal();
         let group = if has_group { 0 } else { getpgid(Some(parent))?.as_raw_pid() };
         let process = held(&[], &self.command).process_group(group).spawn();
@@ -119,7 +119,8 @@ async fn all_gone(exits: &mut UnboundedReceiver<u8>) {
     while exits.recv().await.is_some() {}
 }
 
-/// Sends SIGKILL repeatedly, because a process may fork between the listing and the signal.
+/// Sends SIGKILL repeatedly, because a descendant may fork after the descendants were listed and
+/// before the signal arrives.
 async fn kill_all(exits: &mut UnboundedReceiver<u8>) {
     let deadline = Instant::now() + KILL_TIME_MAX;
     loop {

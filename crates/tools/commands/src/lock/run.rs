@@ -61,7 +61,7 @@ async fn cut_off(client: &Client) {
             return;
         }
     }
-    // The session has ended, and the pending calls report why.
+    // The session has ended. Never complete, because the pending calls will report the reason.
     std::future::pending().await
 }
 
@@ -148,7 +148,8 @@ async fn hold(client: &Client, guard: Guard, work: &Work, signals: &mut Signals)
             return Ok(FAILED);
         }
     };
-    // Waiting beyond this limit is unnecessary, because session expiry releases the lock anyway.
+    // Limit the wait for the release. If the release does not complete, session expiry frees the
+    // lock anyway.
     let limit = if signals.came { ANSWER_TIME } else { guard.certain_for() };
     tokio::select! {
         released = timeout(limit, guard.release()) => released.unwrap_or(Ok(()))?,
@@ -157,7 +158,7 @@ async fn hold(client: &Client, guard: Guard, work: &Work, signals: &mut Signals)
     Ok(code)
 }
 
-/// Completes when the session's guaranteed remaining lifetime drops to `reserve`.
+/// Completes when the session is guaranteed to last for only `reserve` more.
 async fn runs_out(guard: &Guard, reserve: Duration) {
     while let Some(time) = guard.certain_for().checked_sub(reserve) {
         // Sleep in short steps: timers pause while the machine is suspended, but the session

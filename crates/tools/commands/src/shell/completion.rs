@@ -18,7 +18,7 @@ use tokio::runtime::Handle;
 /// The time limit for a completion. After it the user gets no candidates, and can continue typing.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The line-reading thread's handle to the session.
+/// The handle through which the thread that reads lines uses the session.
 #[derive(Clone)]
 pub(crate) struct Completion {
     pub(crate) runtime: Handle,
@@ -43,7 +43,7 @@ impl Completion {
 enum Wanted<'a> {
     Command(&'a str),
     Flag(&'a str, &'a str),
-    /// A child of the path in the first field, whose name starts with the second field.
+    /// A child of a node. The fields are the node's path and the start of the child's name.
     Child(&'a str, &'a str),
     Nothing,
 }

@@ -11,7 +11,8 @@ use quorate_client::{Client, Properties, State};
 use std::io::IsTerminal;
 use std::time::Duration;
 
-/// How long the shell waits for a TLS or authentication failure before it continues as usual.
+/// With TLS or authentication: how long `connect` waits to see whether the connection fails. After
+/// that the shell continues as usual.
 const REFUSAL_TIME: Duration = Duration::from_secs(3);
 /// How many lines `history` prints.
 const HISTORY_SHOWN: usize = 11;
@@ -188,8 +189,8 @@ impl Shell {
             tell(&format!("ignored: {}", parsed.ignored.join(" ")));
         }
         (command.run)(self, &parsed).await?;
-        // A command that needs no session has run even though the shell is disconnected. The
-        // interactive shell still reports that it is not connected.
+        // If there is no connection, the interactive shell reports that as a failure, even though
+        // the command needed no session and has already run.
         if self.is_interactive && !command.needs_session && !self.is_over && self.living().is_none()
         {
             return Err(Failure::NotConnected);

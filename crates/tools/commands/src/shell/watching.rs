@@ -9,7 +9,8 @@ use quorate_client::{Client, Event, EventKind, State, Watch};
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// How many events are remembered, to detect those that another watch has already printed.
+/// How many printed events are remembered, so that an event is not printed again when another watch
+/// receives it.
 const REMEMBERED: usize = 64;
 
 /// The type of a watch. It determines the name of the event that reports the watch's removal.
@@ -114,9 +115,11 @@ impl Watching {
 }
 
 impl Printer {
-    /// Prints an event, unless another watch has already printed it. Servers before 3.9 send no
-    /// zxid. In that case the event counts as a duplicate if an equal event was printed after
-    /// `heard`, which marks when this watch was set or last received an event.
+    /// Prints an event, unless another watch has already printed it. Duplicates are recognized by
+    /// their zxid, but servers before 3.9 send none. An event without a zxid is a duplicate if an
+    /// equal event was printed with a sequence number above `heard`. `heard` is the sequence number
+    /// of the last event that this watch received. Before its first event, it is the number of
+    /// events that had been printed when the watch was set.
     fn once(&mut self, kind: &'static str, path: &str, zxid: i64, heard: &mut u64) {
         let same = self.printed.iter().find(|printed| {
             (printed.zxid, printed.kind, printed.path.as_str()) == (zxid, kind, path)
@@ -171,8 +174,8 @@ mod tests {
     use super::Printer;
     use std::sync::mpsc;
 
-    /// Delivers `events`, each a watch index and a zxid, to two existing watches. Returns how many
-    /// were printed.
+    /// Delivers `events` to two existing watches. Each event is a pair of a watch index and a zxid.
+    /// Returns how many events were printed.
     fn printed(events: &[(usize, i64)]) -> usize {
         let (sender, printed) = mpsc::channel();
         let writer = Box::new(move |text| sender.send(text).unwrap());

@@ -47,7 +47,7 @@ impl Tool {
         Ok(doubts.is_clean())
     }
 
-    /// Runs recovery sweeps until no transaction is left that any process is allowed to finish.
+    /// Runs recovery sweeps until all transactions that can be finished automatically are finished.
     pub(crate) async fn recover(&self) -> Result<bool> {
         let (mut committed, mut rolled_back) = (0, 0);
         let last = loop {

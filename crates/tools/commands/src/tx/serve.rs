@@ -18,7 +18,8 @@ pub(crate) struct Serve {
     http: SocketAddr,
     #[command(flatten)]
     protection: PortFlags,
-    /// URL at which clients of other servers can reach this server [default: derived from --http]
+    /// URL to which other servers refer their clients when a transaction is open on this server
+    /// [default: derived from --http]
     #[arg(long, value_name = "URL")]
     url: Option<String>,
     #[command(flatten)]
@@ -89,7 +90,8 @@ impl Serve {
 }
 
 const SWEEP_EVERY: Duration = Duration::from_secs(5);
-/// A response may take a minute.
+/// The idle timeout of a connection. It must be longer than one minute, because a response may take
+/// that long.
 const IDLE_MAX: Duration = Duration::from_secs(120);
 const CONNECTIONS_MAX: usize = 4_096;
 const STOP_MAX: Duration = Duration::from_secs(5);

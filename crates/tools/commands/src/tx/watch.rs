@@ -9,7 +9,8 @@ use std::pin::pin;
 use std::time::Duration;
 use tx_service::Policy;
 
-/// Redraws the list with a pause of `every` in between, until the process is terminated.
+/// Redraws the list repeatedly until the process is terminated. `every` is the pause between
+/// redraws.
 pub(crate) async fn run(place: &TxTarget, every: Duration, out: &mut impl Write) -> Result<bool> {
     let tool = place.tool("quorate tx watch", Policy::default()).await?;
     loop {

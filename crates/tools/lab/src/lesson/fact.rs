@@ -1,5 +1,6 @@
-//! The facts that a lesson waits for or expects. They are checked against the recording, so they are
-//! true of what the reader sees. Messages and notes count from the start of the chapter.
+//! The facts that a lesson waits for or expects. They are checked against the recording, so they
+//! describe exactly what the reader sees. A fact about messages or notes ignores those from before
+//! the start of the chapter.
 //!
 //! | fact | meaning |
 //! |---|---|

@@ -80,7 +80,8 @@ fn start(
     recorder: &Shared,
 ) -> Result<Box<dyn System>, String> {
     let mut world = World::new(protocol, settings["size"], seed);
-    // A message takes between half of this and all of it, and so does a sync.
+    // The maximum durations of a message and of a disk sync. Each takes at least half of its
+    // maximum.
     world.slowest = (ROUND_TRIP / 2, 2_000);
     world.trace = recorder::trace(recorder);
     world.show_members();

@@ -1,4 +1,4 @@
-//! An ensemble of complete servers over one of the four engines, with production clients.
+//! An ensemble of complete servers that run one of the four engines, with production clients.
 
 mod clients;
 mod controls;
@@ -110,15 +110,16 @@ pub(super) const TOTEM: Definition = Definition {
     ..ZAB
 };
 
-/// The sandbox, and what the laboratory knows about its clients. In the recording, the clients
-/// follow the servers.
+/// The sandbox, and what the laboratory knows about its clients. The recording lists the servers
+/// first, and then the clients.
 struct Ensemble {
     sandbox: Sandbox,
     recorder: Shared,
     now: Time,
     servers: usize,
     clients: Vec<Client>,
-    /// The clients start once the ensemble serves, so that they do not back off.
+    /// The clients start only once the ensemble is serving. Earlier attempts to connect would fail
+    /// and make them back off.
     has_started_clients: bool,
     storage: Option<Storage>,
 }

@@ -61,7 +61,8 @@ const ALL: [Control; 12] = [
     ),
 ];
 
-/// A system's own controls, followed by all faults except those with these verbs.
+/// A system's own controls, followed by the controls for all faults whose verbs are not in
+/// `unsupported`.
 pub(super) fn after(own: &[Control], unsupported: &[&str]) -> Vec<Control> {
     own.iter().chain(ALL.iter().filter(|it| !unsupported.contains(&it.verb))).copied().collect()
 }
@@ -107,8 +108,9 @@ pub(crate) fn perform(
     }
 }
 
-/// The links of a partition (one group) or a cut (two groups) that are still open. Simulators count
-/// the blocks of a link, and `heal` removes only one.
+/// The links to block for a partition (one group) or a cut (two groups). Links that are already
+/// blocked are omitted, because simulators count the blocks on each link, and `heal` removes only
+/// one block.
 fn links_to_block(recorder: &Shared, groups: &[Vec<usize>]) -> Result<Vec<(usize, usize)>, Stop> {
     let recorder = recorder.borrow();
     let blocked: SortedSet<_> = recorder.blocked().collect();

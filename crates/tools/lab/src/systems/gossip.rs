@@ -39,7 +39,7 @@ struct Cluster {
     swarm: Swarm,
 }
 
-/// Hosts that are named by numbers from 1, and whose programs have not started.
+/// Creates `size` hosts, named 1, 2 and so on. Their programs are not started yet.
 pub(super) fn swarm<G: Gossiper>(size: u64, seed: u64) -> Swarm<G> {
     let mut swarm = Swarm::new(swim::Config::lan("dc1"), (1..=size).map(|it| it.to_string()), seed);
     swarm.net = packet_net();

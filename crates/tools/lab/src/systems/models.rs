@@ -1,7 +1,7 @@
 //! Teaching models: schemes that Quorate does not ship, because they lack what consensus provides.
 //!
-//! This module hosts a model. It has the network, the clients and their timeouts. A model's state
-//! is durable at once, and it never retransmits.
+//! This module hosts a model: it provides the network, the clients and their timeouts. A model's
+//! state becomes durable immediately, and a model never retransmits.
 
 mod first_vote;
 mod primary_backup;
@@ -26,10 +26,10 @@ use trace::view::{MessageView, RoleClass, RoleView};
 
 /// The servers of a model, and what its clients do.
 trait Model {
-    /// The commands of its own.
+    /// The commands that are specific to this model.
     fn controls(&self) -> &'static [Control];
 
-    /// Performs a command of its own. Returns `false` for any other command.
+    /// Performs a command that is specific to this model. Returns `false` for any other command.
     fn perform(&mut self, host: &mut Host, order: &Order) -> bool;
 
     /// Handles a message that has arrived at a server or a client.
@@ -39,7 +39,7 @@ trait Model {
     fn view(&self, server: usize) -> (RoleView, Vec<LogEntry>);
 }
 
-/// A message. The models share one form, and use the fields that they need.
+/// A message. All models use this one type, and each uses only the fields that it needs.
 #[derive(Clone, Debug, Default)]
 struct Packet {
     from: usize,
@@ -56,7 +56,8 @@ enum Scheduled {
     TimesOut { operation: usize },
 }
 
-/// Everything around a model. The clients follow the servers.
+/// The environment in which a model runs. The servers have the first indexes, and the clients come
+/// after them.
 struct Host {
     now: Time,
     servers: usize,
@@ -83,7 +84,7 @@ const READ: Control = control(
 );
 
 impl Host {
-    /// Sends a message of this kind to `to`, because of the message `cause`.
+    /// Sends a message to `to`. The sender is the member that received the message `cause`.
     fn send(&mut self, cause: &Packet, to: usize, view: MessageView, values: Vec<u64>) {
         let (from, kind, content) = (cause.to, view.name, vec![view]);
         let Some(delay) = self.net.datagram(from, to, &mut self.rng).next() else {
@@ -95,7 +96,8 @@ impl Host {
         self.trace.record(self.now, || Event::Sent { id, from, to, content });
     }
 
-    /// The cause of the first messages of an operation. The operation times out from now on.
+    /// Starts the timeout of an operation. Returns a placeholder packet, to pass as the `cause` of
+    /// the operation's first messages.
     fn begin(&mut self, client: usize, operation: usize) -> Packet {
         self.events.push(self.now + TIMEOUT, Scheduled::TimesOut { operation });
         Packet { to: client, operation, ..Packet::default() }

@@ -38,7 +38,7 @@ pub(super) const REGISTRY: Definition = Definition {
     start,
 };
 
-/// The commands of service discovery, which an ensemble has too.
+/// The service discovery commands. The ensemble systems accept them too.
 pub(super) const DISCOVERY: [Control; 3] = [
     control(
         ("Discovery", "register", "Register"),

@@ -1,4 +1,4 @@
-//! Records a seed of `quorate sim`, with the faults and the load that the seed draws.
+//! Records the run of one `quorate sim` seed, with the faults and the load that the seed generates.
 
 use crate::command::quoted;
 use crate::limits::MESSAGES_MAX;
@@ -14,7 +14,7 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// The system of a script that replays this seed.
+/// The text for a script's `systems` entry that replays this seed.
 pub(crate) fn describe(replay: &Replay) -> String {
     format!("sim {}", replay.words().join(" "))
 }
@@ -26,19 +26,20 @@ pub(crate) fn run(words: &str, seed: u64) -> Result<(Recording, u64, Vec<String>
     run_within(&replay, MESSAGES_MAX)
 }
 
-/// As [`run`], with room for this many messages.
+/// Like [`run`], but records at most `room` messages.
 fn run_within(replay: &Replay, room: usize) -> Result<(Recording, u64, Vec<String>), String> {
     let (mut recording, mut tail) = record(replay, Time::ZERO, room)?;
     let mut warnings = Vec::new();
     if tail.is_cut {
-        // The end of a run shows why it failed.
+        // Run again and record only the last part, because the end of a run shows why it failed.
         (recording, tail) = record(replay, tail.recent.front().copied().unwrap_or_default(), room)?;
         warnings.push("This run is long, so only its last part is shown.".to_owned());
     }
     Ok((recording, tail.first.unwrap_or(0), warnings))
 }
 
-/// Passes the events from a time on to the recorder, and finds the time from which all would fit.
+/// Passes the events at or after the time `from` to the recorder. It also finds a start time that
+/// is late enough for the rest of the run to fit into a recording.
 #[derive(Default)]
 struct Tail {
     from: Time,
@@ -46,12 +47,13 @@ struct Tail {
     room: usize,
     /// The last state of each member before `from`.
     states: SortedMap<usize, Event>,
-    /// The times of the last events that a recording has room for.
+    /// The send times of the most recent messages, as many as fit into a recording.
     recent: VecDeque<Time>,
     is_cut: bool,
     /// The time of the first recorded event.
     first: Option<u64>,
-    /// The time that was added between events, in a simulator whose messages take none.
+    /// The total delay added between events so far. It spreads out the events of a simulator in
+    /// which messages take no time.
     spread: Duration,
 }
 
@@ -63,7 +65,9 @@ impl Tail {
             0
         };
         self.recent.extend(std::iter::repeat_n(now, weight));
-        // The margin is for messages that have the same time as the first one.
+        // Keep only enough times to fill nine tenths of a recording. The reserve is needed because
+        // several messages can have the same time: a recording that starts at the oldest kept time
+        // includes all of them.
         self.recent.drain(..self.recent.len().saturating_sub(self.room * 9 / 10));
         if now >= self.from {
             self.first.get_or_insert(recorder.micros(now));

@@ -1,4 +1,5 @@
-//! Every lesson runs, says only what happens, and can be taken over.
+//! Tests that every lesson runs, that its captions are true, and that its script reproduces the
+//! run.
 
 use crate::lesson::{self, Lesson};
 use crate::script;

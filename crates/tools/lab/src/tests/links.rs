@@ -1,4 +1,5 @@
-//! Bad links get a clear message, and links of seeds show their runs.
+//! Tests that a malformed link gets a clear message, and that the link to a seed shows that seed's
+//! run.
 
 use super::{run, script};
 use crate::api::Script;

@@ -1,4 +1,5 @@
-//! The controls have their effects, and random commands raise no false alarm.
+//! Tests that each control has its effect, and that random commands cause no false report of a
+//! violation.
 
 use super::run;
 use crate::recording::{ActorKind, Argument, Control, NoteKind, Outcome, Recording};
@@ -108,7 +109,8 @@ fn the_membership_grows_and_shrinks() {
             (3_000, "restart 4"),
             (5_000, "add A 4"),
             (8_000, "remove A 2"),
-            // Servers 1 and 4 are a majority only of the new members.
+            // Only servers 1 and 4 stay up. They are a majority of the new membership, but not of
+            // the old one.
             (11_000, "crash 2"),
             (11_000, "crash 3"),
             (14_000, "write A 4"),
@@ -167,8 +169,9 @@ fn draw_command(rng: &mut Rng, recording: &Recording, controls: &[Control]) -> S
         .fold(control.verb.to_owned(), |text, (_, it)| format!("{text} {}", word(*it)))
 }
 
-/// Only three-phase commit may break an invariant, and only the models may break the guarantees of
-/// ZooKeeper's writes. One wipe is tolerated, and none if a reconfiguration may leave a single voter.
+/// Only three-phase commit may violate an invariant, and only the teaching models may violate
+/// ZooKeeper's guarantees for writes. A run wipes at most one disk. It never combines a wipe with a
+/// reconfiguration, because a reconfiguration may leave a single voter.
 #[test]
 fn random_commands_violate_no_invariant() {
     for definition in &systems::ALL {

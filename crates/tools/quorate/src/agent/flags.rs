@@ -71,11 +71,11 @@ pub(super) struct Flags {
     /// Ensemble to use for features that need a quorum, such as Consul's key-value store
     #[arg(long, value_name = "HOST:PORT,…[/PATH]")]
     ensemble: Option<String>,
-    /// Synchronize services in both directions between the registry and a znode in the ensemble;
-    /// the layout is curator or dubbo, as in curator:/services; may be repeated
+    /// Synchronize services in both directions between the registry and a znode in the ensemble.
+    /// Give the layout (curator or dubbo) and the path, as in curator:/services; may be repeated
     #[arg(long, value_name = "LAYOUT:/PATH")]
     bridge: Vec<agent::Bridge>,
-    /// A word of Consul's flags, as `with_consul_flags` passes it on.
+    /// One command-line argument that belongs to Consul's flags, as wrapped by `with_consul_flags`.
     #[arg(long, hide = true, allow_hyphen_values = true)]
     consul_flag: Vec<OsString>,
 }
@@ -85,8 +85,9 @@ fn key_value(text: &str) -> Result<(String, String), String> {
     Ok((key.trim().to_owned(), value.trim().to_owned()))
 }
 
-/// Wraps Consul's flags in the command line of `quorate agent`, because clap would read a word with
-/// one dash as a group of short flags. With two dashes, a flag that both programs have is Quorate's.
+/// Wraps each of Consul's flags in `--consul-flag=`, because clap would read a word with one dash
+/// as a group of short flags. If Consul and Quorate have a flag of the same name, the spelling with
+/// two dashes means Quorate's flag.
 pub(crate) fn with_consul_flags(words: Vec<OsString>) -> Vec<OsString> {
     let is_flag = |word: &OsString| word.as_encoded_bytes().starts_with(b"-");
     if words.get(1).is_none_or(|word| word != "agent") || !words.get(2).is_some_and(is_flag) {
@@ -167,7 +168,8 @@ impl Flags {
         }
     }
 
-    /// The gossip keys. As in Consul, keys from a rotation take precedence over `encrypt`.
+    /// The gossip keys. As in Consul, keys saved by a key rotation take precedence over the
+    /// `encrypt` setting.
     fn keyring(&self, options: &Options, warnings: &mut Vec<String>) -> Result<Keyring, String> {
         let (config, rotated) =
             (&options.config, options.data.as_ref().map(|it| it.join("keyring")));
@@ -185,7 +187,8 @@ impl Flags {
         if let Some(Secret(key)) = &config.encrypt {
             return Keyring::parse(key, rotated).map_err(|error| format!("encrypt: {error}"));
         }
-        // Consul needs `encrypt` only at its first start, and gossip must stay encrypted without it.
+        // Fall back to Consul's saved keyring. Consul needs `encrypt` only at its first start, so a
+        // configuration may omit it although gossip is encrypted.
         let consuls =
             config.data_dir.as_ref().map(|directory| directory.join("serf/local.keyring"));
         let Some(path) = consuls.filter(|path| path.exists()) else {

@@ -155,5 +155,5 @@ impl Process<'_> {
 
 /// One worker for gossip, and one for longer-running work.
 const WORKERS: usize = 2;
-/// The number of rotated log files that stands for all.
+/// The number of rotated log files to keep if the configuration says to keep all.
 const LOGS_MAX: u32 = 10_000;

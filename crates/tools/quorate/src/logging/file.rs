@@ -1,8 +1,8 @@
 //! A log file that is rotated when it reaches its size limit. A number of old files are kept:
 //! `quorate.log`, `quorate.log.1`, and so on, where the oldest has the highest number.
 //!
-//! Invariant: a line is never split across files. While the file cannot be written, because its
-//! disk is full or its directory cannot be created, lines go to standard error and the file is
+//! Invariant: a line is never split across files. The file may be unwritable, because its disk is
+//! full or its directory cannot be created. Lines then go to standard error, and the file is
 //! retried every second. No error here reaches the threads that log.
 
 use super::output::Output;
@@ -83,7 +83,8 @@ impl LogFile {
         if open.size > 0 && open.room_for(lines) == 0 {
             open = match self.rotate() {
                 Ok(()) => open_file(&self.path, self.rotation, generation)?,
-                // Rotation failed: let the file grow by another limit, and then try again.
+                // Rotation failed. Let the file grow by another `size_max` bytes, and then try
+                // again.
                 Err(_) => Open { size_max: open.size + self.rotation.size_max, ..open },
             };
         }
@@ -167,7 +168,7 @@ fn numbered(path: &Path, number: u32) -> PathBuf {
 }
 
 /// Opens or creates the file and its directory. If a full disk or a crash truncated the last line,
-/// terminates it so that the next line starts cleanly.
+/// appends a line break so that the next line starts cleanly.
 fn open_file(path: &Path, rotation: Rotation, generation: u64) -> io::Result<Open> {
     if let Some(folder) = path.parent() {
         fs::create_dir_all(folder)?;

@@ -24,8 +24,8 @@ struct Shared {
     filled: Condvar,
     /// Wakes flushing threads when all lines are written or lost.
     written: Condvar,
-    /// The writer thread. Its own lines are accepted even if the queue is full, since one of them
-    /// reports how many lines were lost.
+    /// The id of the writer thread. Lines that this thread logs itself are accepted even if the
+    /// queue is full, since it must be able to report how many lines were lost.
     writer: OnceLock<ThreadId>,
 }
 
@@ -48,9 +48,9 @@ struct Lines {
 }
 
 impl Output {
-    /// Starts the thread that writes to `to`. When writing works again after lines were lost, the
-    /// thread calls `report` with their number and the cause. `report` logs this like any other
-    /// message.
+    /// Starts the thread that writes the lines to the writer `to`. When writing works again after
+    /// lines were lost, the thread calls `report` with their number and the cause. `report` should
+    /// log that like any other message.
     ///
     /// # Errors
     /// If the thread cannot be created.
@@ -264,8 +264,8 @@ mod tests {
         assert!(reported.try_recv().is_err(), "it is said once");
     }
 
-    /// A pipe whose writes block until the test drops the sender for the `Receiver`. The length of
-    /// each write is then reported through the `Sender`.
+    /// A pipe whose writes block until the test drops the sending end of the first channel. Each
+    /// write then reports its length on the second channel.
     struct Stuck(Receiver<()>, Sender<usize>);
 
     impl Write for Stuck {

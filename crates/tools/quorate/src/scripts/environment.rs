@@ -20,8 +20,8 @@ pub(super) struct Environment {
 }
 
 impl Environment {
-    /// Locates the files. `called` is the path by which the script was invoked, `folder` the value
-    /// of `--config`, and `file` the configuration file given after the verb.
+    /// Locates the files. `called` is the path by which the script was invoked, `folder` is the
+    /// value of `--config`, and `file` is the configuration file given after the subcommand.
     pub(super) fn find(called: &Path, folder: Option<&str>, file: Option<&str>) -> Environment {
         let prefix = folder_of(called).join("..");
         let given = folder.map(str::to_owned).or_else(|| variable("ZOOCFGDIR"));
@@ -76,8 +76,8 @@ fn folder_of(called: &Path) -> PathBuf {
     folder.canonicalize().unwrap_or(folder)
 }
 
-/// The first configuration directory that exists: that of an unpacked archive, or that of a
-/// package.
+/// The first configuration directory that exists. It looks under `prefix` first, as for an unpacked
+/// archive, and then in the locations that packages use.
 fn default_folder(prefix: &Path) -> PathBuf {
     let beside = [prefix.join("conf"), prefix.join("etc/zookeeper")];
     let installed = ["/etc/quorate", "/etc/zookeeper/conf", "/etc/zookeeper"].map(PathBuf::from);

@@ -1,7 +1,7 @@
 //! A server's pid file, and the process that it refers to.
 //!
-//! Invariant: only a server of this binary with the same `zoo.cfg` is ever signalled. A pid that
-//! the system has reused for another process is detected as stale.
+//! Invariant: a process is signalled only if it is a server that runs this binary with the same
+//! `zoo.cfg`. A pid that the system has reused for another process is detected as stale.
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fd::OwnedFd;

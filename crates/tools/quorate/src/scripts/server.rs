@@ -94,7 +94,8 @@ impl Server {
         self.environment.log_dir().join(name)
     }
 
-    /// The file for the server's output outside its log, such as the reason why it did not start.
+    /// The file for server output that does not go to the log, such as the reason why the server
+    /// did not start.
     fn out_file(&self) -> PathBuf {
         self.environment.log_dir().join(format!("{}.out", self.environment.log_name()))
     }
@@ -143,7 +144,8 @@ impl Server {
         [out.parent(), file.0.parent()].into_iter().flatten().try_for_each(create_dir_all)?;
         let output = File::create(&out)?;
         let mut command = self.command();
-        // In its own process group, the server outlives the terminal and gets no signals from it.
+        // Give the server its own process group, so that it outlives the terminal and gets no
+        // signals from it.
         command.process_group(0).env(notify::VARIABLE, format!("@{name}"));
         command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);
         let mut child = command.spawn()?;
@@ -204,8 +206,8 @@ impl Server {
     }
 }
 
-/// Waits until the server is listening, or has run for as long as ZooKeeper's script waits. Returns
-/// `false` if it has exited.
+/// Waits until the server is listening, but no longer than ZooKeeper's script waits. Returns
+/// `false` if the server has exited.
 fn lives(child: &mut Child, signs: &UnixDatagram) -> io::Result<bool> {
     let until = Instant::now() + START_MAX;
     signs.set_read_timeout(Some(LOOK_EVERY))?;

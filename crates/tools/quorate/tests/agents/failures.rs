@@ -34,7 +34,8 @@ fn sessions_outlive_a_restart_of_their_agent_and_end_as_in_consul_without_it() {
     }
     agent.stop(Signal::KILL);
     agent.start();
-    // This session shows when the ZooKeeper session of a killed agent has expired.
+    // Kill a second agent that also has a session. When that session disappears, enough time has
+    // passed for the ZooKeeper session of a killed agent to expire.
     let mut witness = Agent::started("witness", &agent.read("conf/more.hcl"));
     witness.put("session/create", "");
     witness.stop(Signal::KILL);

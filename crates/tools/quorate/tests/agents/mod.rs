@@ -114,7 +114,8 @@ impl Agent {
         response.split_once("\r\n\r\n").unwrap().1.to_owned()
     }
 
-    /// Waits until the response to a read contains `text`, or no longer does.
+    /// Waits until the response to a read contains `text`. If `is_wanted` is false, waits until it
+    /// does not.
     fn shows(&self, path: &str, text: &str, is_wanted: bool) {
         eventually(text, || Some(self.get(path)).filter(|it| it.contains(text) != is_wanted));
     }

@@ -1,5 +1,5 @@
-//! Tests a server's log files: they are rotated when full or reopened after an operator renames
-//! them, and a log directory that cannot be created does not stop the server.
+//! Tests a server's log files. They are rotated when they are full, and reopened after an operator
+//! renames them. The server keeps running if the log directory cannot be created.
 
 use super::{Client, command};
 use rustix::process::{Pid, Signal, kill_process};
@@ -77,8 +77,8 @@ fn log_falls_back_to_stderr_without_its_directory() {
     assert!(log.contains("serving") && log.contains("Exiting normally"), "{log}");
 }
 
-/// Reads stderr until the server is serving, sends it a request, stops it, and returns all its
-/// output.
+/// Reads stderr until the server is serving. Then sends the server a request, stops it, and returns
+/// all its output.
 fn end_when_served(mut child: Child) -> String {
     use std::io::{BufRead, BufReader, Read};
     let mut stderr = BufReader::new(child.stderr.take().unwrap());

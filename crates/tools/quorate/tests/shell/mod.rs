@@ -162,7 +162,7 @@ fn a_subtree_is_drawn_and_searched() {
     assert_eq!(shelled.out(&["find", "/t", "-e"]), "");
     assert_eq!(shelled.run(&["find", "/none"]).code, 1);
     assert_eq!(shelled.run(&["tree", "-d", "x", "/t"]).code, 1);
-    // With a chroot, the drawing is rooted at the chroot.
+    // With a chroot, the printed tree starts at the chroot.
     let hosts = format!("{}/t/text", shelled.hosts);
     assert_eq!(left(run(&["shell", "-server", &hosts, "tree"])).out, "/\n└── below\n");
 }

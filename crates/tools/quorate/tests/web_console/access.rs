@@ -65,7 +65,8 @@ fn a_user_sees_only_what_the_acls_allow_and_changes_are_logged() {
     let detail = console.until("session", session.clone(), is_complete);
     assert_eq!(detail["ephemerals"].as_array().unwrap().len(), 4);
     assert_eq!(detail["watches"], json!([{ "path": "/own", "kind": "children" }]));
-    // The list of locks shows the next holder at once, although the census is cached.
+    // The list of locks shows the next holder at once, although the console caches its survey of
+    // the sessions.
     for name in ["x-__READ__0000000000", "x-__READ__0000000001"] {
         console.run(client.delete(&format!("/own/{name}"), None));
     }

@@ -1,5 +1,5 @@
-//! `quorate console` as a process, called as its page calls it. `interop/pages/console` tests the
-//! page itself.
+//! Tests `quorate console` as a process, with the same requests that its page sends.
+//! `interop/pages/console` tests the page itself.
 
 mod access;
 mod ensemble;
@@ -24,7 +24,8 @@ impl Console {
         let first = ["console", "--http", "127.0.0.1:0", "--server", servers];
         let site = Site::start(&[&first, flags].concat());
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        // The session sends no pings while the test calls the console.
+        // Use a long session timeout, because this client sends no pings while the test calls the
+        // console.
         let builder = Client::builder(servers).session_timeout(Duration::from_secs(600));
         let client = runtime.block_on(builder.connect()).unwrap();
         Console { site, credentials: json!({}), client, runtime }
@@ -49,7 +50,7 @@ impl Console {
         self.call(name, &arguments)["failure"]["kind"].take()
     }
 
-    /// Repeats a call until its result is as wanted.
+    /// Repeats a call until its result satisfies `is_wanted`.
     #[track_caller]
     fn until(&self, name: &str, arguments: Value, is_wanted: impl Fn(&Value) -> bool) -> Value {
         let deadline = Instant::now() + Duration::from_secs(60);

@@ -44,7 +44,8 @@ fn a_large_parent_is_paged_searched_and_deleted() {
     let sevens = all_pages(&console, "/large", "N7");
     assert_eq!((sevens.len(), SortedSet::from_iter(&sevens).len()), (1_111, 1_111));
 
-    // The next page is found although the last children of this one are deleted.
+    // The listing continues with the next page even if the last children of the current page have
+    // been deleted.
     let (first, after) = page(&console, "/large", &Value::Null, "");
     let second = page(&console, "/large", &after, "").0;
     for name in &first[198..] {

@@ -107,8 +107,8 @@ async fn requests_that_need_a_dead_ensemble_get_503() {
         server.get("/metrics"),
     );
     assert_eq!([begun.0, shown.0, tried, metrics.0], [503, 503, 503, 200]);
-    // The commit must abort. The ensemble may have stored the step, so committing could confirm a
-    // step that was never tried.
+    // The commit request must end in an abort. The ensemble may have stored the step, so committing
+    // could confirm a step that was never tried.
     fixture.ensemble.start_again().unwrap();
     assert_eq!(server.end(&order, "commit").await, "aborted");
 }

@@ -113,7 +113,7 @@ impl Fixture {
         json!({ "name": name, "try": request(body), "confirm": request(""), "cancel": request("") })
     }
 
-    /// The calls that the service has received since this was last called.
+    /// The calls that the service has received since the last use of this method.
     pub(super) fn told(&self) -> Vec<String> {
         std::mem::take(&mut *self.shop.told.lock().unwrap())
     }

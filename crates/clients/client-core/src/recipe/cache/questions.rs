@@ -1,4 +1,4 @@
-//! The reads of a cache. Each is queued, in flight, or waiting for its watch to fire.
+//! The read requests of a cache. Each read is queued, in flight, or waiting for its watch to fire.
 //!
 //! ```text
 //! Queued -> Asked -> Watching -> Queued ...   with a watch for each node
@@ -73,7 +73,7 @@ pub(super) struct CacheReads {
     asked: usize,
     /// The number of pending reads for each value of `since`.
     since: SortedMap<Moment, usize>,
-    /// The number of reads after which the znode's descendants must be visited too.
+    /// The number of reads that have `walks` set: their znodes' descendants must be visited too.
     walking: usize,
     answered: usize,
     /// A running estimate of the size of a znode's data, in bytes.
@@ -111,7 +111,7 @@ impl CacheReads {
         &mut self.all[index(n)]
     }
 
-    /// Queues a read after which the znode's descendants are visited.
+    /// Queues a read of a znode, and arranges for its descendants to be visited afterwards.
     pub(super) fn walk(&mut self, path: &Arc<str>, what: What, since: Moment) {
         if !std::mem::replace(&mut self.open(path, what, since).walks, true) {
             self.walking += 1;
@@ -208,7 +208,7 @@ impl CacheReads {
         }
     }
 
-    /// Cancels a read. Returns the moment since which it was pending.
+    /// Cancels a read, and returns its `since`.
     pub(super) fn drop(&mut self, path: &str, what: What) -> Option<Moment> {
         let n = self.number(path, what)?;
         self.forget(path, what);

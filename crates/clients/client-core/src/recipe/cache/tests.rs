@@ -157,8 +157,8 @@ impl Scenario for Copies {
             assert!(is_below || !is_exact, "{path} without {above}");
             let was = old.as_ref().map(|old| old.stat).unwrap_or_default();
             assert!(was.mzxid < new.stat.mzxid, "{path} goes back: {old:?} {new:?}");
-            // Several changes may be coalesced into one, which may be reported at the position of
-            // any of the original changes.
+            // Several changes may be coalesced into one. The combined change may be reported at the
+            // position of any of the original changes.
             let first = new.stat.czxid.max(was.mzxid + 1);
             copies.last = copies.last.max(first);
             assert!(copies.last <= new.stat.mzxid, "{path} after {}: {new:?}", copies.last);

@@ -31,18 +31,18 @@ pub(in crate::recipe) struct Client {
     /// The resource that the recipe has reported as held.
     pub(in crate::recipe) held: Option<News>,
     pub(in crate::recipe) is_stopped: bool,
-    /// Whether the resource was reported as lost, so that the caller eventually releases it.
+    /// Whether the resource was reported as lost. If so, the caller eventually releases it.
     pub(in crate::recipe) has_lost: bool,
     /// Whether no recipe has run on the session yet.
     pub(in crate::recipe) is_new_session: bool,
 }
 
-/// A message from a server. `view` is the number of transactions that it reflects, or 0 if the
-/// message does not carry that number.
+/// A message from a server. `view` is the number of transactions that the message reflects, or 0 if
+/// the message does not carry that number.
 pub(super) struct Sent {
     pub(super) fact: Fact,
     pub(super) view: usize,
-    /// The request that it responds to.
+    /// The request that this message responds to.
     pub(super) request: Option<(Request, bool)>,
     /// The watch that has fired.
     pub(super) watch: Option<Watch>,

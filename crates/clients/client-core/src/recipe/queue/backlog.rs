@@ -1,8 +1,9 @@
 //! A cached list of a queue's items, so that a consumer need not list the queue for every item it
 //! takes.
 //!
-//! Other consumers take from the same queue. A consumer whose chosen item was already taken chooses
-//! among more items at the front next time. This window keeps growing until collisions are rare.
+//! Other consumers take items from the same queue, so each consumer chooses an item at random from
+//! a window at the front of the queue. The window grows each time another consumer has already
+//! taken the chosen item, until such collisions are rare.
 
 use super::item::class;
 use base::Rng;
@@ -20,9 +21,9 @@ pub(super) struct Backlog {
 
 /// The maximum size of the window.
 const WINDOW_MAX: usize = 256;
-/// The cached list is refreshed once `1 / PART` of its items have been taken. On average, `PART`
-/// names are therefore listed per item taken. A new item with a higher priority is noticed after at
-/// most that fraction of the list.
+/// The cached list is refreshed once `1 / PART` of its items have been taken. On average, the
+/// consumer therefore lists `PART` names for each item that it takes. It notices a new item of
+/// higher priority at the next refresh.
 const PART: usize = 8;
 
 impl Backlog {

@@ -8,8 +8,8 @@ const VERSION: [u8; 4] = [0, 1, 0, 1];
 const ITEM: u8 = 1;
 const END: u8 = 2;
 
-/// The name prefix of a new item. The lowest priority value sorts first; `None` for a queue without
-/// priorities.
+/// The name prefix of a new item. The lowest priority value sorts first. `priority` is `None` for a
+/// queue without priorities.
 pub(super) fn prefix(layout: Layout, priority: Option<i32>) -> String {
     match (layout, priority) {
         (Layout::Curator, None) => "queue-".to_owned(),
@@ -32,7 +32,7 @@ pub(super) fn is_item(layout: Layout, name: &str) -> bool {
     })
 }
 
-/// The part of a name that items of the same priority share.
+/// The part of an item's name that is the same for all items of one priority.
 pub(super) fn class(name: &str) -> &str {
     name.get(..name.len().saturating_sub(10)).unwrap_or(name)
 }

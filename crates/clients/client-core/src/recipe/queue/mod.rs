@@ -44,13 +44,14 @@ pub struct Queue {
     backlog: Arc<Mutex<Backlog>>,
 }
 
-/// A flag by which the caller marks an item as processed. The recipe that holds the item reads the
-/// flag when it is stopped.
+/// A flag by which the caller marks an item as processed. When the caller stops the recipe that
+/// holds the item, the recipe reads the flag.
 #[derive(Clone, Debug, Default)]
 pub struct Confirmation(Arc<AtomicBool>);
 
 impl Confirmation {
-    /// Marks the item as processed, so that the recipe deletes it when it is stopped.
+    /// Marks the item as processed, so that the recipe deletes the item when the caller stops the
+    /// recipe.
     pub fn confirm(&self) {
         self.0.store(true, Ordering::Release);
     }
@@ -115,8 +116,8 @@ impl Queue {
         self.marks.is_empty()
     }
 
-    /// The recipe that deletes this session's marks: the ephemeral znodes that ensure that each put
-    /// is applied exactly once. Run it when this session no longer uses the queue.
+    /// The recipe that deletes this session's marks. Marks are ephemeral znodes that ensure that
+    /// each put is applied exactly once. Run the recipe when this session no longer uses the queue.
     #[must_use]
     pub fn clean(self) -> impl Recipe + 'static {
         Flow::new(|link| async move {

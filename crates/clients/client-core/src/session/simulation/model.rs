@@ -1,5 +1,5 @@
-//! The server model: a tree that records which request changed it and when, and connections with
-//! watches.
+//! The server model: a tree of znodes, a record of which request changed the tree and when, and
+//! connections with their watches.
 
 use bytes::Bytes;
 use jute::{Decode, Encode, Reader, put_int, put_string};
@@ -97,7 +97,7 @@ impl Tree {
         Ok((node.stat(), vec![(EventType::NodeDeleted, path.to_owned(), zxid), child]))
     }
 
-    /// The step of the last change that a persistent watch must have reported.
+    /// The simulation step of the last change that a persistent watch is required to have reported.
     pub(super) fn last_change(&self, path: &str, recursive: bool) -> usize {
         if recursive {
             let below = format!("{path}/");

@@ -1,5 +1,5 @@
-//! The final checks of a run: outcomes against the writes that the server applied, and watchers
-//! against the changes that happened.
+//! The final checks of a run. They compare the reported outcomes with the writes that the server
+//! applied, and the watchers' events with the changes that happened.
 
 use super::{Asked, Harness, Waits, Watcher};
 use crate::{Error, EventKind};

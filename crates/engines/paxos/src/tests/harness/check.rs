@@ -1,8 +1,9 @@
 //! The invariants, named (P4 and so on) as in `docs/protocols/paxos.md`.
 //!
 //! The checker derives chosen values from the disks alone: a value is chosen as soon as enough
-//! voters have durably voted for it in one ballot, whether or not any member knows. The harness
-//! checks P6 for applied items and P11 for reads, since they hold for every engine.
+//! voters have durably voted for it in one ballot, whether or not any member knows that. The
+//! harness itself checks P6 (for applied items) and P11 (for reads), because these two invariants
+//! hold for every engine.
 
 use super::{Cluster, promised};
 use crate::log::{Mark, Vote};
@@ -20,7 +21,7 @@ use sorted::{SortedMap, SortedSet};
 /// Everything observed during the run.
 #[derive(Default)]
 pub(in crate::tests) struct Checker {
-    /// For each ballot that had a leader, the start count of that leader at the time.
+    /// For each ballot that had a leader, how many times that member had been started when it led.
     pub(super) led: SortedMap<Ballot, u64>,
     /// How often each member was started.
     starts: SortedMap<u64, u64>,
@@ -48,7 +49,8 @@ struct Chosen {
     order: Order,
 }
 
-/// A position in the order: the last zxid, and the proposer of the last value unless that is void.
+/// A position in the order: the last zxid, and the proposer of the last value unless that value is
+/// void.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Order {
     at: Zxid,
@@ -56,7 +58,8 @@ struct Order {
 }
 
 impl Order {
-    /// An item is void unless the previous slot holds its own proposer's value.
+    /// Adds the value of the next slot. An item counts only if it was first proposed in the same
+    /// ballot as the value of the previous slot. Otherwise it is void.
     fn then(self, value: &Value) -> (Order, bool) {
         let is_on_top = self.origin == Some(value.origin);
         let (at, counts) = match &value.payload {
@@ -111,9 +114,9 @@ impl Checker {
         self.chosen.insert(slot, Chosen { ballot, value: value.clone(), order });
     }
 
-    /// Whether this ballot's proposer knew the configuration that chooses the next slot. A proposer
-    /// that had a different value in the slot that introduced this configuration counted different
-    /// voters.
+    /// Whether this ballot's proposer knew the configuration that chooses the next slot. The result
+    /// is false if the proposer proposed a different value in the slot that introduced this
+    /// configuration, because it then counted the votes of a different set of voters.
     fn knows_members(&self, ballot: Ballot) -> bool {
         let Some((value, _)) = self.votes.get(&(self.changed, ballot)) else { return true };
         self.chosen.get(&self.changed).is_none_or(|chosen| chosen.value == *value)
@@ -224,7 +227,7 @@ fn check_chosen(cluster: &Cluster, checker: &mut Checker, id: u64) {
     let chosen = core.log.chosen();
     let is_played = checker.members.as_ref().is_some_and(|members| is_played(members, cluster));
     if is_played && chosen == core.log.base() && chosen > checker.last() {
-        // The test has sent it a snapshot.
+        // The test has sent this member a snapshot.
         let (at, origin) = (core.log.place().at, core.log.place().origin);
         let (value, order) = (Value::no_op(core.promised, at), Order { at, origin });
         checker.chosen.insert(chosen, Chosen { ballot: core.promised, value, order });

@@ -1,6 +1,7 @@
 //! The invariants, named (R3 and so on) as in `docs/protocols/raft.md`.
 //!
-//! The harness checks R5 for applied items and R13 for reads, since they hold for every engine.
+//! The harness itself checks R5 (for applied items) and R13 (for reads), because these two
+//! invariants hold for every engine.
 
 use super::{Cluster, term, vote};
 use crate::Role;
@@ -14,7 +15,7 @@ use sorted::SortedMap;
 pub(in crate::tests) struct Checker {
     /// The leader of each term.
     pub(super) leaders: SortedMap<u64, u64>,
-    /// The content of the entry with each index and term, and the term of the previous entry.
+    /// For each index and term: the content of that entry, and the term of the previous entry.
     entries: SortedMap<(u64, u64), (u64, Zxid, Payload)>,
     /// For every committed index: the entry's term, and the term in which the commit was first
     /// seen.

@@ -39,8 +39,8 @@ fn no_member_applies_an_item_before_all_disks_have_it() {
     cluster.assert_all(&["a", "b"]);
 }
 
-/// Member 3 gets the history from member 1, and is then left with only member 2. If member 3 had
-/// the new epoch without the whole history, its shorter log would win.
+/// Member 3 gets the history from member 1. Member 1 then crashes, which leaves members 2 and 3. If
+/// member 3 had stored the new epoch without the whole history, its shorter log would win.
 #[test]
 fn member_may_crash_between_writing_history_writing_epoch_and_sending_ready() {
     let returns = || {
@@ -67,7 +67,7 @@ fn member_may_crash_between_writing_history_writing_epoch_and_sending_ready() {
     assert_eq!(disks, [(1, false), (2, false), (3, false), (3, true)]);
 }
 
-/// Member 3 starts after the others have removed the entries that it lacks from their logs.
+/// Member 3 starts after the other members have already compacted away the entries that it lacks.
 fn far_behind() -> Cluster {
     let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
     cluster.setup.limits.recent_entries = 1;

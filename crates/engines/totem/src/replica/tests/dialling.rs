@@ -31,7 +31,7 @@ fn sessions_are_reported_while_only_the_ring_reaches_the_first_voter() {
     (1..=4).for_each(|id| cluster.start(id));
     cluster.run(ms(3000));
     decide(&mut cluster, 3, "a");
-    // These two are not neighbours in the ring.
+    // Members 1 and 3 are not neighbours in the ring.
     cluster.cut(1, 3);
     cluster.members.get_mut(&1).unwrap().messages.clear();
     cluster.run(ms(1000));

@@ -23,8 +23,8 @@ pub(super) struct Setup {
     pub(super) timing: Timing,
     /// A member whose settings differ from the others'.
     pub(super) odd: Option<u64>,
-    /// `files` holds the setting in each member's file, and `origins` the origin that the member's
-    /// service finds at startup.
+    /// `files` holds the setting in each member's file. `origins` holds the origin that each
+    /// member's service finds at startup.
     pub(super) files: SortedMap<u64, &'static str>,
     pub(super) origins: SortedMap<u64, (&'static str, Evidence)>,
     /// Whether the members are started with all their registers, as a server does.

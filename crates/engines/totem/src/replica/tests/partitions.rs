@@ -40,7 +40,8 @@ fn a_member_that_finds_no_ring_stops_serving() {
     decide(&mut cluster, 3, "a");
 }
 
-/// Member 1 holds the token when it is isolated, and logs three entries. The others commit one.
+/// Member 1 holds the token when it is isolated, and logs three entries. The other members commit
+/// one entry.
 fn with_void_tail() -> (Cluster, Vec<broadcast::Context>) {
     let mut cluster = with_items(3, &["a"]);
     cluster.isolate(1);
@@ -121,8 +122,8 @@ fn member_unaware_of_its_exclusion_serves_no_read() {
     }
 }
 
-/// A member that has caught up starts a new epoch without a new ring, and the ring keeps confirming
-/// reads in the meantime.
+/// When a member has caught up, a new epoch starts in the same ring. Between the two epochs, the
+/// ring keeps confirming reads.
 #[test]
 #[ignore = "long"]
 fn a_read_between_two_epochs_of_one_ring_sees_all_that_is_decided() {

@@ -16,8 +16,8 @@ fn step(cluster: &mut Cluster, rng: &mut Rng) -> bool {
     if arrivals.is_empty() || rng.one_in(4) {
         return cluster.step();
     }
-    // The test is about delayed connections, so it keeps delivering on the same few connections for
-    // long periods.
+    // Usually deliver on the first connection only. The test is about delayed connections, so the
+    // other connections have to stall for long periods.
     arrivals.truncate(if rng.one_in(8) { arrivals.len() } else { 1 });
     let (conn, side) = *rng.pick(&arrivals);
     cluster.arrive(conn, side)

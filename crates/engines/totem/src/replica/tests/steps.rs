@@ -2,7 +2,7 @@
 
 use super::harness::{Cluster, Harness, ms};
 
-/// An ensemble that has applied these items from member 1, which holds the token.
+/// An ensemble that has applied these items. Member 1 proposed them and holds the token.
 pub(super) fn with_items(size: u64, texts: &[&str]) -> Cluster {
     let mut cluster = Cluster::of(size);
     cluster.elect();
@@ -25,8 +25,9 @@ pub(super) fn decide(cluster: &mut Cluster, id: u64, text: &str) {
     }
 }
 
-/// Calls `strike` once for each step of a scenario: first on the ensemble that `begin` returns,
-/// then on a fresh one advanced by one step, and so on until the ensemble is idle.
+/// Calls `strike` once for each step of a scenario. The first call gets the ensemble that `begin`
+/// returns. Each later call gets a fresh ensemble that has run one more step, until the ensemble is
+/// idle.
 pub(super) fn at_each_step(begin: impl Fn() -> Cluster, mut strike: impl FnMut(Cluster)) {
     for steps in 0.. {
         let mut cluster = begin();

@@ -1,5 +1,5 @@
-//! Which UDP datagrams a member accepts. The test acts as the UDP port of member 1; the simulator
-//! tests whole rings over UDP.
+//! Which UDP datagrams a member accepts. These tests act as the UDP port of member 1. Whole rings
+//! over UDP are tested in the simulator.
 
 use super::harness::ms;
 use super::steps::with_items;
@@ -10,8 +10,8 @@ use broadcast::{Input, LinkId};
 
 const INLET: LinkId = LinkId::accepted(1000);
 
-/// Whether member 1 accepts a Leave datagram from member 2 that arrives `later_ms` after member 2's
-/// offer.
+/// Whether member 1 accepts a Leave datagram from member 2, if the datagram arrives `later_ms`
+/// milliseconds after member 2's UDP offer.
 fn note_received_from(offer: &str, later_ms: u64) -> bool {
     let mut cluster = with_items(3, &["a"]);
     let engine = &mut cluster.members.get_mut(&1).unwrap().engine;

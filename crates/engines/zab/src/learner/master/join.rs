@@ -104,7 +104,9 @@ impl ObserverMaster {
         let stage = self.observers.get(&link).map(|observer| observer.stage);
         let Some(Stage::Promised(p)) = stage else { return };
         let (last, decided) = decided_by_quorum(core);
-        // The observer's entries from this epoch are committed, so they must not be truncated.
+        // The observer is ahead of this member within this epoch. The observer's extra entries are
+        // committed and must not be truncated, so the observer waits until this member has caught
+        // up.
         if p > last && i64::from(p.epoch()) == self.epoch && p.counter() > 0 {
             return;
         }

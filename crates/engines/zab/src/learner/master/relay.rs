@@ -1,8 +1,9 @@
 //! The messages that a follower relays between its observers and the leader.
 //!
-//! The leader sees a single learner, and does not know which observer sent a request. It responds
-//! to `sync` requests in arrival order, and identifies session renewals by session id. The follower
-//! therefore records the origin of each request: an observer or its own service.
+//! The leader sees the follower and its observers as a single learner, and does not know which of
+//! them sent a request. The leader responds to `sync` requests in arrival order, and identifies
+//! session renewals by session id. To route the responses, the follower records the origin of each
+//! request: an observer or the follower's own service.
 
 use super::ObserverMaster;
 use crate::core::Core;

@@ -1,4 +1,5 @@
-//! The actions and queries of tests, and the check of sent packets against the disk.
+//! The actions and queries that tests use, and the check that each sent packet matches the sender's
+//! disk.
 
 use super::{Cluster, Harness, item};
 use crate::config::{ACCEPTED_EPOCH, CURRENT_EPOCH};
@@ -181,7 +182,7 @@ impl Cluster {
         (disk.register(ACCEPTED_EPOCH), disk.register(CURRENT_EPOCH))
     }
 
-    /// Purges the log up to this zxid, and keeps only the snapshot there.
+    /// Purges the log up to this zxid, so that the disk starts with a snapshot at that zxid.
     pub(in crate::tests) fn purge(&mut self, id: u64, upto: i64) {
         self.disks.entry(id).or_default().purge(Zxid(upto));
     }
@@ -221,7 +222,7 @@ impl Cluster {
         self.disks[&id].committed(&self.setup.membership).version()
     }
 
-    /// How a leader synchronized a learner last.
+    /// The method by which a leader last synchronized a learner.
     pub(in crate::tests) fn method(&self, leader: u64, of: u64) -> Option<SyncMethod> {
         self.events(leader).iter().rev().find_map(|event| match event {
             Event::LearnerSynced { learner, method, .. } if learner.0 == of => Some(*method),

@@ -1,5 +1,5 @@
-//! The host's duties: it executes outputs once the records they wait for are durable, transfers
-//! snapshots, and fsyncs the disk.
+//! The host's duties: it transfers snapshots, fsyncs the disk, and executes each output once the
+//! record that the output waits for is durable.
 
 use super::{Cluster, Harness, decode};
 use broadcast::{Context, Input, Item, LinkId, Output, View};

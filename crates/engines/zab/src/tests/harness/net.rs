@@ -8,7 +8,7 @@ use bytes::Bytes;
 use sim_kit::cluster::{End, Packet};
 use sorted::{SortedMap, SortedSet};
 
-/// What ZAB's three ports add to the kit's connections.
+/// The state that ZAB's three ports need in addition to the connections of `sim_kit`.
 #[derive(Default)]
 pub(super) struct Ports {
     /// The channel of each end that was ever connected.
@@ -90,7 +90,7 @@ impl Cluster {
         self.flow();
     }
 
-    /// Moves up to `count` packets that are in flight to an end into the queue of events.
+    /// Queues up to `count` of the packets in flight to this end as events.
     fn forward(&mut self, end: End, count: usize) {
         let (node, link) = end;
         for packet in std::iter::from_fn(|| self.net.receive(end)).take(count) {

@@ -44,7 +44,7 @@ pub(in crate::tests) fn packet(kind: PacketKind, zxid: i64, data: Option<&[u8]>)
 }
 
 impl Cluster {
-    /// From now on the test plays this member.
+    /// From now on the test scripts this member as a fake peer.
     pub(in crate::tests) fn play(&mut self, id: u64) {
         self.peers.insert(id, Peer::default());
     }
@@ -173,7 +173,7 @@ impl Cluster {
         self.send(id, link, &packet(info, 0, Some(&data)));
     }
 
-    /// The peer promises the epoch, with that history.
+    /// The peer promises the epoch, and reports its current epoch and last zxid.
     pub(in crate::tests) fn promise(&mut self, id: u64, link: LinkId, current: u32, last: i64) {
         let data = encode_epoch_ack(Some(current));
         self.send(id, link, &packet(PacketKind::AckEpoch, last, Some(&data)));
@@ -190,7 +190,8 @@ impl Cluster {
         self.send(id, link, &packet(PacketKind::Ack, at, None));
     }
 
-    /// Makes the real member `of`, which must have a smaller id, elect the peer and connect to it.
+    /// Makes a real member elect the peer and connect to it. `of` is the real member's id, and must
+    /// be smaller than the peer's.
     pub(in crate::tests) fn lead(&mut self, id: u64, of: u64, epoch: i64, zxid: i64) -> LinkId {
         let link = self.open(id, of);
         let round = self.marks(of).round;

@@ -166,7 +166,8 @@ fn more_than_half_of_the_groups_are_a_quorum() {
     assert!(!groups.is_quorum([1, 2, 3, 5]));
     assert!(!groups.is_quorum([2, 3, 4]));
     assert!(!groups.is_quorum([]));
-    // An observer's weight counts toward its group's total, but its acknowledgement does not count.
+    // An observer's weight counts toward its group's total weight, but the observer's
+    // acknowledgement does not count toward a quorum.
     let odd = read(
         "server.1=a:2:3\nserver.2=b:2:3\nserver.3=c:2:3:observer\n\
                     group.1=1:2:3\nweight.3=2",

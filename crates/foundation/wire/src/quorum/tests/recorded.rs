@@ -1,5 +1,6 @@
-//! Tests on traffic recorded from a ZooKeeper ensemble: it must decode to the expected values and
-//! re-encode to the same bytes. `testdata/quorum/README.md` describes how it was recorded.
+//! Tests on traffic recorded from a ZooKeeper ensemble. The traffic must decode to the expected
+//! values and re-encode to the same bytes. `testdata/quorum/README.md` describes how it was
+//! recorded.
 
 use super::*;
 
@@ -274,7 +275,8 @@ fn a_reconfiguration_is_activated() {
     assert_eq!(activate, ["CommitAndActivate 100000011 leader 2"]);
 }
 
-/// The opening, if there is one, and the notifications of one side of an election link.
+/// Decodes what one side of an election link has sent: the opening, if there is one, and the
+/// notifications.
 fn votes<'a>(mut stream: &'a [u8], opens: Option<&str>) -> Vec<Notification<'a>> {
     if let Some(expected) = opens {
         let end = opening_len(stream).unwrap().unwrap();
@@ -359,8 +361,8 @@ fn check_reconfigurations(table: &str, rules: &Rules) {
                     lines
                 };
                 assert_eq!(sorted(&next.to_string()), sorted(answer), "{label}");
-                // After an incremental change, the leader's hash table has grown differently, so
-                // the order may differ.
+                // After an incremental change, ZooKeeper's hash table of servers may have a
+                // different size, so the order of the servers may differ.
                 assert!(members == "~" || next.to_string() == *answer, "{label}\n{next}");
                 current = next;
             }

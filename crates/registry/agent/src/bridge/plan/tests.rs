@@ -1,4 +1,5 @@
-//! Tests of plans for fleets with programs on both sides.
+//! Tests of plans for fleets in which some programs register in the ensemble and others in the
+//! registry.
 
 use super::{ORIGIN, Plan, Write, plan};
 use crate::bridge::Target;
@@ -118,8 +119,8 @@ fn only_dubbo_providers_are_exported_with_their_parameters() {
     assert_eq!(paths, [&folders[..], &[&*node]].concat());
     let (again, _) = run("dubbo:/dubbo", &after, &[(&shop, true)]);
     assert_eq!(again, Plan::default());
-    // A program that registered itself in the ensemble, with the same URL minus the bridge's
-    // marker.
+    // A program registers itself in the ensemble. Its URL is the one that the bridge wrote, without
+    // the bridge's marker.
     let own = node.replace("%26quorate.bridged%3Dtrue", "");
     let (moved, _) = run("dubbo:/dubbo", &[folder[0].clone(), (own, String::new())], &[]);
     assert_eq!(moved.imports[0].service.meta["dubbo-group"], "g");

@@ -1,10 +1,10 @@
 //! Rewrites HCL 1 as one object of HCL 2, and records where each token came from.
 //!
-//! HCL 2 rejects repeated keys, blocks inside objects, and members without a separator. So each key
-//! with its labels becomes a unique index, and each member gets `=` and a comma:
-//! `a "b" { c = 1 c = 2 }` becomes `{0={1=1,2=2,},}`.
-//! Invariant: the result has no operators or templates, and nests at most `DEPTH_MAX` levels, so
-//! the library's recursion is bounded.
+//! HCL 2 rejects repeated keys, blocks inside objects, and members without a separator. The rewrite
+//! avoids all three: it replaces each key and its labels with a unique index, and gives each member
+//! an `=` and a comma. For example, `a "b" { c = 1 c = 2 }` becomes `{0={1=1,2=2,},}`. Invariant:
+//! the result has no operators or templates, and nests at most `DEPTH_MAX` levels, so the library's
+//! recursion is bounded.
 
 use super::token::{self, Token};
 use crate::document::{DEPTH_MAX, Lines, SyntaxError};
@@ -56,7 +56,7 @@ struct Rewriter {
     open: Vec<Bracket>,
     /// The key and labels that still wait for their value.
     names: Vec<(String, usize)>,
-    /// Whether `=` has followed `names`.
+    /// Whether an `=` has been read after `names`.
     expects_value: bool,
 }
 
@@ -64,14 +64,15 @@ struct Rewriter {
 struct Bracket {
     closed_by: char,
     at: usize,
-    /// The nesting inside the bracket, in which each label counts as a level.
+    /// The nesting depth inside the bracket. Each label counts as one level.
     depth: usize,
 }
 
 impl Rewriter {
     fn token(&mut self, token: Token<'_>, at: usize) -> Result<(), &'static str> {
         let is_value = self.expects_value || self.is_in_list();
-        // Without the comma, HCL 2 would read `[1 -1]` as a subtraction.
+        // Require a comma between list items. Without one, HCL 2 would read `[1 -1]` as a
+        // subtraction.
         if self.out.text.ends_with(' ') && !matches!(token, Token::Sign(',' | ']')) {
             return Err("expected `,` or `]` after an item of a list");
         }

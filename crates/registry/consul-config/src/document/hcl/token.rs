@@ -1,4 +1,4 @@
-//! Finds the tokens of HCL 1, and spells its literals as HCL 2 does.
+//! Splits HCL 1 into tokens, and converts its literals to the syntax of HCL 2.
 //!
 //! HCL 1 has no templates: `${...}` is literal text, in which quotes need no escape.
 
@@ -67,8 +67,8 @@ fn string(text: &str) -> Result<(Token<'_>, usize), &'static str> {
     Err("the string is not closed")
 }
 
-/// Reads `<<END` or `<<-END`. The second form removes the indentation of the closing line from all
-/// lines, if all of them have it.
+/// Reads a heredoc that starts with `<<END` or `<<-END`. In the second form, if all lines start
+/// with the same indentation as the closing line, that indentation is removed.
 fn heredoc(text: &str) -> Result<(Token<'_>, usize), &'static str> {
     const UNCLOSED: &str = "the heredoc is not closed";
     let (head, rest) = text.split_once('\n').ok_or(UNCLOSED)?;
@@ -99,7 +99,8 @@ fn push_literal(quoted: &mut String, c: char) {
     }
 }
 
-/// Spells a number or boolean as HCL 2 does. HCL 1 also has hexadecimal and octal integers.
+/// Converts a number or boolean to the syntax of HCL 2. Unlike HCL 2, HCL 1 also has hexadecimal
+/// and octal integers.
 pub(super) fn literal(word: &str) -> Option<String> {
     if word == "true" || word == "false" {
         return Some(word.to_owned());

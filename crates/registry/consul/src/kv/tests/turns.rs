@@ -66,7 +66,7 @@ proptest! {
                     let Some(mut outcome) = tree.commit(found) else { continue };
                     if !is_single {
                         let expected = alone.commit(same).expect("there is no concurrent writer");
-                        // A lower index only makes a client repeat its query.
+                        // A lower index is harmless: it only makes a client repeat its query.
                         prop_assert!(outcome.index <= expected.index);
                         outcome.index = expected.index;
                         prop_assert_eq!(&outcome, &expected, "{:?}", agent.operations);

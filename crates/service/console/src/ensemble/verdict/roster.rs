@@ -9,8 +9,8 @@ use wire::quorum::{Membership, Rules};
 pub(super) struct Roster {
     /// The id of each polled address.
     pub(super) ids: Vec<Option<i64>>,
-    /// Whether that id is known. Otherwise it is any unused voter's id, which is enough to count a
-    /// majority.
+    /// Whether each entry of `ids` is certain. If not, the entry is an arbitrary unused id, which
+    /// is good enough for counting a majority.
     pub(super) is_identified: Vec<bool>,
     /// The members that are missing from `--server`.
     pub(super) unlisted: Vec<i64>,
@@ -68,7 +68,8 @@ impl Roster {
             unlisted,
             in_sync,
             has_leader: members.iter().any(serves),
-            // With groups and weights it matters which voter is which.
+            // Guessed ids are not good enough with groups and weights, where it matters which voter
+            // is which.
             membership: membership.filter(|it| !(is_guessed && it.has_groups())),
             write_quorum: write_quorum.map(usize::from),
         }
@@ -107,7 +108,8 @@ fn membership(state: &State) -> Option<Membership> {
     newest.or_else(|| parse(state.configuration.as_deref()?))
 }
 
-/// The id that a member has reported, or that of the only server line with its address.
+/// Returns the id that a member has reported. If it has reported none, returns the id in the server
+/// line with the member's address, provided that exactly one line has that address.
 fn identify(member: &Polled, membership: Option<&Membership>) -> Option<i64> {
     if let Some(id) = member.last.as_ref().and_then(|(_, report)| report.status.id) {
         return Some(id);

@@ -1,4 +1,4 @@
-//! The advice in situations that are hard to arrange with real servers.
+//! Tests the health and restart advice in situations that are hard to arrange with real servers.
 
 use crate::ensemble::{Report, State};
 use client_core::Host;
@@ -19,7 +19,8 @@ fn member(id: i64, role: &str, voters: i64) -> MemberStatus {
     }
 }
 
-/// Polls `zk1`, `zk2` and so on; `None` does not respond.
+/// Simulates a poll of `zk1`, `zk2` and so on. A status of `None` means that the member does not
+/// respond.
 fn polled(statuses: impl IntoIterator<Item = Option<MemberStatus>>) -> State {
     let reports = (1..).zip(statuses).map(|(id, status)| {
         let report = status.map(|status| Report { status, is_native: true, ..Report::default() });
@@ -49,13 +50,13 @@ fn no_voter_may_restart_if_the_quorum_needs_it() {
         &with_third(Some(third.clone())),
         &expect!["Healthy: 3 of 3 voters are in sync; yes yes yes"],
     );
-    // The leader has not noticed yet that the third is gone.
+    // The leader has not noticed yet that member 3 is down.
     check(&with_third(None), &expect!["Degraded: 2 of 3 voters are in sync; no no ?"]);
     check(
         &with_third(Some(MemberStatus { is_vote_suspended: true, ..third.clone() })),
         &expect!["Degraded: 2 of 3 voters are in sync; no no yes"],
     );
-    // The third has not noticed yet that the leader has dropped it.
+    // Member 3 has not noticed yet that the leader has dropped it.
     let leader = MemberStatus { synced: Some(vec![2]), ..leader };
     check(
         &polled([leader, follower, third].map(Some)),

@@ -1,5 +1,5 @@
-//! Tests that settings are taken from the log and the tree, and that all members that execute
-//! requests agree on them.
+//! Tests that members take their settings from the log and the tree, and that all members agree on
+//! the settings when every member executes requests.
 
 use super::super::harness::{Fixture, create, request};
 use super::{OK, Ring, changing, remove};

@@ -28,7 +28,7 @@ fn reconfig<'a>(text: &'a str) -> Txn<'a> {
     }
 }
 
-/// The durable state of members that were first started on the hosts `old`.
+/// The durable state of members that were first started on hosts with the prefix `old`.
 struct Kept {
     base: Base,
     tree: Tree,
@@ -99,7 +99,8 @@ impl Started {
         self.dialled().into_iter().map(|(_, addresses)| addresses).collect()
     }
 
-    /// The addresses at which the others are dialled after all connections were lost.
+    /// The addresses that this member dials to reach the other members after all connections were
+    /// lost.
     fn dialled_again(&mut self) -> Vec<String> {
         for (link, _) in self.dialled() {
             let lost = Input::LinkDown { link, reason: String::new() };

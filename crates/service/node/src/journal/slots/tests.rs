@@ -139,16 +139,18 @@ enum Step {
     Beside,
     /// Writes a text to a file outside the journal.
     Text,
-    /// Takes a snapshot this many slots before the last, and then writes the base.
+    /// Takes a snapshot at the position this many slots before the last slot, and then writes the
+    /// base.
     Snapshot(u64),
     /// Runs the journal's background tasks.
     Chores,
     /// A leader that is this many slots ahead sends its state.
     Ahead(u64),
-    /// A leader sends its state at a slot that this log contains, this many slots before the last.
+    /// A leader sends its state as of a slot that this log contains. That slot is this many slots
+    /// before the last one.
     Held(u64),
-    /// A leader with a different history sends its state at a position this many slots before the
-    /// last.
+    /// A leader with a different history sends its state. The state's position is this many slots
+    /// before the last slot.
     Foreign(u64),
 }
 
@@ -160,8 +162,8 @@ struct SlotsFixture {
     /// The last slot that is applied to the tree.
     applied: u64,
     lsn: u64,
-    /// The states that the disk may hold after a crash. The last log is the most recently requested
-    /// one.
+    /// The states that the disk may hold after a crash. The last log in the list is the result of
+    /// the most recent operation.
     possible: Possible,
 }
 

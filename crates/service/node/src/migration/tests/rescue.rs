@@ -10,7 +10,8 @@ fn rescue(disk: &SimulatedDisk, engine: EngineKind) -> Result<(), MigrateError> 
     migration(1).start_anew(disk, survivor, 0x4200, WallTime(0)).map(drop)
 }
 
-/// The data that clients wrote, without the configuration and the last zxid, which change.
+/// The data that clients wrote. The configuration and the last zxid are omitted, because starting a
+/// new ensemble changes them.
 fn written(disk: &SimulatedDisk) -> Vec<String> {
     let mut lines = contents(&tree_and_tail(disk));
     lines.retain(|line| !line.starts_with("0x") && !line.contains("/zookeeper/config"));

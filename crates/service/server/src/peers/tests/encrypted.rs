@@ -1,4 +1,5 @@
-//! Links over TLS, and what an ensemble accepts while it migrates to TLS.
+//! Tests of links over TLS, and of which connections a member accepts while its ensemble migrates
+//! to TLS.
 
 use super::host::{Host, PATIENCE, free_address, link, wait_for};
 use super::links::{Pattern, exchange_thousands, pattern};

@@ -119,7 +119,7 @@ impl Host {
         link
     }
 
-    /// Expects that link to go down next, and returns the reason.
+    /// Asserts that the next input reports the link `expected` as down, and returns the reason.
     pub(super) fn down(&mut self, expected: LinkId) -> String {
         let news = self.next();
         let Input::LinkDown { link, reason } = news else { panic!("not down: {news:?}") };

@@ -14,7 +14,8 @@ use std::time::{Duration, Instant};
 
 /// Bytes whose values depend on their offset in the stream.
 pub(super) fn pattern(from: usize, size: usize) -> Vec<u8> {
-    // Copy whole periods: computing each byte would take most of the time of an unoptimized test.
+    // Copy whole periods of the pattern. In an unoptimized build, computing each byte would take
+    // most of the test's time.
     static PERIOD: std::sync::LazyLock<Vec<u8>> =
         std::sync::LazyLock::new(|| (0..251 * 256).map(|at| (at / 251 + at) as u8).collect());
     let mut bytes = Vec::with_capacity(size);
@@ -119,7 +120,8 @@ fn source_is_read_on_demand_and_later_frames_follow_it() {
     let [(mut sender, to), (mut receiver, from)] = linked();
     sender.send(to, pattern(0, 1000));
     sender.peers.send_source(to, Box::new(Pattern::new(1000, size)));
-    // Queue more bytes than the limit would allow if no source were being sent.
+    // Queue more bytes than the normal limit allows. That works because a higher limit applies
+    // while a source is being sent.
     let behind = Bytes::from(vec![7; 1 << 20]);
     (0..70).for_each(|_| sender.send_now(to, behind.clone()));
     let mut at = 0;

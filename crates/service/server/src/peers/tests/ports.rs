@@ -166,7 +166,7 @@ fn listener_is_replaced_only_if_its_addresses_change() {
     // The port was never closed, so a single attempt succeeds.
     let kept = TcpStream::connect(&address).unwrap();
     let accepted = host.up();
-    // This is the same port on all addresses, so the old socket has to be closed first.
+    // Listen on the same port again, now on all addresses. The old socket has to be closed first.
     let port = address.rsplit_once(':').unwrap().1;
     host.listen(&[&format!("0.0.0.0:{port}")]);
     let elsewhere = format!("127.0.0.1:{port}");

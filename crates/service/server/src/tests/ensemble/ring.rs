@@ -16,8 +16,8 @@ fn over_totem_every_member_reports_ring_metrics() {
     let (leader, [one, _]) = ensemble.await_all();
     let mut client = Client::open(ensemble.members[one].address);
     assert_eq!(client.create("/a", b"one"), 0);
-    // The count includes the session, the znode, and the settings record, which up to three members
-    // may each have proposed.
+    // The commit count includes the transactions for the session, the znode, and the settings
+    // record. Each of the three members may have proposed its own settings record.
     let await_commits = |index, name| {
         let until = Instant::now() + PATIENCE;
         loop {
@@ -123,8 +123,9 @@ fn garbage_and_other_keys_are_counted_and_keys_change_without_a_restart() {
 }
 
 impl Ensemble {
-    /// Waits until all three members serve in one ring. While smaller rings merge, every member may
-    /// appear to be serving although one is about to be excluded briefly.
+    /// Waits until all three members serve in the same ring. It is not enough that each member is
+    /// serving: while smaller rings are merging, a member that is serving now may still be excluded
+    /// for a moment.
     fn await_whole_ring(&self) {
         let until = Instant::now() + PATIENCE;
         while !self.ask(self.await_all().0, b"mntr").contains("zk_synced_followers\t2\n") {

@@ -1,5 +1,5 @@
-//! Runs a fixed workload with each disk operation failing in turn, with the disk full at many
-//! sizes, and with a bit flipped in every byte.
+//! Runs the same workload under three kinds of fault: each disk operation fails in turn, the disk
+//! fills up at many different sizes, and a bit is flipped in each byte in turn.
 
 use super::super::{Journal, Record, Refusal, read_journal};
 use super::model::Model;

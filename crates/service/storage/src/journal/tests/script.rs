@@ -13,7 +13,8 @@ use proptest::prelude::*;
 pub(super) struct Run {
     pub(super) disk: SimulatedDisk,
     pub(super) journal: Journal<SimulatedDisk>,
-    /// The expected state after each record of this process, starting with the recovered state.
+    /// The recovered state, followed by the expected state after each record that this process has
+    /// appended.
     states: Vec<Model>,
     job: Option<SyncJob<crate::simulated::SimulatedFile>>,
     /// Entries up to this zxid may have been compacted.
@@ -102,8 +103,7 @@ impl Run {
         self.restart();
     }
 
-    /// Simulates a process crash, which the page cache survives, then recovers and checks the
-    /// journal.
+    /// Simulates a process crash, so the page cache survives. Then recovers and checks the journal.
     pub(super) fn restart(&mut self) {
         let durable = self.journal.durable().0 as usize;
         let recovered = recover(&self.disk);

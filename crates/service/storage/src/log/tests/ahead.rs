@@ -1,4 +1,5 @@
-//! Tests starting new files: with background preallocation, without it, and with disk failures.
+//! Tests how the log starts new files: with background preallocation, without it, and with disk
+//! failures.
 
 use super::*;
 
@@ -63,7 +64,8 @@ fn a_file_that_is_three_quarters_full_grows_ahead_and_rolls_no_earlier() {
     assert!(work_ahead(&mut log, &disk), "growth");
     assert!(!work_ahead(&mut log, &disk), "it has grown");
     assert_eq!(disk.contents(&in_dir("log.1")).unwrap().len(), 2 * 65_536 + 16);
-    // Without background growth the file would not be padded yet, so the log must not roll.
+    // The reported size excludes space that was reserved in the background, so that this space does
+    // not make the log roll over early.
     assert_eq!(log.file_size(), 65_536 + 16);
     let before = disk.counters();
     log.append(Zxid(3), &payload(3, 12_000)).unwrap();
@@ -94,7 +96,7 @@ fn failed_preallocation_falls_back_to_inline() {
     }
 }
 
-/// ZooKeeper permanently refuses to start on a log without a header.
+/// ZooKeeper refuses to start, on every attempt, if a log file has no header.
 #[test]
 fn no_failure_leaves_a_log_without_a_header() {
     let mut failures = 0;

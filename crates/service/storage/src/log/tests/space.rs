@@ -116,7 +116,7 @@ fn records_wait_for_a_file_that_cannot_be_opened() {
     log.append(Zxid(3), &payload(3, 50)).unwrap();
     log.commit().unwrap();
     assert_eq!(log.last_synced(), Some(Zxid(3)));
-    // The spare exists, but the directory cannot be opened to sync its rename.
+    // The spare exists, but the rename cannot be synced because the directory cannot be opened.
     log.roll().unwrap();
     let plan = log.plan_ahead().expect("a spare");
     log.done_ahead(plan.perform(&disk));

@@ -50,7 +50,8 @@ fn remove_journal(directory: &std::path::Path) -> Result<()> {
     Ok(())
 }
 
-/// `forget` changes the files of member 3 at a time when only members 1 and 3 have `/b`.
+/// Checks that members 2 and 3 form no quorum until member 1 returns. `/b` is written while member
+/// 2 is down, and then `forget` changes the files of member 3.
 fn they_wait_for_the_third(
     mut ensemble: Ensemble,
     forget: impl FnOnce(&Ensemble) -> Result<()>,
@@ -84,8 +85,8 @@ fn a_restored_member_and_a_lagging_one_wait_for_the_third(kind: &Kind) -> Result
     })
 }
 
-/// Members 2 and 3 are restored from copies of their disks. The copies were taken after their
-/// latest starts, so no peer can detect the restore. Member 1 keeps running, and has a write that
+/// Members 2 and 3 are restored from copies of their disks. Each copy was taken after the member's
+/// latest start, so no peer can detect the restore. Member 1 keeps running, and has a write that
 /// the other two have lost.
 fn a_member_with_another_history_stops_and_keeps_its_files(kind: &Kind) -> Result<()> {
     let (mut ensemble, copies) = (three(kind)?, tempfile::tempdir()?);
@@ -177,7 +178,8 @@ fn a_survivor_starts_a_new_ensemble_over_zab() -> Result<()> {
     ensure!(done.status.success(), "{done:?}");
     ensemble.start(0)?;
     write(&ensemble, 0, "/b")?;
-    // Two empty members of three are a quorum, so they must reach the survivor before it restarts.
+    // The two members with empty disks are a quorum of the three, and could bootstrap an empty
+    // ensemble. To prevent that, let them reach the surviving member before it restarts.
     [1, 2].into_iter().try_for_each(|n| ensemble.replace_disk(n))?;
     ensemble.start_all()?;
     ensemble.stop(0)?;

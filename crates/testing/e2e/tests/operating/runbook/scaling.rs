@@ -65,7 +65,7 @@ fn three_grow_to_five_and_shrink_again(kind: &Kind) -> Result<()> {
     write(&ensemble, 3, "/b")?;
     ensemble.start_all()?;
 
-    // Like a StatefulSet, stop the last members first.
+    // Stop the members with the highest ids first, as a `StatefulSet` does.
     [4, 3].into_iter().try_for_each(|n| ensemble.stop(n))?;
     for n in [2, 1, 0] {
         ensemble.list(n, &three);

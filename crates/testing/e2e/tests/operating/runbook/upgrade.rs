@@ -44,7 +44,8 @@ fn upgrade(kind: &Kind, order: [usize; 3]) -> Result<()> {
     ensemble.all_have(&paths.iter().map(String::as_str).collect::<Vec<_>>())
 }
 
-/// Upgrades one member at a time. Every member must acknowledge writes in every mix of releases.
+/// Upgrades one member at a time. At each stage of the upgrade, every member must acknowledge
+/// writes.
 fn roll(
     ensemble: &mut Ensemble,
     order: [usize; 3],
@@ -90,6 +91,6 @@ fn write_until(
     }
 }
 
-/// Each write takes three transactions, so this many make the members take snapshots during the
-/// upgrade.
+/// Enough writes to make the members take snapshots during the upgrade. Each write takes three
+/// transactions.
 const WRITES_PER_STAGE: usize = 100;

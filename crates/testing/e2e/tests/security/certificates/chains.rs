@@ -40,9 +40,9 @@ pub(super) const PEER: Certificate = having("basicConstraints=CA:FALSE");
 const CA: Certificate = having("basicConstraints=critical,CA:TRUE");
 const RSA_CA: Certificate = CA.with_key(RSA);
 const VERSION_1: Certificate = having("");
-/// The JDK accepts a trusted X.509 version 1 certificate as an issuer only if it expires after the
-/// certificate that it issued. That certificate is created a moment later, so the issuer needs a
-/// longer validity.
+/// The JDK accepts a trusted X.509 version 1 certificate as an issuer only if the issuer expires
+/// after the issued certificate. The test creates the issued certificate a moment later, so the
+/// issuer needs a longer validity.
 const VERSION_1_CA: Certificate = VERSION_1.signed("-days 60");
 const FOR_ONE_DOMAIN: Certificate =
     having("basicConstraints=CA:TRUE; nameConstraints=critical,permitted;DNS:a.example");

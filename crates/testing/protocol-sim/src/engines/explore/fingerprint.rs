@@ -1,8 +1,8 @@
 //! The fingerprint of a state: a 128-bit hash of everything that its future depends on.
 //!
 //! Two states that differ only in absolute time have the same future, so times are hashed relative
-//! to now. Clocks start at [`BEGIN`], so a time can be recognized by its highest bits. Statistics
-//! counters are left out.
+//! to the current time. Clocks start at the very large value [`BEGIN`], so that the hasher can tell
+//! times from other numbers by their highest bits. Statistics counters are left out.
 
 use super::small::{ExploreState, Node};
 use crate::engines::disk::{Disk, Image};
@@ -40,7 +40,7 @@ impl Mixer {
         u128::from(high) << 64 | u128::from(low)
     }
 
-    /// Adds a value by its `Debug` output, which must show all of it.
+    /// Adds a value to the hash by its `Debug` output. That output must show the whole value.
     fn debug(&mut self, value: &impl Debug) {
         let _infallible = write!(self, "{value:?}|");
     }

@@ -7,12 +7,12 @@ use broadcast::Slot;
 use std::collections::VecDeque;
 
 impl ExploreState {
-    /// Checks Raft's log matching for the member that took the last step, and leader completeness
-    /// for all.
+    /// Checks two of Raft's properties: log matching for the member that took the last step, and
+    /// leader completeness for all members.
     pub(super) fn check_logs(&self, subject: &AnySubject, changed: usize) -> Step {
         let slots = |member: usize| &self.nodes[member].host.disk.live.slots;
-        // Vote records differ between members. The checker compares the resulting histories
-        // instead.
+        // Skip this comparison for Paxos, whose vote records differ between members. The checker
+        // compares the resulting histories instead.
         let others = (0..self.nodes.len()).filter(|_| !subject.properties.votes_by_slot);
         for other in others.filter(|other| *other != changed) {
             if let Some((ours, theirs)) = mismatch(slots(changed), slots(other)) {
@@ -27,7 +27,8 @@ impl ExploreState {
         self.check_leader(subject)
     }
 
-    /// Checks that the leader of the latest period known to any member has every decided entry.
+    /// Finds the latest period that any member knows, and checks that its leader has every decided
+    /// entry.
     fn check_leader(&self, subject: &AnySubject) -> Step {
         let promised = |member: usize| {
             let registers = &self.nodes[member].host.disk.live.registers;

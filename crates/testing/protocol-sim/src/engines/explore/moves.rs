@@ -14,9 +14,11 @@ pub(super) enum Move {
     Connect { conn: u64 },
     /// No member accepts the connection.
     Refuse { conn: u64 },
-    /// The next frame that this side has sent arrives, or its close does.
+    /// The other side receives the next frame that this side has sent, or learns that this side has
+    /// closed the connection.
     Deliver { conn: u64, side: usize },
-    /// The reset of a broken connection arrives, and the frames before it are lost.
+    /// A side receives the reset of a broken connection. The frames queued before the reset are
+    /// lost.
     Cut { conn: u64, side: usize },
     /// A sync completes.
     Sync { member: usize },
@@ -28,7 +30,7 @@ pub(super) enum Move {
     Stall { member: usize, at: Time },
     /// An entry is proposed.
     Propose { member: usize },
-    /// A member crashes. The first `kept` of the records that are not durable survive.
+    /// A member crashes. Of its unsynced records, the first `kept` survive.
     Crash { member: usize, kept: usize },
     /// A crashed member restarts.
     Restart { member: usize, early: bool },

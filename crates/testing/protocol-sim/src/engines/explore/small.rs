@@ -34,8 +34,8 @@ pub(super) struct Node {
     pub(super) conns: SortedMap<LinkId, (u64, usize)>,
     pub(super) jobs: VecDeque<Job>,
     pub(super) listening: SortedMap<Channel, Addresses>,
-    /// The number of connections accepted from each member. Link ids are derived from it, so they
-    /// do not depend on the order in which members connect.
+    /// The number of connections accepted from each member. Link ids are derived from these counts,
+    /// so that the ids do not depend on the order in which members connect.
     pub(super) accepted: Vec<u64>,
     /// The member's fingerprint, which is computed after each of its steps.
     pub(super) print: u128,
@@ -139,7 +139,7 @@ impl ExploreState {
         self.lines.unwrap_or_default()
     }
 
-    /// Performs one step, and everything that follows from it without another event.
+    /// Performs one step, including all its immediate consequences.
     pub(super) fn step(&mut self, subject: &AnySubject, chosen: Move) -> Step {
         match chosen {
             Move::Connect { conn } => self.connect(subject, conn),

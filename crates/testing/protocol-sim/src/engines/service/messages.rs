@@ -30,8 +30,8 @@ impl Host {
         self.inputs.push_back(Input::Answer { to: from, letter });
     }
 
-    /// Handles a response from the primary's service, which must keep its order relative to the
-    /// deliveries.
+    /// Handles a response from the primary's service. Responses and deliveries must keep their
+    /// relative order.
     pub(super) fn answered(&mut self, letter: &Bytes, scene: &mut StepContext<'_>) -> Step {
         let body = scene.subject.body(letter).unwrap_or_default();
         let Some(seen) = payload::word(&body, 0) else {
@@ -65,7 +65,7 @@ pub(super) fn check_heartbeat(subject: &AnySubject, letter: &Bytes) -> Step {
     }
 }
 
-/// Whether the body consists of one or more copies of `one`.
+/// Whether `body` consists of the byte string `one`, repeated at least once.
 fn is_made_of(body: &[u8], one: &[u8]) -> bool {
     !body.is_empty() && body.chunks(one.len()).all(|chunk| chunk == one)
 }

@@ -11,8 +11,8 @@ use broadcast::{Context, Output};
 
 impl Host {
     /// Checks the delivery of request `id`. A member's own requests must be delivered with their
-    /// contexts, in the order proposed. The context may be missing only if the member has lost its
-    /// quorum since it proposed the request.
+    /// contexts, in the order proposed. The context may be missing only if the member lost its
+    /// quorum after it proposed the request.
     pub(super) fn match_request(
         &mut self,
         at: Zxid,

@@ -1,5 +1,5 @@
-//! A subject and its engine without their types, so that the simulator is compiled once and not
-//! once for each engine.
+//! Type-erased subjects and engines, so that the simulator is compiled once and not once for each
+//! engine.
 
 use super::{Observation, Properties, Subject};
 use crate::engines::change::Members;
@@ -23,7 +23,7 @@ pub(crate) struct AnySubject {
 type Recover = dyn Fn(NodeId, &Durable, Time, &mut Rng, &mut Vec<Output>) -> AnyEngine;
 
 impl AnySubject {
-    /// A subject for runs with seeds, which never hash an engine.
+    /// Wraps a subject for seeded runs. Such runs never hash an engine.
     pub(crate) fn new<S: Subject>(subject: S) -> AnySubject {
         AnySubject::with_hash(subject, |_, _| unreachable!("only an exploration hashes engines"))
     }

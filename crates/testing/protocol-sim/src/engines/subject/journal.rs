@@ -1,4 +1,4 @@
-//! What the subjects of the engines with their own log share: Raft, Paxos and Totem.
+//! Code shared by the subjects of Raft, Paxos and Totem, the engines that have their own log.
 
 use crate::engines::change::Members;
 use crate::engines::disk::Durable;
@@ -21,7 +21,7 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    /// Draws the parameters other than these limits and this lease.
+    /// Draws all parameters except `limits` and `lease`, which the caller supplies.
     pub(super) fn draw(
         setup: &Setup,
         limits: Limits,
@@ -40,7 +40,8 @@ impl Settings {
         Settings { stores_identity: true, initial, limits: usual_limits(), lease: None }
     }
 
-    /// The settings for explorations. Each entry gets its own frame, which gives more orders to try.
+    /// The settings for explorations. Each entry is sent in its own frame, so that there are more
+    /// orderings to try.
     pub(super) fn small(setup: &Setup) -> Settings {
         let limits = Limits { append_size_max: 1, ..Limits::default() };
         Settings { stores_identity: false, limits, ..Settings::usual(setup) }
@@ -52,7 +53,8 @@ impl Settings {
     }
 }
 
-/// The items of `Subject` that are the same for Raft and Paxos. The subject has a field `settings`.
+/// Generates the parts of a `Subject` implementation that are the same for Raft and Paxos. The
+/// subject must have a field `settings`.
 macro_rules! elected_subject {
     () => {
         fn stores_identity(&self) -> bool {
@@ -76,8 +78,9 @@ macro_rules! elected_subject {
             self.settings.limits.election_timeout * 100
         }
 
-        /// The state starts from the snapshot. Raft's log does not record which entries are
-        /// committed, and Paxos itself delivers the entries that it knows to be chosen.
+        /// A member restarts from its snapshot and replays no entries. With Raft it cannot replay
+        /// any, because the log does not record which entries are committed. With Paxos it need
+        /// not, because the engine itself delivers the entries that it knows to be chosen.
         fn replayed(&self, durable: &super::Durable) -> base::Zxid {
             durable.snapshot_at()
         }

@@ -144,7 +144,7 @@ impl PaxosSubject {
     }
 }
 
-/// Maps ballots to numbers in the same order. Node ids are small here.
+/// Maps a ballot to a number, preserving the order of ballots. This relies on node ids being small.
 fn number(ballot: Ballot) -> i64 {
     (ballot.round << 8 | ballot.node.0).cast_signed()
 }

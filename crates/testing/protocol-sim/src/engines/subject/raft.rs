@@ -105,8 +105,9 @@ impl Subject for RaftSubject {
 }
 
 impl RaftSubject {
-    /// Draws parameters with which leaders change often and send one entry at a time. Entries of
-    /// earlier terms then often reach a quorum before any entry of the leader's own term does.
+    /// Draws parameters that make leaders change often and send one entry at a time. With them,
+    /// entries of earlier terms often reach a quorum before any entry of the leader's own term
+    /// does.
     #[must_use]
     pub fn draw_trickling(setup: &Setup, rng: &mut Rng) -> RaftSubject {
         let mut settings = RaftSubject::draw(setup, rng).settings;

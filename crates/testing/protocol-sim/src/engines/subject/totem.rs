@@ -1,7 +1,8 @@
 //! Adapts Totem's replica to the simulator.
 //!
-//! The membership is fixed here. The checker assumes that new quorums apply from the entry that
-//! contains a membership change, but Totem applies the change only several entries later.
+//! The membership never changes in these runs. The checker assumes that new quorums apply from the
+//! entry that contains a membership change, but Totem applies the change only several entries
+//! later.
 
 use super::journal::Settings;
 use crate::engines::disk::Durable;
@@ -101,7 +102,8 @@ impl Subject for TotemSubject {
         super::QUIET_FRAMES + reports as u64 * members * members
     }
 
-    /// A member that has slowed the others down is excluded for a quarter of this time.
+    /// The limit is long, because the ring excludes a member that has slowed the others down. That
+    /// exclusion lasts a quarter of this limit.
     fn settles_within(&self) -> Duration {
         self.patience() * 200
     }
@@ -111,7 +113,7 @@ impl Subject for TotemSubject {
         durable.snapshot_at()
     }
 
-    /// A ring adopts the longest history of the latest epoch.
+    /// A ring adopts the longest history among those of the latest epoch.
     fn rank(&self, registers: &Registers, last: Zxid) -> Option<(i64, Zxid)> {
         Some((epoch(registers), last))
     }

@@ -106,7 +106,8 @@ impl Subject for ZabSubject {
         }
         let durable = zab::Durable {
             accepted_epoch,
-            // An entry of an epoch is logged only after the whole initial history of that epoch.
+            // The epoch of the last entry counts as current too, because a member logs entries of
+            // an epoch only after it has logged that epoch's whole initial history.
             current_epoch: current_epoch.max(i64::from(last.epoch())),
             last,
             recent: durable.entries.clone(),
@@ -140,8 +141,8 @@ impl Subject for ZabSubject {
         Some(self.limits.notify_max)
     }
 
-    /// An observer master does not report the leader to its observers. The observers therefore
-    /// report the leader that their own election found.
+    /// A follower that serves observers (an observer master) does not tell them who the leader is.
+    /// Each observer therefore reports the leader that its own election found.
     fn names_primary(&self) -> bool {
         self.observer_port.is_none()
     }
@@ -318,9 +319,9 @@ fn read_reconfiguration(item: &Item) -> Option<(Members, (u64, Zxid))> {
     Some((members, (header.client_id.cast_unsigned(), Zxid(header.time))))
 }
 
-/// Adds a server line for the member itself, which a server needs in order to join. Like a
-/// configuration written by an operator, the result has no version. With a version, other members
-/// would mistake it for the decided configuration of that version.
+/// Adds a server line for the member itself, because a server cannot join without its own line.
+/// Like a configuration that an operator wrote, the result has no version. If it had a version,
+/// other members would mistake it for the decided configuration of that version.
 fn with_itself(membership: Membership, node: NodeId) -> Membership {
     if membership.server(node.0.cast_signed()).is_some() {
         return membership;

@@ -15,7 +15,7 @@ fn nodes(list: &[(&str, &str, i64)]) -> Nodes {
     list.iter().map(|(path, data, owner)| ((*path).to_owned(), node(data, *owner))).collect()
 }
 
-/// The steps that turn `there`, the ensemble's nodes, into `backup`.
+/// The steps that make the ensemble's nodes (`there`) match the nodes in `backup`.
 fn plan(backup: &[(&str, &str, i64)], there: &[(&str, &str, i64)], way: (&str, &str)) -> String {
     let state = build(&nodes(backup), true).unwrap().0;
     let way = PathMapping::new(way.0, way.1).unwrap();

@@ -228,8 +228,8 @@ fn repair_cuts_a_torn_tail_after_a_copy_and_nothing_else() {
     assert_eq!(fs::read(&backup).unwrap(), torn);
     assert_eq!(fs::read(&path).unwrap(), whole[..280]);
     good(&["journal", text(dir.path())]);
-    // `repair` never truncates the journal at damage that precedes a durability mark, whatever
-    // flags are given.
+    // If a durability mark follows the damage, `repair` never truncates the journal, whatever flags
+    // are given.
     flip(&path, 100);
     let damaged = fs::read(&path).unwrap();
     let other = dir.path().join("other");

@@ -1,5 +1,6 @@
-//! Tests of `repair` on ZooKeeper's logs, torn or with flipped bits at many offsets: which damage
-//! is repaired, which is refused, and that nothing is written without a flag and a backup.
+//! Tests of `repair` on ZooKeeper's logs that are torn or have flipped bits, at many offsets. They
+//! check which damage is repaired and which is refused, and that nothing is written without a flag
+//! and a backup.
 
 use super::{flip, good, inspect, position_of, testdata, text};
 use crate::inspect::Verdict;

@@ -1,5 +1,5 @@
-//! Tests of `inspect` on Paxos journals: one written by the engine, and records that the engine
-//! rejects.
+//! Tests of `inspect` on Paxos journals: a journal that the engine has written, and journals with
+//! records that the engine would reject.
 
 use super::journal::{journal_of, transactions};
 use super::{flip, good, inspect, position_of, text};
@@ -20,8 +20,9 @@ fn members(voters: &[u64], learners: &[u64]) -> Configuration {
 }
 
 /// Produces the records of a member that is the only voter. It leads, writes the items, crashes
-/// before it has recorded that they are chosen, and restarts. A single voter never changes its
-/// quorum size, so the test itself constructs the vote for such a change.
+/// before it has recorded that they are chosen, and restarts. The records end with a vote for a
+/// change of the quorum size. The test constructs that vote itself, because a single voter never
+/// makes such a change.
 fn records(items: &[(Zxid, Item)]) -> Vec<Record> {
     let config = Config::new(NodeId(3), 1, members(&[3], &[4]));
     let mut records = Vec::new();
@@ -128,7 +129,8 @@ fn journal(records: &[Record]) -> (tempfile::TempDir, PathBuf) {
     journal_of(&written.collect::<Vec<_>>())
 }
 
-/// The printed description of each record, without its position in the file, and without marks.
+/// The printed description of each record, without its position in the file. Durability marks are
+/// omitted.
 fn meanings(printed: &str) -> String {
     let lines = printed.lines().filter(|line| !line.contains(" mark ")).map(|line| {
         let is_record = line.starts_with("journal.");

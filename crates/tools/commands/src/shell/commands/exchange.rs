@@ -159,7 +159,7 @@ pub(crate) async fn import(shell: &mut Shell, parsed: &Parsed) -> Result<(), Fai
             continue;
         }
         let path = place(&root, &node.path);
-        // The root of the tree always exists, and so do the server's own nodes.
+        // The root of the tree always exists, so it is not created.
         let is_there = path == "/";
         let data = node.data()?;
         let created = if is_there {

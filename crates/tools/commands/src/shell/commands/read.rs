@@ -102,8 +102,8 @@ pub(crate) async fn ephemerals(shell: &mut Shell, parsed: &Parsed) -> Result<(),
     Ok(())
 }
 
-/// Whether the user requested a watch. Passing a second argument is the deprecated way to request
-/// one; in that case a notice is printed with the new syntax, which is given in `instead`.
+/// Whether the user requested a watch. A second argument is the deprecated way to request one. If
+/// the user passes that argument, a notice shows the new syntax, which is given in `instead`.
 fn wants_watch(parsed: &Parsed, instead: &str) -> bool {
     if parsed.word(1).is_some() {
         let name = instead.split(' ').next().unwrap_or_default();

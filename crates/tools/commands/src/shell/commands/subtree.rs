@@ -108,7 +108,8 @@ pub(crate) async fn find(shell: &mut Shell, parsed: &Parsed) -> Result<(), Failu
 fn matches(glob: &str, name: &str) -> bool {
     let (glob, name): (Vec<char>, Vec<char>) = (glob.chars().collect(), name.chars().collect());
     let (mut g, mut n) = (0, 0);
-    // The position of the last `*`, and the position in the name up to which it has matched so far.
+    // The position of the last `*` in the glob, and how far into the name that `*` has matched so
+    // far.
     let mut star: Option<(usize, usize)> = None;
     while n < name.len() {
         match glob.get(g) {

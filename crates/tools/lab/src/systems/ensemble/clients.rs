@@ -1,4 +1,5 @@
-//! Turns commands into requests of the production client, and its results into operations.
+//! Turns commands into requests of the production client, and records the client's results as
+//! operations.
 
 use super::Ensemble;
 use crate::command::Order;
@@ -128,7 +129,8 @@ impl Ensemble {
         Ok(())
     }
 
-    /// The request of a command that is no write of x. Sends the request that must precede it.
+    /// Builds the request for any command other than a write of the register `x`. If the command
+    /// needs another request before it, such as a `sync`, this function sends that one.
     fn other_request(
         &mut self,
         client: usize,

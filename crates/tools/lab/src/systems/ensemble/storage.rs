@@ -43,7 +43,8 @@ impl Storage {
         storage
     }
 
-    /// Records a client's write, which leaves the client at the time `leaves`.
+    /// Records a write that a client requests now. The client sends the write later, at the time
+    /// given by `leaves`.
     pub(super) fn write(&mut self, now: Time, leaves: Time, client: usize, token: Option<i64>) {
         let request =
             token.map_or("store".to_owned(), |token| format!("store with {}", shown(token)));
@@ -57,7 +58,8 @@ impl Storage {
 
     pub(super) fn step(&mut self, now: Time) {
         let Some((_, write)) = self.writes.pop(now) else { return };
-        // The simulator numbers its messages upwards from 1.
+        // The simulator numbers its messages upwards from 1, so count down from the maximum to
+        // avoid its ids.
         let (id, client) = (u64::MAX - write.operation as u64, write.client);
         self.recorder.borrow_mut().take(now, Event::Delivered { id });
         let (from, to, view, next) = match write.next {

@@ -29,7 +29,7 @@ pub(crate) const FIRST_VOTE: Definition = Definition {
     ..super::PRIMARY_BACKUP
 };
 
-/// A value is the number of the client that proposes it.
+/// The acceptors' state. Each client proposes its own number as the value.
 struct FirstVote {
     votes: Vec<Option<u64>>,
     /// For each proposal, the votes that its client has received.

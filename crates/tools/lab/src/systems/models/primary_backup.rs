@@ -45,7 +45,7 @@ pub(crate) const PRIMARY_BACKUP: Definition = Definition {
 struct PrimaryBackup {
     is_synchronous: bool,
     primary: usize,
-    /// The former primaries, which are no backups.
+    /// The former primaries. They do not act as backups.
     retired: SortedSet<usize>,
     logs: Vec<Vec<u64>>,
     /// For each write, the backups that have not confirmed it.
@@ -100,7 +100,8 @@ impl Model for PrimaryBackup {
             "write" => host.reply(packet, "refused", None),
             "read" => host.reply(packet, "value", Some(log.last().copied().unwrap_or(0))),
             "Replicate" if packet.from == self.primary => {
-                // Values grow, so a lower last value marks a copy that was overtaken.
+                // Ignore a copy of the log that arrives after a newer one. Values only grow, so the
+                // older copy has the lower last value.
                 if packet.values.last() > log.last() {
                     log.clone_from(&packet.values);
                 }

@@ -1,7 +1,7 @@
 //! A teaching model of a register with read and write quorums, as in Dynamo without read repair.
 //!
-//! The server that a client calls coordinates the request. Values grow with time, so the value is
-//! also the timestamp, and the last writer wins.
+//! A request is coordinated by the server that the client sends it to. Values grow with time, so
+//! the value is also the timestamp, and the last writer wins.
 
 use super::{Host, Model, Packet, READ, WRITE};
 use crate::api::SystemSummary;

@@ -70,8 +70,8 @@ fn of_kind(counters: Counters, operation: Operation) -> u64 {
     }
 }
 
-/// After an error the journal accepts no more records and reports no more as durable. The next
-/// start recovers all durable records and continues.
+/// After an error, the journal accepts no further records, and does not report any further records
+/// as durable. The next start recovers all durable records and continues.
 fn check_failure_and_recovery(mut life: SlotsFixture, error: &Error, seed: u64) {
     assert!(matches!(error, Error::Io { .. }), "{error}");
     let (durable, writes) = (life.journal.durable(), life.disk.counters().writes);
@@ -239,8 +239,8 @@ fn an_announced_state_that_never_arrived_is_discarded() {
     life.disk.crash(&mut Rng::new(3));
     life.restart();
     assert_eq!(life.log(), &before);
-    // A later snapshot of the member's own history does not make the announced base take effect
-    // either.
+    // The announced base also does not take effect when the member later takes a snapshot of its
+    // own history.
     let mut tree = Tree::new(CONFIG);
     apply(&mut tree, &entry(5000, "later"));
     SnapshotTask::take(life.disk.clone(), &dirs().snapshots(), &tree, SNAPSHOT).unwrap();

@@ -10,7 +10,8 @@ use storage::journal::{Journal, Record, Refusal, read_journal};
 use storage::simulated::{MetadataMode, SimulatedDisk};
 use storage::{Disk, Error};
 
-/// A member with a base, a truncation, and slots in several segments, each synced separately.
+/// A member whose journal has a base, a truncation, and separately synced slots in several
+/// segments.
 fn lived() -> SlotsFixture {
     let mut life = SlotsFixture::begin(new_disk(MetadataMode::Ordered)).ok().unwrap();
     let steps = [Step::Cut(0), Step::Slots(3, 300), Step::Snapshot(1), Step::Cut(1)];
