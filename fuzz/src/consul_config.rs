@@ -1,6 +1,6 @@
 //! Consul's configuration files.
 
-use ::consul_config::{Format, Host, Interface, Network, load_text};
+use agent::config::{Format, Host, Interface, Network, load_text};
 
 /// Parses the bytes as a file in HCL or JSON. Every error or warning must name a line of the file.
 /// Reloading an unchanged configuration must not require a restart.

@@ -13,8 +13,8 @@
 //!
 //! Invariant: an error never quotes a secret.
 
+use crate::config::{Config, DefaultPolicy, Format, Node, Value, parse_document};
 use consul::acl::{ANONYMOUS, Access, Acl, Policy};
-use consul_config::{Config, DefaultPolicy, Format, Node, Value, parse_document};
 use sorted::{SortedMap, StableSort};
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -227,8 +227,8 @@ const READ_ONLY: &str = "builtin/global-read-only";
 
 #[cfg(test)]
 mod tests {
+    use crate::config::{Config, DefaultPolicy};
     use consul::acl::{Access, Acl, Resource};
-    use consul_config::{Config, DefaultPolicy};
 
     fn read(text: &str) -> Result<Acl, String> {
         let directory = tempfile::tempdir().unwrap();

@@ -9,10 +9,10 @@
 
 mod copies;
 
+use crate::config::ConsulBridge;
 use crate::host::Host;
 use crate::start::StartError;
 use agent_core::tags;
-use consul_config::ConsulBridge;
 use copies::{Catalog, Change, Entry};
 use registry::{Registry, Topic};
 use serde::de::DeserializeOwned;

@@ -29,7 +29,7 @@ struct Shared {
     /// The storage for keys, sessions and locks, if an ensemble is configured.
     ensemble: Option<Ensemble>,
     /// The operator's rules for the HTTP ports.
-    config: RwLock<Arc<consul_config::Http>>,
+    config: RwLock<Arc<crate::config::Http>>,
     /// When the WAN member list was last refreshed: the WAN pool's change counter, and the time in
     /// units of [`MEASURED_EVERY`]. The time is needed because round-trip times change without a
     /// membership event.

@@ -21,6 +21,7 @@ mod bridging;
 mod call;
 mod centres;
 mod clock;
+pub mod config;
 mod consul_bridge;
 mod definitions;
 mod dispatcher;

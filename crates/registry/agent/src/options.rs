@@ -3,7 +3,7 @@
 mod from_consul;
 
 use crate::centres::DATACENTER;
-use consul_config::{Config, Secret};
+use crate::config::{Config, Secret};
 use keyring::Keyring;
 use quorate_client::{Builder, Client, Properties};
 use sorted::SortedMap;

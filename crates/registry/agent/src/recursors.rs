@@ -1,8 +1,8 @@
 //! Forwards DNS queries for other domains to the operator's upstream servers. It caches nothing.
 
+use crate::config::{Config, RecursorStrategy};
 use crate::ports::with_port;
 use crate::start::rng;
-use consul_config::{Config, RecursorStrategy};
 use dns::Transport;
 use simple_dns::rdata::{RData, SRV};
 use simple_dns::{CLASS, Name, Packet, PacketFlag, QTYPE, Question, RCODE, TYPE};

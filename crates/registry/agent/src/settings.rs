@@ -3,13 +3,13 @@
 //! The agent uses this code at startup and for a reload, and so does `quorate agent validate`. A
 //! reload applies the result only if all of it is valid.
 
+use crate::config::{DefinitionKind, TlsVersion};
 use crate::options::Options;
 use crate::recursors::Recursors;
 use crate::start::{StartError, rng};
 use crate::{acl_files, consul_bridge, definitions};
 use agent_core::{Configuration, Registration};
 use consul::acl::{Access, Resource, Rules};
-use consul_config::{DefinitionKind, TlsVersion};
 use dns::NameServer;
 use registry::Health;
 use std::path::PathBuf;

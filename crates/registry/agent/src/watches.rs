@@ -4,12 +4,12 @@
 //! before. The watch does not query while its handler runs, so a slow handler misses intermediate
 //! results.
 
+use crate::config::{Handler, HttpHandler, Origin, Watch, WatchKind};
 use crate::host::Host;
 use crate::http_api::HttpApi;
 use crate::options::Options;
 use base::boxed;
 use consul::Answer;
-use consul_config::{Handler, HttpHandler, Origin, Watch, WatchKind};
 use health::{Accepted, Definition, Kind, Tls};
 use registry::model::Status;
 use std::fmt::Write as _;

@@ -16,7 +16,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-static PAGES: pages::Files = include!(concat!(env!("OUT_DIR"), "/pages.rs"));
+static PAGES: web::pages::Files = include!(concat!(env!("OUT_DIR"), "/pages.rs"));
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -37,9 +37,9 @@ impl Console {
     pub async fn respond(self: Arc<Self>, request: Request) -> Response {
         let (parts, body) = request.into_parts();
         let name = match (&parts.method, parts.uri.path().rsplit_once("/api/")) {
-            (&Method::GET | &Method::HEAD, _) => return pages::serve(PAGES, parts.uri.path()),
+            (&Method::GET | &Method::HEAD, _) => return web::pages::serve(PAGES, parts.uri.path()),
             (&Method::POST, Some((_, name))) => name,
-            _ => return pages::respond(StatusCode::METHOD_NOT_ALLOWED, "txt", "use GET\n"),
+            _ => return web::pages::respond(StatusCode::METHOD_NOT_ALLOWED, "txt", "use GET\n"),
         };
         let peer = parts.extensions.get::<web::Peer>().map(|peer| peer.address);
         let (name, console) = (name.to_owned(), Arc::clone(&self));
@@ -50,7 +50,7 @@ impl Console {
             Ok(result) => format!("{{\"ok\":{result}}}"),
             Err(failure) => json!({ "failure": failure }).to_string(),
         };
-        pages::respond(StatusCode::OK, "json", text)
+        web::pages::respond(StatusCode::OK, "json", text)
     }
 
     async fn receive(&self, name: &str, body: Body, peer: Option<SocketAddr>) -> Result<String> {

@@ -20,6 +20,7 @@ mod connection;
 mod express;
 mod flags;
 mod listener;
+pub mod pages;
 mod seats;
 mod targets;
 mod timed;

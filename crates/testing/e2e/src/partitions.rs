@@ -1,5 +1,5 @@
 //! Partitions, kills and pauses the members of an ensemble while clients record what they see. The
-//! `checker` crate then checks these histories.
+//! `checker` module then checks these histories.
 //!
 //! Each fault lasts for a while. Sometimes the next one begins before the ensemble has recovered.
 //! The seed determines the faults and their durations, but the servers are real processes, so a
@@ -11,7 +11,7 @@ use crate::registers::{Load, Shape};
 use crate::servers::{Config, Kind};
 use anyhow::{Context, Result, bail};
 use base::Rng;
-use checker::registers::{Held, Reads, Registers, judge_registers};
+use sim_kit::checker::registers::{Held, Reads, Registers, judge_registers};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::thread;

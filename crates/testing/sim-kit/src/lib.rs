@@ -24,6 +24,7 @@
 
 mod campaign;
 pub mod chance;
+pub mod checker;
 pub mod clock;
 #[cfg(feature = "cluster")]
 pub mod cluster;

@@ -4,8 +4,8 @@
 use crate::codec;
 use crate::workload::Workload;
 use base::{Rng, Time};
-use checker::{Connection, Fate, Frame, Op, Request, Violation};
 use jute::{Decode, Encode, Reader};
+use sim_kit::checker::{Connection, Fate, Frame, Op, Request, Violation};
 use std::collections::VecDeque;
 use std::time::Duration;
 use wire::{ConnectRequest, ConnectResponse, ReplyHeader, xid};

@@ -5,7 +5,7 @@ use crate::client::{Phase, Seen};
 use crate::events::{Event, Link, Owner, Step, World};
 use crate::view::Direction;
 use base::Time;
-use checker::{Fate, Op, Violation};
+use sim_kit::checker::{Fate, Op, Violation};
 use std::collections::VecDeque;
 use std::time::Duration;
 

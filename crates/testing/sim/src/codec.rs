@@ -1,7 +1,7 @@
 //! Translates between the checker's records and the bytes of the client protocol.
 
-use checker::{Acl, Body, Op, Part, Reconfiguration, Stat, WatchLists};
 use jute::{Decode, Error, Reader, Writer, put_buffer, put_int, put_long, put_string};
+use sim_kit::checker::{Acl, Body, Op, Part, Reconfiguration, Stat, WatchLists};
 use sorted::StableSort;
 use wire::{MULTI_END, MultiHeader, OpCode, RequestHeader};
 

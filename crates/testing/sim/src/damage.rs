@@ -7,8 +7,8 @@
 use crate::events::{Step, World};
 use crate::power::PoweredDisk;
 use base::Zxid;
-use checker::Violation;
 use sim_kit::Fault;
+use sim_kit::checker::Violation;
 use std::path::PathBuf;
 use storage::simulated::MetadataMode;
 use storage::{Disk, list_logs, list_snapshots};

@@ -1,7 +1,7 @@
 //! The check at the end of a run: compares what the clients saw with the decided entries.
 
 use crate::events::{Step, World};
-use checker::{Connection, Frame, History, ModelConfig};
+use sim_kit::checker::{Connection, Frame, History, ModelConfig};
 use sorted::StableSort;
 
 impl World {
@@ -13,7 +13,7 @@ impl World {
             return program.judge(&self.ledger.changes_of_recipes());
         }
         for client in &mut self.clients {
-            client.disconnected(checker::Fate::Broken);
+            client.disconnected(sim_kit::checker::Fate::Broken);
         }
         let connections = self.clients.iter_mut().flat_map(|client| client.history.drain(..));
         let mut trees = std::mem::take(&mut self.trees);
@@ -39,7 +39,7 @@ impl World {
         let ttl_nodes = self.options.ttl_nodes;
         let may_enable_ttl_nodes = self.sites[0].keeper_config.owners.extended_types;
         let config = ModelConfig { ttl_nodes, may_enable_ttl_nodes, local_sessions };
-        self.reached.judged = checker::judge(&history, config)?;
+        self.reached.judged = sim_kit::checker::judge(&history, config)?;
         Ok(())
     }
 }

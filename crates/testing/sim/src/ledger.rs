@@ -11,7 +11,7 @@
 use crate::observe;
 use crate::programs::Change;
 use base::Zxid;
-use checker::{Commit, Configuration, Violation, Work};
+use sim_kit::checker::{Commit, Configuration, Violation, Work};
 use sim_kit::hash::hash_bytes;
 use sorted::{SortedMap, SortedSet};
 

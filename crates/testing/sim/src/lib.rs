@@ -2,7 +2,7 @@
 //! faults and clients.
 //!
 //! [`run`] simulates one seed of a standalone server or an ensemble. In the first phase anything
-//! may fail. Then all faults end, and every client must be served. The `checker` crate verifies all
+//! may fail. Then all faults end, and every client must be served. The `checker` module verifies all
 //! requests, replies, log entries and recoveries. [`Arguments`] is the command line of this crate
 //! and of `protocol_sim`, which simulates the bare protocols in the same way.
 //!

@@ -3,7 +3,7 @@
 use crate::codec::plain_stat;
 use crate::programs::{Change, Changed, ROOT};
 use base::Zxid;
-use checker::{Acl, Commit, Configuration, SeenNode, SeenTree, Violation, Work};
+use sim_kit::checker::{Acl, Commit, Configuration, SeenNode, SeenTree, Violation, Work};
 use sorted::StableSort;
 use tree::{NodeIndex, Tree};
 use wire::{Txn, TxnRecord};

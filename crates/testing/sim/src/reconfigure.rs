@@ -9,8 +9,8 @@ use crate::events::{Step, World};
 use crate::site::Site;
 use crate::workload::Workload;
 use base::{Rng, Time};
-use checker::{Configuration, Op, Reconfiguration, Violation};
 use sim_kit::Simulation;
+use sim_kit::checker::{Configuration, Op, Reconfiguration, Violation};
 use std::time::Duration;
 
 /// Creates the operator: a client with permission to reconfigure the ensemble.

@@ -1,7 +1,7 @@
 //! The result of a run: its options, its coverage counters, and how it ended.
 
-use checker::Counts;
 use sim_kit::Fault;
+use sim_kit::checker::Counts;
 use sorted::SortedMap;
 use std::fmt;
 

@@ -5,7 +5,7 @@ use crate::events::{Step, World};
 use crate::server::wire_op;
 use base::Zxid;
 use broadcast::{Item, Log};
-use checker::Violation;
+use sim_kit::checker::Violation;
 
 impl World {
     /// Records the transactions that the member has computed from requests and applied. The

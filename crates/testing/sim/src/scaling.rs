@@ -6,9 +6,9 @@
 
 use crate::ensemble::Engine;
 use crate::events::{Event, World};
-use checker::Configuration;
 use protocol_sim::engines::{Setup, membership};
 use sim_kit::Simulation;
+use sim_kit::checker::Configuration;
 use sorted::StableSort;
 use std::time::Duration;
 

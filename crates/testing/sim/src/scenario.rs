@@ -6,8 +6,8 @@ use crate::events::{Event, World};
 use crate::workload::Workload;
 use crate::{Options, Report};
 use base::Rng;
-use checker::Op;
 use sim_kit::Run;
+use sim_kit::checker::Op;
 use std::time::Duration;
 use storage::simulated::Operation;
 

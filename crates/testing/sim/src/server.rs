@@ -15,9 +15,9 @@ use crate::session_expiry::Contact;
 use crate::site::Done;
 use crate::snapshots::Snapshot;
 use base::{Machine, Time, Zxid};
-use checker::{Violation, Work};
 use node::{Input, Output, Progress, Recorder};
 use protocol_sim::engines::Counted;
+use sim_kit::checker::{Violation, Work};
 use std::time::Duration;
 use trace::Event as Happened;
 

@@ -4,7 +4,7 @@
 use crate::client::Phase;
 use crate::events::{Action, Step, World};
 use base::{ConnectionId, Time};
-use checker::{Silence, Violation};
+use sim_kit::checker::{Silence, Violation};
 use std::time::Duration;
 
 /// When a member last had contact with a session's client, by the member's clock. Both an earliest
@@ -47,7 +47,7 @@ impl World {
         let Some(contact) = host.contacts.get(&session) else { return Ok(()) };
         let lasted = self.local(member).since(contact.earliest);
         let silence = Silence { lasted, timeout: contact.timeout };
-        if checker::may_expire(silence) {
+        if sim_kit::checker::may_expire(silence) {
             return Ok(());
         }
         Err(Violation::new("session.expiry", format!("{session:#x} expired early: {silence:?}")))
@@ -107,7 +107,7 @@ impl World {
             let heard = self.heard.get(&session).copied().unwrap_or(Time::ZERO);
             let silence = Silence { lasted: self.now.since(since.max(heard)), timeout };
             let delay = timeout / 10 + self.options.tick * 2 + Duration::from_millis(500);
-            if checker::has_overslept(silence, self.options.tick, delay) {
+            if sim_kit::checker::has_overslept(silence, self.options.tick, delay) {
                 let what = format!("{session:#x} has not expired: {silence:?}");
                 return Err(Violation::new("session.overslept", what));
             }
@@ -151,7 +151,7 @@ impl World {
             let lasted = self.local(member).since(contact.latest);
             let silence = Silence { lasted, timeout: contact.timeout };
             let delay = Duration::from_millis(500);
-            if checker::has_overslept(silence, self.options.tick, delay) {
+            if sim_kit::checker::has_overslept(silence, self.options.tick, delay) {
                 let what = format!("{session:#x} has not expired: {silence:?}");
                 return Err(Violation::new("session.overslept", what));
             }

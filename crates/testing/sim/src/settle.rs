@@ -5,7 +5,7 @@ use crate::client::{Client, Phase};
 use crate::events::{Event, Step, World};
 use crate::server::Host;
 use base::Time;
-use checker::{Fate, Violation};
+use sim_kit::checker::{Fate, Violation};
 use sim_kit::clock::UNIT;
 use sim_kit::partition::pairs;
 use std::time::Duration;

@@ -2,7 +2,7 @@
 
 use crate::client::Client;
 use crate::ledger::Ledger;
-use checker::Op;
+use sim_kit::checker::Op;
 
 /// The highest zxid that any client has seen.
 #[derive(Clone, Copy, Debug, Default)]

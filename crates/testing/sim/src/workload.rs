@@ -2,7 +2,7 @@
 //! often touch the same znode.
 
 use base::Rng;
-use checker::{Acl, Mode, Op, WatchLists, perms};
+use sim_kit::checker::{Acl, Mode, Op, WatchLists, perms};
 
 /// Which kinds of requests a client sends, and how often.
 #[derive(Clone, Debug)]

@@ -19,7 +19,7 @@ fn ledger(entries: &[(i64, i64)]) -> Ledger {
     ledger
 }
 
-fn rule<T: std::fmt::Debug>(result: Result<T, checker::Violation>) -> &'static str {
+fn rule<T: std::fmt::Debug>(result: Result<T, sim_kit::checker::Violation>) -> &'static str {
     result.unwrap_err().rule
 }
 

@@ -1,8 +1,8 @@
 //! Scenarios that repeat one run with a fault at every possible position.
 
-use checker::{Acl, Mode, Op};
 use sim::scenario::ScriptedFault;
 use sim::{Fault, Options, Report, options, run, scenario};
+use sim_kit::checker::{Acl, Mode, Op};
 use std::time::Duration;
 use storage::simulated::Operation;
 

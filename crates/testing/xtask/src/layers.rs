@@ -38,47 +38,41 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
         replication paxos totem zab config four-letter-words auth datagrams tree \
         keeper storage node"),
     ("web", "base tls"),
-    ("admin", "base metrics wire tls config four-letter-words server web"),
     ("quorate-group", "base keyring totem datagrams"),
     ("client-core", "base jute wire sasl"),
     ("quorate-client", "base java-config wire sasl kerberos tls client-core"),
-    ("pages", ""),
-    ("console", "base wire tls four-letter-words web pages client-core quorate-client"),
+    ("console", "base wire tls four-letter-words web client-core quorate-client"),
     ("quorate-test", "config server quorate-client"),
     ("swim", "base trace"),
     ("registry", "base swim"),
     ("health", "base registry"),
     ("consul", "base registry health"),
-    ("consul-config", ""),
     ("dns", "base registry"),
     ("probes", "base tls registry health"),
     ("agent-core", "base swim registry health consul"),
     ("agent", "base keyring tls web quorate-client console swim registry health consul \
-        consul-config dns probes agent-core"),
+        dns probes agent-core"),
     ("atomic-commit", "base"),
     ("quorate-tx", "base tls quorate-client atomic-commit"),
-    ("tx-service", "base web quorate-client probes quorate-tx"),
-    ("checker", "base trace"),
     ("counts", "base jute wire broadcast raft totem zab tree keeper storage node"),
-    ("sim-kit", "base trace broadcast replication checker"),
+    ("sim-kit", "base trace broadcast replication"),
     ("test-env", ""),
     ("databases", "test-env"),
-    ("e2e", "base jute wire broadcast storage quorate-client quorate-tx checker sim-kit test-env \
+    ("e2e", "base jute wire broadcast storage quorate-client quorate-tx sim-kit test-env \
         databases"),
     ("protocol-sim", "base jute trace wire broadcast replication paxos raft totem zab swim \
         registry health consul agent-core atomic-commit sim-kit"),
     ("sim", "base jute trace wire broadcast replication paxos raft totem zab auth \
-        tree keeper storage node client-core atomic-commit checker sim-kit \
+        tree keeper storage node client-core atomic-commit sim-kit \
         protocol-sim"),
     ("xtask", "wire config four-letter-words"),
     ("bench", "base jute wire sasl tls quorate-client"),
-    ("lab", "base trace wire broadcast swim registry client-core atomic-commit checker sim-kit \
+    ("lab", "base trace wire broadcast swim registry client-core atomic-commit sim-kit \
         protocol-sim sim"),
-    ("lab-wasm", "lab"),
     ("commands", "base jute wire broadcast paxos four-letter-words tree storage node web \
-        quorate-group quorate-client quorate-tx tx-service"),
-    ("quorate", "trace tls config four-letter-words storage server web admin \
-        pages console quorate-client quorate-test consul-config agent sim bench lab commands"),
+        quorate-group quorate-client probes quorate-tx"),
+    ("quorate", "base metrics wire trace tls config four-letter-words storage server web \
+        console quorate-client quorate-test agent sim bench lab commands"),
 ];
 
 /// Returns an error message if the crate `from` is not allowed to depend on the crate `to`.

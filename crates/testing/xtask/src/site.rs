@@ -12,7 +12,7 @@ const TARGET: &str = "wasm32-unknown-unknown";
 
 pub(crate) fn run() -> Result<()> {
     let mut cargo = tree::command("cargo");
-    cargo.args(["rustc", "--quiet", "--locked", "--package=lab-wasm", "--crate-type=cdylib"]);
+    cargo.args(["rustc", "--quiet", "--locked", "--package=lab", "--crate-type=cdylib"]);
     cargo.args(["--profile=site", "--target", TARGET]);
     cargo.env("RUSTC", compiler()?);
     ensure!(cargo.status().context("starting cargo")?.success(), "the module does not compile");
@@ -22,7 +22,7 @@ pub(crate) fn run() -> Result<()> {
     if site.exists() {
         fs::remove_dir_all(&site)?;
     }
-    for source in [pages, Path::new("crates/service/pages/pages")] {
+    for source in [pages, Path::new("crates/service/web/pages")] {
         let files = tree::files(source, "")?;
         for file in files.iter().filter(|file| !file.to_string_lossy().ends_with(".d.ts")) {
             let copy = site.join(file.strip_prefix(source)?);
@@ -34,9 +34,8 @@ pub(crate) fn run() -> Result<()> {
     let served = format!(r#"{host}"server""#);
     ensure!(index.contains(&served), "index.html does not name its host");
     fs::write(site.join("index.html"), index.replace(&served, &format!(r#"{host}"wasm""#)))?;
-    fs::write(site.join("licenses.txt"), crate::package::notices::text("lab-wasm", TARGET)?)?;
-    let size =
-        fs::copy(tree::target().join(TARGET).join("site/lab_wasm.wasm"), site.join("lab.wasm"))?;
+    fs::write(site.join("licenses.txt"), crate::package::notices::text("lab", TARGET)?)?;
+    let size = fs::copy(tree::target().join(TARGET).join("site/lab.wasm"), site.join("lab.wasm"))?;
     println!("{} (the module has {} KiB)", site.display(), size / 1024);
     Ok(())
 }

@@ -10,5 +10,7 @@ pub mod lock;
 pub mod shell;
 #[cfg(feature = "transactions")]
 pub mod tx;
+#[cfg(feature = "transactions")]
+pub mod tx_service;
 
 pub use connect::read_identities;

@@ -11,6 +11,7 @@ mod show;
 mod watch;
 
 use crate::connect::Access;
+use crate::tx_service::{Allowed, Calls, Policy, Remedy, Secrets};
 use anyhow::{Context, Result, anyhow};
 use clap::{Args, Subcommand, ValueEnum};
 use databases::Databases;
@@ -19,7 +20,6 @@ use quorate_tx::{Coordinator, Setup};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
-use tx_service::{Allowed, Calls, Policy, Remedy, Secrets};
 
 /// Commit transactions across several databases, and resolve in-doubt transactions.
 #[derive(Debug, Args)]

@@ -27,6 +27,7 @@ mod systems;
 #[cfg(test)]
 mod tests;
 mod verdicts;
+pub mod wasm;
 
 pub use limits::REQUEST_BYTES_MAX;
 pub use script::replay_link;

@@ -2,8 +2,8 @@
 
 use crate::recorder::Recorder;
 use crate::recording::{Evidence, Outcome, Verdict};
-use checker::consistency::{Consistency, RegisterCall, violation};
 use sim_kit::Violation;
+use sim_kit::checker::consistency::{Consistency, RegisterCall, violation};
 use sorted::StableSort;
 
 /// An invariant that a simulator checks after every step.

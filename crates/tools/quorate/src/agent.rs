@@ -8,8 +8,8 @@ mod process;
 pub(crate) use flags::with_consul_flags;
 
 use agent::Keyring;
+use agent::config::Sources;
 use clap::{Args, Subcommand};
-use consul_config::Sources;
 use flags::Flags;
 use std::path::PathBuf;
 use std::process::ExitCode;

@@ -13,7 +13,7 @@ pub(crate) fn run(loaded: &Loaded) -> ExitCode {
     loaded.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     let of_server = server::check(&loaded.config).into_iter();
     let of_server = of_server.map(|error| (error.exit_code(), error.to_string()));
-    let of_http = admin::check(&loaded.config).into_iter();
+    let of_http = crate::admin::check(&loaded.config).into_iter();
     let errors = of_server.chain(of_http.map(|error| (BAD_CONFIG, error.to_string())));
     let codes: Vec<ExitCode> = errors.map(|(code, text)| fail(code, &text)).collect();
     codes.first().copied().unwrap_or_else(|| {

@@ -7,10 +7,10 @@ use axum::http::{StatusCode, Uri};
 use axum::response::Response;
 use axum::routing::{get, post};
 use clap::Args;
-use pages::respond;
 use std::io::IsTerminal;
 use std::panic::catch_unwind;
 use std::process::{Command, ExitCode, Stdio};
+use web::pages::respond;
 use web::{Access, Port, Speaks, Web};
 
 /// Watch, break and compare the protocols in a browser.
@@ -61,7 +61,7 @@ fn serve(arguments: &Arguments, fragment: &str) -> ExitCode {
     };
     let serve = || -> Result<(), Box<dyn std::error::Error>> {
         let (mut signals, web) = (Signals::take(false)?, Web::start()?);
-        let page = async |uri: Uri| pages::serve(lab::PAGES, uri.path());
+        let page = async |uri: Uri| web::pages::serve(lab::PAGES, uri.path());
         let routes = Router::new().route("/api", post(answer)).fallback(get(page));
         let address = web
             .open(port, routes)

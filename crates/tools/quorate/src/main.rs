@@ -7,6 +7,7 @@
 //! - Every command that the help lists is implemented. A command whose Cargo feature is disabled is
 //!   hidden, and only reports the missing feature.
 
+mod admin;
 #[cfg(feature = "registry")]
 mod agent;
 mod check;

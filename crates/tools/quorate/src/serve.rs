@@ -1,12 +1,12 @@
 //! `quorate serve`: reads the arguments and configuration files, runs a server, and stops it on a
 //! signal.
 
+use crate::admin::{About, Site};
 use crate::check;
 use crate::logging::{self, Format, Logging, Rotation};
 use crate::notify;
 use crate::signals::Signals;
 use crate::sources;
-use admin::{About, Site};
 use clap::Args;
 use config::{Config, Loaded, properties};
 use server::{Options, Recovered, Server, StartError};

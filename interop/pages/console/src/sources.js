@@ -5,7 +5,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-const DIRECTORIES = ["console", "pages"].map((crate) =>
+const DIRECTORIES = ["console", "web"].map((crate) =>
   fileURLToPath(new URL(`../../../../crates/service/${crate}/pages`, import.meta.url)),
 );
 

@@ -1,13 +1,13 @@
 //! Serves the API on the HTTP ports, under the rules of `http_config`.
 
 use super::HttpApi;
+use crate::config::Http;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderName, StatusCode};
 use axum::response::Response;
 use axum::{Extension, Router};
 use consul::{Answer, Request};
-use consul_config::Http;
 use std::net::IpAddr;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;

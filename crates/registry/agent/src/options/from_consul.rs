@@ -1,8 +1,8 @@
 //! Derives an agent's options from Consul's configuration, with Consul's defaults.
 
 use super::{Options, Pool, Wide};
+use crate::config::{Config, Port};
 use crate::store::beside_consul;
-use consul_config::{Config, Port};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 impl Options {

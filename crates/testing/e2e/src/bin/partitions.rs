@@ -1,11 +1,11 @@
 //! A soak test of an ensemble whose members are partitioned, killed and paused.
 
 use anyhow::Result;
-use checker::registers::Reads;
 use clap::Parser;
 use e2e::partitions::{Plan, run};
 use e2e::registers::Shape;
 use e2e::servers::Kind;
+use sim_kit::checker::registers::Reads;
 use std::time::Duration;
 
 /// Partitions, kills and pauses members while clients record a history. Then checks that writes are

@@ -1,5 +1,5 @@
 //! Clients that read and write registers, and log everything that they see for
-//! [`checker::registers`].
+//! [`sim_kit::checker::registers`].
 //!
 //! A register is a znode below `/registers`. One multi may change several registers of a group.
 //! Each client is a thread in the network namespace of a member. It pipelines a few requests,
@@ -14,7 +14,7 @@ use crate::play::Client;
 use crate::program::{Hello, Request};
 use anyhow::{Context, Result, bail, ensure};
 use base::Rng;
-use checker::registers::{Asked, Registers, Session};
+use sim_kit::checker::registers::{Asked, Registers, Session};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

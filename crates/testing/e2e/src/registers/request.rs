@@ -3,8 +3,8 @@
 
 use crate::program::{Request, Value};
 use anyhow::{Context, Result, bail, ensure};
-use checker::registers::{Answer, Asked, Shown, Write};
 use jute::{Decode, Reader};
+use sim_kit::checker::registers::{Answer, Asked, Shown, Write};
 use wire::{MultiHeader, OpCode, ReplyHeader, Stat};
 
 /// The parent of all registers.

@@ -1,11 +1,11 @@
 //! Runs members in network namespaces, where they are partitioned, killed and paused. Then checks
 //! the clients' histories. `E2E_SEED` changes the seed. For longer runs use `--bin partitions`.
 
-use checker::registers::{Answer, Reads, Registers, judge_registers};
 use e2e::network::Network;
 use e2e::partitions::{Plan, run};
 use e2e::registers::Shape;
 use e2e::servers::{Kind, number_from};
+use sim_kit::checker::registers::{Answer, Reads, Registers, judge_registers};
 use std::collections::BTreeSet;
 use std::net::UdpSocket;
 use std::time::{Duration, Instant};

@@ -5,10 +5,10 @@ use super::process::{Lost, Process, Socket};
 use crate::events::{Event, Owner, Step, World};
 use crate::programs::{Order, Program, ProgramContext};
 use base::Time;
-use checker::Violation;
 use client_core::{
     Config, ConnectString, Ctx, Input, LinkId, News, Output, RecipeId, Recipes, Session,
 };
+use sim_kit::checker::Violation;
 use std::time::Duration;
 use wire::OpCode;
 

@@ -4,8 +4,8 @@ use super::rounds::{Kind, Rounds, random};
 use super::{Change, Changed, Program, ProgramContext, ROOT, Step};
 use base::Rng;
 use bytes::Bytes;
-use checker::Violation;
 use client_core::{DoubleBarrier, Layout, News, RecipeId};
+use sim_kit::checker::Violation;
 use sorted::SortedMap;
 use wire::Acl;
 

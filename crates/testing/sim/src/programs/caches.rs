@@ -15,11 +15,11 @@
 use super::{Change, Changed, Program, ProgramContext, ROOT, Step};
 use base::Rng;
 use bytes::Bytes;
-use checker::Violation;
 use client_core::{
     ANY_VERSION, Cache, Depth, Error, Loss, Mode, News, Nodes, Op, RecipeId, Reply, Request,
     Watching,
 };
+use sim_kit::checker::Violation;
 use sorted::{SortedMap, SortedSet};
 use wire::Acl;
 

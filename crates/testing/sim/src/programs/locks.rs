@@ -17,11 +17,11 @@ use super::turns::{Due, Turn, Turns};
 use super::{Change, Changed, Program, ProgramContext, ROOT, Step};
 use base::Rng;
 use bytes::Bytes;
-use checker::Violation;
 use client_core::{
     ANY_VERSION, Error, Layout, Line, LockAttempt, Loss, Mode, News, Op, RecipeId, Reply, Request,
     Role,
 };
+use sim_kit::checker::Violation;
 use sorted::{SortedMap, SortedSet, StableSort};
 use wire::Acl;
 

@@ -63,8 +63,8 @@ mod tasks;
 mod turns;
 
 use base::Rng;
-use checker::Violation;
 use client_core::{Error, Loss, News, Recipe, RecipeId, Reply, Request};
+use sim_kit::checker::Violation;
 use std::time::Duration;
 
 /// Creates a program for a given number of clients.

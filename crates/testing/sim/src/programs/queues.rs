@@ -7,8 +7,8 @@ use super::rounds::{Kind, Rounds, random};
 use super::{Change, Changed, Program, ProgramContext, ROOT, Step};
 use base::Rng;
 use bytes::Bytes;
-use checker::Violation;
 use client_core::{Confirmation, Layout, News, Queue, RecipeId, decode_items};
+use sim_kit::checker::Violation;
 use sorted::{SortedMap, SortedSet};
 use wire::Acl;
 

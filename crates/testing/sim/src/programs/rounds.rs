@@ -5,8 +5,8 @@
 
 use super::{Change, Program, ProgramContext, Step};
 use base::Rng;
-use checker::Violation;
 use client_core::{Error, Loss, News, RecipeId};
+use sim_kit::checker::Violation;
 use std::fmt::Debug;
 
 /// One recipe and its invariants.

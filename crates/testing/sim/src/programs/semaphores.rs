@@ -10,8 +10,8 @@ use super::turns::{Due, Turns};
 use super::{Change, Changed, Program, ProgramContext, ROOT, Step};
 use base::Rng;
 use bytes::Bytes;
-use checker::Violation;
 use client_core::{Layout, News, RecipeId, Semaphore};
+use sim_kit::checker::Violation;
 use sorted::SortedSet;
 use wire::Acl;
 

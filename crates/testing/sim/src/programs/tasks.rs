@@ -12,11 +12,11 @@
 use super::{Program, ProgramContext, ROOT, Step};
 use base::Rng;
 use bytes::Bytes;
-use checker::Violation;
 use client_core::{
     ANY_VERSION, Cache, Depth, Error, Loss, Mode, News, Nodes, Op, Presence, RecipeId, Reply,
     Request, Watching, share,
 };
+use sim_kit::checker::Violation;
 use sorted::SortedMap;
 use wire::Acl;
 

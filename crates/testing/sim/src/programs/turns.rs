@@ -6,8 +6,8 @@
 //! have ended, every client acquires the resource once more and then stops.
 
 use super::ProgramContext;
-use checker::Violation;
 use client_core::{Recipe, RecipeId};
+use sim_kit::checker::Violation;
 
 /// The clients of a program. `T` is the program's state for one turn.
 #[derive(Debug)]

@@ -28,7 +28,7 @@ pub(crate) fn text(root: &str, triple: &str) -> Result<String> {
         }
     }
     list.push_str("Preact, in the laboratory's page: MIT, https://github.com/preactjs/preact\n");
-    let preact = fs::read_to_string("crates/service/pages/pages/vendor/preact-license.txt")?;
+    let preact = fs::read_to_string("crates/service/web/pages/vendor/preact-license.txt")?;
     texts.entry(preact).or_default().insert("Preact".to_owned());
     let mut all = format!("Quorate contains these libraries:\n\n{list}");
     for (text, names) in &texts {

@@ -1,10 +1,10 @@
 //! The file that lists the databases.
 
+use crate::tx_service::{Calls, Database};
 use anyhow::{Context, Result, bail};
 use quorate_tx::{MariaDb, Postgres, Setup};
 use sorted::SortedMap;
 use std::path::Path;
-use tx_service::{Calls, Database};
 
 /// Databases by name.
 #[derive(Debug)]

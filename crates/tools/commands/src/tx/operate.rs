@@ -1,10 +1,10 @@
 //! The commands that list and finish transactions. Each returns true if nothing is left in doubt.
 
 use crate::tx::{Resolution, show};
+use crate::tx_service::{Calls, Doubts, Remedy, Unresolved, outcome_name, parse_name};
 use anyhow::{Result, ensure};
 use quorate_tx::{Coordinator, Error, Status, parse_id};
 use std::time::Duration;
-use tx_service::{Calls, Doubts, Remedy, Unresolved, outcome_name, parse_name};
 
 /// A coordinator that starts no transactions of its own.
 pub(crate) struct Tool {
@@ -74,13 +74,13 @@ impl Tool {
 
     pub(crate) async fn resolve(&self, name: &str, how: Resolution) -> Result<bool> {
         let how = match how {
-            Resolution::Commit => tx_service::Resolution::Commit,
-            Resolution::Abort => tx_service::Resolution::Abort,
-            Resolution::Discard => tx_service::Resolution::Discard,
-            Resolution::Seen => tx_service::Resolution::Seen,
-            Resolution::Forget => tx_service::Resolution::Forget,
+            Resolution::Commit => crate::tx_service::Resolution::Commit,
+            Resolution::Abort => crate::tx_service::Resolution::Abort,
+            Resolution::Discard => crate::tx_service::Resolution::Discard,
+            Resolution::Seen => crate::tx_service::Resolution::Seen,
+            Resolution::Forget => crate::tx_service::Resolution::Forget,
         };
-        let resolved = tx_service::resolve(&self.coordinator, name, how).await;
+        let resolved = crate::tx_service::resolve(&self.coordinator, name, how).await;
         if let Err(Unresolved::Decided(outcome)) = resolved {
             println!("{name}: {}", outcome_name(outcome));
         }

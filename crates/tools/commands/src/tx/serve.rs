@@ -1,12 +1,12 @@
 //! `quorate tx serve`.
 
 use crate::tx::{Services, TxTarget};
+use crate::tx_service::{Calls, Limits, Service, routes};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
-use tx_service::{Calls, Limits, Service, routes};
 use web::{Port, PortFlags, Speaks, Web};
 
 #[derive(Debug, Args)]

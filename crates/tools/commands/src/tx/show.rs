@@ -1,9 +1,9 @@
 //! The text output of `quorate tx list`.
 
+use crate::tx_service::{Doubts, StuckStep, outcome_name};
 use quorate_tx::{InDoubt, Owner, Waiting};
 use std::fmt::Write;
 use std::time::Duration;
-use tx_service::{Doubts, StuckStep, outcome_name};
 
 /// Formats a table of in-doubt branches, followed by the problems that need an operator.
 pub(crate) fn text(doubts: &Doubts) -> String {
@@ -79,9 +79,9 @@ fn shown(age: Duration) -> String {
 #[cfg(test)]
 mod tests {
     use super::text;
+    use crate::tx_service::Doubts;
     use quorate_tx::{InDoubt, Outcome, Owner, Survey, Waiting};
     use std::time::Duration;
-    use tx_service::Doubts;
 
     #[test]
     fn list_shows_the_next_action_for_each_branch() {

@@ -3,11 +3,11 @@
 //! the screen.
 
 use crate::tx::{TxTarget, show};
+use crate::tx_service::Policy;
 use anyhow::Result;
 use std::io::Write;
 use std::pin::pin;
 use std::time::Duration;
-use tx_service::Policy;
 
 /// Redraws the list repeatedly until the process is terminated. `every` is the pause between
 /// redraws.

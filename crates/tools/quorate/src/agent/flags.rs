@@ -1,9 +1,9 @@
 //! Combines Quorate's flags with Consul's flags, environment and files into an agent's options.
 
 use super::interfaces;
+use agent::config::{Config, Host, Loaded, Secret, Sources, flag_takes_next_argument};
 use agent::{Keyring, Login, Options, Pool, Wide};
 use clap::{Args, Command};
-use consul_config::{Config, Host, Loaded, Secret, Sources, flag_takes_next_argument};
 use quorate_client::Properties;
 use std::ffi::OsString;
 use std::fmt::Display;
@@ -97,7 +97,7 @@ pub(crate) fn with_consul_flags(words: Vec<OsString>) -> Vec<OsString> {
     let is_consuls = |word: &str| match word.strip_prefix("--") {
         Some(rest) => {
             let name = rest.split('=').next();
-            consul_config::is_consul_flag(word)
+            agent::config::is_consul_flag(word)
                 && own.get_arguments().all(|it| it.get_long() != name)
         }
         None => word.starts_with('-') && word.len() > 2,
@@ -139,8 +139,8 @@ impl Flags {
     fn overriding(&self, mut base: Options) -> Options {
         if self.wan || !self.wan_join.is_empty() {
             let port = match base.config.ports.serf_wan {
-                Some(consul_config::Port::Number(port)) => port,
-                Some(consul_config::Port::Disabled) | None => Pool::Wide.port(),
+                Some(agent::config::Port::Number(port)) => port,
+                Some(agent::config::Port::Disabled) | None => Pool::Wide.port(),
             };
             let wide = base.wide.get_or_insert(Wide { port, join: Vec::new() });
             wide.join.extend(self.wan_join.iter().cloned());

@@ -1,6 +1,6 @@
 //! Lists this host's network interfaces, for the address templates in Consul's configuration.
 
-use consul_config::{Interface, Network};
+use agent::config::{Interface, Network};
 use nix::ifaddrs::getifaddrs;
 use nix::net::if_::InterfaceFlags;
 use nix::sys::socket::SockaddrStorage;

@@ -1,0 +1,48 @@
+//! Turns Consul's command line, environment and configuration files into one typed [`Config`].
+//!
+//! 1. [`Sources::parse`] reads the arguments and the environment. Call it once.
+//! 2. [`Sources::load`] reads the files and merges all settings in Consul's order. Call it again
+//!    for a reload.
+//! 3. The caller logs the warnings, and supplies a default for each field that is `None`.
+//!
+//! Each of Consul's keys either works, or causes one warning that says why it has no effect. An
+//! unknown key is an error. A key is also an error if it requests a protection that the agent
+//! cannot provide. The table in `keys` defines the effect of each key, and the reference page is
+//! generated from that table.
+//!
+//! [`parse_document`] reads any JSON or HCL 1 text, such as an ACL policy.
+//!
+//! Within a load, `sources` orders the documents and flags, `merge` looks up each key in `keys`,
+//! `slot` checks and stores the value, and `rules` checks combinations of keys.
+
+mod decode;
+mod definitions;
+mod document;
+mod files;
+mod keys;
+mod merge;
+mod message;
+mod model;
+mod network;
+mod rules;
+mod slot;
+mod sockaddr;
+mod sources;
+mod watches;
+
+pub use definitions::{Definition, DefinitionKind};
+pub use document::{
+    DEPTH_MAX, DOCUMENT_SIZE_MAX_BYTES, Format, Node, Position, SyntaxError, Value, parse_document,
+};
+pub use keys::reference;
+pub use message::{Error, Message, Origin, Warning};
+pub use model::{
+    Acl, Addresses, Config, ConsulBridge, DefaultPolicy, Dns, Guard, Http, Https, LogLevel, Port,
+    Ports, Quorate, RecursorStrategy, Secret, TlsVersion,
+};
+pub use network::{Host, Interface, Network};
+pub use sources::{Loaded, Sources, flag_takes_next_argument, is_consul_flag, load_text};
+pub use watches::{Handler, HttpHandler, Watch, WatchKind};
+
+#[cfg(test)]
+mod tests;

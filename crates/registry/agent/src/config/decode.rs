@@ -1,0 +1,164 @@
+//! Converts the values of a document to Rust types. The conversion is lenient: a number or boolean
+//! may be in quotes, a single value may stand for a list, and a list of objects may stand for one
+//! object.
+
+use crate::config::document::{Node, Value};
+use crate::config::message::{Message, Origin};
+use std::time::Duration;
+
+/// A value with its source and key, which error messages about the value need.
+#[derive(Clone)]
+pub(crate) struct Field<'a> {
+    pub(crate) file: &'a str,
+    /// The dotted key. Empty for a document and for a flag.
+    pub(crate) key: String,
+    pub(crate) node: &'a Node,
+}
+
+impl<'a> Field<'a> {
+    pub(crate) fn origin(&self) -> Origin {
+        Origin::new(self.file, self.node.position)
+    }
+
+    pub(crate) fn message(&self, reason: &str) -> Message {
+        Message { origin: self.origin(), key: self.key.clone(), reason: reason.to_owned() }
+    }
+
+    pub(crate) fn no_effect(&self, reason: &str) -> Message {
+        self.message(&format!("has no effect: {reason}"))
+    }
+
+    pub(crate) fn text(&self) -> Result<&'a str, Message> {
+        match &self.node.value {
+            Value::Text(text) | Value::Number(text) => Ok(text),
+            Value::Bool(flag) => Ok(if *flag { "true" } else { "false" }),
+            Value::Null | Value::List(_) | Value::Object(_) => {
+                Err(self.message("expected a string"))
+            }
+        }
+    }
+
+    /// A string. As in Consul, an empty string is the same as none.
+    pub(crate) fn optional(&self) -> Result<Option<String>, Message> {
+        Ok(Some(self.text()?.to_owned()).filter(|text| !text.is_empty()))
+    }
+
+    /// A boolean in any spelling of Go's `strconv.ParseBool`.
+    pub(crate) fn flag(&self) -> Result<bool, Message> {
+        match self.text() {
+            Ok("1" | "t" | "T" | "true" | "TRUE" | "True") => Ok(true),
+            Ok("0" | "f" | "F" | "false" | "FALSE" | "False") => Ok(false),
+            Ok(_) | Err(_) => Err(self.message("expected true or false")),
+        }
+    }
+
+    pub(crate) fn integer(&self, min: i64, max: i64) -> Result<i64, Message> {
+        let text = self.text().unwrap_or_default();
+        let number = parse_integer(text.strip_suffix(".0").unwrap_or(text));
+        let number = number.filter(|number| (min..=max).contains(number));
+        number.ok_or_else(|| self.message(&format!("expected an integer from {min} to {max}")))
+    }
+
+    pub(crate) fn duration(&self) -> Result<Duration, Message> {
+        let duration = self.text().ok().and_then(parse_duration);
+        duration.ok_or_else(|| self.message("expected a duration such as \"10s\" or \"1h30m\""))
+    }
+
+    /// The index of the value in `names`, regardless of case.
+    pub(crate) fn choice(&self, names: &[&str]) -> Result<usize, Message> {
+        let text = self.text()?;
+        let index = names.iter().position(|name| name.eq_ignore_ascii_case(text));
+        index.ok_or_else(|| self.message(&format!("expected one of {}", names.join(", "))))
+    }
+
+    pub(crate) fn items(&self) -> Vec<Field<'a>> {
+        let Value::List(items) = &self.node.value else { return vec![self.clone()] };
+        items.iter().map(|node| Field { node, ..self.clone() }).collect()
+    }
+
+    pub(crate) fn texts(&self) -> Result<Vec<String>, Message> {
+        self.items().iter().map(|item| item.text().map(str::to_owned)).collect()
+    }
+
+    /// The members that are not `null`, each with its name.
+    pub(crate) fn members(&self) -> Result<Vec<(&'a str, Field<'a>)>, Message> {
+        let mut all = Vec::new();
+        let dot = if self.key.is_empty() { "" } else { "." };
+        for item in self.items() {
+            let Value::Object(members) = &item.node.value else {
+                return Err(item.message("expected an object"));
+            };
+            for (name, node) in members.iter().filter(|(_, node)| node.value != Value::Null) {
+                let key = format!("{}{dot}{name:.KEY_LENGTH_MAX$}", self.key);
+                all.push((name.as_str(), Field { file: self.file, key, node }));
+            }
+        }
+        Ok(all)
+    }
+
+    pub(crate) fn is_scalar(&self) -> bool {
+        !matches!(self.node.value, Value::List(_) | Value::Object(_))
+    }
+
+    /// Whether the value is an empty string, list or object.
+    pub(crate) fn is_empty(&self) -> bool {
+        match &self.node.value {
+            Value::Null => true,
+            Value::Bool(_) | Value::Number(_) => false,
+            Value::Text(text) => text.is_empty(),
+            Value::List(items) => items.is_empty(),
+            Value::Object(members) => members.is_empty(),
+        }
+    }
+}
+
+/// Whether two names are equal apart from case and underscores, such as `ServiceID` and
+/// `service_id`.
+pub(crate) fn is_same_name(a: &str, b: &str) -> bool {
+    let plain = |name| str::bytes(name).filter(|b| *b != b'_').map(|b| b.to_ascii_lowercase());
+    plain(a).eq(plain(b))
+}
+
+/// Parses an integer as Go does: `0x` starts a hexadecimal number, and `0` an octal one.
+pub(crate) fn parse_integer(text: &str) -> Option<i64> {
+    match text.strip_prefix('0').filter(|rest| !rest.is_empty()) {
+        Some(rest) => match rest.strip_prefix(['x', 'X']) {
+            Some(digits) => i64::from_str_radix(digits, 16).ok(),
+            None => i64::from_str_radix(rest, 8).ok(),
+        },
+        None => text.parse().ok(),
+    }
+}
+
+/// Parses a duration in Go's format. The duration must be neither negative nor too long for Go to
+/// represent.
+pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
+    let is_number = |c: char| c.is_ascii_digit() || c == '.';
+    let mut rest = if text == "0" { "0s" } else { text.strip_prefix('+').unwrap_or(text) };
+    let mut nanos = 0.0;
+    loop {
+        let (number, after) = rest.split_at(rest.find(|c| !is_number(c))?);
+        let (unit, after) = after.split_at(after.find(is_number).unwrap_or(after.len()));
+        let (_, unit_nanos) = UNITS.iter().find(|(name, _)| *name == unit)?;
+        nanos += number.parse::<f64>().ok()? * unit_nanos;
+        rest = after;
+        if rest.is_empty() {
+            return (nanos < 9.2e18).then(|| Duration::from_nanos(nanos.round() as u64));
+        }
+    }
+}
+
+const UNITS: [(&str, f64); 8] = [
+    ("ns", 1.0),
+    ("us", 1e3),
+    ("µs", 1e3),
+    ("μs", 1e3),
+    ("ms", 1e6),
+    ("s", 1e9),
+    ("m", 60e9),
+    ("h", 3600e9),
+];
+
+/// How many characters of a name are shown in messages. The limit is needed because each nested
+/// field copies the name.
+const KEY_LENGTH_MAX: usize = 128;

@@ -1,0 +1,245 @@
+//! Converts service and check definitions to the JSON that the agent's HTTP API accepts.
+//!
+//! Field names are matched regardless of case and underscores, and are written in snake case. All
+//! checks of a service are written to its `checks` field. Invariant: it is an error to define a
+//! check that the agent cannot run. If the check were skipped instead, its service would look
+//! healthy.
+
+use crate::config::decode::{Field, is_same_name};
+use crate::config::message::{Message, Origin, Warning, unknown};
+use crate::config::slot::{check_meta, pairs};
+use serde_json::{Map, Value};
+use std::fmt;
+
+/// A service or check from a configuration file.
+#[derive(Clone, PartialEq)]
+pub struct Definition {
+    /// Which endpoint accepts the body.
+    pub kind: DefinitionKind,
+    /// Where the definition starts. To find out whether a definition changed, compare the bodies.
+    pub origin: Origin,
+    /// The request body. It always has a `name`.
+    pub body: Value,
+}
+
+/// What a definition registers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DefinitionKind {
+    /// The body is for `/v1/agent/service/register`.
+    Service,
+    /// The body is for `/v1/agent/check/register`.
+    Check,
+}
+
+impl Definition {
+    /// Whether the definition has a script check. The caller decides whether those are allowed.
+    pub fn runs_program(&self) -> bool {
+        let checks = self.body["checks"].as_array().into_iter().flatten();
+        checks.chain([&self.body]).any(|check| is_set(&check["args"]))
+    }
+}
+
+/// Omits the body, because the URLs, headers and arguments of checks may hold credentials.
+impl fmt::Debug for Definition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?} {} at {}", self.kind, self.body["name"], self.origin)
+    }
+}
+
+pub(crate) fn services(
+    field: &Field<'_>,
+    warnings: &mut Vec<Warning>,
+) -> Result<Vec<Definition>, Message> {
+    let mut all = Vec::new();
+    for item in field.items() {
+        let mut body = object(&item, SERVICE, warnings)?;
+        // An omitted weight is 1 in a file, but 0 in the HTTP API.
+        if let Some(Value::Object(weights)) = body.get_mut("weights") {
+            for name in ["passing", "warning"] {
+                weights.entry(name).or_insert(1.into());
+            }
+        }
+        if !is_set(&body["name"]) {
+            return Err(item.message("the service needs a name"));
+        }
+        if matches!(body["address"].as_str(), Some("0.0.0.0" | "::" | "[::]")) {
+            return Err(item.message("clients cannot connect to a wildcard address"));
+        }
+        all.push(Definition { kind: DefinitionKind::Service, origin: item.origin(), body });
+    }
+    Ok(all)
+}
+
+pub(crate) fn checks(
+    field: &Field<'_>,
+    warnings: &mut Vec<Warning>,
+) -> Result<Vec<Definition>, Message> {
+    let mut all = Vec::new();
+    for item in field.items() {
+        let mut body = check(&item, warnings)?;
+        if !is_set(&body["name"]) {
+            let id = body.get("id").filter(|id| is_set(id)).cloned();
+            body["name"] = id.ok_or_else(|| item.message("the check needs a name or an id"))?;
+        }
+        all.push(Definition { kind: DefinitionKind::Check, origin: item.origin(), body });
+    }
+    Ok(all)
+}
+
+fn check(field: &Field<'_>, warnings: &mut Vec<Warning>) -> Result<Value, Message> {
+    let body = object(field, CHECK, warnings)?;
+    let has = |names: &[&str]| names.iter().any(|name| is_set(&body[*name]));
+    let runs = has(&["args", "http", "tcp", "udp", "grpc"]);
+    let count = |name: &str| body[name].as_u64().unwrap_or(0);
+    let reason = if has(&["ttl"]) && has(&["interval"]) {
+        "interval and ttl are mutually exclusive"
+    } else if runs && !has(&["interval"]) {
+        "the check needs an interval"
+    } else if !runs && !has(&["ttl", "alias_node", "alias_service"]) {
+        "the check needs one of args, http, tcp, udp, grpc, ttl, alias_node and alias_service"
+    } else if count("failures_before_warning") > count("failures_before_critical") {
+        "failures_before_warning must not be above failures_before_critical"
+    } else {
+        return Ok(body);
+    };
+    Err(field.message(reason))
+}
+
+fn is_set(value: &Value) -> bool {
+    !value.is_null() && value != "" && value.as_array().is_none_or(|items| !items.is_empty())
+}
+
+/// Converts an object whose fields are those of `schema`.
+pub(crate) fn object(
+    field: &Field<'_>,
+    schema: Schema,
+    warnings: &mut Vec<Warning>,
+) -> Result<Value, Message> {
+    let mut body = Map::new();
+    for (name, member) in field.members()? {
+        let mut known =
+            schema.iter().flat_map(|(names, kind)| names.split(' ').map(move |name| (name, kind)));
+        let Some((name, kind)) = known.clone().find(|(known, _)| is_same_name(known, name)) else {
+            let reason = unknown("key", name, &mut known.by_ref().map(|(name, _)| name));
+            return Err(member.message(&reason));
+        };
+        let Some(value) = convert(&member, kind, warnings)? else { continue };
+        let name = ALIASES.iter().find(|(old, _)| *old == name).map_or(name, |(_, new)| *new);
+        match (body.get_mut(name), value) {
+            (Some(Value::Array(old)), Value::Array(new)) => old.extend(new),
+            (Some(Value::Object(old)), Value::Object(new)) => old.extend(new),
+            (_, value) => drop(body.insert(name.to_owned(), value)),
+        }
+    }
+    Ok(Value::Object(body))
+}
+
+fn convert(
+    field: &Field<'_>,
+    kind: &Kind,
+    warnings: &mut Vec<Warning>,
+) -> Result<Option<Value>, Message> {
+    if field.is_empty() {
+        return Ok(None);
+    }
+    Ok(Some(match kind {
+        Kind::Text => field.text()?.into(),
+        Kind::Texts => field.texts()?.into(),
+        Kind::Bool => field.flag()?.into(),
+        Kind::Number(min, max) => field.integer(*min, *max)?.into(),
+        Kind::Duration if field.duration()?.is_zero() => return Ok(None),
+        Kind::Duration => field.text()?.into(),
+        Kind::Choice(names) => names[field.choice(names)?].into(),
+        Kind::Meta => pairs(field, check_meta)?.into_iter().collect(),
+        Kind::Object(schema) => object(field, schema, warnings)?,
+        Kind::Map(kind) => {
+            let mut map = Map::new();
+            for (name, member) in field.members()? {
+                map.extend(convert(&member, kind, warnings)?.map(|value| (name.to_owned(), value)));
+            }
+            map.into()
+        }
+        Kind::Checks => {
+            let items = field.items().into_iter().filter(|item| !item.is_empty());
+            items.map(|item| check(&item, warnings)).collect::<Result<_, _>>()?
+        }
+        Kind::Ignored(reason) => {
+            if field.flag() != Ok(false) && field.text() != Ok("default") {
+                warnings.push(field.no_effect(reason));
+            }
+            return Ok(None);
+        }
+        Kind::Refused(reason) => return Err(field.message(&format!("is not supported: {reason}"))),
+    }))
+}
+
+/// The fields of an object. Each entry lists field names, separated by spaces, and the kind of
+/// value that those fields have.
+pub(crate) type Schema = &'static [(&'static str, Kind)];
+
+/// The kind of a field's value.
+pub(crate) enum Kind {
+    Text,
+    Texts,
+    Bool,
+    /// An integer, with its minimum and maximum.
+    Number(i64, i64),
+    Duration,
+    Choice(&'static [&'static str]),
+    Meta,
+    Object(Schema),
+    /// An object with arbitrary member names. All of its values have this kind.
+    Map(&'static Kind),
+    Checks,
+    /// The field is ignored, and causes a warning with this reason.
+    Ignored(&'static str),
+    /// The field is rejected with an error that gives this reason.
+    Refused(&'static str),
+}
+
+const ALIASES: [(&str, &str); 3] =
+    [("check", "checks"), ("check_id", "id"), ("script_args", "args")];
+const PORT: Kind = Kind::Number(0, 65_535);
+const TOKEN: Kind = Kind::Ignored("definitions in configuration files need no token");
+pub(crate) const TENANCY: Kind = Kind::Ignored("Quorate has no namespaces or admin partitions");
+
+const SERVICE: Schema = &[
+    ("id name address socket_path", Kind::Text),
+    ("tags", Kind::Texts),
+    ("port", PORT),
+    ("meta", Kind::Meta),
+    ("enable_tag_override", Kind::Bool),
+    ("tagged_addresses", Kind::Map(&Kind::Object(&[("address", Kind::Text), ("port", PORT)]))),
+    (
+        "weights",
+        Kind::Object(&[("passing", Kind::Number(1, 65_535)), ("warning", Kind::Number(0, 65_535))]),
+    ),
+    ("check checks", Kind::Checks),
+    ("connect proxy kind proxy_destination", Kind::Ignored("Quorate has no service mesh")),
+    ("locality", Kind::Ignored("the agent does not route by region or zone")),
+    ("ports", Kind::Refused("an instance has one port; define a service for each")),
+    ("namespace partition", TENANCY),
+    ("token", TOKEN),
+];
+
+const CHECK: Schema = &[
+    ("id check_id name notes service_id alias_node alias_service", Kind::Text),
+    ("http method body tcp udp grpc tls_server_name", Kind::Text),
+    ("args script_args", Kind::Texts),
+    ("header", Kind::Map(&Kind::Texts)),
+    ("status", Kind::Choice(&["passing", "warning", "critical"])),
+    ("interval timeout ttl deregister_critical_service_after", Kind::Duration),
+    ("disable_redirects tcp_use_tls grpc_use_tls tls_skip_verify", Kind::Bool),
+    (
+        "success_before_passing failures_before_warning failures_before_critical",
+        Kind::Number(0, u32::MAX as i64),
+    ),
+    ("script", Kind::Refused("use args, as Consul has required since 1.1")),
+    ("docker_container_id", Kind::Refused("use args with docker exec")),
+    ("h2ping", Kind::Refused("use an http, grpc or tcp check")),
+    ("os_service", Kind::Refused("use args with systemctl is-active")),
+    ("shell h2ping_use_tls", Kind::Ignored("it belongs to a type of check that is not supported")),
+    ("output_max_size", Kind::Ignored("the limit on a check's output is fixed")),
+    ("namespace partition", TENANCY),
+    ("token", TOKEN),
+];

@@ -1,0 +1,108 @@
+//! Warnings and errors, and the places that they refer to.
+//!
+//! Invariant: a message never repeats the value of a key that holds a secret.
+
+use crate::config::document::Position;
+use std::fmt;
+
+/// Where a setting was given.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Origin {
+    /// The path of a file, or the name of a flag or an environment variable.
+    pub file: String,
+    /// The line, counted from 1. `None` for a flag or a whole file.
+    pub line: Option<usize>,
+    /// The column, counted from 1. Only syntax errors have one.
+    pub column: Option<usize>,
+}
+
+impl Origin {
+    pub(crate) fn new(file: &str, position: Position) -> Origin {
+        let line = Some(position.line).filter(|line| *line > 0);
+        Origin { file: file.to_owned(), line, column: None }
+    }
+}
+
+impl fmt::Display for Origin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.file)?;
+        self.line.iter().chain(&self.column).try_for_each(|number| write!(f, ":{number}"))
+    }
+}
+
+/// A statement about one setting. Displays as `file:line[:column]: key: reason`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Message {
+    /// Where the setting was given.
+    pub origin: Origin,
+    /// The dotted key as the operator spelled it. Empty if the message is not about a key.
+    pub key: String,
+    /// What is wrong, or why the setting has no effect.
+    pub reason: String,
+}
+
+impl Message {
+    /// A message about a whole file, flag or variable.
+    pub(crate) fn about(source: &str, reason: impl fmt::Display) -> Message {
+        let origin = Origin::new(source, Position::default());
+        Message { origin, key: String::new(), reason: reason.to_string() }
+    }
+}
+
+impl fmt::Display for Message {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let separator = if self.key.is_empty() { "" } else { ": " };
+        write!(f, "{}: {}{separator}{}", self.origin, self.key, self.reason)
+    }
+}
+
+/// A message about a setting. Unlike an error, it does not stop the agent.
+pub type Warning = Message;
+
+/// The reasons why a configuration cannot be used. Displays one per line.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Error {
+    /// At least one message.
+    pub messages: Vec<Message>,
+}
+
+impl From<Message> for Error {
+    fn from(message: Message) -> Error {
+        Error { messages: vec![message] }
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let lines: Vec<String> = self.messages.iter().map(Message::to_string).collect();
+        f.write_str(&lines.join("\n"))
+    }
+}
+
+impl std::error::Error for Error {}
+
+/// The messages of one load.
+#[derive(Default)]
+pub(crate) struct Report {
+    pub(crate) warnings: Vec<Warning>,
+    pub(crate) errors: Vec<Message>,
+}
+
+/// Says that a name is unknown, and suggests the most similar of the `known` names.
+pub(crate) fn unknown(what: &str, name: &str, known: &mut dyn Iterator<Item = &str>) -> String {
+    let name: String = name.to_ascii_lowercase().chars().take(NAME_LENGTH_MAX).collect();
+    let distance = |other: &str| {
+        let is_misplaced = other.rsplit('.').next() == name.rsplit('.').next();
+        strsim::osa_distance(&name, other).min(if is_misplaced { 2 } else { usize::MAX })
+    };
+    match known.map(|other| (distance(other), other)).min() {
+        Some((distance, other)) if distance <= 2 + name.len() / 10 => {
+            format!("unknown {what}; did you mean {other}?")
+        }
+        Some(_) | None => format!("unknown {what}"),
+    }
+}
+
+/// How many characters of a name are compared to find a suggestion. The limit bounds the cost of
+/// the search.
+const NAME_LENGTH_MAX: usize = 64;

@@ -1,0 +1,267 @@
+//! The command line and the environment, and the order in which all sources are merged.
+//!
+//! Sources are merged in Consul's order: first the defaults of `-dev`, then the flags that add to
+//! lists and maps, then the files, then the other flags, and finally `-hcl`. The supported
+//! environment variables are those of Consul's container image. The image turns them into flags,
+//! which precede the operator's own flags.
+
+use crate::config::decode::Field;
+use crate::config::document::{Format, Node, Position, Value};
+use crate::config::files::{self, Document};
+use crate::config::keys::{self, Key};
+use crate::config::merge::{self, Entry};
+use crate::config::message::{Error, Message, Report, Warning, unknown};
+use crate::config::model::Config;
+use crate::config::network::Host;
+use std::ffi::{OsStr, OsString};
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+/// A usable configuration.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Loaded {
+    /// The merged settings.
+    pub config: Config,
+    /// The warnings, ordered by file and line.
+    pub warnings: Vec<Warning>,
+}
+
+/// Where the configuration comes from. It holds the paths of files, not their contents.
+#[derive(Clone, Default)]
+pub struct Sources {
+    /// `CONSUL_CONFIG_DIR`.
+    image_directory: Option<PathBuf>,
+    /// `CONSUL_LOCAL_CONFIG`.
+    local_config: Option<String>,
+    paths: Vec<PathBuf>,
+    format: Option<Format>,
+    fragments: Vec<String>,
+    flags: Vec<Flag>,
+    is_dev: bool,
+    warnings: Vec<Warning>,
+}
+
+/// A flag or variable that sets a key.
+#[derive(Clone)]
+struct Flag {
+    source: String,
+    key: &'static Key,
+    node: Node,
+}
+
+impl Sources {
+    /// Parses Consul's flags as Go does, with one or two dashes. `args` has no program name.
+    ///
+    /// # Errors
+    /// If an argument is not one of Consul's flags, or a flag lacks its value.
+    pub fn parse(
+        args: &[OsString],
+        env: &dyn Fn(&str) -> Option<String>,
+    ) -> Result<Sources, Error> {
+        let mut sources = Sources::default();
+        sources.read_environment(&|name| env(name).filter(|value| !value.is_empty()))?;
+        sources.read_arguments(args)?;
+        Ok(sources)
+    }
+
+    /// Only these files and directories, without flags or environment.
+    pub fn of_paths(paths: impl IntoIterator<Item = impl Into<PathBuf>>) -> Sources {
+        Sources { paths: paths.into_iter().map(Into::into).collect(), ..Sources::default() }
+    }
+
+    /// Reads the files and merges all sources. Each call reads the files again.
+    ///
+    /// # Errors
+    /// If a file is unreadable or invalid, or if a key requests a protection that the agent cannot
+    /// provide.
+    pub fn load(&self, host: &Host) -> Result<Loaded, Error> {
+        let mut report = Report { warnings: self.warnings.clone(), errors: Vec::new() };
+        let dev = self.is_dev.then(|| Document::parse("-dev", DEV, Format::Hcl));
+        let files = self.read_files(&mut report);
+        let fragments =
+            self.fragments.iter().map(|text| Document::parse("-hcl", text, Format::Hcl));
+        let dev = parsed(dev.into_iter().collect(), &mut report);
+        let (files, fragments) =
+            (parsed(files, &mut report), parsed(fragments.collect(), &mut report));
+        if !report.errors.is_empty() {
+            return Err(Error { messages: report.errors });
+        }
+        let flags = self.flags.iter().map(|Flag { source, key, node }| Entry {
+            key,
+            name: key.name(),
+            field: Field { file: source, key: String::new(), node },
+        });
+        let (lists, scalars): (Vec<_>, Vec<_>) = flags.partition(Entry::accumulates);
+        let mut entries = entries_of(&dev, &mut report);
+        entries.extend(lists);
+        entries.extend(entries_of(&files, &mut report));
+        entries.extend(scalars);
+        entries.extend(entries_of(&fragments, &mut report));
+        let mut loaded = merge::merge(entries, host, report)?;
+        loaded.config.dev = self.is_dev;
+        Ok(loaded)
+    }
+
+    fn read_files(&self, report: &mut Report) -> Vec<Result<Document, Message>> {
+        let read = |(path, format): &(PathBuf, Format)| Document::read(path, *format);
+        let image = self.image_directory.iter();
+        let mut image: Vec<_> =
+            image.flat_map(|dir| files::list(dir, self.format, report)).collect();
+        let mut documents = Vec::new();
+        if let Some(text) = &self.local_config {
+            // Consul's container image writes this variable to `local.json` in its configuration
+            // directory. So merge the variable's text at the position that `local.json` would have
+            // among the sorted files.
+            let local = Some(OsStr::new("local.json"));
+            let before = image.extract_if(.., |(path, _)| path.file_name() < local);
+            documents.extend(before.map(|file| read(&file)));
+            image.retain(|(path, _)| path.file_name() != local);
+            documents.push(Document::parse("CONSUL_LOCAL_CONFIG", text, Format::Json));
+        }
+        documents.extend(image.iter().map(read));
+        for path in &self.paths {
+            documents.extend(files::list(path, self.format, report).iter().map(read));
+        }
+        documents
+    }
+
+    fn read_environment(&mut self, env: &dyn Fn(&str) -> Option<String>) -> Result<(), Message> {
+        self.image_directory = env("CONSUL_CONFIG_DIR").map(PathBuf::from);
+        self.local_config = env("CONSUL_LOCAL_CONFIG");
+        if let Some(directory) = env("CONSUL_DATA_DIR") {
+            self.set("CONSUL_DATA_DIR", "data-dir", &directory)?;
+        }
+        for (variable, flag) in [("CONSUL_BIND", "bind"), ("CONSUL_CLIENT", "client")] {
+            let by_interface = format!("{variable}_INTERFACE");
+            // The image expects a whole flag in the variable, such as `-bind=10.0.0.1`.
+            if let Some(value) = env(variable) {
+                let value = value.trim_start_matches('-');
+                let value = value.strip_prefix(flag).unwrap_or(value);
+                self.set(variable, flag, value.trim_start_matches(['=', ' ']))?;
+            } else if let Some(name) = env(&by_interface) {
+                let template = format!(
+                    "{{{{ GetAllInterfaces | include `name` `^{}$` | include `type` `IPv4` \
+                     | attr `address` }}}}",
+                    regex::escape(&name)
+                );
+                self.set(&by_interface, flag, &template)?;
+            }
+        }
+        for variable in ["CONSUL_LICENSE", "CONSUL_LICENSE_PATH"] {
+            let reason = "has no effect: Quorate needs no license";
+            self.warnings.extend(env(variable).map(|_| Message::about(variable, reason)));
+        }
+        Ok(())
+    }
+
+    fn read_arguments(&mut self, args: &[OsString]) -> Result<(), Message> {
+        let mut args = args.iter().enumerate();
+        while let Some((at, arg)) = args.next() {
+            let Some((name, inline)) = split(arg) else {
+                // The error does not quote the argument, because it may be a misplaced secret.
+                let reason = "expected a flag in UTF-8; a boolean flag takes its value after `=`";
+                return Err(Message::about(&format!("argument {}", at + 1), reason));
+            };
+            let source = format!("-{name}");
+            let Some(is_switch) = is_switch(name) else {
+                let mut known = keys::all().flat_map(Key::flags).chain(OWN_FLAGS);
+                return Err(Message::about(&source, unknown("flag", name, &mut known)));
+            };
+            let value = inline.or(is_switch.then_some("true")).map(OsStr::new);
+            let value = value.or_else(|| args.next().map(|(_, arg)| arg.as_os_str()));
+            let value = value.ok_or_else(|| Message::about(&source, "needs a value"))?;
+            if matches!(name, "config-dir" | "config-file") {
+                self.paths.push(Path::new(value).to_owned());
+            } else {
+                let value =
+                    value.to_str().ok_or_else(|| Message::about(&source, "is not UTF-8"))?;
+                self.set(&source, name, value)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn set(&mut self, source: &str, flag: &str, value: &str) -> Result<(), Message> {
+        let node = |value| Node { position: Position::default(), value };
+        let text = |text: &str| node(Value::Text(text.to_owned()));
+        let node = if flag == "node-meta" {
+            let (name, value) = value.split_once(':').unwrap_or((value, ""));
+            node(Value::Object(vec![(name.to_owned(), text(value))]))
+        } else {
+            text(value)
+        };
+        let field = Field { file: source, key: String::new(), node: &node };
+        match flag {
+            "dev" => self.is_dev = field.flag()?,
+            "hcl" => self.fragments.push(value.to_owned()),
+            "config-format" => {
+                self.format = Some([Format::Json, Format::Hcl][field.choice(&["json", "hcl"])?]);
+            }
+            _ => {
+                let key = keys::find_flag(flag).expect("the caller has checked the name");
+                self.flags.push(Flag { source: source.to_owned(), key, node });
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Omits the values of flags, which may be secrets.
+impl fmt::Debug for Sources {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Sources").field("paths", &self.paths).finish_non_exhaustive()
+    }
+}
+
+/// Loads a configuration from a single text, without I/O. Warnings and errors refer to the text as
+/// `name`.
+///
+/// # Errors
+/// As [`Sources::load`].
+pub fn load_text(name: &str, text: &str, format: Format, host: &Host) -> Result<Loaded, Error> {
+    let documents = [Document::parse(name, text, format)?];
+    let mut report = Report::default();
+    let entries = entries_of(&documents, &mut report);
+    merge::merge(entries, host, report)
+}
+
+/// Whether `arg` is a flag of `consul agent`, with one or two dashes and possibly `=VALUE`.
+pub fn is_consul_flag(arg: impl AsRef<OsStr>) -> bool {
+    split(arg.as_ref()).is_some_and(|(name, _)| is_switch(name).is_some())
+}
+
+/// Whether `arg` is a flag of `consul agent` whose value is the next argument.
+pub fn flag_takes_next_argument(arg: impl AsRef<OsStr>) -> bool {
+    split(arg.as_ref())
+        .is_some_and(|(name, value)| value.is_none() && is_switch(name) == Some(false))
+}
+
+/// Splits a flag into its name and the value after `=`.
+fn split(arg: &OsStr) -> Option<(&str, Option<&str>)> {
+    let flag = arg.to_str()?.strip_prefix('-')?;
+    let flag = flag.strip_prefix('-').unwrap_or(flag);
+    Some(flag.split_once('=').map_or((flag, None), |(name, value)| (name, Some(value))))
+}
+
+/// Whether a flag is a boolean. `None` if the flag is unknown.
+fn is_switch(name: &str) -> Option<bool> {
+    let own = OWN_FLAGS.contains(&name).then_some(name == "dev");
+    own.or_else(|| keys::find_flag(name).map(|key| key.is_switch))
+}
+
+fn parsed(results: Vec<Result<Document, Message>>, report: &mut Report) -> Vec<Document> {
+    results
+        .into_iter()
+        .filter_map(|result| result.map_err(|e| report.errors.push(e)).ok())
+        .collect()
+}
+
+fn entries_of<'a>(documents: &'a [Document], report: &mut Report) -> Vec<Entry<'a>> {
+    let field = |d: &'a Document| Field { file: &d.name, key: String::new(), node: &d.root };
+    documents.iter().flat_map(|document| merge::entries(&field(document), report)).collect()
+}
+
+/// The flags that set no key.
+const OWN_FLAGS: [&str; 5] = ["config-dir", "config-file", "config-format", "hcl", "dev"];
+/// The defaults that Consul's `-dev` sets, limited to those that have an effect here.
+const DEV: &str = r#"bind_addr = "127.0.0.1" log_level = "debug""#;

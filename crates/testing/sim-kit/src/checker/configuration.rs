@@ -1,0 +1,200 @@
+//! The ensemble's configuration, and how reconfig requests change it.
+
+use crate::checker::errors::{
+    BAD_ARGUMENTS, BAD_VERSION, MARSHALLING, NEW_CONFIG_NO_QUORUM, NO_AUTH, NO_NODE,
+    RECONFIG_IN_PROGRESS, UNIMPLEMENTED,
+};
+use crate::checker::model::{Change, EventKind, Model};
+use crate::checker::record::{Body, perms};
+use crate::checker::writes::{Context, Outcome};
+use sorted::SortedMap;
+use std::fmt;
+
+/// The members of the ensemble, as the znode `/zookeeper/config` shows them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Configuration {
+    /// For each server id N, the text after `server.N=`: addresses, ports and role.
+    pub servers: SortedMap<i64, String>,
+    /// The zxid at which the configuration took effect.
+    pub version: i64,
+}
+
+/// The content of a reconfig request.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Reconfiguration {
+    /// Servers that join, or whose entry changes.
+    pub joining: Vec<(i64, String)>,
+    /// Servers that leave. They are removed first, so a server may be in both lists.
+    pub leaving: Vec<i64>,
+    /// The complete new list of servers. If it is not empty, the other two lists are ignored.
+    pub members: Vec<(i64, String)>,
+    /// The version that the configuration must still have; -1 matches any version.
+    pub version: i64,
+}
+
+impl Configuration {
+    /// Parses the text that clients get; `None` if a line is neither a server nor the version.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Configuration> {
+        let mut configuration = Configuration::default();
+        for line in text.lines() {
+            match line.split_once('=')? {
+                ("version", hex) => configuration.version = i64::from_str_radix(hex, 16).ok()?,
+                (key, server) => {
+                    let id = key.strip_prefix("server.")?.parse().ok()?;
+                    configuration.servers.insert(id, server.to_owned());
+                }
+            }
+        }
+        Some(configuration)
+    }
+
+    /// Whether `text` is valid content for the configuration znode. A configuration that took
+    /// effect at the start of a leader's epoch has no transaction of its own. For such a
+    /// configuration, the version in `text` may be the starting zxid of another epoch.
+    pub(crate) fn is_shown_by(&self, text: Option<&[u8]>) -> bool {
+        let Some(text) = text.and_then(|text| std::str::from_utf8(text).ok()) else { return false };
+        let Some(shown) = Configuration::parse(text) else { return false };
+        let version = match self.version as u32 {
+            0 if shown.version as u32 == 0 => shown.version,
+            _ => self.version,
+        };
+        text == Configuration { version, ..self.clone() }.to_string()
+    }
+
+    /// Whether `text` is a configuration with the same voters.
+    pub(crate) fn has_voters_of(&self, text: Option<&[u8]>) -> bool {
+        let shown = text.and_then(|text| Configuration::parse(std::str::from_utf8(text).ok()?));
+        shown.is_some_and(|shown| {
+            shown
+                .servers
+                .keys()
+                .chain(self.servers.keys())
+                .all(|id| shown.votes(*id) == self.votes(*id))
+        })
+    }
+
+    /// Whether the server with this id is a voter, not an observer.
+    #[must_use]
+    pub fn votes(&self, id: i64) -> bool {
+        self.servers.get(&id).is_some_and(|text| text.contains(":participant"))
+    }
+
+    /// The ids of all voters, in ascending order.
+    pub fn voters(&self) -> impl Iterator<Item = i64> + '_ {
+        self.servers.keys().copied().filter(|id| self.votes(*id))
+    }
+
+    /// Whether the servers that satisfy the predicate `is_in` include more than half of the voters.
+    #[must_use]
+    pub fn is_quorum(&self, is_in: impl Fn(i64) -> bool) -> bool {
+        self.voters().filter(|id| is_in(*id)).count() * 2 > self.voters().count()
+    }
+
+    /// The configuration that results if the given request (`by`) takes effect at `zxid`.
+    ///
+    /// # Errors
+    /// ZooKeeper's error number for the client, if the request is refused.
+    pub fn changed(&self, by: &Reconfiguration, zxid: i64) -> Result<Configuration, i32> {
+        if by.version != -1 && by.version != self.version {
+            return Err(BAD_VERSION);
+        }
+        let mut next = Configuration { servers: self.servers.clone(), version: zxid };
+        if by.members.is_empty() {
+            by.leaving.iter().for_each(|id| drop(next.servers.remove(id)));
+            next.servers.extend(by.joining.iter().cloned());
+        } else {
+            next.servers = by.members.iter().cloned().collect();
+        }
+        // An ensemble needs at least two voters. If the request is a complete server list that has
+        // observers but too few voters, ZooKeeper rejects it during parsing, and so returns a
+        // different error code.
+        let voters = next.voters().count();
+        match voters {
+            0 | 1 if !by.members.is_empty() && voters < next.servers.len() => Err(MARSHALLING),
+            0 | 1 => Err(BAD_ARGUMENTS),
+            _ => Ok(next),
+        }
+    }
+}
+
+impl Model {
+    /// Applies a reconfig request. `refused` is the error that the server returned. Two of the
+    /// possible errors depend on which servers are connected to the leader. The model does not
+    /// track connections, so if the server returned one of these two errors, the model accepts it.
+    pub(crate) fn reconfigure(
+        &mut self,
+        by: &Reconfiguration,
+        at: Context<'_>,
+        refused: i32,
+        changes: &mut Vec<Change>,
+    ) -> Outcome {
+        self.check_session(at)?;
+        if refused == RECONFIG_IN_PROGRESS {
+            return Err(refused);
+        }
+        let next = self.configuration.as_ref().ok_or(UNIMPLEMENTED)?.changed(by, at.zxid)?;
+        if refused == NEW_CONFIG_NO_QUORUM {
+            return Err(refused);
+        }
+        let node = self.nodes.get_mut(CONFIG_PATH).ok_or(NO_NODE)?;
+        if !node.permits(at.ids, perms::WRITE)
+            && !at.ids.iter().any(|(scheme, _)| scheme == "super")
+        {
+            return Err(NO_AUTH);
+        }
+        node.data = Some(next.to_string().into_bytes());
+        (node.mzxid, node.mtime, node.version) = (at.zxid, at.time, -1);
+        let (kind, path, acl) = (EventKind::Data, CONFIG_PATH.to_owned(), node.acl.clone());
+        changes.push(Change { kind, path, acl });
+        let body = Body::Data(node.data.clone(), node.stat());
+        self.configuration = Some(next);
+        Ok(body)
+    }
+}
+
+/// The path of the znode that holds the configuration.
+pub(crate) const CONFIG_PATH: &str = "/zookeeper/config";
+
+/// Writes the text that clients get: a line for each server, then the version in hex.
+impl fmt::Display for Configuration {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (id, text) in &self.servers {
+            writeln!(f, "server.{id}={text}")?;
+        }
+        write!(f, "version={:x}", self.version)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Configuration, Reconfiguration};
+
+    #[test]
+    fn reconfig_adds_and_removes_servers_and_requires_two_voters() {
+        let server = |id: i64, role: &str| (id, format!("h{id}:1:2:{role}"));
+        let all = [(1, "participant"), (2, "participant"), (3, "observer")];
+        let now = Configuration {
+            servers: all.into_iter().map(|(id, role)| server(id, role)).collect(),
+            version: 7,
+        };
+        let change = |joining: &[(i64, &str)], leaving: &[i64]| Reconfiguration {
+            joining: joining.iter().map(|(id, role)| server(*id, role)).collect(),
+            leaving: leaving.to_vec(),
+            version: -1,
+            ..Reconfiguration::default()
+        };
+        let next = now.changed(&change(&[(3, "participant")], &[1]), 9).unwrap();
+        assert_eq!(
+            next.to_string(),
+            "server.2=h2:1:2:participant\nserver.3=h3:1:2:participant\nversion=9"
+        );
+        assert!(next.is_quorum(|_| true) && !next.is_quorum(|id| id == 2));
+        assert_eq!(now.changed(&change(&[], &[1]), 9), Err(-8));
+        let stale = Reconfiguration { version: 6, ..change(&[], &[3]) };
+        assert_eq!(now.changed(&stale, 9), Err(-103));
+        let whole = |members| Reconfiguration { members, ..change(&[], &[]) };
+        assert_eq!(now.changed(&whole(vec![server(1, "participant")]), 9), Err(-8));
+        assert_eq!(now.changed(&whole(vec![server(1, "observer")]), 9), Err(-5));
+    }
+}

@@ -1,0 +1,84 @@
+//! The model of a group of registers, for the search in `linear`: what each call does if calls run
+//! one at a time.
+
+use crate::checker::linear::Sequential;
+
+/// A write to one register.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Write {
+    /// The index of the register in its group.
+    pub register: usize,
+    /// The version that the register must have, or else the write is refused; `None` matches any
+    /// version.
+    pub version: Option<i32>,
+    /// The new value. No other write has the same value. If this is `None`, the write only checks
+    /// the version.
+    pub value: Option<u64>,
+}
+
+/// The state of a register, as a read shows it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Shown {
+    /// The number of writes to the register so far.
+    pub version: i32,
+    /// The value of the last write; 0 before the first.
+    pub value: u64,
+}
+
+/// A call together with the outcome that its client saw.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Action {
+    /// All writes took effect. The second list has the register's version after each write, if that
+    /// version is known.
+    Done(Vec<Write>, Vec<Option<i32>>),
+    /// No write took effect, because the one with this index expected another version.
+    Refused(Vec<Write>, usize),
+    /// The register with this index was read, and had this state.
+    Read(usize, Shown),
+}
+
+/// The sequential object: registers that change together.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Group;
+
+impl Sequential for Group {
+    type State = Vec<Shown>;
+    type Action = Action;
+
+    fn step(&self, state: &Vec<Shown>, action: &Action) -> Option<Vec<Shown>> {
+        match action {
+            Action::Read(register, shown) => (state[*register] == *shown).then(|| state.clone()),
+            Action::Done(writes, versions) => {
+                let mut state = state.clone();
+                for (write, version) in writes.iter().zip(versions) {
+                    let after = apply(&mut state, write)?;
+                    if version.is_some_and(|version| version != after) {
+                        return None;
+                    }
+                }
+                Some(state)
+            }
+            Action::Refused(writes, refused) => {
+                let mut after = state.clone();
+                let failed = writes.iter().position(|write| apply(&mut after, write).is_none());
+                (failed == Some(*refused)).then(|| state.clone())
+            }
+        }
+    }
+
+    fn is_observation(&self, action: &Action) -> bool {
+        matches!(action, Action::Read(..) | Action::Refused(..))
+    }
+}
+
+/// Applies a write. Returns the version after it, or `None` if it is refused.
+fn apply(state: &mut [Shown], write: &Write) -> Option<i32> {
+    let shown = &mut state[write.register];
+    if write.version.is_some_and(|version| version != shown.version) {
+        return None;
+    }
+    if let Some(value) = write.value {
+        *shown = Shown { version: shown.version + 1, value };
+    }
+    Some(shown.version)
+}

@@ -1,0 +1,130 @@
+//! Checks the view of one session: it never sees an older state than before, and every watch event
+//! arrives before the first reply that shows the change.
+
+use super::order::{Register, Writes};
+use super::{Answer, Asked, Heard, Operation, Session};
+use crate::checker::record::Violation;
+use sorted::SortedMap;
+
+/// Checks a session's replies and events in order of arrival. Returns the number of events.
+pub(super) fn check(number: usize, session: &Session, writes: &Writes) -> Result<usize, Violation> {
+    let mut seen =
+        Seen { last: 0, next: 0, armed: SortedMap::new(), notified: SortedMap::new(), events: 0 };
+    for heard in &session.heard {
+        let outcome = match heard {
+            Heard::Reply(index) => seen.reply(*index, &session.operations[*index], writes),
+            Heard::Event(group, register) => seen.event((*group, *register)),
+        };
+        outcome.map_err(|violation| {
+            let what = format!("session {number}: {}", violation.what);
+            Violation::new(violation.rule, what)
+        })?;
+    }
+    Ok(seen.events)
+}
+
+/// What a session has seen so far.
+struct Seen {
+    /// The highest zxid of a reply so far.
+    last: i64,
+    /// The index of the first operation that may still get a reply. Earlier operations have already
+    /// got a reply, or were lost with their connection.
+    next: usize,
+    /// Pending watches, with the zxid of the read that set them. The first change after that zxid
+    /// must trigger the event.
+    armed: SortedMap<Register, i64>,
+    /// The registers for which a watch has fired, and which have not been read since. Each has a
+    /// zxid, and the next read of the register must show a write after that zxid.
+    notified: SortedMap<Register, i64>,
+    events: usize,
+}
+
+impl Seen {
+    fn reply(
+        &mut self,
+        index: usize,
+        operation: &Operation,
+        writes: &Writes,
+    ) -> Result<(), Violation> {
+        if index < self.next {
+            let what = format!("request {index} was answered after {}", self.next - 1);
+            return Err(Violation::new("session.fifo", what));
+        }
+        self.next = index + 1;
+        let zxid = operation.zxid;
+        if zxid < self.last {
+            let what = format!("zxid {zxid:#x} was received after {:#x}: {operation:?}", self.last);
+            return Err(Violation::new("session.back", what));
+        }
+        if let (Asked::Read { register, .. }, Answer::Read(_, shown)) =
+            (&operation.asked, &operation.answer)
+        {
+            self.read((operation.group, *register), *shown, operation, writes)?;
+        }
+        self.check_watches(zxid, writes)?;
+        self.last = zxid;
+        if let Asked::Read { register, watches: true, .. } = operation.asked
+            && let Answer::Read(..) = operation.answer
+        {
+            self.armed.entry((operation.group, register)).or_insert(zxid);
+        }
+        Ok(())
+    }
+
+    /// Checks that a read shows a state no older than the session has already seen, and no newer
+    /// than the zxid of its reply.
+    fn read(
+        &mut self,
+        register: Register,
+        shown: i64,
+        operation: &Operation,
+        writes: &Writes,
+    ) -> Result<(), Violation> {
+        if shown > operation.zxid {
+            let what = format!("{register:?} shows the future write {shown:#x}: {operation:?}");
+            return Err(Violation::new("session.ahead", what));
+        }
+        if let Some(missed) = writes.first_between(register, shown, self.last) {
+            let last = self.last;
+            let what = format!("{register:?} lacks {missed:#x}, after {last:#x}: {operation:?}");
+            return Err(Violation::new("session.stale", what));
+        }
+        match self.notified.remove(&register) {
+            Some(since) if shown <= since => {
+                let what = format!(
+                    "an event fired, but {register:?} has not changed since {since:#x}: \
+                     {operation:?}"
+                );
+                Err(Violation::new("watch.untrue", what))
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// Checks that a reply with this zxid does not overtake a watch event.
+    fn check_watches(&self, zxid: i64, writes: &Writes) -> Result<(), Violation> {
+        for (register, since) in &self.armed {
+            if let Some(change) = writes.first_between(*register, *since, zxid) {
+                let what = format!(
+                    "a reply at {zxid:#x} preceded the event of {register:?} at {change:#x}"
+                );
+                return Err(Violation::new("watch.order", what));
+            }
+        }
+        Ok(())
+    }
+
+    fn event(&mut self, register: Register) -> Result<(), Violation> {
+        self.events += 1;
+        match self.armed.remove(&register) {
+            Some(since) => {
+                self.notified.insert(register, since);
+                Ok(())
+            }
+            None => {
+                let what = format!("an event fired for {register:?}, which has no watch");
+                Err(Violation::new("watch.unasked", what))
+            }
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! The watches of one connection, and the changes that trigger them.
+
+use crate::checker::model::{Change, EventKind, split};
+use sorted::SortedMap;
+
+/// The kinds of watches that are set on one path. Setting one twice is the same as setting it once.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Set {
+    once: bool,
+    persistent: bool,
+    recursive: bool,
+}
+
+impl Set {
+    fn is_empty(self) -> bool {
+        self == Set::default()
+    }
+}
+
+/// The watches of a connection, split as in ZooKeeper: data and existence watches, and child
+/// watches.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Watches {
+    data: SortedMap<String, Set>,
+    child: SortedMap<String, Set>,
+}
+
+impl Watches {
+    pub(crate) fn once_data(&mut self, path: &str) {
+        self.data.entry(path.into()).or_default().once = true;
+    }
+
+    pub(crate) fn once_child(&mut self, path: &str) {
+        self.child.entry(path.into()).or_default().once = true;
+    }
+
+    /// Sets a persistent watch, which events do not remove.
+    pub(crate) fn stay(&mut self, path: &str, recursive: bool) {
+        let data = self.data.entry(path.into()).or_default();
+        if recursive {
+            data.recursive = true;
+        } else {
+            data.persistent = true;
+            self.child.entry(path.into()).or_default().persistent = true;
+        }
+    }
+
+    /// Whether the client must get an event for the change. Removes the one-shot watches that the
+    /// change triggers.
+    pub(crate) fn takes(&mut self, change: &Change) -> bool {
+        let path = &*change.path;
+        match change.kind {
+            EventKind::Created | EventKind::Data => self.data_hit(path),
+            EventKind::Children => hit(&mut self.child, path),
+            EventKind::Deleted => {
+                let by_data = self.data_hit(path);
+                hit(&mut self.child, path) || by_data
+            }
+        }
+    }
+
+    /// Whether a data watch on `path`, or a recursive watch on an ancestor, is triggered.
+    fn data_hit(&mut self, path: &str) -> bool {
+        let mut is_hit = hit(&mut self.data, path);
+        let mut at = path;
+        while at != "/"
+            && let Some((parent, _)) = split(at)
+        {
+            is_hit |= self.data.get(parent).is_some_and(|set| set.recursive);
+            at = parent;
+        }
+        is_hit
+    }
+
+    /// Whether a watch of this type is set. The parameter `of` is ZooKeeper's `WatcherType`: 1
+    /// means children, 2 data, 4 persistent, and 5 persistent and recursive. Any other number
+    /// matches all types.
+    pub(crate) fn has(&self, path: &str, of: i32) -> bool {
+        let data = self.data.get(path).copied().unwrap_or_default();
+        let child = self.child.get(path).copied().unwrap_or_default();
+        match of {
+            1 => child.once,
+            2 => data.once,
+            4 => data.persistent,
+            5 => data.recursive,
+            _ => !data.is_empty() || !child.is_empty(),
+        }
+    }
+
+    /// Removes the watches of a type, numbered as in [`Watches::has`]; `false` if there were none.
+    pub(crate) fn remove(&mut self, path: &str, of: i32) -> bool {
+        let data = self.data.entry(path.into()).or_default();
+        let child = self.child.entry(path.into()).or_default();
+        let (data_before, child_before) = (*data, *child);
+        match of {
+            1 => child.once = false,
+            2 => data.once = false,
+            4 => (data.persistent, child.persistent) = (false, false),
+            5 => data.recursive = false,
+            _ => (*data, *child) = (Set::default(), Set::default()),
+        }
+        (data_before, child_before) != (*data, *child)
+    }
+}
+
+fn hit(map: &mut SortedMap<String, Set>, path: &str) -> bool {
+    let Some(set) = map.get_mut(path) else { return false };
+    let is_hit = !set.is_empty();
+    set.once = false;
+    is_hit
+}

@@ -1,0 +1,284 @@
+//! Services that take part in transactions through try, confirm and cancel (TCC).
+//!
+//! Each step is stored in the list at `ROOT/calls/ID-BRANCH` before it is tried. Any server can
+//! therefore deliver the outcome to the services, and can find a transaction that never ends.
+
+use crate::tx_service::delivery::Deliveries;
+use crate::tx_service::step::{Objection, Policy, Request, Step, is_credential};
+use probes::{Call, Caller, Trust};
+use quorate_client::{Client, Error, Mode, Transaction, if_there};
+use quorate_tx::{BranchName, Failure, Found, Id, Outcome, Prepared, Resource, Session, show_id};
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// All services, as one resource: a transaction has a single branch for all the services that it
+/// calls.
+#[derive(Clone)]
+pub struct Calls {
+    pub(crate) shared: Arc<Shared>,
+}
+
+pub(crate) struct Shared {
+    session: Session,
+    pub(crate) policy: Policy,
+    caller: Caller,
+    pub(crate) deliveries: Deliveries,
+}
+
+/// The steps of one transaction.
+#[derive(Debug)]
+pub struct Steps {
+    branch: BranchName,
+    list: Vec<(Step, Tried)>,
+    /// The number of steps that are known to be stored in the ensemble.
+    stored: usize,
+    /// Whether the znode may exist.
+    is_created: bool,
+}
+
+/// The result of a call.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Tried {
+    /// There was no response.
+    Unclear(String),
+    /// The service responded with this status and body.
+    Answered(u16, String),
+}
+
+/// Why a step was not tried.
+#[derive(Debug)]
+pub(crate) enum NotTried {
+    Objected(Objection),
+    /// The session of the transaction has ended, so it cannot commit.
+    Fenced,
+    Ensemble(quorate_tx::Error),
+}
+
+impl Calls {
+    /// The name of this resource in records and lists.
+    pub const NAME: &str = "services";
+
+    /// Creates the resource, which stores its steps through a coordinator's session.
+    #[must_use]
+    pub fn new(session: Session, policy: Policy) -> Calls {
+        let (caller, deliveries) = (Caller::new(Trust::system()), Deliveries::default());
+        Calls { shared: Arc::new(Shared { session, policy, caller, deliveries }) }
+    }
+
+    /// Sends the try request of a step, with `until` as the deadline. If the client repeats a step,
+    /// the try is sent again only if the earlier try got no response.
+    pub(crate) async fn attempt(
+        &self,
+        steps: &mut Steps,
+        step: Step,
+        until: Instant,
+    ) -> Result<Tried, NotTried> {
+        let invalid = |text| NotTried::Objected(Objection::Invalid(text));
+        let at = match steps.list.iter().position(|(other, _)| other.name == step.name) {
+            Some(at) if steps.list[at].0 == step => at,
+            Some(_) => return Err(invalid(format!("another step has the name {:?}", step.name))),
+            None => {
+                steps.list.push((step.clone(), Tried::Unclear("it was not tried".to_owned())));
+                steps.list.len() - 1
+            }
+        };
+        if at >= steps.stored {
+            let list: Vec<Step> = steps.list.iter().map(|(step, _)| step.stored()).collect();
+            let text = serde_json::to_vec(&list).expect("a step is plain data");
+            if text.len() > LIST_MAX {
+                steps.list.pop();
+                return Err(invalid(format!(
+                    "the steps of a transaction must not exceed {LIST_MAX} bytes"
+                )));
+            }
+            // Even if this call fails, the ensemble may have stored the step. So the step stays in
+            // the list, marked as not tried. The transaction then cannot commit, and the step is
+            // never confirmed.
+            self.store(steps, text).await?;
+        }
+        let tried = &mut steps.list[at].1;
+        if let Tried::Unclear(_) = tried {
+            for left in (0..=step.try_retries).rev() {
+                let time = step.timeout().min(until.saturating_duration_since(Instant::now()));
+                let called = self.call(steps.branch.id, &step, ("try", &step.attempt), time).await;
+                *tried = called.map_err(NotTried::Objected)?;
+                let next = Instant::now() + step.retry_interval().unwrap_or(TRY_AGAIN_AFTER);
+                if left == 0 || next >= until || matches!(tried, Tried::Answered(..500, _)) {
+                    break;
+                }
+                tokio::time::sleep_until(next).await;
+            }
+        }
+        Ok(tried.clone())
+    }
+
+    async fn store(&self, steps: &mut Steps, text: Vec<u8>) -> Result<(), NotTried> {
+        let (client, domain) =
+            self.shared.session.client(ENSEMBLE_MAX).await.map_err(NotTried::Ensemble)?;
+        let (node, guard) = (self.node(&steps.branch), self.shared.session.guard(steps.branch.id));
+        let failed = |error: Error| NotTried::Ensemble(error.into());
+        if domain != steps.branch.domain {
+            return Err(NotTried::Fenced);
+        }
+        loop {
+            // A sweep cancels only the steps that it finds, so no step may be added once a sweep
+            // could have begun. This check ensures that, because the guard znode is gone before any
+            // sweep begins.
+            let request = Transaction::new().check(&guard, None);
+            let request = match std::mem::replace(&mut steps.is_created, true) {
+                true => request.set(&node, text.clone(), None),
+                false => request.create(&node, text.clone(), Mode::Persistent),
+            };
+            match client.multi(request).await {
+                Ok(_) => break,
+                Err(Error::Transaction { index: 0, .. }) => return Err(NotTried::Fenced),
+                Err(Error::Transaction { error, .. }) if *error == Error::NoNode => {
+                    steps.is_created = false;
+                    client.create_all(&self.parent()).await.map_err(failed)?;
+                }
+                Err(Error::Transaction { error, .. }) if *error == Error::NodeExists => {}
+                Err(error) => return Err(failed(error)),
+            }
+        }
+        steps.stored = steps.list.len();
+        Ok(())
+    }
+
+    /// Sends one request of a step, if this server's policy allows it.
+    pub(crate) async fn call(
+        &self,
+        id: Id,
+        step: &Step,
+        (action, request): (&str, &Request),
+        time: Duration,
+    ) -> Result<Tried, Objection> {
+        let mut headers = step.headers_of(request, &self.shared.policy)?;
+        let own = [
+            ("Transaction", show_id(id)),
+            ("Step", step.name.clone()),
+            ("Action", action.to_owned()),
+        ];
+        headers.extend(own.map(|(name, value)| (format!("Quorate-{name}"), value)));
+        // Redact secrets: services echo requests in their errors, which reach clients, logs and the
+        // ensemble.
+        let named = step.headers.iter().chain(&request.headers).filter(|(name, value)| {
+            is_credential(name) || matches!(value, crate::tx_service::step::Header::Secret { .. })
+        });
+        let secrets: Vec<String> = named
+            .filter_map(|(name, _)| headers.iter().find(|(it, _)| it.eq_ignore_ascii_case(name)))
+            .filter_map(|(_, value)| Some(value.split_whitespace().next_back()?.to_owned()))
+            .collect();
+        let call = Call {
+            url: &request.url,
+            method: "POST",
+            headers: &headers,
+            secrets: &secrets,
+            body: request.body(),
+            time,
+        };
+        Ok(match self.shared.caller.call(&call).await {
+            Ok((status, text)) => Tried::Answered(status, text),
+            Err(text) => Tried::Unclear(text),
+        })
+    }
+
+    pub(crate) async fn client(&self) -> Result<Client, quorate_tx::Error> {
+        Ok(self.shared.session.client(ENSEMBLE_MAX).await?.0)
+    }
+
+    pub(crate) fn node(&self, branch: &BranchName) -> String {
+        format!("{}/{}-{}", self.parent(), show_id(branch.id), branch.branch)
+    }
+
+    fn parent(&self) -> String {
+        format!("{}/calls", self.shared.session.root())
+    }
+
+    /// The branches that have steps in the ensemble.
+    pub(crate) async fn branches(&self) -> Result<Vec<BranchName>, quorate_tx::Error> {
+        let (client, domain) = self.shared.session.client(ENSEMBLE_MAX).await?;
+        let names = if_there(client.children(&self.parent()).await)?.unwrap_or_default();
+        let branches = names.into_iter().filter_map(|name| {
+            let (id, branch) = name.rsplit_once('-')?;
+            BranchName::parse(&format!("quorate/{domain}/{id}/{branch}"))
+        });
+        Ok(branches.collect())
+    }
+}
+
+impl Resource for Calls {
+    type Work = Steps;
+
+    /// A one-phase commit would not be atomic: one service may confirm, and the next one may fail.
+    const COMMITS_ALONE: bool = false;
+
+    fn name(&self) -> &str {
+        Calls::NAME
+    }
+
+    async fn identity(&self) -> Result<String, Failure> {
+        Ok(self.shared.session.client(ENSEMBLE_MAX).await.map_err(unclear)?.1.to_string())
+    }
+
+    async fn begin(&self, branch: &BranchName, _time: Duration) -> Result<Steps, Failure> {
+        Ok(Steps { branch: branch.clone(), list: Vec::new(), stored: 0, is_created: false })
+    }
+
+    async fn has_written(&self, steps: &mut Steps, _: &BranchName) -> Result<bool, Failure> {
+        Ok(!steps.list.is_empty())
+    }
+
+    async fn prepare(&self, steps: &mut Steps, _: &BranchName) -> Result<String, Failure> {
+        let failed = steps.list.iter().find_map(|(step, tried)| Some((&step.name, tried.error()?)));
+        failed.map_or(Ok(String::new()), |(name, why)| {
+            Err(Failure::Refused(format!("{name}: {why}")))
+        })
+    }
+
+    async fn commit_alone(&self, _: &mut Steps, _: &BranchName) -> Result<(), Failure> {
+        Ok(()) // nothing was tried
+    }
+
+    async fn finish(
+        &self,
+        _: Option<&mut Steps>,
+        branch: &BranchName,
+        outcome: Outcome,
+    ) -> Result<Found, Failure> {
+        self.deliver(branch, outcome).await
+    }
+
+    async fn prepared(&self) -> Result<Vec<Prepared>, Failure> {
+        let branches = self.branches().await.map_err(unclear)?.into_iter();
+        Ok(branches.map(|branch| Prepared { name: branch.to_string(), age: None }).collect())
+    }
+}
+
+impl Tried {
+    /// The reason for the failure, or `None` if the call succeeded.
+    pub(crate) fn error(&self) -> Option<String> {
+        match self {
+            Tried::Answered(200..=299, _) => None,
+            Tried::Answered(status, text) => Some(format!("{status} {text}")),
+            Tried::Unclear(text) => Some(text.clone()),
+        }
+    }
+}
+
+pub(crate) fn unclear(error: impl Into<quorate_tx::Error>) -> Failure {
+    Failure::Unclear(error.into().to_string())
+}
+
+impl fmt::Debug for Calls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Calls").field("parent", &self.parent()).finish_non_exhaustive()
+    }
+}
+
+/// How long a request waits for the ensemble.
+pub(crate) const ENSEMBLE_MAX: Duration = Duration::from_secs(10);
+const TRY_AGAIN_AFTER: Duration = Duration::from_millis(200);
+/// The size limit of a step list. A znode holds at most 1 MiB.
+const LIST_MAX: usize = 256 * 1024;

@@ -1,0 +1,103 @@
+//! In-doubt transactions and stuck steps, for `quorate tx list` and the API.
+
+use crate::tx_service::{Calls, StuckStep};
+use base::{Boxed, boxed};
+use quorate_tx::{Coordinator, Error, Outcome, Owner, Survey, Waiting};
+use serde_json::{Value, json};
+
+/// The current in-doubt state of the databases, the ensemble and the step lists.
+#[derive(Clone, Debug, Default)]
+pub struct Doubts {
+    /// Prepared branches, reports, and checks that failed.
+    pub survey: Survey,
+    /// Steps whose confirm or cancel has failed.
+    pub steps: Vec<StuckStep>,
+}
+
+impl Doubts {
+    /// Queries the databases, the ensemble and the step lists. The coordinator must have `calls`
+    /// among its resources.
+    ///
+    /// # Errors
+    /// If the ensemble cannot be queried.
+    pub fn gather<'a>(
+        coordinator: &'a Coordinator,
+        calls: &'a Calls,
+    ) -> Boxed<'a, Result<Doubts, Error>> {
+        boxed(async {
+            let mut survey = coordinator.survey().await?;
+            let steps = calls.stuck().await.unwrap_or_else(|error| {
+                survey.failures.push(format!("{}: {error}", Calls::NAME));
+                Vec::new()
+            });
+            Ok(Doubts { survey, steps })
+        })
+    }
+
+    /// Whether everything was checked, and nothing was found.
+    #[must_use]
+    pub fn is_clean(&self) -> bool {
+        let Survey { branches, reports, failures, .. } = &self.survey;
+        branches.is_empty() && reports.is_empty() && failures.is_empty() && self.steps.is_empty()
+    }
+
+    /// Keeps only the entries of one transaction, and the database failures.
+    pub fn keep_only(&mut self, id: &str) {
+        let Survey { branches, records, reports, waiting, failures, .. } = &mut self.survey;
+        let is_about =
+            |text: &str, id: &str| text.strip_prefix(id).is_some_and(|rest| rest.starts_with(':'));
+        failures.retain(|text| {
+            is_about(text, id) || !records.keys().any(|other| is_about(text, other))
+        });
+        branches.retain(|branch| branch.transaction == id);
+        records.retain(|name, _| name == id);
+        reports.retain(|name, _| name == id);
+        waiting.retain(|waiting| waiting.holder.contains(&format!("/{id}/")));
+        self.steps.retain(|step| step.transaction == id);
+    }
+
+    /// The JSON form, for programs.
+    #[must_use]
+    pub fn json(&self) -> Value {
+        let survey = &self.survey;
+        let branches = survey.branches.iter().map(|branch| {
+            let (owner, who) = match &branch.owner {
+                Owner::Lives(who) => ("lives", Some(who)),
+                Owner::Gone => ("gone", None),
+                Owner::Unknown => ("unknown", None),
+            };
+            json!({
+                "transaction": branch.transaction,
+                "database": branch.database,
+                "age_seconds": branch.age.map(|age| age.as_secs_f64()),
+                "outcome": branch.outcome.map(outcome_name),
+                "owner": owner,
+                "process": who,
+            })
+        });
+        let waiting = survey.waiting.iter().map(|Waiting { database, holder, statement }| {
+            json!({ "database": database, "holder": holder, "statement": statement })
+        });
+        let records =
+            survey.records.iter().map(|(id, known)| (id.clone(), json!(outcome_name(*known))));
+        json!({
+            "clean": self.is_clean(),
+            "branches": branches.collect::<Vec<_>>(),
+            "steps": self.steps,
+            "records": records.collect::<serde_json::Map<_, _>>(),
+            "reports": survey.reports,
+            "waiting": waiting.collect::<Vec<_>>(),
+            "warnings": survey.warnings,
+            "failures": survey.failures,
+        })
+    }
+}
+
+/// `committed` or `aborted`.
+#[must_use]
+pub const fn outcome_name(outcome: Outcome) -> &'static str {
+    match outcome {
+        Outcome::Commit => "committed",
+        Outcome::Abort => "aborted",
+    }
+}

@@ -1,0 +1,130 @@
+//! Idempotency keys, which all servers share.
+//!
+//! `ROOT/keys/XX/HASH` holds the ID of the key's transaction, and the number of milliseconds for
+//! which the key is kept after its last change. The keys are spread over 256 parent znodes (`XX`),
+//! so that each list of children fits into one response.
+
+use crate::tx_service::calls::ENSEMBLE_MAX;
+use quorate_client::{Client, Error as Refusal, if_there};
+use quorate_tx::{Error, Id, Session, parse_id};
+use sha2::{Digest, Sha256};
+use std::time::Duration;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Keys {
+    pub(crate) session: Session,
+    pub(crate) keep: Duration,
+    pub(crate) count_max: u32,
+}
+
+/// An idempotency key, as read from the ensemble.
+#[derive(Debug)]
+pub(crate) struct Key {
+    client: Client,
+    path: String,
+    /// The key's transaction and the version of its znode, if the key is in use.
+    bound: Option<(Id, i32)>,
+    /// Whether creating the key would exceed the limit.
+    pub(crate) is_over_limit: bool,
+}
+
+impl Keys {
+    fn parent(&self) -> String {
+        format!("{}/keys", self.session.root())
+    }
+
+    pub(crate) async fn read(&self, key: &str) -> Result<Key, Error> {
+        let hash = Sha256::digest(key);
+        let name = u128::from_be_bytes(hash[1..17].try_into().expect("it has 32 bytes"));
+        let bucket = format!("{}/{:02x}", self.parent(), hash[0]);
+        let (path, (client, _)) =
+            (format!("{bucket}/{name:032x}"), self.session.client(ENSEMBLE_MAX).await?);
+        let (siblings, node) = (client.exists(&bucket), client.get(&path));
+        let bound = match if_there(node.await)? {
+            Some((data, stat)) => Some((parse(&data).ok_or_else(|| unfit(&path))?.0, stat.version)),
+            None => None,
+        };
+        let siblings = siblings.await?.map(|stat| stat.num_children.cast_unsigned());
+        if siblings.is_none() {
+            client.create_all(&bucket).await?;
+        }
+        let is_over_limit = bound.is_none() && siblings >= Some(self.count_max.div_ceil(256));
+        Ok(Key { client, path, bound, is_over_limit })
+    }
+
+    /// Binds an idempotency key to a transaction whose timeout is `time`. Returns false if another
+    /// request bound the key first.
+    pub(crate) async fn bind(&self, key: &Key, id: &str, time: Duration) -> Result<bool, Error> {
+        let data = format!("{id} {}", (time + self.keep).as_millis());
+        let written = match key.bound {
+            Some((_, version)) => key.client.set(&key.path, data, Some(version)).await.map(drop),
+            None => key.client.create(&key.path, data).await.map(drop),
+        };
+        match written {
+            Ok(()) => Ok(true),
+            Err(Refusal::NodeExists | Refusal::BadVersion | Refusal::NoNode) => Ok(false),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// How often expired keys are deleted.
+    pub(crate) fn period(&self) -> Duration {
+        (self.keep / 4).max(Duration::from_secs(1))
+    }
+
+    /// Deletes expired keys, by the ensemble's clock.
+    pub(crate) async fn expire(&self) -> Result<(), Error> {
+        let (client, _) = self.session.client(ENSEMBLE_MAX).await?;
+        let Some(stat) = if_there(client.set(&self.parent(), "", None).await)? else {
+            return Ok(());
+        };
+        let age =
+            |mtime: i64| Duration::from_millis(u64::try_from(stat.mtime - mtime).unwrap_or(0));
+        for bucket in client.children(&self.parent()).await? {
+            let bucket = format!("{}/{bucket}", self.parent());
+            // Skip a bucket with a recent mtime, which shows that a server has just scanned it.
+            let due = client.exists(&bucket).await?;
+            let due = due.filter(|it| it.num_children > 0 && age(it.mtime) > self.period() / 2);
+            let Some(due) = due else { continue };
+            match client.set(&bucket, "", Some(due.version)).await {
+                Err(Refusal::BadVersion) => continue,
+                claimed => claimed?,
+            };
+            for names in client.children(&bucket).await?.chunks(AT_ONCE) {
+                let paths: Vec<String> =
+                    names.iter().map(|name| format!("{bucket}/{name}")).collect();
+                let reads: Vec<_> = paths.iter().map(|path| client.get(path)).collect();
+                let mut deletes = Vec::new();
+                for (path, read) in paths.iter().zip(reads) {
+                    if let Some((data, stat)) = if_there(read.await)?
+                        && parse(&data).is_some_and(|(_, keep)| age(stat.mtime) > keep)
+                    {
+                        deletes.push(client.delete(path, Some(stat.version)));
+                    }
+                }
+                for delete in deletes {
+                    // A key whose deletion fails is found again by the next scan.
+                    let _ = delete.await;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Key {
+    pub(crate) fn transaction(&self) -> Option<Id> {
+        self.bound.map(|(id, _)| id)
+    }
+}
+
+fn parse(data: &[u8]) -> Option<(Id, Duration)> {
+    let mut words = std::str::from_utf8(data).ok()?.split(' ');
+    Some((parse_id(words.next()?)?, Duration::from_millis(words.next()?.parse().ok()?)))
+}
+
+fn unfit(path: &str) -> Refusal {
+    Refusal::Unfit { path: path.to_owned(), why: "not an idempotency key".to_owned() }
+}
+
+const AT_ONCE: usize = 500;

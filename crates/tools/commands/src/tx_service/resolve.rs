@@ -1,0 +1,126 @@
+//! An operator's decisions about transactions that no process will finish, for `quorate tx resolve`
+//! and the API.
+
+use crate::tx_service::outcome_name;
+use base::{Boxed, boxed};
+use quorate_tx::{Coordinator, Domain, Error, Id, Outcome, Status, parse_id, show_id};
+use serde::Deserialize;
+
+/// What an operator wants done with a transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Resolution {
+    /// Commit its prepared branches.
+    Commit,
+    /// Roll back its prepared branches.
+    Abort,
+    /// Roll back a branch that a client prepared again after the transaction had committed.
+    Discard,
+    /// Delete its report.
+    Seen,
+    /// Delete the transaction's record, because a database server named in the record is
+    /// permanently lost.
+    Forget,
+}
+
+/// Why a transaction was not resolved.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum Unresolved {
+    /// The text is neither `ID` nor `DOMAIN/ID`.
+    #[error("{0:?} is not a transaction name such as 12-345")]
+    NotAName(String),
+    /// The transaction was already decided, with the opposite outcome.
+    #[error("the transaction is already decided and cannot be changed")]
+    Decided(Outcome),
+    /// The resolution does not apply to the transaction.
+    #[error("{0}")]
+    Inapplicable(String),
+    /// The ensemble or a database cannot be used.
+    #[error(transparent)]
+    Failed(#[from] Error),
+}
+
+/// Resolves a transaction. Returns a line about its branches, if they were affected.
+///
+/// # Errors
+/// See [`Unresolved`].
+pub fn resolve<'a>(
+    coordinator: &'a Coordinator,
+    name: &'a str,
+    how: Resolution,
+) -> Boxed<'a, Result<Option<String>, Unresolved>> {
+    boxed(perform(coordinator, name, how))
+}
+
+async fn perform(
+    coordinator: &Coordinator,
+    name: &str,
+    how: Resolution,
+) -> Result<Option<String>, Unresolved> {
+    let own = coordinator.domain().await?;
+    let (domain, id) = parse_name(name)?;
+    let wish = if how == Resolution::Commit { Outcome::Commit } else { Outcome::Abort };
+    match (domain.filter(|domain| *domain != own), how) {
+        (Some(domain), Resolution::Commit | Resolution::Abort) => {
+            finish(coordinator, domain, id, wish).await
+        }
+        (Some(_), _) => refuse("a transaction of another domain can only be committed or aborted"),
+        (None, Resolution::Commit | Resolution::Abort) => {
+            if coordinator.status(id).await? == Status::NotKnown {
+                let mut branches = coordinator.survey().await?.branches.into_iter();
+                if !branches.any(|branch| branch.transaction == show_id(id)) {
+                    return refuse(&format!(
+                        "neither the ensemble nor any reachable database knows {name}"
+                    ));
+                }
+            }
+            match coordinator.resolve(id, wish).await? {
+                outcome if outcome == wish => Ok(Some(format!("{name}: {}", outcome_name(wish)))),
+                outcome => Err(Unresolved::Decided(outcome)),
+            }
+        }
+        (None, Resolution::Discard) => match coordinator.status(id).await? == Status::Committed {
+            true => finish(coordinator, own, id, wish).await,
+            false => refuse(&format!("{name} is not a committed and finished transaction")),
+        },
+        (None, Resolution::Seen) => match coordinator.forget_report(name).await {
+            Err(Error::Ensemble(quorate_client::Error::NoNode)) => {
+                refuse(&format!("{name} has no report"))
+            }
+            other => Ok(other.map(|()| None)?),
+        },
+        (None, Resolution::Forget) => match coordinator.forget_record(name).await? {
+            true => Ok(None),
+            false => refuse(&format!("{name} has no record")),
+        },
+    }
+}
+
+/// Parses `ID` or `DOMAIN/ID`.
+///
+/// # Errors
+/// If the name has neither form.
+pub fn parse_name(name: &str) -> Result<(Option<Domain>, Id), Unresolved> {
+    let parsed = match name.split_once('/') {
+        Some((domain, id)) => Domain::parse(domain).map(Some).zip(parse_id(id)),
+        None => parse_id(name).map(|id| (None, id)),
+    };
+    parsed.ok_or_else(|| Unresolved::NotAName(name.to_owned()))
+}
+
+async fn finish(
+    coordinator: &Coordinator,
+    domain: Domain,
+    id: Id,
+    outcome: Outcome,
+) -> Result<Option<String>, Unresolved> {
+    let done = if outcome == Outcome::Commit { "committed" } else { "rolled back" };
+    match coordinator.finish_branches(domain, id, outcome).await? {
+        0 => refuse("no database has a prepared branch of this transaction"),
+        count => Ok(Some(format!("{count} branches {done}"))),
+    }
+}
+
+fn refuse(why: &str) -> Result<Option<String>, Unresolved> {
+    Err(Unresolved::Inapplicable(why.to_owned()))
+}

@@ -1,0 +1,57 @@
+//! Secret header values. A step refers to them by name, and only the servers know the values.
+
+use crate::tx_service::Allowed;
+use std::path::{Path, PathBuf};
+
+/// A file of lines `NAME URL VALUE`. A value is sent only to addresses that begin with its URL, so
+/// a client cannot redirect it to another service. The file is read at each use, so secrets can be
+/// rotated.
+#[derive(Debug, Default)]
+pub struct Secrets(Option<PathBuf>);
+
+struct Line<'a> {
+    name: &'a str,
+    allowed: Allowed,
+    value: &'a str,
+}
+
+impl Secrets {
+    /// Opens and validates the file.
+    ///
+    /// # Errors
+    /// If the file cannot be read or parsed. The message contains no secret.
+    pub fn open(path: &Path) -> Result<Secrets, String> {
+        let secrets = Secrets(Some(path.to_owned()));
+        secrets.read(|_| ())?;
+        Ok(secrets)
+    }
+
+    pub(crate) fn get(&self, name: &str, url: &str) -> Result<String, String> {
+        let value = self.read(|lines| {
+            let line = lines.iter().find(|line| line.name == name && line.allowed.has(url));
+            line.map(|line| line.value.to_owned())
+        })?;
+        value.ok_or_else(|| {
+            format!("this server's --secrets file has no secret {name:?} for this URL")
+        })
+    }
+
+    fn read<T>(&self, take: impl FnOnce(&[Line<'_>]) -> T) -> Result<T, String> {
+        let Some(path) = &self.0 else { return Ok(take(&[])) };
+        let fail = |why: String| format!("{}: {why}", path.display());
+        let text = std::fs::read_to_string(path).map_err(|error| fail(error.to_string()))?;
+        let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim).zip(1..);
+        let lines = lines.filter(|(line, _)| !line.is_empty() && !line.starts_with('#'));
+        let lines = lines.map(|(line, number)| {
+            parse(line)
+                .ok_or_else(|| fail(format!("line {number}: expected a name, a URL and a value")))
+        });
+        Ok(take(&lines.collect::<Result<Vec<_>, _>>()?))
+    }
+}
+
+fn parse(line: &str) -> Option<Line<'_>> {
+    let (name, rest) = line.split_once(char::is_whitespace)?;
+    let (url, value) = rest.trim_start().split_once(char::is_whitespace)?;
+    Some(Line { name, allowed: Allowed::new(&[url.to_owned()]).ok()?, value: value.trim_start() })
+}

@@ -1,0 +1,415 @@
+//! Tracks the transactions that clients begin on this server, and looks up the outcome of a
+//! transaction of any server.
+//!
+//! The table of a server holds that server's transactions until their outcome is final. It also
+//! caches recent outcomes. All other outcomes are read from the ensemble.
+
+use crate::tx_service::Calls;
+use crate::tx_service::calls::{ENSEMBLE_MAX, NotTried, Tried};
+use crate::tx_service::entry::{ASK_EVERY, Entry, State};
+use crate::tx_service::keys::Keys;
+use crate::tx_service::step::{Objection, Step};
+use base::boxed;
+use quorate_tx::{
+    BranchName, Coordinator, Error, Failure, Id, Lent, MariaDb, Postgres, Resource, Statements,
+    Status, Transaction, is_name, parse_id, show_id,
+};
+use sorted::SortedMap;
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// A database that clients may use.
+#[derive(Clone, Debug)]
+pub enum Database {
+    /// PostgreSQL.
+    Postgres(Postgres),
+    /// MariaDB or MySQL.
+    MariaDb(MariaDb),
+}
+
+/// The limits of a server.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    /// How long an idempotency key is kept after its transaction's timeout. The coordinator must
+    /// keep outcomes for at least as long.
+    pub keep_keys: Duration,
+    /// The approximate maximum number of idempotency keys in the ensemble.
+    pub keys_max: u32,
+    /// The maximum number of transactions on this server that have no final outcome.
+    pub open_max: usize,
+    /// Whether clients may resolve transactions by hand, which can break their atomicity.
+    pub allows_resolve: bool,
+}
+
+impl Default for Limits {
+    fn default() -> Limits {
+        Limits {
+            keep_keys: Duration::from_secs(3_600),
+            keys_max: 5_000_000,
+            open_max: 200_000,
+            allows_resolve: false,
+        }
+    }
+}
+
+/// The transactions of the clients of this server.
+pub struct Service {
+    pub(crate) coordinator: Coordinator,
+    pub(crate) databases: SortedMap<String, Database>,
+    pub(crate) calls: Calls,
+    pub(crate) allows_resolve: bool,
+    keys: Keys,
+    open_max: usize,
+    table: Mutex<Table>,
+}
+
+#[derive(Default)]
+struct Table {
+    entries: SortedMap<Id, Arc<Entry>>,
+    /// Recent outcomes. They include the reasons for aborts, whereas the ensemble stores no
+    /// reasons.
+    recent: SortedMap<Id, State>,
+    oldest_first: VecDeque<Id>,
+}
+
+/// The result of looking up a transaction.
+enum Found {
+    Here(Arc<Entry>),
+    Decided(State),
+}
+
+/// A transaction as the API returns it.
+#[derive(Debug, serde::Serialize)]
+pub(crate) struct Shown {
+    id: String,
+    #[serde(flatten)]
+    state: State,
+    /// Seconds until the transaction is rolled back.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    expires_in: Option<f64>,
+    /// Whether an earlier request with the same key began the transaction.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    repeated: bool,
+    /// The server on which the transaction is open, if it is not this server.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    server: Option<String>,
+}
+
+/// Why a request is rejected.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Refusal {
+    #[error("unknown transaction {0}: its outcome has expired, or it was never started")]
+    NoTransaction(String),
+    #[error("{0} belongs to the server at {1}")]
+    Elsewhere(String, String),
+    #[error("the transaction has ended")]
+    Ended(State),
+    #[error("{0:?} is not a database of this server")]
+    NoDatabase(String),
+    #[error("the transaction has no step {0:?} whose confirm or cancel has failed")]
+    NotStuck(String),
+    #[error("{0}")]
+    Forbidden(String),
+    #[error("{0}")]
+    Bad(String),
+    #[error("{0}")]
+    TooMany(String),
+    #[error(transparent)]
+    Failed(#[from] Error),
+}
+
+impl Service {
+    /// Creates the service for these databases and `calls`. The coordinator must record every
+    /// outcome.
+    #[must_use]
+    pub fn new(
+        coordinator: Coordinator,
+        databases: SortedMap<String, Database>,
+        calls: Calls,
+        limits: Limits,
+    ) -> Arc<Service> {
+        let Limits { keep_keys: keep, keys_max: count_max, open_max, allows_resolve } = limits;
+        coordinator.add(&calls);
+        let (keys, table) =
+            (Keys { session: coordinator.session(), keep, count_max }, Mutex::default());
+        let service = Arc::new(Service {
+            coordinator,
+            databases,
+            calls,
+            keys,
+            allows_resolve,
+            open_max,
+            table,
+        });
+        tokio::spawn(boxed(expire_keys(Arc::downgrade(&service), service.keys.period())));
+        service
+    }
+
+    fn table(&self) -> MutexGuard<'_, Table> {
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Begins a transaction with the idempotency key `name`. If any server has already begun a
+    /// transaction with that key, returns that transaction instead. If `retries` is true and the
+    /// earlier transaction was aborted, begins a new one.
+    pub(crate) async fn begin_once(
+        self: &Arc<Service>,
+        name: &str,
+        time: Duration,
+        retries: bool,
+    ) -> Result<Shown, Refusal> {
+        if name.len() > KEY_MAX {
+            return Err(Refusal::Bad(format!("a key must not exceed {KEY_MAX} bytes")));
+        }
+        loop {
+            let key = self.keys.read(name).await?;
+            if let Some(id) = key.transaction() {
+                match self.show(id, Duration::ZERO).await {
+                    Ok(Shown { state: State::Aborted { .. }, .. }) if retries => {}
+                    // The outcome has expired, so the key counts as expired too.
+                    Err(Refusal::NoTransaction(_)) => {}
+                    Ok(shown) => return Ok(Shown { repeated: true, ..shown }),
+                    Err(Refusal::Elsewhere(_, server)) => {
+                        return Ok(Shown {
+                            repeated: true,
+                            server: Some(server),
+                            ..Shown::new(id, State::Open)
+                        });
+                    }
+                    Err(refusal) => return Err(refusal),
+                }
+            }
+            if key.is_over_limit {
+                let count = self.keys.count_max;
+                return Err(Refusal::TooMany(format!(
+                    "the ensemble has about {count} keys: lower --keep-keys"
+                )));
+            }
+            // The transaction must be in the table before another request can read its key.
+            let (id, entry) = self.open(time).await?;
+            match self.keys.bind(&key, &show_id(id), time).await {
+                Ok(true) => return Ok(Shown::of(id, &entry, State::Open)),
+                unbound => {
+                    entry.end(false).await;
+                    unbound?;
+                }
+            }
+        }
+    }
+
+    /// Begins a transaction. If its client does not end it in time, it is rolled back.
+    pub(crate) async fn begin(self: &Arc<Service>, time: Duration) -> Result<Shown, Refusal> {
+        let (id, entry) = self.open(time).await?;
+        Ok(Shown::of(id, &entry, State::Open))
+    }
+
+    async fn open(self: &Arc<Service>, time: Duration) -> Result<(Id, Arc<Entry>), Refusal> {
+        if self.table().entries.len() >= self.open_max {
+            let count = self.open_max;
+            return Err(Refusal::TooMany(format!("{count} transactions are already in progress")));
+        }
+        let transaction = in_time(self.coordinator.begin(time)).await?;
+        let id = parse_id(&transaction.id()).expect("a coordinator writes what it reads");
+        let entry = Arc::new(Entry::new(transaction, time));
+        self.table().entries.insert(id, Arc::clone(&entry));
+        let (service, running) = (Arc::clone(self), Arc::clone(&entry));
+        tokio::spawn(boxed(async move {
+            let state = running.run(id, &service.coordinator).await;
+            service.table().retire(id, state);
+        }));
+        Ok((id, entry))
+    }
+
+    async fn find(&self, id: Id) -> Result<Found, Refusal> {
+        if let Some(found) = self.table().find(id) {
+            return Ok(found);
+        }
+        let status = in_time(self.coordinator.status(id)).await?;
+        if let Status::InProgress(label) = &status
+            && label.starts_with("http")
+        {
+            return Err(Refusal::Elsewhere(show_id(id), label.clone()));
+        }
+        State::of(&status).map(Found::Decided).ok_or(Refusal::NoTransaction(show_id(id)))
+    }
+
+    async fn entry(&self, id: Id) -> Result<Arc<Entry>, Refusal> {
+        match self.find(id).await? {
+            Found::Here(entry) => Ok(entry),
+            Found::Decided(state) => Err(Refusal::Ended(state)),
+        }
+    }
+
+    /// The statements with which a client works in a database.
+    pub(crate) async fn branch(
+        &self,
+        id: Id,
+        database: &str,
+        label: &str,
+    ) -> Result<Statements, Refusal> {
+        let known = self.databases.get(database);
+        let known = known.ok_or_else(|| Refusal::NoDatabase(database.to_owned()))?;
+        if !label.is_empty() && !is_name(label) {
+            return Err(Refusal::Bad(
+                "a branch name may have up to 64 letters, digits and -_.".into(),
+            ));
+        }
+        let entry = self.entry(id).await?;
+        let mut guard = entry.work.lock().await;
+        let Some(work) = guard.as_mut() else {
+            drop(guard);
+            return Err(Refusal::Ended(entry.ended().await));
+        };
+        if work.lent.len() >= BRANCHES_MAX {
+            return Err(Refusal::Bad(format!(
+                "a transaction may have at most {BRANCHES_MAX} branches"
+            )));
+        }
+        let (branch, statements) = known.lend(&mut work.transaction, label, entry.time).await?;
+        if !work.lent.iter().any(|(_, other)| *other == branch) {
+            work.lent.push((known.clone(), branch));
+        }
+        Ok(statements)
+    }
+
+    /// Adds a step to a transaction, and sends its try.
+    pub(crate) async fn step(&self, id: Id, step: Step) -> Result<Tried, Refusal> {
+        step.check(&self.calls.shared.policy)?;
+        let entry = self.entry(id).await?;
+        let tried = match entry.work.lock().await.as_mut() {
+            Some(work) => match work.transaction.on(&self.calls).await {
+                Ok(steps) => self.calls.attempt(steps, step, entry.until).await,
+                Err(_) => Err(NotTried::Ensemble(Error::NoSession(ENSEMBLE_MAX))),
+            },
+            None => Err(NotTried::Fenced),
+        };
+        match tried {
+            Ok(tried) => Ok(tried),
+            Err(NotTried::Objected(objection)) => Err(objection.into()),
+            Err(NotTried::Ensemble(error)) => Err(error.into()),
+            Err(NotTried::Fenced) => Err(Refusal::Ended(entry.end(false).await)),
+        }
+    }
+
+    /// Commits or aborts a transaction, and returns its state.
+    pub(crate) async fn end(&self, id: Id, commits: bool) -> Result<Shown, Refusal> {
+        Ok(match self.find(id).await? {
+            Found::Here(entry) => Shown::new(id, entry.end(commits).await),
+            Found::Decided(state) => Shown::new(id, state),
+        })
+    }
+
+    /// The state of a transaction. Waits up to `wait` for a final state.
+    pub(crate) async fn show(&self, id: Id, wait: Duration) -> Result<Shown, Refusal> {
+        let until = Instant::now() + wait;
+        loop {
+            match self.find(id).await? {
+                Found::Here(entry) => {
+                    return Ok(Shown::of(id, &entry, entry.wait(wait, State::is_final).await));
+                }
+                Found::Decided(state) if state.is_final() || Instant::now() >= until => {
+                    return Ok(Shown::new(id, state));
+                }
+                Found::Decided(_) => {
+                    tokio::time::sleep_until(until.min(Instant::now() + ASK_EVERY)).await
+                }
+            }
+        }
+    }
+}
+
+impl Table {
+    fn find(&self, id: Id) -> Option<Found> {
+        let here = self.entries.get(&id).cloned().map(Found::Here);
+        here.or_else(|| self.recent.get(&id).cloned().map(Found::Decided))
+    }
+
+    fn retire(&mut self, id: Id, state: State) {
+        self.entries.remove(&id);
+        if state.is_final() {
+            self.recent.insert(id, state);
+            self.oldest_first.push_back(id);
+        }
+        if self.oldest_first.len() > RECENT_MAX {
+            self.oldest_first.pop_front().and_then(|oldest| self.recent.remove(&oldest));
+        }
+    }
+}
+
+impl Shown {
+    fn new(id: Id, state: State) -> Shown {
+        Shown { id: show_id(id), state, expires_in: None, repeated: false, server: None }
+    }
+
+    fn of(id: Id, entry: &Entry, state: State) -> Shown {
+        let left = entry.until.saturating_duration_since(Instant::now());
+        Shown {
+            expires_in: (state == State::Open).then_some(left.as_secs_f64()),
+            ..Shown::new(id, state)
+        }
+    }
+}
+
+impl Database {
+    async fn lend(
+        &self,
+        transaction: &mut Transaction,
+        label: &str,
+        time: Duration,
+    ) -> Result<(BranchName, Statements), Error> {
+        Ok(match self {
+            Database::Postgres(database) => {
+                let branch = transaction.branch(&Lent(database.clone()), label).await?;
+                (branch.clone(), Lent::<Postgres>::statements(branch, time))
+            }
+            Database::MariaDb(database) => {
+                let branch = transaction.branch(&Lent(database.clone()), label).await?;
+                (branch.clone(), Lent::<MariaDb>::statements(branch, time))
+            }
+        })
+    }
+
+    pub(crate) async fn disconnect(&self, branch: &BranchName) -> Result<(), Failure> {
+        match self {
+            Database::Postgres(database) => database.disconnect(branch).await,
+            Database::MariaDb(database) => database.disconnect(branch).await,
+        }
+    }
+}
+
+impl From<Objection> for Refusal {
+    fn from(objection: Objection) -> Refusal {
+        match objection {
+            Objection::Invalid(text) => Refusal::Bad(text),
+            Objection::Forbidden(text) => Refusal::Forbidden(text),
+        }
+    }
+}
+
+impl std::fmt::Debug for Service {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Service").field("databases", &self.databases).finish_non_exhaustive()
+    }
+}
+
+/// Applies a timeout, because a request to an ensemble without a quorum would block until the
+/// quorum is restored.
+async fn in_time<T>(work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+    tokio::time::timeout(ENSEMBLE_MAX, work).await.unwrap_or(Err(Error::NoSession(ENSEMBLE_MAX)))
+}
+
+async fn expire_keys(service: Weak<Service>, period: Duration) {
+    while let Some(keys) = service.upgrade().map(|service| service.keys.clone()) {
+        if let Err(error) = keys.expire().await {
+            tracing::warn!(%error, "cannot remove expired keys; retrying later");
+        }
+        drop(keys);
+        tokio::time::sleep(period).await;
+    }
+}
+
+const KEY_MAX: usize = 200;
+const BRANCHES_MAX: usize = 1_000;
+const RECENT_MAX: usize = 10_000;

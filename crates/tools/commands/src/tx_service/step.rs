@@ -1,0 +1,218 @@
+//! A step, as clients send it and as the ensemble stores it.
+//!
+//! Unset fields are not serialized, so that the previous release can still finish any step that
+//! does not use the newer fields.
+
+use crate::tx_service::{Allowed, Secrets};
+use axum::http::{HeaderName, HeaderValue};
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use sorted::SortedMap;
+use std::time::Duration;
+
+/// The try, confirm and cancel requests of one participating service.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Step {
+    /// Unique within the transaction.
+    pub(crate) name: String,
+    #[serde(rename = "try")]
+    pub(crate) attempt: Request,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) confirm: Option<Request>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) cancel: Option<Request>,
+    /// Headers for all three requests.
+    #[serde(default, skip_serializing_if = "SortedMap::is_empty")]
+    pub(crate) headers: Headers,
+    /// The timeout of one call, in seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) timeout: Option<f64>,
+    /// How many times the try request is retried if it gets no response, or a status of 500 or
+    /// more.
+    #[serde(default, skip_serializing)]
+    pub(crate) try_retries: u32,
+    /// How many times a confirm or cancel is retried before the step waits for an operator.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) finish_retries: Option<u32>,
+    /// The minimum time between two calls, in seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) retry_interval: Option<f64>,
+    /// The delivery failure. Present only in the ensemble, never in a client's request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) failure: Option<Trouble>,
+}
+
+/// A `POST` request with a JSON body.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Request {
+    pub(crate) url: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) body: Option<Body>,
+    #[serde(default, skip_serializing_if = "SortedMap::is_empty")]
+    pub(crate) headers: Headers,
+}
+
+/// JSON that is never parsed, so that numbers keep their digits.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(transparent)]
+pub(crate) struct Body(Box<RawValue>);
+
+impl PartialEq for Body {
+    fn eq(&self, other: &Body) -> bool {
+        self.0.get() == other.0.get()
+    }
+}
+
+pub(crate) type Headers = SortedMap<String, Header>;
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(
+    untagged,
+    deny_unknown_fields,
+    expecting = "a header must be a string or {\"secret\": NAME}"
+)]
+pub(crate) enum Header {
+    Text(String),
+    /// A reference to an entry in the server's secrets file.
+    Secret {
+        secret: String,
+    },
+}
+
+/// Why a confirm or cancel has not succeeded yet.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Trouble {
+    pub(crate) action: String,
+    pub(crate) attempts: u32,
+    pub(crate) error: String,
+    /// The times of the first and the last failure, in Unix milliseconds.
+    pub(crate) first_ms: u64,
+    pub(crate) last_ms: u64,
+}
+
+/// Why a server refuses to send a request.
+#[derive(Debug)]
+pub(crate) enum Objection {
+    Invalid(String),
+    Forbidden(String),
+}
+
+/// The URLs that a server may call, and the secrets that it may send.
+#[derive(Debug, Default)]
+pub struct Policy {
+    /// The URLs of services.
+    pub allowed: Allowed,
+    /// Header values that never reach the ensemble.
+    pub secrets: Secrets,
+}
+
+impl Step {
+    /// Validates a step that a client has sent.
+    pub(crate) fn check(&self, policy: &Policy) -> Result<(), Objection> {
+        let invalid = |text: &str| Err(Objection::Invalid(text.to_owned()));
+        if !quorate_tx::is_name(&self.name) {
+            return invalid("a step name must have 1 to 64 letters, digits and -_.");
+        }
+        if self.failure.is_some() {
+            return invalid("unknown field `failure`");
+        }
+        if self.timeout.is_some_and(|time| time <= 0.0 || time > SECONDS_MAX) {
+            return invalid("the timeout of a step must be above 0 and at most 3600 s");
+        }
+        if self.retry_interval.is_some_and(|time| !(0.0..=SECONDS_MAX).contains(&time)) {
+            return invalid("retry_interval must be between 0 and 3600 s");
+        }
+        let later = || self.confirm.iter().chain(&self.cancel);
+        let stored = self.headers.iter().chain(later().flat_map(|request| &request.headers));
+        for (name, value) in stored {
+            if matches!(value, Header::Text(_)) && is_credential(name) {
+                return invalid(&format!(
+                    "the header {name:?} would be stored in the ensemble: put its value into the \
+                     server's --secrets file, and send {{\"secret\": NAME}}"
+                ));
+            }
+        }
+        later()
+            .chain([&self.attempt])
+            .try_for_each(|request| self.headers_of(request, policy).map(drop))
+    }
+
+    /// The headers for one of the step's requests, if this server may send that request.
+    pub(crate) fn headers_of(
+        &self,
+        request: &Request,
+        policy: &Policy,
+    ) -> Result<Vec<(String, String)>, Objection> {
+        if !policy.allowed.has(&request.url) {
+            let url: String = request.url.chars().take_while(|c| *c != '?').take(200).collect();
+            let why =
+                "this server may not call this URL; the operator allows addresses with --allow";
+            return Err(Objection::Forbidden(format!("{url}: {why}")));
+        }
+        let mut all = SortedMap::new();
+        for (name, value) in self.headers.iter().chain(&request.headers) {
+            let value = match value {
+                Header::Text(text) => text.clone(),
+                Header::Secret { secret } => {
+                    policy.secrets.get(secret, &request.url).map_err(Objection::Forbidden)?
+                }
+            };
+            let name = name.to_ascii_lowercase();
+            if name.parse::<HeaderName>().is_err() || value.parse::<HeaderValue>().is_err() {
+                return Err(Objection::Invalid(format!(
+                    "the header {name:?} has invalid characters"
+                )));
+            }
+            if name.starts_with("quorate-") || RESERVED.contains(&name.as_str()) {
+                return Err(Objection::Invalid(format!("the server sets the header {name:?}")));
+            }
+            all.insert(name, value);
+        }
+        all.entry("content-type".to_owned()).or_insert_with(|| "application/json".to_owned());
+        Ok(all.into_iter().collect())
+    }
+
+    /// The step as the ensemble stores it. The body and headers of the try request are omitted,
+    /// because no other server ever sends that request.
+    pub(crate) fn stored(&self) -> Step {
+        let url = self.attempt.url.split('?').next().unwrap_or_default().to_owned();
+        Step { attempt: Request { url, body: None, headers: Headers::new() }, ..self.clone() }
+    }
+
+    pub(crate) fn timeout(&self) -> Duration {
+        duration(self.timeout).unwrap_or(TIMEOUT)
+    }
+
+    pub(crate) fn retry_interval(&self) -> Option<Duration> {
+        duration(self.retry_interval)
+    }
+
+    /// Whether the step has exhausted its retries, and waits for an operator.
+    pub(crate) fn is_suspended(&self) -> bool {
+        self.failure.as_ref().zip(self.finish_retries).is_some_and(|(it, max)| it.attempts > max)
+    }
+}
+
+impl Request {
+    pub(crate) fn body(&self) -> &str {
+        self.body.as_ref().map_or("null", |body| body.0.get())
+    }
+}
+
+fn duration(seconds: Option<f64>) -> Option<Duration> {
+    Duration::try_from_secs_f64(seconds?.min(SECONDS_MAX)).ok()
+}
+
+pub(crate) fn is_credential(header: &str) -> bool {
+    let header = header.to_ascii_lowercase().replace(['-', '_'], "");
+    CREDENTIALS.iter().any(|word| header.contains(word))
+}
+
+const CREDENTIALS: [&str; 7] =
+    ["authorization", "cookie", "token", "apikey", "secret", "password", "credential"];
+const RESERVED: [&str; 6] =
+    ["host", "connection", "content-length", "transfer-encoding", "trailer", "upgrade"];
+const TIMEOUT: Duration = Duration::from_secs(8);
+const SECONDS_MAX: f64 = 3_600.0;

@@ -1,0 +1,209 @@
+//! The test fixture: an ensemble, API servers, and a service that records its calls.
+
+use crate::tx_service::{Allowed, Calls, Limits, Policy, Secrets, Service, routes};
+use axum::Router;
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode};
+use axum::routing::post;
+use probes::{Call, Caller, Trust};
+use quorate_client::Client;
+use quorate_tx::Coordinator;
+use serde_json::{Value, json};
+use sorted::SortedMap;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock, Mutex};
+use std::time::{Duration, Instant};
+use web::{Port, Speaks, Web};
+
+pub(super) struct Fixture {
+    pub(super) ensemble: quorate_test::Server,
+    web: Web,
+    pub(super) url: String,
+    pub(super) shop: Arc<Shop>,
+}
+
+#[derive(Default)]
+pub(super) struct Shop {
+    told: Mutex<Vec<String>>,
+    /// While set, the service fails all calls whose body contains the word `fragile`.
+    pub(super) is_broken: AtomicBool,
+}
+
+pub(super) struct Server {
+    address: SocketAddr,
+    pub(super) coordinator: Coordinator,
+    caller: Caller,
+}
+
+pub(super) static OPENAPI: LazyLock<Value> =
+    LazyLock::new(|| serde_json::from_str(include_str!("../openapi.json")).unwrap());
+
+fn port() -> Port {
+    Port {
+        name: "test",
+        address: "127.0.0.1".to_owned(),
+        port: 0,
+        idle_max: Port::IDLE_MAX,
+        connections_max: 100,
+        speaks: Speaks::Plain,
+        access: web::Access::default(),
+    }
+}
+
+/// Records the action, the step, the body and two headers. Keywords in the body make the call fail.
+async fn serve(
+    State(shop): State<Arc<Shop>>,
+    headers: HeaderMap,
+    body: String,
+) -> (StatusCode, String) {
+    let names = ["quorate-action", "quorate-step", "x-tenant", "authorization"];
+    let values = names.iter().filter_map(|name| headers.get(*name)?.to_str().ok());
+    let line = values.chain([body.as_str()]).collect::<Vec<_>>().join(" ");
+    let count = {
+        let mut told = shop.told.lock().unwrap();
+        told.push(line.clone());
+        told.iter().filter(|told| **told == line).count()
+    };
+    if body.contains("hang") {
+        std::future::pending::<()>().await;
+    }
+    let is_broken = body.contains("fragile") && shop.is_broken.load(Ordering::Relaxed);
+    let status = match () {
+        () if body.contains("refuse") => StatusCode::CONFLICT,
+        () if is_broken || body.contains("third") && count < 3 => StatusCode::INTERNAL_SERVER_ERROR,
+        () => StatusCode::OK,
+    };
+    (status, line)
+}
+
+impl Fixture {
+    pub(super) fn start() -> Fixture {
+        let (web, shop) = (Web::start().unwrap(), Arc::new(Shop::default()));
+        let service = Router::new().route("/do", post(serve)).with_state(Arc::clone(&shop));
+        let url = format!("http://{}/do", web.open(port(), service).unwrap());
+        Fixture { ensemble: quorate_test::Server::start().unwrap(), web, url, shop }
+    }
+
+    pub(super) fn policy(&self) -> Policy {
+        Policy {
+            allowed: Allowed::new(std::slice::from_ref(&self.url)).unwrap(),
+            secrets: Secrets::default(),
+        }
+    }
+
+    pub(super) async fn server(&self) -> Server {
+        self.server_with(self.policy(), Limits::default()).await
+    }
+
+    pub(super) async fn server_with(&self, policy: Policy, limits: Limits) -> Server {
+        let setup = Coordinator::at(self.ensemble.address())
+            .label("http://tx.example")
+            .record_every_outcome();
+        let coordinator =
+            setup.sweep_every(Some(Duration::from_millis(100))).start().await.unwrap();
+        let calls = Calls::new(coordinator.session(), policy);
+        let service = Service::new(coordinator.clone(), SortedMap::new(), calls, limits);
+        let address = self.web.open(port(), routes(service)).unwrap();
+        Server { address, coordinator, caller: Caller::new(Trust::system()) }
+    }
+
+    pub(super) fn step(&self, name: &str, body: &str) -> Value {
+        let request = |body: &str| json!({ "url": self.url, "body": body });
+        json!({ "name": name, "try": request(body), "confirm": request(""), "cancel": request("") })
+    }
+
+    /// The calls that the service has received since the last use of this method.
+    pub(super) fn told(&self) -> Vec<String> {
+        std::mem::take(&mut *self.shop.told.lock().unwrap())
+    }
+
+    pub(super) async fn wait_for_call(&self, start: &str) {
+        soon(start, async || {
+            self.shop.told.lock().unwrap().iter().any(|line| line.starts_with(start))
+        })
+        .await;
+    }
+
+    pub(super) async fn client(&self) -> Client {
+        Client::connect(self.ensemble.address()).await.unwrap()
+    }
+
+    /// Expires the sessions of all servers, and waits until they have new ones.
+    pub(super) async fn expire_sessions(&self) {
+        let live = async || self.client().await.children("/quorate/tx/live").await.unwrap();
+        let before = live().await;
+        let has_ended = async || {
+            self.ensemble.network().refuse(true);
+            self.ensemble.network().cut();
+            self.ensemble.skip(Duration::from_secs(60)).unwrap();
+            self.ensemble.network().refuse(false);
+            live().await.iter().all(|name| !before.contains(name))
+        };
+        soon("the sessions end", has_ended).await;
+        soon("the servers are back", async || live().await.len() == before.len()).await;
+    }
+}
+
+impl Server {
+    pub(super) async fn post(&self, path: &str, body: &Value) -> (u16, Value) {
+        self.ask("POST", path, &body.to_string()).await
+    }
+
+    pub(super) async fn get(&self, path: &str) -> (u16, Value) {
+        self.ask("GET", path, "").await
+    }
+
+    /// Sends a request, and checks that the OpenAPI description lists the response status for this
+    /// route.
+    pub(super) async fn ask(&self, method: &str, path: &str, body: &str) -> (u16, Value) {
+        let (url, time) = (format!("http://{}{path}", self.address), Duration::from_secs(40));
+        let call = Call { url: &url, method, headers: &[], secrets: &[], body, time };
+        let (status, text) = self.caller.call(&call).await.unwrap();
+        let mut route: Vec<&str> = path.split('?').next().unwrap().split('/').collect();
+        for (at, name) in [(3, "{id}"), (5, "{name}")] {
+            route.get_mut(at).into_iter().for_each(|part| *part = name);
+        }
+        let responses = &OPENAPI["paths"][route.join("/")][method.to_lowercase()]["responses"];
+        let is_described = responses[status.to_string()].is_object() || path == "/metrics";
+        assert!(is_described, "{method} {path}: {status} {text}");
+        (status, serde_json::from_str(&text).unwrap_or(Value::String(text)))
+    }
+
+    /// Returns the path of the transaction.
+    pub(super) async fn begin_with(&self, body: &Value) -> String {
+        let (status, told) = self.post("/v1/transactions", body).await;
+        assert_eq!(status, 201, "{told}");
+        format!("/v1/transactions/{}", told["id"].as_str().unwrap())
+    }
+
+    pub(super) async fn begin(&self) -> String {
+        self.begin_with(&json!({})).await
+    }
+
+    pub(super) async fn step(&self, transaction: &str, step: &Value) -> u16 {
+        self.post(&format!("{transaction}/steps"), step).await.0
+    }
+
+    /// Commits or aborts, and returns the state.
+    pub(super) async fn end(&self, transaction: &str, verb: &str) -> Value {
+        self.post(&format!("{transaction}/{verb}"), &json!({})).await.1["state"].clone()
+    }
+
+    /// Waits for a final state.
+    pub(super) async fn outcome(&self, transaction: &str) -> Value {
+        self.get(&format!("{transaction}?wait=20")).await.1["state"].clone()
+    }
+
+    pub(super) async fn stuck(&self) -> Value {
+        self.get("/v1/in-doubt").await.1["steps"][0].clone()
+    }
+}
+
+pub(super) async fn soon(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+    let begun = Instant::now();
+    while !holds().await {
+        assert!(begun.elapsed() < Duration::from_secs(30), "not in time: {what}");
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+}

@@ -1,0 +1,56 @@
+//! The `Authorization` header that privileged commands require. These commands can expose or
+//! replace the whole tree.
+//!
+//! The header has ZooKeeper's format, not an HTTP authentication scheme: `digest user:password`, or
+//! just `ip` or `x509`.
+
+use crate::admin::answer::Answer;
+use crate::admin::subject::Subject;
+use axum::http::{HeaderMap, StatusCode, header};
+use server::{Refusal, Remote};
+use web::Peer;
+
+/// The client that sent a request, and its credentials.
+pub(crate) struct Requester {
+    peer: Peer,
+    /// The header's text, which may hold a password.
+    header: String,
+}
+
+impl Requester {
+    /// `None` if the header is missing.
+    pub(crate) fn of(headers: &HeaderMap, peer: Peer) -> Option<Requester> {
+        let header = headers.get(header::AUTHORIZATION)?;
+        Some(Requester { peer, header: String::from_utf8_lossy(header.as_bytes()).into_owned() })
+    }
+
+    /// Parses the header. `None` if it is malformed.
+    pub(crate) fn remote(&self) -> Option<Remote<'_>> {
+        let mut parts = self.header.split(' ');
+        let (scheme, credentials) = (parts.next().unwrap_or_default(), parts.next());
+        let (address, subject) = (self.peer.address.ip(), self.peer.subject.as_deref());
+        let remote = Remote { address, scheme, credentials, subject };
+        parts.next().is_none().then_some(remote)
+    }
+}
+
+/// Checks that the client has all permissions on `/`. Returns the error response if it does not.
+pub(crate) fn check(
+    subject: &Subject,
+    asker: Option<&Requester>,
+    command: &str,
+) -> Result<(), Answer> {
+    let refused = |status, reason| Err(Answer::error(command, status, reason));
+    let Some(asker) = asker else {
+        return refused(StatusCode::UNAUTHORIZED, "Auth info is missing for the command");
+    };
+    let result = match (subject.handle(), asker.remote()) {
+        (Some(handle), Some(remote)) => handle.authorize(remote),
+        (None, _) | (_, None) => Err(Refusal::NotAuthenticated),
+    };
+    match result {
+        Ok(()) => Ok(()),
+        Err(Refusal::NotAuthenticated) => refused(StatusCode::UNAUTHORIZED, "Not authenticated"),
+        Err(Refusal::NotAuthorized) => refused(StatusCode::FORBIDDEN, "Not authorized"),
+    }
+}

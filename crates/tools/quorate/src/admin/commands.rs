@@ -1,0 +1,144 @@
+//! The commands of the admin server: names, aliases and preconditions.
+//!
+//! Source: the commands of ZooKeeper 3.9.5, and `shed_connections` of 3.10.
+
+mod connections;
+mod member;
+mod process;
+mod server;
+mod watches;
+
+use crate::admin::json::{Json, Object};
+use crate::admin::subject::Subject;
+use ::server::Facts;
+use four_letter_words::Source;
+
+/// An admin command.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Command {
+    /// The primary name, then the aliases.
+    pub(crate) names: &'static [&'static str],
+    pub(crate) work: Work,
+}
+
+/// The action of a command, and its precondition.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Work {
+    /// Runs even while the server is not serving clients.
+    Always(fn(&mut CommandInput<'_>) -> Object),
+    /// Reports or resets state. Requires that the server is serving clients.
+    Serving(fn(&mut Facts) -> Object),
+    /// Sends a snapshot. Requires all permissions on `/`.
+    Snapshot,
+    /// Restores the tree from a snapshot. Requires all permissions on `/`.
+    Restore,
+    /// Closes connections. Requires all permissions on `/`.
+    Shed,
+}
+
+/// The input of commands that also run while the server is not serving clients.
+pub(crate) struct CommandInput<'a> {
+    pub(crate) subject: &'a Subject,
+    /// `None` before the server has recovered its data, and after it has stopped.
+    pub(crate) facts: Option<Facts>,
+    /// The query parameters of the URL.
+    pub(crate) parameters: &'a [(String, String)],
+}
+
+macro_rules! commands {
+    ($($name:literal $($alias:literal)* => $work:expr,)*) => {
+        /// Every command, sorted by its primary name.
+        pub(crate) const ALL: &[Command] =
+            &[$(Command { names: &[$name $(, $alias)*], work: $work },)*];
+    };
+}
+
+use Work::{Always, Restore, Serving, Shed, Snapshot};
+
+commands! {
+    "configuration" "conf" "config" => Serving(server::configuration),
+    "connection_stat_reset" "crst" => Serving(connections::reset),
+    "connections" "cons" => Serving(connections::full),
+    "dirs" => Serving(server::directories),
+    "dump" => Serving(server::dump),
+    "environment" "env" "envi" => Always(process::environment),
+    "get_trace_mask" "gtmk" => Always(process::trace_mask),
+    "hash" => Serving(server::digests),
+    "initial_configuration" "icfg" => Always(process::initial_configuration),
+    "is_read_only" "isro" => Serving(server::is_read_only),
+    "last_snapshot" "lsnp" => Serving(server::last_snapshot),
+    "leader" "lead" => Serving(member::leader),
+    "monitor" "mntr" => Always(process::monitor),
+    "observer_connection_stat_reset" "orst" => Serving(member::reset_observers),
+    "observers" "obsr" => Serving(member::observers),
+    "restore" "rest" => Restore,
+    "ruok" => Serving(server::are_you_ok),
+    "server_stats" "srvr" => Serving(server::statistics),
+    "set_trace_mask" "stmk" => Always(process::set_trace_mask),
+    "shed_connections" "shed" => Shed,
+    "snapshot" "snap" => Snapshot,
+    "stat_reset" "srst" => Serving(server::reset),
+    "stats" "stat" => Serving(connections::statistics),
+    "system_properties" "sysp" => Always(process::system_properties),
+    "voting_view" => Serving(member::voting_view),
+    "watch_summary" "wchs" => Serving(watches::summary),
+    "watches" "wchc" => Serving(watches::by_session),
+    "watches_by_path" "wchp" => Serving(watches::by_path),
+    "zabstate" => Always(member::zab_state),
+}
+
+impl Command {
+    /// The command with this name or alias.
+    pub(crate) fn named(name: &str) -> Option<&'static Command> {
+        ALL.iter().find(|command| command.names.contains(&name))
+    }
+
+    /// The primary name, which responses show.
+    pub(crate) fn name(&self) -> &'static str {
+        self.names[0]
+    }
+
+    /// Whether the command requires POST instead of GET.
+    pub(crate) fn is_post(&self) -> bool {
+        matches!(self.work, Restore | Shed)
+    }
+
+    /// Whether the command requires that the server is serving clients.
+    pub(crate) fn needs_serving(&self) -> bool {
+        !matches!(self.work, Always(_))
+    }
+
+    /// Whether the command requires all permissions on `/`.
+    pub(crate) fn needs_authorization(&self) -> bool {
+        matches!(self.work, Snapshot | Restore | Shed)
+    }
+}
+
+/// Whether the server serves clients.
+pub(crate) fn serves(facts: Option<&Facts>) -> bool {
+    facts.is_some_and(|facts| facts.mode().is_some())
+}
+
+/// Completes a response with the `command` and `error` fields. `error` is null on success.
+pub(crate) fn complete(mut answer: Object, command: &str, error: Option<&str>) -> Object {
+    answer.set("command", command);
+    if !answer.has("error") {
+        answer.set("error", error.map_or(Json::Null, Json::from));
+    }
+    answer
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{ALL, Command};
+    use std::collections::BTreeSet;
+
+    #[test]
+    fn names_are_unique_and_sorted() {
+        let names: Vec<&str> = ALL.iter().flat_map(|command| command.names).copied().collect();
+        assert_eq!(names.iter().collect::<BTreeSet<_>>().len(), names.len());
+        assert!(ALL.is_sorted_by_key(|command| command.name()));
+        assert_eq!(Command::named("srvr").unwrap().name(), "server_stats");
+        assert!(Command::named("nope").is_none());
+    }
+}

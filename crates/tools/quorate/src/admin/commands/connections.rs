@@ -1,0 +1,83 @@
+//! Commands about client connections.
+
+use super::server::statistics as server_statistics;
+use crate::admin::json::Object;
+use four_letter_words::{Connection, Interest, Source, java_address};
+use server::Facts;
+
+pub(super) fn full(facts: &mut Facts) -> Object {
+    listed(Object::default(), &facts.connections(), one)
+}
+
+/// The output of `server_stats`, plus a summary of each connection.
+pub(super) fn statistics(facts: &mut Facts) -> Object {
+    let answer = server_statistics(facts);
+    listed(answer, &facts.connections(), brief)
+}
+
+pub(super) fn reset(facts: &mut Facts) -> Object {
+    facts.reset_connections();
+    Object::default()
+}
+
+fn listed(answer: Object, all: &[Connection], show: fn(&Connection) -> Object) -> Object {
+    let (secure, others) = all.iter().partition(|connection| connection.is_at_secure_port);
+    let shown = |some: Vec<&Connection>| some.into_iter().map(show).collect::<Vec<Object>>();
+    answer.with("connections", shown(others)).with("secure_connections", shown(secure))
+}
+
+fn brief(connection: &Connection) -> Object {
+    // The interest bits of Java's selector: 1 is read, 4 is write.
+    let interest = match connection.interest {
+        Interest::None => 0,
+        Interest::Read => 1,
+        Interest::Write => 4,
+        Interest::Both => 5,
+    };
+    Object::default()
+        .with("remote_socket_address", java_address(connection.remote).trim_start_matches('/'))
+        .with("interest_ops", interest)
+        .with("outstanding_requests", connection.queued)
+        .with("packets_received", connection.received)
+        .with("packets_sent", connection.sent)
+}
+
+fn one(connection: &Connection) -> Object {
+    let answer = brief(connection);
+    let Some(session) = &connection.session else { return answer };
+    answer
+        .with("session_id", session.id.0)
+        .with("last_operation", session.last_operation)
+        .with("established", session.established.0)
+        .with("session_timeout", session.timeout_ms)
+        .with("last_cxid", session.last_cxid)
+        .with("last_zxid", session.last_zxid.0)
+        .with("last_response_time", session.last_response_ms)
+        .with("last_latency", session.last_latency_ms)
+        .with("min_latency", session.latency.min())
+        .with("avg_latency", session.latency.whole_average())
+        .with("max_latency", session.latency.max())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Connection, Interest, Object, listed};
+
+    #[test]
+    fn connections_to_the_secure_port_are_listed_separately() {
+        let all = [(1, true), (2, false)].map(|(port, is_at_secure_port)| Connection {
+            remote: ([127, 0, 0, 1], port).into(),
+            is_at_secure_port,
+            interest: Interest::Read,
+            queued: 0,
+            received: 0,
+            sent: 0,
+            session: None,
+        });
+        let show = |it: &Connection| Object::default().with("port", u64::from(it.remote.port()));
+        let expected = Object::default()
+            .with("connections", vec![show(&all[1])])
+            .with("secure_connections", vec![show(&all[0])]);
+        assert_eq!(listed(Object::default(), &all, show), expected);
+    }
+}

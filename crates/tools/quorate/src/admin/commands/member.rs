@@ -1,0 +1,137 @@
+//! Commands about the server's role in its ensemble.
+
+use super::CommandInput;
+use crate::admin::json::Object;
+use four_letter_words::{Mode, Source};
+use server::Facts;
+use wire::quorum::{PeerState, PeerType, Server, Status};
+
+pub(super) fn leader(facts: &mut Facts) -> Object {
+    let Some(status) = ensemble_status(facts) else {
+        return Object::default().with("error", "server is not initialized");
+    };
+    let leader = status.leader.map(|leader| leader.0.cast_signed());
+    let line = leader.and_then(|leader| status.configuration.server(leader));
+    let hosts = |line: &Server| -> Vec<String> {
+        line.addresses().iter().map(|address| address.host.clone()).collect()
+    };
+    Object::default()
+        .with("is_leader", status.role == PeerState::Leading)
+        .with("leader_id", leader.unwrap_or(-1))
+        .with("leader_ip", line.map(hosts).unwrap_or_default().join("|"))
+}
+
+pub(super) fn voting_view(facts: &mut Facts) -> Object {
+    let mut view = Object::default();
+    if let (Some(status), Some(ensemble)) = (ensemble_status(facts), &facts.config().ensemble) {
+        let me = ensemble.me.0.cast_signed();
+        let voters = status.configuration.servers().filter(|s| s.role() == PeerType::Participant);
+        for server in voters {
+            let own = (server.id() == me).then(|| own_client_address(facts));
+            view.set(server.id().to_string(), line(server, own));
+        }
+    }
+    Object::default().with("current_config", view)
+}
+
+fn line(server: &Server, own: Option<String>) -> Object {
+    let all = |port: fn(&wire::quorum::PeerAddress) -> u16| -> Vec<String> {
+        server.addresses().iter().map(|address| at(&address.host, port(address))).collect()
+    };
+    let client = server.client().map(|address| at(&address.host, address.port));
+    Object::default()
+        .with("server_addresses", all(|address| address.quorum_port))
+        .with("election_addresses", all(|address| address.election_port))
+        .with("client_address", client.or(own).unwrap_or_default())
+        .with("learner_type", "participant")
+}
+
+/// The observers that are synchronized with this server. ZooKeeper also reports packet counts for
+/// each observer; Quorate reports only their ids.
+pub(super) fn observers(facts: &mut Facts) -> Object {
+    let observers =
+        ensemble_status(facts).map(|status| status.observers.clone()).unwrap_or_default();
+    let one = |id: &base::NodeId| Object::default().with("sid", id.0);
+    Object::default()
+        .with("synced_observers", observers.len())
+        .with("observers", observers.iter().map(one).collect::<Vec<_>>())
+}
+
+/// There are no per-observer counters, so there is nothing to reset.
+pub(super) fn reset_observers(_: &mut Facts) -> Object {
+    Object::default()
+}
+
+pub(super) fn zab_state(asked: &mut CommandInput<'_>) -> Object {
+    let nothing = || Object::default().with("voting", false).with("zabstate", "");
+    let Some(facts) = asked.facts.as_ref().filter(|facts| facts.mode().is_some()) else {
+        return nothing();
+    };
+    let (Some(status), Some(ensemble)) = (ensemble_status(facts), &facts.config().ensemble) else {
+        return nothing();
+    };
+    let me = ensemble.me.0.cast_signed();
+    let own = status.configuration.server(me).unwrap_or(ensemble.own());
+    let zxid = facts.last_zxid();
+    Object::default()
+        .with("myid", me)
+        .with("is_leader", status.role == PeerState::Leading)
+        .with("quorum_address", addresses(own, |address| address.quorum_port))
+        .with("election_address", addresses(own, |address| address.election_port))
+        .with("client_address", own_client_address(facts))
+        .with("voting", status.configuration.is_voter(me))
+        .with("last_zxid", zxid.to_string())
+        .with("zab_epoch", zxid.epoch())
+        .with("zab_counter", zxid.counter())
+        .with("zabstate", phase(status))
+}
+
+/// The addresses in a server's configuration line. Reachability is not tested: the first address is
+/// reported as the reachable one.
+fn addresses(server: &Server, port: fn(&wire::quorum::PeerAddress) -> u16) -> Object {
+    let all = server.addresses();
+    let shown: Vec<String> = all.iter().map(|address| at(&address.host, port(address))).collect();
+    let ports: Vec<u16> = all.iter().map(port).collect();
+    let wildcards: Vec<String> = ports.iter().map(|port| at("0.0.0.0", *port)).collect();
+    let hosts: Vec<&str> = all.iter().map(|address| address.host.as_str()).collect();
+    let first = shown.first().cloned().unwrap_or_default();
+    Object::default()
+        .with("empty", all.is_empty())
+        .with("all_addresses", shown.clone())
+        .with("wildcard_addresses", wildcards)
+        .with("all_ports", ports)
+        .with("all_host_strings", hosts)
+        .with("reachable_address", first.as_str())
+        .with("all_reachable_addresses", shown.clone())
+        .with("all_reachable_addresses_or_all", shown)
+        .with("reachable_or_one", first.as_str())
+        .with("one", first.as_str())
+}
+
+fn phase(status: &Status) -> &'static str {
+    match (status.serving, status.synchronizing, status.role) {
+        (true, _, _) => "broadcast",
+        (false, true, _) => "synchronization",
+        (false, false, PeerState::Looking | PeerState::Silent) => "election",
+        (false, false, PeerState::Leading | PeerState::Following | PeerState::Observing) => {
+            "discovery"
+        }
+    }
+}
+
+/// The member's ensemble status; `None` unless the member is part of a quorum. As in ZooKeeper, a
+/// read-only server does not show its ensemble.
+fn ensemble_status(facts: &Facts) -> Option<&Status> {
+    facts.status().filter(|_| facts.mode() != Some(Mode::ReadOnly))
+}
+
+fn own_client_address(facts: &Facts) -> String {
+    let listen = &facts.config().listen;
+    at(listen.address.as_deref().unwrap_or("0.0.0.0"), listen.port)
+}
+
+/// Formats `host:port`, with brackets around an IPv6 address.
+fn at(host: &str, port: u16) -> String {
+    let is_bare_v6 = host.contains(':') && !host.starts_with('[');
+    if is_bare_v6 { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+}

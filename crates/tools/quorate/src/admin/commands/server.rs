@@ -1,0 +1,124 @@
+//! Commands about the server's state: configuration, statistics, sessions, digests, snapshots.
+
+use crate::admin::json::{Json, Object};
+use four_letter_words::{Mode, Sessions, Source};
+use metrics::Sizes;
+use server::Facts;
+use std::time::UNIX_EPOCH;
+
+pub(super) fn configuration(facts: &mut Facts) -> Object {
+    let conf = facts.conf();
+    Object::default()
+        .with("client_port", conf.client_port)
+        .with("data_dir", conf.data_dir)
+        .with("data_log_dir", conf.data_log_dir)
+        .with("tick_time", conf.tick_time_ms)
+        .with("max_client_cnxns", conf.max_client_connections)
+        .with("min_session_timeout", conf.min_session_timeout_ms)
+        .with("max_session_timeout", conf.max_session_timeout_ms)
+        .with("server_id", conf.server_id)
+        .with("client_port_listen_backlog", conf.client_port_listen_backlog)
+}
+
+pub(super) fn directories(facts: &mut Facts) -> Object {
+    let sizes = facts.directory_sizes();
+    Object::default().with("datadir_size", sizes.data).with("logdir_size", sizes.log)
+}
+
+pub(super) fn dump(facts: &mut Facts) -> Object {
+    let dump = facts.dump();
+    let ids = |sessions: &[base::SessionId]| -> Json {
+        sessions.iter().map(|session| session.0).collect::<Vec<i64>>().into()
+    };
+    let mut expiries = Object::default();
+    if let Sessions::Tracked(buckets) = &dump.sessions {
+        let local = dump.local_sessions.iter().flat_map(|local| &local.0);
+        expiries =
+            buckets.0.iter().chain(local).map(|(at, all)| (at.0.to_string(), ids(all))).collect();
+    }
+    let ephemerals: Object = dump
+        .ephemerals
+        .into_iter()
+        .map(|(session, paths)| (session.0.to_string(), paths))
+        .collect();
+    Object::default()
+        .with("expiry_time_to_session_ids", expiries)
+        .with("session_id_to_ephemeral_paths", ephemerals)
+}
+
+pub(super) fn digests(facts: &mut Facts) -> Object {
+    let one = |(zxid, digest): (base::Zxid, i64)| {
+        Object::default()
+            .with("zxid", zxid.0)
+            .with("digest", digest)
+            .with("digest_version", wire::TxnDigest::VERSION)
+    };
+    Object::default().with("digests", facts.digests().into_iter().map(one).collect::<Vec<_>>())
+}
+
+pub(super) fn is_read_only(facts: &mut Facts) -> Object {
+    Object::default().with("read_only", facts.mode() == Some(Mode::ReadOnly))
+}
+
+pub(super) fn last_snapshot(facts: &mut Facts) -> Object {
+    let (zxid, seconds) = match facts.last_snapshot() {
+        Some((zxid, written)) => {
+            let since = written.duration_since(UNIX_EPOCH).unwrap_or_default();
+            (zxid.0, i64::try_from(since.as_secs()).unwrap_or(i64::MAX))
+        }
+        None => (-1, -1),
+    };
+    Object::default().with("zxid", format!("{zxid:x}")).with("timestamp", seconds)
+}
+
+pub(super) fn are_you_ok(_: &mut Facts) -> Object {
+    Object::default()
+}
+
+pub(super) fn reset(facts: &mut Facts) -> Object {
+    facts.reset_server();
+    Object::default()
+}
+
+pub(super) fn statistics(facts: &mut Facts) -> Object {
+    let server = facts.server();
+    let sizes = facts.directory_sizes();
+    let measured = facts.measured();
+    let gauges = measured.view().gauges;
+    let replies = || buffers(&server.traffic.response_sizes);
+    let statistics = Object::default()
+        .with("packets_sent", server.traffic.packets_sent)
+        .with("packets_received", server.traffic.packets_received)
+        .with("fsync_threshold_exceed_count", facts.slow_syncs())
+        .with("client_response_stats", replies())
+        .with("provider_null", false)
+        .with("server_state", server.mode.name())
+        .with("outstanding_requests", server.outstanding)
+        .with("min_latency", server.traffic.latency.min())
+        .with("avg_latency", server.traffic.latency.average())
+        .with("max_latency", server.traffic.latency.max())
+        .with("data_dir_size", sizes.data)
+        .with("log_dir_size", sizes.log)
+        .with("last_processed_zxid", server.zxid.0)
+        .with("num_alive_client_connections", server.connections)
+        .with("auth_failed_count", gauges.auth_failed_count)
+        .with("non_mtlsremote_conn_count", gauges.non_mtls_remote_conn_count)
+        .with("non_mtlslocal_conn_count", gauges.non_mtls_local_conn_count)
+        .with("uptime", gauges.uptime);
+    let mut answer = Object::default()
+        .with("version", server.version)
+        .with("read_only", server.mode == Mode::ReadOnly)
+        .with("server_stats", statistics)
+        .with("client_response", replies());
+    if let Some(sizes) = &server.proposal_sizes {
+        answer.set("proposal_stats", buffers(sizes));
+    }
+    answer.with("node_count", server.node_count)
+}
+
+fn buffers(sizes: &Sizes) -> Object {
+    Object::default()
+        .with("last_buffer_size", sizes.last)
+        .with("min_buffer_size", sizes.min)
+        .with("max_buffer_size", sizes.max)
+}

@@ -1,0 +1,55 @@
+//! Liveness, startup and readiness probes for orchestrators.
+//!
+//! `/livez` fails only when a restart would help. It does not fail during a long log replay at
+//! startup, or while the ensemble has no quorum, because a restart would make either situation
+//! worse.
+
+use crate::admin::subject::Subject;
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use server::Health;
+
+/// Liveness: whether the process works, even if it is not serving clients.
+pub(crate) fn live(subject: &Subject) -> Response {
+    match subject.handle().map(server::Handle::health) {
+        None => line(StatusCode::OK, "the server is recovering its data"),
+        Some(Health::Serves(_) | Health::Waits(_)) => line(StatusCode::OK, "the server is running"),
+        Some(Health::Failed(reason)) => line(StatusCode::SERVICE_UNAVAILABLE, &reason),
+    }
+}
+
+/// Startup: whether the server has recovered its data and is listening.
+pub(crate) fn started(subject: &Subject) -> Response {
+    match subject.handle() {
+        None => line(StatusCode::SERVICE_UNAVAILABLE, "the server is recovering its data"),
+        Some(_) => line(StatusCode::OK, "the server has started"),
+    }
+}
+
+/// Readiness: whether the server is serving clients, be it as part of a quorum, standalone, or in
+/// read-only mode.
+pub(crate) fn ready(subject: &Subject) -> Response {
+    match subject.handle().map(server::Handle::health) {
+        None => line(StatusCode::SERVICE_UNAVAILABLE, "the server is recovering its data"),
+        Some(Health::Serves(role)) => {
+            line(StatusCode::OK, &format!("serving clients; server state: {role}"))
+        }
+        Some(Health::Waits(reason) | Health::Failed(reason)) => {
+            line(StatusCode::SERVICE_UNAVAILABLE, &reason)
+        }
+    }
+}
+
+/// The response to `qsts`, which needs no quorum.
+pub(crate) fn status(subject: &Subject) -> Response {
+    let Some(mut facts) = subject.facts() else {
+        return line(StatusCode::SERVICE_UNAVAILABLE, "the server is recovering its data");
+    };
+    let status = four_letter_words::answer(four_letter_words::Word::Qsts, &[], &mut facts);
+    ([(header::CONTENT_TYPE, "application/json")], status).into_response()
+}
+
+fn line(status: StatusCode, text: &str) -> Response {
+    let kind = [(header::CONTENT_TYPE, "text/plain; charset=utf-8")];
+    (status, kind, format!("{text}\n")).into_response()
+}

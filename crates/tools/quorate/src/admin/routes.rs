@@ -1,0 +1,201 @@
+//! The routes of the admin server, and the dispatch of commands.
+
+use crate::admin::access::{self, Requester};
+use crate::admin::answer::Answer;
+use crate::admin::commands::{self, Command, CommandInput, Work, serves};
+use crate::admin::health;
+use crate::admin::json::Object;
+use crate::admin::limiter::Limiter;
+use crate::admin::subject::Subject;
+use axum::Router;
+use axum::body::Body;
+use axum::extract::{Extension, Path, Query, Request, State};
+use axum::http::{Method, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{any, get};
+use config::Admin;
+use four_letter_words::NOT_SERVING;
+use std::sync::Arc;
+use web::{Peer, blocking, collect};
+
+/// State shared by all requests to the admin server.
+pub(crate) struct Site {
+    pub(crate) subject: Arc<Subject>,
+    pub(crate) config: Admin,
+    pub(crate) snapshots: Limiter,
+    pub(crate) restores: Limiter,
+}
+
+/// The routes of the admin server.
+pub(crate) fn admin(subject: Arc<Subject>, config: Admin) -> Router {
+    let health = |show: fn(&Subject) -> Response| {
+        let subject = Arc::clone(&subject);
+        get(move || async move { show(&subject) })
+    };
+    let site = Site {
+        snapshots: Limiter::new(config.restore_interval / SNAPSHOTS_PER_RESTORE),
+        restores: Limiter::new(config.restore_interval),
+        subject: Arc::clone(&subject),
+        config,
+    };
+    Router::new()
+        .route("/livez", health(health::live))
+        .route("/readyz", health(health::ready))
+        .route("/startupz", health(health::started))
+        .route("/statusz", health(health::status))
+        .route("/{*path}", any(command))
+        .with_state(Arc::new(site))
+        .layer(axum::middleware::map_request(refuse_trace))
+}
+
+/// Rejects the HTTP method TRACE. It would echo the request headers, even to a script that is not
+/// allowed to read them.
+pub(crate) async fn refuse_trace(request: Request) -> Result<Request, StatusCode> {
+    if request.method() == Method::TRACE { Err(StatusCode::FORBIDDEN) } else { Ok(request) }
+}
+
+async fn command(
+    State(site): State<Arc<Site>>,
+    Extension(peer): Extension<Peer>,
+    Path(path): Path<String>,
+    request: Request,
+) -> Response {
+    let is_post = request.method() == Method::POST;
+    if !is_post && !matches!(*request.method(), Method::GET | Method::HEAD) {
+        return (StatusCode::METHOD_NOT_ALLOWED, [(header::ALLOW, "GET, HEAD, POST")])
+            .into_response();
+    }
+    let Some(name) = under(&site.config.command_url, &path) else {
+        return StatusCode::NOT_FOUND.into_response();
+    };
+    if name.is_empty() {
+        return links(&site.config.command_url).into_response();
+    }
+    let Some(command) = Command::named(name) else {
+        let reason = format!("Unknown command: {name}");
+        return Answer::error(name, StatusCode::OK, &reason).into_response();
+    };
+    let subject = &site.subject;
+    if command.needs_serving() && !serves(subject.facts().as_ref()) {
+        return Answer::error(name, StatusCode::OK, NOT_SERVING).into_response();
+    }
+    let asker = Requester::of(request.headers(), peer);
+    if command.needs_authorization()
+        && let Err(answer) = access::check(subject, asker.as_ref(), name)
+    {
+        return answer.into_response();
+    }
+    if command.is_post() != is_post {
+        let (allowed, reason) = if command.is_post() {
+            ("POST", "this command needs POST")
+        } else {
+            ("GET, HEAD", "this command needs GET")
+        };
+        let answer = Answer::error(command.name(), StatusCode::METHOD_NOT_ALLOWED, reason);
+        return answer.with_headers(vec![(header::ALLOW, allowed.to_owned())]).into_response();
+    }
+    let parameters = Query::<Vec<(String, String)>>::try_from_uri(request.uri());
+    let parameters = parameters.map(|Query(all)| all).unwrap_or_default();
+    carry_out(site, command, parameters, asker, request.into_body()).await
+}
+
+async fn carry_out(
+    site: Arc<Site>,
+    command: &'static Command,
+    parameters: Vec<(String, String)>,
+    asker: Option<Requester>,
+    body: Body,
+) -> Response {
+    match command.work {
+        Work::Always(show) => blocking(move || {
+            let facts = site.subject.facts();
+            let mut asked = CommandInput { subject: &site.subject, facts, parameters: &parameters };
+            Answer::new(command.name(), show(&mut asked))
+        })
+        .await
+        .into_response(),
+        Work::Serving(show) => blocking(move || match site.subject.facts() {
+            Some(mut facts) => Answer::new(command.name(), show(&mut facts)),
+            None => Answer::error(command.name(), StatusCode::OK, NOT_SERVING),
+        })
+        .await
+        .into_response(),
+        Work::Snapshot => crate::admin::transfer::snapshot(site, command.name(), &parameters).await,
+        Work::Restore => crate::admin::transfer::restore(site, command.name(), asker, body).await,
+        Work::Shed => shed(&site, command.name(), body).await.into_response(),
+    }
+}
+
+/// Closes a percentage of the connections: `{"percentage": 25}`.
+async fn shed(site: &Site, command: &str, body: Body) -> Answer {
+    let wrong = |reason: &str| Answer::error(command, StatusCode::BAD_REQUEST, reason);
+    let Ok(body) = collect(body, SHED_BODY_MAX, site.config.idle_max).await else {
+        return wrong("the request's body is too long, or did not arrive");
+    };
+    let wish: serde_json::Value = match serde_json::from_slice(&body) {
+        Ok(wish) => wish,
+        Err(error) => {
+            return wrong(&format!("Invalid JSON or failed to read request body: {error}"));
+        }
+    };
+    let Some(percentage) = wish.get("percentage") else {
+        return wrong("Missing required field: percentage");
+    };
+    let percentage = percentage.as_u64().and_then(|p| u8::try_from(p).ok()).filter(|p| *p <= 100);
+    let Some(percentage) = percentage else {
+        return wrong("Percentage must be between 0 and 100");
+    };
+    let shed = site.subject.handle().map_or(0, |handle| handle.shed(percentage));
+    tracing::info!(percentage, shed, "closed connections at an operator's request");
+    let answer = Object::default()
+        .with("connections_shed", shed)
+        .with("percentage_requested", u32::from(percentage));
+    Answer::new(command, answer)
+}
+
+/// The rest of `path` after `command_url`; `None` if `path` is not under that prefix.
+fn under<'a>(command_url: &str, path: &'a str) -> Option<&'a str> {
+    let rest = path.strip_prefix(command_url.trim_matches('/'))?;
+    if rest.is_empty() {
+        Some(rest)
+    } else {
+        rest.strip_prefix('/').or(Some(rest).filter(|_| command_url.trim_matches('/').is_empty()))
+    }
+}
+
+/// A page with a link to each command.
+fn links(command_url: &str) -> Response {
+    let command_url = escaped(command_url);
+    let mut page = String::new();
+    for name in commands::ALL.iter().map(Command::name) {
+        page.push_str(&format!("<a href=\"{command_url}/{name}\">{name}</a>\n<br/>\n"));
+    }
+    ([(header::CONTENT_TYPE, "text/html; charset=utf-8")], page).into_response()
+}
+
+/// Escapes text for an HTML attribute.
+fn escaped(text: &str) -> String {
+    text.replace('&', "&amp;").replace('"', "&quot;").replace('<', "&lt;").replace('>', "&gt;")
+}
+
+/// The ratio of the allowed snapshot rate to the allowed restore rate. ZooKeeper has one rate limit
+/// interval for both, but reads it as microseconds for snapshots and as milliseconds for restores.
+/// Backups depend on the higher rate.
+const SNAPSHOTS_PER_RESTORE: u32 = 1000;
+/// The size limit for the request body of `shed_connections`.
+const SHED_BODY_MAX: usize = 4 << 10;
+
+#[cfg(test)]
+mod tests {
+    use super::under;
+
+    #[test]
+    fn commands_are_under_their_path_only() {
+        assert_eq!(under("/commands", "commands/srvr"), Some("srvr"));
+        assert_eq!(under("/commands/", "commands/a/b"), Some("a/b"));
+        assert_eq!(under("/commands", "commands"), Some(""));
+        assert_eq!(under("/commands", "commandsx"), None);
+        assert_eq!(under("/commands", "other"), None);
+        assert_eq!(under("/", "srvr"), Some("srvr"));
+    }
+}
