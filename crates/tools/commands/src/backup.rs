@@ -59,11 +59,6 @@ fn with_client<T>(
     runtime.block_on(access.with_client(servers, settings, action))
 }
 
-/// The chroot of a connection string; empty if it has none.
-fn chroot_of(servers: &str) -> &str {
-    servers.find('/').map_or("", |at| servers[at..].trim_end_matches('/'))
-}
-
 fn report(outcome: anyhow::Result<()>) -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,

@@ -6,6 +6,11 @@ use quorate_client::{Builder, Client, Error, Properties};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+/// The chroot of a connection string; empty if it has none.
+pub(crate) fn chroot_of(servers: &str) -> &str {
+    servers.find('/').map_or("", |at| servers[at..].trim_end_matches('/'))
+}
+
 /// Options for connecting to the ensemble.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Access {

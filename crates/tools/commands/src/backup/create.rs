@@ -123,6 +123,9 @@ impl Backup {
             "quorate: read as a client: {ephemerals} ephemeral nodes and all sessions are omitted; \
              container and TTL nodes become persistent nodes"
         );
-        Ok(State { partial: subtree::partial(super::chroot_of(servers), &self.path), ..state })
+        Ok(State {
+            partial: subtree::partial(crate::connect::chroot_of(servers), &self.path),
+            ..state
+        })
     }
 }

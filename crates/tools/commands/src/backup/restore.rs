@@ -4,12 +4,13 @@
 use crate::backup::apply::{Outcome, apply};
 use crate::backup::counters::{Counter, raise_all};
 use crate::backup::install::install;
+use crate::backup::live;
 use crate::backup::plan::{Line, PathMapping, Plan};
 use crate::backup::progress::Progress;
 use crate::backup::snapshot::{State, count, load};
 use crate::backup::subtree::{is_below, select};
-use crate::backup::{chroot_of, live};
 use crate::connect::Access;
+use crate::connect::chroot_of;
 use anyhow::{Result, bail, ensure};
 use clap::{ArgGroup, Args};
 use quorate_client::Client;

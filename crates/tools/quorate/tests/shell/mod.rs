@@ -215,6 +215,22 @@ fn an_export_comes_back_byte_for_byte() {
 }
 
 #[test]
+fn an_export_of_the_whole_tree_can_be_imported_into_another_server() {
+    let (source, target) = (ShellFixture::start(), ShellFixture::start());
+    source.plant();
+    // This node comes after `/zookeeper` in the export.
+    source.out(&["create", "/zz", "last"]);
+    source.out(&["setquota", "-n", "100", "/t"]);
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("export.json");
+    source.out(&["export", "/", text(&file)]);
+    for import in [&["import", text(&file)][..], &["import", "-f", text(&file)]] {
+        target.out(import);
+        assert_eq!(target.out(&["export", "/"]), source.out(&["export", "/"]));
+    }
+}
+
+#[test]
 fn an_import_overwrites_only_on_request() {
     let shelled = ShellFixture::start();
     shelled.plant();

@@ -5,6 +5,7 @@
 //! for byte. A client cannot identify container and TTL nodes, so they are imported as persistent
 //! nodes.
 
+use crate::connect::chroot_of;
 use crate::shell::command::Parsed;
 use crate::shell::failure::{About, Failure};
 use crate::shell::show::tell;
@@ -18,6 +19,8 @@ use std::io::Write;
 
 /// The format version, which is stored in every file.
 const FORM: u32 = 1;
+/// An export of `/` contains these nodes. An import skips them, because every server has its own.
+const SYSTEM_NODES: [&str; 3] = ["/zookeeper", "/zookeeper/config", "/zookeeper/quota"];
 
 #[derive(Debug, Serialize, Deserialize)]
 struct Export {
@@ -159,6 +162,9 @@ pub(crate) async fn import(shell: &mut Shell, parsed: &Parsed) -> Result<(), Fai
             continue;
         }
         let path = place(&root, &node.path);
+        if SYSTEM_NODES.contains(&&*format!("{}{path}", chroot_of(&shell.servers))) {
+            continue;
+        }
         // The root of the tree always exists, so it is not created.
         let is_there = path == "/";
         let data = node.data()?;
