@@ -25,7 +25,7 @@ fn no_money_is_lost_while_everything_fails() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs databases"]
+#[ignore = "needs databases; slow"]
 fn no_money_is_lost_through_the_python_client() -> Result<()> {
     run_bank(Tellers::Python, 20)
 }

@@ -200,13 +200,13 @@ fn data_files_are_interchangeable() {
 }
 
 #[test]
-#[ignore = "needs ZooKeeper"]
+#[ignore = "needs ZooKeeper; slow"]
 fn data_files_with_gzip_snapshots_are_interchangeable() {
     chain("gz", 2).unwrap();
 }
 
 #[test]
-#[ignore = "needs ZooKeeper"]
+#[ignore = "needs ZooKeeper; slow"]
 fn data_files_with_snappy_snapshots_are_interchangeable() {
     chain("snappy", 3).unwrap();
 }

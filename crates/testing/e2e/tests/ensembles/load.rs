@@ -137,7 +137,7 @@ fn a_rolling_replacement_there_and_back() {
 }
 
 #[test]
-#[ignore = "needs ZooKeeper"]
+#[ignore = "needs ZooKeeper; slow"]
 fn observers_of_both_kinds_show_the_same() {
     let members = [
         (reference(), Participant),

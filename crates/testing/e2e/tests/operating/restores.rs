@@ -183,7 +183,7 @@ fn nodes(address: SocketAddr) -> Result<usize> {
 }
 
 #[test]
-#[ignore = "needs ZooKeeper"]
+#[ignore = "needs ZooKeeper; slow"]
 fn a_restore_beside_zookeeper_survives_the_loss_of_members() -> Result<()> {
     let (mut ensemble, admin) = ensemble(&[Kind::QUORATE, Kind::QUORATE, reference()])?;
     ensemble.start_led_by_last_voter()?;

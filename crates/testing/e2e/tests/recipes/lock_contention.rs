@@ -283,7 +283,7 @@ fn cut_leader_off(ensemble: &Ensemble, network: &mut Network) -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs root, Curator, kazoo"]
+#[ignore = "needs root, Curator, kazoo; slow"]
 fn programs_of_all_libraries_take_turns_on_our_ensemble() -> Result<()> {
     check(&Kind::QUORATE)
 }

@@ -61,7 +61,7 @@ fn links_of_paxos_are_encrypted() {
 /// The steps from ZooKeeper's manual: all members accept both TLS and plaintext, then all connect
 /// with TLS, then none accepts plaintext.
 #[test]
-#[ignore = "needs ZooKeeper"]
+#[ignore = "needs ZooKeeper; slow"]
 fn an_ensemble_changes_to_tls_under_load() {
     let kinds = [reference(), Kind::QUORATE, Kind::QUORATE];
     let members = kinds.clone().map(|kind| (kind, Participant));

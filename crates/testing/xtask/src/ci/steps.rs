@@ -101,6 +101,7 @@ fn gate(commit: u64) -> Vec<Step> {
         "cargo clippy --workspace --all-targets --quiet --target-dir {} -- -D warnings",
         tree::target().join("clippy").display()
     );
+    let long = format!("{LONG_TESTS} --partition slice:{}/{PARTS}", commit % PARTS + 1);
     let mut steps = vec![
         step("fmt", "cargo fmt --all --check"),
         step("tidy", "cargo xtask tidy"),
@@ -109,7 +110,7 @@ fn gate(commit: u64) -> Vec<Step> {
         step("clippy", clippy).in_background(),
         step("tests", TESTS).on(Binary::Test),
         step("peers", "cargo xtask ignored gate").on(Binary::Test),
-        step("long", "cargo xtask ignored long").on(Binary::Test).in_background(),
+        step("long", long).on(Binary::Test).in_background(),
     ];
     let samples = SIMULATIONS.iter().map(|it| it.step("", it.sample(commit)));
     let explore = [
@@ -128,6 +129,7 @@ fn full(commit: u64) -> Result<Vec<Step>> {
     let docs = "cargo doc --quiet --workspace --no-deps --document-private-items";
     let mut steps = vec![
         step("docs", format!("RUSTDOCFLAGS='-D warnings' {docs}")),
+        step("all-long", LONG_TESTS).on(Binary::Test),
         step("slow", "cargo xtask ignored slow").on(Binary::Test),
         step("readers", "cargo xtask readers").on(Binary::Test),
         step("upgrade", ".ci/previous-release && cargo xtask ignored upgrade").on(Binary::Test),
@@ -292,7 +294,9 @@ pub(super) fn step(name: impl Into<String>, line: impl Into<String>) -> Step {
 /// The test command of the README.
 const TESTS: &str = "cargo test --workspace";
 
-/// The number of samples into which a range of seeds is divided.
+const LONG_TESTS: &str = "cargo xtask ignored long";
+
+/// The number of samples into which a range of seeds, or the list of long tests, is divided.
 const PARTS: u64 = 8;
 
 /// The size limit of the release binary.
