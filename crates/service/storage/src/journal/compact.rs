@@ -44,7 +44,7 @@ impl<D: Disk> Removal<D> {
         };
         self.disk.remove(path).at(path)?;
         // Make the removal durable before freeing the file's space. Otherwise a crash could bring
-        // this segment back in truncated form, or bring it back although a later segment is gone.
+        // this segment back truncated, or bring it back while a later segment stays removed.
         self.disk.sync_dir(&self.dir).at(&self.dir)?;
         let Some(mut file) = file else { return Ok(()) };
         let mut len = file.len().at(path)?;
