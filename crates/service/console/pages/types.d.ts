@@ -81,7 +81,7 @@ message: string, };
 export type FailureKind = "needsToken" | "loginExpired" | "denied" | "readOnly" | "notFound" | "conflict" | "invalid" | "unavailable";
 
 /**
- * How the console was started. Without a required access token, all other fields are empty.
+ * How the console was started. If `needsToken` is true, all other fields are empty.
  */
 export type About = {
 /**
@@ -93,7 +93,8 @@ needsToken: boolean, version: string, allowsWrites: boolean,
  */
 servers: string | null,
 /**
- * The agents' URLs. Calls name an agent by its index. Without one there is no registry view.
+ * The agents' URLs. Calls name an agent by its index. If the list is empty, there is no
+ * registry view.
  */
 agents: Array<string>,
 /**
@@ -141,7 +142,7 @@ summary: string,
  */
 problems: Array<string>,
 /**
- * How to give the console more data.
+ * Advice on settings that would let the console show more data.
  */
 hints: Array<string>, members: Array<Member>,
 /**
@@ -159,7 +160,8 @@ export type Health = "healthy" | "degraded" | "down" | "unknown";
  */
 export type Member = {
 /**
- * Its entry in `--server`. `null` for a member that is missing there, and so is not polled.
+ * The member's entry in `--server`; `null` if it is not listed there. An unlisted member
+ * is not polled.
  */
 address: string | null,
 /**
@@ -175,7 +177,7 @@ detail: string | null,
  */
 seenAt: number | null,
 /**
- * Whether the last poll failed, so that the values below are from `seenAt`.
+ * Whether the last poll failed. If so, the values below date from `seenAt`.
  */
 isStale: boolean,
 /**
@@ -191,7 +193,8 @@ restartAdvice: string, version: string | null, engine: string | null, zxid: stri
  */
 lag: number | null,
 /**
- * The mean latency of requests since the previous poll. For ZooKeeper: since its start.
+ * The mean request latency since the previous poll. A ZooKeeper server reports the mean
+ * since it started.
  */
 latencyMs: number | null, connections: number | null, outstanding: number | null, znodes: number | null,
 /**
@@ -230,7 +233,8 @@ epoch: string,
  */
 leader: string, cause: string,
 /**
- * The time without service, if a member that served before reports it.
+ * How long the service was unavailable. Only a member that was serving before the election
+ * can report this.
  */
 unavailableMs: number | null, };
 
@@ -258,7 +262,7 @@ export type Znode = { stat: Stat, value: Value, acl: Array<Acl>, };
  */
 export type Value = {
 /**
- * The text, or with the format `binary` the bytes in Base64.
+ * The text, or the bytes in Base64 if the format is `binary`.
  */
 content: string, format: Format,
 /**
@@ -289,7 +293,7 @@ export type ListChildren = { path: string,
  */
 after: string | null,
 /**
- * Lists only names that contain this text, in any case.
+ * Lists only names that contain this text, ignoring case.
  */
 filter: string, };
 
@@ -325,7 +329,8 @@ export type Count = {
 znodes: number, };
 
 /**
- * The children with the most descendants. Counting loads the server, so the page must not poll it.
+ * The children with the most descendants. Counting puts load on the server, so the page must
+ * not poll this result.
  */
 export type Largest = {
 /**
@@ -333,7 +338,7 @@ export type Largest = {
  */
 subtrees: Array<Subtree>,
 /**
- * Whether all children were counted within the time limit, and could be read.
+ * Whether every child could be read and was counted within the time limit.
  */
 isComplete: boolean, };
 
@@ -343,11 +348,11 @@ isComplete: boolean, };
 export type Subtree = { path: string, znodes: number, };
 
 /**
- * Starts or continues a search. A call works for about half a second.
+ * Starts or continues a search. Each call searches for about half a second.
  */
 export type Search = { path: string,
 /**
- * The text to find, in any case.
+ * The text to find, ignoring case.
  */
 text: string, inNames: boolean, inValues: boolean,
 /**
@@ -408,7 +413,8 @@ overwrite: boolean, };
  */
 export type Imported = { created: number, changed: number, unchanged: number,
 /**
- * The number of existing znodes with another value, which stay because `overwrite` is off.
+ * The number of existing znodes whose value differs but is kept, because `overwrite` is
+ * off.
  */
 kept: number, };
 
@@ -433,12 +439,13 @@ export type SetData = { path: string, value: Value, czxid: string, version: numb
 export type SetAcl = { path: string, acl: Array<Acl>, aversion: number, };
 
 /**
- * Deletes a subtree for up to two seconds. The page repeats the call until nothing remains.
+ * Deletes znodes of a subtree; one call runs for up to two seconds. The page repeats the call
+ * until nothing remains.
  */
 export type Delete = { path: string,
 /**
- * The number of znodes that the user has confirmed, less those deleted since. The call fails
- * with a conflict if the subtree is larger.
+ * The number of znodes that the user agreed to delete, minus those deleted by earlier
+ * calls. The call fails with a conflict if the subtree is larger.
  */
 znodes: number, };
 
@@ -453,7 +460,7 @@ export type Deleted = { deleted: number, isDone: boolean, };
 export type Filter = { text: string, offset: number, };
 
 /**
- * The sessions, those with the most ephemeral znodes first.
+ * The sessions, sorted by their number of ephemeral znodes, highest first.
  */
 export type Sessions = { sessions: Array<Session>,
 /**
@@ -461,7 +468,7 @@ export type Sessions = { sessions: Array<Session>,
  */
 total: number,
 /**
- * What is missing, and how to get it.
+ * Messages that say which data is missing, and how to get it.
  */
 hints: Array<string>, };
 
@@ -503,11 +510,12 @@ export type Watch = { path: string,
 kind: string, };
 
 /**
- * The parents of ephemeral sequential znodes, those with the most contenders first.
+ * The parents of ephemeral sequential znodes, sorted by their number of contenders, highest
+ * first.
  */
 export type Locks = {
 /**
- * Each has only its holders and its first waiter.
+ * Each lock lists only its holders and its first waiter.
  */
 locks: Array<Lock>, total: number, hints: Array<string>, };
 
@@ -525,7 +533,7 @@ total: number,
 contenders: Array<Contender>, };
 
 /**
- * The recipe that the contenders' names show.
+ * The client recipe, as inferred from the names of the contenders' znodes.
  */
 export type LockKind = "lock" | "readWriteLock" | "election" | "semaphore" | "unknown";
 
@@ -546,7 +554,7 @@ isShared: boolean,
  */
 since: number, session: string, client: string | null,
 /**
- * The start of the znode's data, in which clients name themselves.
+ * The first bytes of the znode's data, where clients store their own name.
  */
 label: string, };
 
@@ -566,11 +574,11 @@ export type Named = { agent: number, name: string, };
 export type Services = { services: Array<ServiceSummary>, };
 
 /**
- * The numbers of a service's instances.
+ * A service with its instance counts.
  */
 export type ServiceSummary = { name: string, tags: Array<string>, instances: number,
 /**
- * Those that clients get.
+ * The number of instances that are offered to clients.
  */
 offered: number, passing: number, warning: number, critical: number,
 /**
@@ -608,8 +616,8 @@ reasons: Array<Reason>, checks: Array<Check>,
  */
 weights: Weights, overrides: Overrides, isInMaintenance: boolean,
 /**
- * The index of the agent on the instance's host, which `setMaintenance` needs; `null` if the
- * console was not started with that agent.
+ * The index of the agent that runs on the instance's host; `null` if the console was not
+ * started with that agent. `setMaintenance` needs this index.
  */
 ownAgent: number | null, };
 
@@ -642,7 +650,7 @@ instance: string | null, };
 export type Weights = { passing: number, warning: number, };
 
 /**
- * The overrides on a service or an instance. More than one is a conflict.
+ * The overrides on a service or an instance. More than one override means a conflict.
  */
 export type Overrides = { all: Array<Override>,
 /**
@@ -742,7 +750,7 @@ instance: [string, string] | null,
 value: Override | null, context: string, };
 
 /**
- * Writes or deletes a key, if it still has this index.
+ * Writes or deletes a key, if its modify index is still `modifyIndex`.
  */
 export type SetKey = { agent: number, name: string,
 /**
@@ -755,7 +763,7 @@ value: Value | null, flags: string,
 modifyIndex: string, };
 
 /**
- * Everything that needs time or an operator.
+ * The transactions that are in doubt: each will either finish later or needs an operator.
  */
 export type InDoubt = {
 /**
@@ -780,11 +788,11 @@ state: string, branches: Array<Branch>,
  */
 blocked: Array<Blocked>, steps: Array<Step>,
 /**
- * The report of a conflict between its outcome and a database.
+ * A report that a database contradicts the transaction's outcome.
  */
 report: string | null,
 /**
- * What `resolve` accepts for it.
+ * The resolutions that `resolve` accepts for this transaction.
  */
 resolutions: Array<Resolution>, };
 

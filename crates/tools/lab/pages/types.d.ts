@@ -27,7 +27,7 @@ systems: Array<string>,
  */
 seed: string,
 /**
- * The commands in order of time, each with its time first, such as `2500000 crash leader`.
+ * The commands in order of time. Each begins with its time, as in `2500000 crash leader`.
  */
 commands: Array<string>,
 /**
@@ -35,7 +35,8 @@ commands: Array<string>,
  */
 until: number,
 /**
- * The hash of the run when the link was made. Another hash now causes a warning.
+ * The hash that the run had when the link was made. If the run now has a different hash, the
+ * response has a warning.
  */
 check: string | null, };
 
@@ -98,7 +99,7 @@ systems: Array<SystemSummary>,
  */
 lessons: Array<LessonSummary>,
 /**
- * The latest end of a run.
+ * The maximum end time of a run.
  */
 untilMax: number,
 /**
@@ -139,7 +140,7 @@ settings: Array<Setting>,
  */
 commands: Array<string>,
 /**
- * When a new sandbox's run ends, and by how much to extend a run at its end.
+ * The initial length of a run in a new sandbox. The page also extends a run by this much.
  */
 until: number, };
 
@@ -242,8 +243,8 @@ kinds: Array<Kind>,
  */
 notes: Array<Note>,
 /**
- * The time of each change in the network, with all links that are blocked from then on, as
- * sender and receiver.
+ * One entry for each change in the network: its time, and all links that are blocked from then
+ * on. A link is a pair of sender and receiver.
  */
 blocked: Array<[number, Array<[number, number]>]>,
 /**
@@ -264,7 +265,8 @@ operations: Array<Operation>,
  */
 invariants: Array<Verdict>,
 /**
- * The consistency models of the clients' reads and writes; empty if the system has no reads.
+ * The verdict of each consistency model on the clients' reads and writes; empty if the system
+ * has no reads.
  */
 consistency: Array<Verdict>, };
 
@@ -320,7 +322,8 @@ kind: ActorKind,
  */
 states: Array<[number, number]>,
 /**
- * When its next timer was set, and when that timer is due; `null` while it has no timer.
+ * One pair of times for each timer that the member has set: when it was set, and when it is
+ * due. The due time is `null` while the member has no timer.
  */
 timers: Array<[number, number | null]>, };
 
@@ -376,7 +379,7 @@ position: string,
  */
 text: string,
 /**
- * How far the entry has come on this member.
+ * The progress of the entry on this member.
  */
 stage: Stage, };
 
@@ -402,8 +405,8 @@ to: number,
  */
 sent: number,
 /**
- * When it arrived or was lost; `null` if it is still in flight at the end of the run. A message
- * that the network drops at once ends when it is sent.
+ * When it arrived or was lost; `null` if it is still in flight at the end of the run. If the
+ * network drops a message at once, this equals the time at which it was sent.
  */
 ended: number | null,
 /**
@@ -441,7 +444,7 @@ name: string,
  */
 about: string,
 /**
- * Whether members also send it when nothing happens, as they do heartbeats.
+ * Whether members send this kind of message even when idle, like a heartbeat.
  */
 isRoutine: boolean, };
 
@@ -527,7 +530,7 @@ violation: Evidence | null, };
  */
 export type Evidence = {
 /**
- * The property holds before this time.
+ * The time of the violation. The property holds until then.
  */
 at: number,
 /**

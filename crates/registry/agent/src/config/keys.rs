@@ -106,7 +106,7 @@ pub(crate) fn needs_restart(new: &Config, old: &Config) -> Vec<&'static str> {
 /// The tables of the reference page, as Markdown.
 pub fn reference() -> String {
     let mut sections = [
-        "## Keys that work\n\nA name after the first is another spelling of the same key.\n\n\
+        "## Keys that work\n\nWhere a row has several names, they are aliases of the same key.\n\n\
          | key | flag | reloads | meaning |\n|---|---|---|---|\n",
         "## Keys that need a gossip key\n\nThese give a warning if the agent has a gossip key, and \
          an error if it has none.\n\n| key | flag | silent values | reason |\n|---|---|---|---|\n",
