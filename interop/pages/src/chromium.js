@@ -28,13 +28,26 @@ export function collectProblems(page, url, isExpected = () => false) {
   const problems = [];
   page.on("pageerror", (error) => problems.push(String(error.stack)));
   page.on("console", (message) => {
-    if (message.type() === "error" && !isExpected(message)) problems.push(message.text());
+    if (message.type() !== "error" || isExpected(message) || isLateIconRequest(message)) return;
+    problems.push(message.text());
   });
   page.on("request", (request) => {
     const isOwn = [url, "blob:"].some((prefix) => request.url().startsWith(prefix));
     if (!isOwn) problems.push(`requested ${request.url()}`);
   });
   return problems;
+}
+
+/**
+ * Chromium requests the tab's icon some time after a navigation. If the test has moved on to
+ * about:blank by then, Chromium blocks its own request and logs two errors. A missing icon gives a
+ * different error, with the status 404.
+ * @param {ConsoleMessage} message
+ */
+function isLateIconRequest(message) {
+  const text = message.text();
+  if (text.includes("/icon.svg' from origin 'null' has been blocked")) return true;
+  return message.location().url.endsWith("/icon.svg") && text.endsWith("net::ERR_FAILED");
 }
 
 /**
