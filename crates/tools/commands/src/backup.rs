@@ -28,6 +28,7 @@ mod subtree;
 
 pub use create::Backup;
 pub use restore::Restore;
+pub(crate) use subtree::SERVERS_OWN;
 
 use crate::connect::Access;
 use quorate_client::Client;

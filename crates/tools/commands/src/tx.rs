@@ -11,9 +11,9 @@ mod show;
 mod watch;
 
 use crate::connect::Access;
-use crate::tx_service::{Allowed, Calls, Policy, Remedy, Secrets};
+use crate::tx_service::{Allowed, Calls, Policy, Remedy, Resolution, Secrets};
 use anyhow::{Context, Result, anyhow};
-use clap::{Args, Subcommand, ValueEnum};
+use clap::{Args, Subcommand};
 use databases::Databases;
 use operate::Tool;
 use quorate_tx::{Coordinator, Setup};
@@ -107,21 +107,6 @@ struct Stuck {
     step: String,
     #[command(flatten)]
     place: TxTarget,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Resolution {
-    /// Commit its prepared branches
-    Commit,
-    /// Roll back its prepared branches
-    Abort,
-    /// Roll back a branch that a client prepared again after the transaction had committed
-    Discard,
-    /// Delete its report
-    Seen,
-    /// Delete the transaction's record, because a database server named in the record is
-    /// permanently lost
-    Forget,
 }
 
 /// The services that may be called.

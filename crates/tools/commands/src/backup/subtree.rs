@@ -73,7 +73,8 @@ pub(crate) fn is_below(path: &str, top: &str) -> bool {
 }
 
 const QUOTA_ROOT: &str = "/zookeeper/quota";
-const SERVERS_OWN: [&str; 3] = ["/zookeeper", "/zookeeper/config", QUOTA_ROOT];
+/// The nodes that every server creates itself.
+pub(crate) const SERVERS_OWN: [&str; 3] = ["/zookeeper", "/zookeeper/config", QUOTA_ROOT];
 
 #[cfg(test)]
 mod tests {

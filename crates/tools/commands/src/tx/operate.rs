@@ -1,7 +1,7 @@
 //! The commands that list and finish transactions. Each returns true if nothing is left in doubt.
 
-use crate::tx::{Resolution, show};
-use crate::tx_service::{Calls, Doubts, Remedy, Unresolved, outcome_name, parse_name};
+use crate::tx::show;
+use crate::tx_service::{Calls, Doubts, Remedy, Resolution, Unresolved, outcome_name, parse_name};
 use anyhow::{Result, ensure};
 use quorate_tx::{Coordinator, Error, Status, parse_id};
 use std::time::Duration;
@@ -73,13 +73,6 @@ impl Tool {
     }
 
     pub(crate) async fn resolve(&self, name: &str, how: Resolution) -> Result<bool> {
-        let how = match how {
-            Resolution::Commit => crate::tx_service::Resolution::Commit,
-            Resolution::Abort => crate::tx_service::Resolution::Abort,
-            Resolution::Discard => crate::tx_service::Resolution::Discard,
-            Resolution::Seen => crate::tx_service::Resolution::Seen,
-            Resolution::Forget => crate::tx_service::Resolution::Forget,
-        };
         let resolved = crate::tx_service::resolve(&self.coordinator, name, how).await;
         if let Err(Unresolved::Decided(outcome)) = resolved {
             println!("{name}: {}", outcome_name(outcome));

@@ -3,11 +3,12 @@
 
 use crate::tx_service::outcome_name;
 use base::{Boxed, boxed};
+use clap::ValueEnum;
 use quorate_tx::{Coordinator, Domain, Error, Id, Outcome, Status, parse_id, show_id};
 use serde::Deserialize;
 
 /// What an operator wants done with a transaction.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub enum Resolution {
     /// Commit its prepared branches.

@@ -5,6 +5,7 @@
 //! for byte. A client cannot identify container and TTL nodes, so they are imported as persistent
 //! nodes.
 
+use crate::backup::SERVERS_OWN;
 use crate::connect::chroot_of;
 use crate::shell::command::Parsed;
 use crate::shell::failure::{About, Failure};
@@ -19,8 +20,6 @@ use std::io::Write;
 
 /// The format version, which is stored in every file.
 const FORM: u32 = 1;
-/// An export of `/` contains these nodes. An import skips them, because every server has its own.
-const SYSTEM_NODES: [&str; 3] = ["/zookeeper", "/zookeeper/config", "/zookeeper/quota"];
 
 #[derive(Debug, Serialize, Deserialize)]
 struct Export {
@@ -162,7 +161,8 @@ pub(crate) async fn import(shell: &mut Shell, parsed: &Parsed) -> Result<(), Fai
             continue;
         }
         let path = place(&root, &node.path);
-        if SYSTEM_NODES.contains(&&*format!("{}{path}", chroot_of(&shell.servers))) {
+        // An export of `/` contains the nodes that every server creates itself.
+        if SERVERS_OWN.contains(&&*format!("{}{path}", chroot_of(&shell.servers))) {
             continue;
         }
         // The root of the tree always exists, so it is not created.
