@@ -22,8 +22,12 @@ mod reconfiguration;
 mod scripts;
 mod synchronization;
 
+use ::broadcast::LinkId;
 use base::Zxid;
+use harness::{Cluster, Harness, ensemble_text, packet};
+use jute::Encode;
 use sim_kit::cluster::ms;
+use wire::quorum::{LearnerInfo, PacketKind};
 
 /// A zxid as a number.
 const fn z(epoch: i64, counter: i64) -> i64 {
@@ -33,4 +37,46 @@ const fn z(epoch: i64, counter: i64) -> i64 {
 /// A zxid.
 const fn at(epoch: i64, counter: i64) -> Zxid {
     Zxid(z(epoch, counter))
+}
+
+/// An ensemble whose members have the safeguards against operators' mistakes. None is running yet.
+fn guarded(size: u64) -> Cluster {
+    let mut cluster = Cluster::empty(&ensemble_text(size, 0));
+    cluster.setup.guarded = true;
+    cluster
+}
+
+/// An ensemble, led by its last member, whose configuration has been assigned its first version.
+fn changeable(size: u64) -> Cluster {
+    let cluster = Cluster::elected_with(size, 0, |setup| setup.reconfig = true);
+    assert_eq!(cluster.leader(), Some(size));
+    cluster
+}
+
+/// A real member among scripted peers.
+fn alone(id: u64, size: u64) -> Cluster {
+    let mut cluster = Cluster::empty(&ensemble_text(size, 0));
+    (1..=size).filter(|other| *other != id).for_each(|other| cluster.play(other));
+    cluster.start_all();
+    cluster.flow();
+    cluster
+}
+
+/// A real member 1 that follows the scripted peer 3, which has offered epoch 1 and sent the given
+/// packets.
+fn following(offered: &[(PacketKind, i64, Option<&[u8]>)]) -> (Cluster, LinkId) {
+    let mut cluster = alone(1, 3);
+    let link = cluster.lead(3, 1, 0, 0);
+    cluster.offer(3, link, 1);
+    for (kind, zxid, data) in offered {
+        cluster.send(3, link, &packet(*kind, *zxid, *data));
+    }
+    (cluster, link)
+}
+
+/// The FOLLOWERINFO of a member that has promised this epoch.
+fn follower_info(id: i64, epoch: i64, config_version: i64) -> Vec<u8> {
+    let mut data = Vec::new();
+    LearnerInfo::new(id, config_version).encode(&mut data);
+    packet(PacketKind::FollowerInfo, z(epoch, 0), Some(&data))
 }

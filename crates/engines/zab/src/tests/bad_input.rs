@@ -2,7 +2,7 @@
 //! unaffected.
 
 use super::harness::{Cluster, Harness, ensemble_text, packet};
-use super::{at, ms, z};
+use super::{alone, at, follower_info, following, ms, z};
 use crate::{ELECTION, QUORUM};
 use broadcast::LinkId;
 use jute::Encode;
@@ -39,11 +39,7 @@ fn invalid_first_packets_are_rejected() {
         info.encode(&mut data);
         packet(PacketKind::FollowerInfo, 0, Some(&data))
     };
-    let of_epoch = |epoch: i64| {
-        let mut data = Vec::new();
-        LearnerInfo::new(1, 0).encode(&mut data);
-        packet(PacketKind::FollowerInfo, epoch << 32, Some(&data))
-    };
+    let of_epoch = |epoch: i64| follower_info(1, epoch, 0);
     let mut negative = packet(PacketKind::FollowerInfo, 0, None);
     negative[12..16].copy_from_slice(&(-7_i32).to_be_bytes());
     let mut huge = packet(PacketKind::FollowerInfo, 0, None);
@@ -58,7 +54,7 @@ fn invalid_first_packets_are_rejected() {
         (of_epoch(-1), "the learner's accepted epoch 0xffffffff is invalid"),
         (of_epoch(i64::from(i32::MAX)), "the learner's accepted epoch 0x7fffffff is invalid"),
         (packet(PacketKind::FollowerInfo, 0, None), "the learner did not send its id"),
-        (packet(PacketKind::FollowerInfo, 0, Some(b"abc")), "trunc"),
+        (packet(PacketKind::FollowerInfo, 0, Some(b"abc")), ""), // truncated
         (packet(PacketKind::Ack, 0, None), "unexpected first packet 3"),
         (strange, "unexpected first packet 99"),
         (negative, "malformed packet: "),
@@ -69,25 +65,22 @@ fn invalid_first_packets_are_rejected() {
         let mut cluster = serving();
         let link = cluster.call(1, 3, QUORUM);
         cluster.send(1, link, &bytes);
-        let reason = if reason == "trunc" { "" } else { reason };
         refused(&mut cluster, link, reason);
     }
 }
 
 #[test]
 fn unexpected_handshake_packets_are_rejected() {
-    let cases: [(&[(PacketKind, i64)], &str); 4] = [
-        (&[(PacketKind::Ack, 0)], "expected ACKEPOCH, got packet 3"),
-        (&[(PacketKind::AckEpoch, 0)], ""), // no epoch
-        (&[(PacketKind::Ping, 0)], "expected ACKEPOCH, got packet 5"),
-        (&[(PacketKind::FollowerInfo, 0)], "expected ACKEPOCH, got packet 11"),
+    let cases = [
+        (PacketKind::Ack, "expected ACKEPOCH, got packet 3"),
+        (PacketKind::AckEpoch, ""), // no epoch
+        (PacketKind::Ping, "expected ACKEPOCH, got packet 5"),
+        (PacketKind::FollowerInfo, "expected ACKEPOCH, got packet 11"),
     ];
-    for (packets, reason) in cases {
+    for (kind, reason) in cases {
         let mut cluster = serving();
         let link = cluster.learner(1, 3, PacketKind::FollowerInfo);
-        for (kind, zxid) in packets {
-            cluster.send(1, link, &packet(*kind, *zxid, None));
-        }
+        cluster.send(1, link, &packet(kind, 0, None));
         refused(&mut cluster, link, reason);
     }
 }
@@ -138,19 +131,9 @@ fn packets_of_types_from_a_later_release_are_ignored() {
 
 #[test]
 fn garbage_on_the_election_port() {
-    let mut long = (-65536_i64).to_be_bytes().to_vec();
-    long.extend_from_slice(&1_i64.to_be_bytes());
-    let with_len = |len: i32, text: &[u8]| {
-        let mut bytes = long.clone();
-        bytes.extend_from_slice(&len.to_be_bytes());
-        bytes.extend_from_slice(text);
-        bytes
-    };
-    let same = {
-        let mut bytes = 3_i64.to_be_bytes().to_vec();
-        bytes.extend_from_slice(b"....");
-        bytes
-    };
+    let head = [-65536_i64, 1].map(i64::to_be_bytes).concat();
+    let with_len = |len: i32, text: &[u8]| [&head[..], &len.to_be_bytes(), text].concat();
+    let same = [&3_i64.to_be_bytes()[..], b"...."].concat();
     let cases = [
         (b"\xff\xff\xff\xff\xff\xff\xff\x00....".to_vec(), "malformed election handshake"),
         (with_len(-1, b""), "malformed election handshake"),
@@ -170,9 +153,7 @@ fn garbage_on_the_election_port() {
 fn unreadable_notification_is_skipped_but_bad_length_closes_the_link() {
     let mut cluster = Cluster::empty(&ensemble_text(3, 0));
     cluster.play(3);
-    cluster.restart(1);
-    cluster.restart(2);
-    cluster.elect();
+    cluster.start_and_elect(&[1, 2]);
     let link = cluster.open(3, 2);
     cluster.send(3, link, &8_i32.to_be_bytes());
     cluster.send(3, link, b"unknown!");
@@ -184,18 +165,11 @@ fn unreadable_notification_is_skipped_but_bad_length_closes_the_link() {
 
 /// A real member 1 that follows the scripted leader 3.
 fn under_peer() -> (Cluster, LinkId) {
-    let mut cluster = Cluster::empty(&ensemble_text(3, 0));
-    cluster.play(2);
-    cluster.play(3);
-    cluster.restart(1);
-    cluster.flow();
-    let link = cluster.lead(3, 1, 0, 0);
-    cluster.offer(3, link, 1);
-    for (kind, zxid) in
-        [(PacketKind::Diff, 0), (PacketKind::NewLeader, z(1, 0)), (PacketKind::UpToDate, -1)]
-    {
-        cluster.send(3, link, &packet(kind, zxid, None));
-    }
+    let (cluster, link) = following(&[
+        (PacketKind::Diff, 0, None),
+        (PacketKind::NewLeader, z(1, 0), None),
+        (PacketKind::UpToDate, -1, None),
+    ]);
     assert!(cluster.status(1).serving);
     (cluster, link)
 }
@@ -238,11 +212,7 @@ fn follower_leaves_a_leader_that_sends_unexpected_handshake_packets() {
         ),
     ];
     for (bytes, reason) in cases {
-        let mut cluster = Cluster::empty(&ensemble_text(3, 0));
-        cluster.play(2);
-        cluster.play(3);
-        cluster.restart(1);
-        cluster.flow();
+        let mut cluster = alone(1, 3);
         let link = cluster.lead(3, 1, 0, 0);
         cluster.send(3, link, &bytes);
         assert!(cluster.refusals(1)[0].contains(reason), "{:?}", cluster.refusals(1));

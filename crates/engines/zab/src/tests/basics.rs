@@ -12,14 +12,12 @@ fn three_members_elect_the_largest_id_and_take_proposals() {
 
 #[test]
 fn ensemble_continues_after_the_leader_crashes() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect();
+    let mut cluster = Cluster::elected(3);
     cluster.propose(3, &["a", "b"]);
     cluster.crash(3);
     assert_eq!(cluster.elect(), 2);
     cluster.propose(2, &["c", "d"]);
-    cluster.restart(3);
-    assert_eq!(cluster.elect(), 2, "the leader stays");
+    assert_eq!(cluster.start_and_elect(&[3]), 2, "the leader stays");
     cluster.propose(2, &["e"]);
     cluster.assert_all(&["a", "b", "c", "d", "e"]);
 }
@@ -32,14 +30,12 @@ fn a_minority_has_no_leader() {
     cluster.crash(2);
     cluster.settle();
     assert_eq!(cluster.leader(), None);
-    cluster.restart(1);
-    assert_eq!(cluster.elect(), 3);
+    assert_eq!(cluster.start_and_elect(&[1]), 3);
 }
 
 #[test]
 fn one_member_alone_is_a_quorum_of_itself() {
-    let mut cluster = Cluster::of(1);
-    cluster.elect();
+    let mut cluster = Cluster::elected(1);
     cluster.propose(1, &["a", "b"]);
     cluster.assert_all(&["a", "b"]);
 }
@@ -52,7 +48,6 @@ fn frames_may_arrive_byte_by_byte() {
     cluster.propose(3, &["a", "b"]);
     cluster.crash(1);
     cluster.setup.limits.force_snapshot = true;
-    cluster.restart(1);
-    cluster.elect();
+    cluster.start_and_elect(&[1]);
     cluster.assert_all(&["a", "b"]);
 }

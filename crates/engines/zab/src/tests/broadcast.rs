@@ -10,8 +10,7 @@ use wire::quorum::PeerState;
 #[test]
 fn survivors_keep_a_prefix_of_pipelined_proposals() {
     for reached in 0..=4 {
-        let mut cluster = Cluster::of(3);
-        cluster.elect();
+        let mut cluster = Cluster::elected(3);
         cluster.hold(3, 2, QUORUM);
         cluster.hold(3, 1, QUORUM);
         cluster.propose(3, &["a", "b", "c", "d"]);
@@ -21,8 +20,7 @@ fn survivors_keep_a_prefix_of_pipelined_proposals() {
         cluster.elect();
         assert_eq!(cluster.state(1), ["a", "b", "c", "d"][..reached]);
         cluster.propose(2, &["e"]);
-        cluster.restart(3);
-        cluster.elect();
+        cluster.start_and_elect(&[3]);
         let mut expected = vec!["a", "b", "c", "d"][..reached].to_vec();
         expected.push("e");
         cluster.assert_all(&expected);
@@ -33,8 +31,7 @@ fn survivors_keep_a_prefix_of_pipelined_proposals() {
 /// proposals A and B in flight, and Paxos could keep B but lose A.
 #[test]
 fn no_later_entry_of_a_primary_is_kept_without_the_earlier_one() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect();
+    let mut cluster = Cluster::elected(3);
     cluster.hold(3, 1, QUORUM);
     cluster.hold(3, 2, QUORUM);
     cluster.propose(3, &["A", "B"]);
@@ -42,19 +39,16 @@ fn no_later_entry_of_a_primary_is_kept_without_the_earlier_one() {
     cluster.heal();
     assert_eq!(cluster.elect(), 2);
     cluster.propose(2, &["C"]);
-    cluster.restart(3);
-    cluster.elect();
+    cluster.start_and_elect(&[3]);
     cluster.crash(2);
     cluster.elect();
-    cluster.restart(2);
-    cluster.elect();
+    cluster.start_and_elect(&[2]);
     cluster.assert_all(&["C"]);
 }
 
 #[test]
 fn entries_commit_in_order() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect();
+    let mut cluster = Cluster::elected(3);
     cluster.crash(2);
     cluster.play(2);
     cluster.run(ms(100));
@@ -74,8 +68,7 @@ fn entries_commit_in_order() {
 
 #[test]
 fn data_from_an_older_connection_is_ignored() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect();
+    let mut cluster = Cluster::elected(3);
     cluster.hold(3, 1, QUORUM);
     cluster.propose(3, &["a"]);
     cluster.part(1, 3); // messages in flight are lost
@@ -87,8 +80,7 @@ fn data_from_an_older_connection_is_ignored() {
 
 #[test]
 fn leader_without_quorum_steps_down_with_outcomes_unknown() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect();
+    let mut cluster = Cluster::elected(3);
     cluster.hold(3, 1, QUORUM);
     cluster.hold(3, 2, QUORUM);
     let lost = cluster.propose(3, &["lost"]);
@@ -103,8 +95,7 @@ fn leader_without_quorum_steps_down_with_outcomes_unknown() {
 
 #[test]
 fn leader_with_silent_followers_steps_down_within_sync_limit() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect();
+    let mut cluster = Cluster::elected(3);
     for follower in [1, 2] {
         cluster.hold(3, follower, QUORUM);
         cluster.hold(follower, 3, QUORUM);
@@ -132,8 +123,7 @@ fn leader_that_lost_its_quorum_before_it_was_established_steps_down() {
 #[test]
 fn write_without_quorum_survives_everywhere_or_nowhere() {
     for survives in [false, true] {
-        let mut cluster = Cluster::of(3);
-        cluster.elect();
+        let mut cluster = Cluster::elected(3);
         cluster.crash(1);
         cluster.hold(2, 3, QUORUM);
         if !survives {
@@ -142,18 +132,15 @@ fn write_without_quorum_survives_everywhere_or_nowhere() {
         cluster.propose(3, &["x"]);
         cluster.crash(3);
         cluster.heal();
-        cluster.restart(1);
-        cluster.elect();
-        cluster.restart(3);
-        cluster.elect();
+        cluster.start_and_elect(&[1]);
+        cluster.start_and_elect(&[3]);
         cluster.assert_all(if survives { &["x"] } else { &[] });
     }
 }
 
 #[test]
 fn old_leaders_uncommitted_tail_is_truncated() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect();
+    let mut cluster = Cluster::elected(3);
     cluster.propose(3, &["a"]);
     cluster.hold(3, 1, QUORUM);
     cluster.hold(3, 2, QUORUM);
@@ -170,8 +157,7 @@ fn old_leaders_uncommitted_tail_is_truncated() {
 
 #[test]
 fn old_leaders_tail_survives_if_a_follower_has_it() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect();
+    let mut cluster = Cluster::elected(3);
     cluster.hold(3, 1, QUORUM);
     cluster.hold(2, 3, QUORUM);
     cluster.hold(1, 3, QUORUM);
@@ -202,10 +188,7 @@ fn zk_1277_epoch_ends_before_the_counter_overflows() {
 
 #[test]
 fn batch_that_crosses_the_counter_limit_is_kept() {
-    let mut cluster = Cluster::empty(&ensemble_text(3, 0));
-    cluster.setup.limits.counter_max = 2;
-    cluster.start_all();
-    cluster.elect();
+    let mut cluster = Cluster::elected_with(3, 0, |setup| setup.limits.counter_max = 2);
     cluster.propose(3, &["a", "b", "c"]);
     cluster.elect();
     cluster.assert_all(&["a", "b", "c"]);
@@ -213,8 +196,7 @@ fn batch_that_crosses_the_counter_limit_is_kept() {
 
 #[test]
 fn slow_follower_is_dropped_and_rejoins() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect();
+    let mut cluster = Cluster::elected(3);
     cluster.hold_disk(1);
     cluster.propose(3, &["a"]);
     assert_eq!(cluster.state(3), ["a"], "the others go on");
@@ -228,8 +210,7 @@ fn slow_follower_is_dropped_and_rejoins() {
 
 #[test]
 fn followers_commit_without_the_leaders_disk_and_the_leader_applies_once_durable() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect();
+    let mut cluster = Cluster::elected(3);
     cluster.hold_disk(3);
     cluster.propose(3, &["a"]);
     assert_eq!([1, 2].map(|id| cluster.state(id)), [["a"], ["a"]]);
@@ -240,8 +221,7 @@ fn followers_commit_without_the_leaders_disk_and_the_leader_applies_once_durable
 
 #[test]
 fn paused_leader_detects_that_it_was_deposed() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect();
+    let mut cluster = Cluster::elected(3);
     cluster.propose(3, &["a"]);
     cluster.pause(3);
     cluster.run(ms(15_000));
@@ -256,8 +236,7 @@ fn paused_leader_detects_that_it_was_deposed() {
 
 #[test]
 fn leader_that_receives_no_responses_steps_down() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect();
+    let mut cluster = Cluster::elected(3);
     cluster.hold(1, 3, QUORUM);
     cluster.hold(2, 3, QUORUM);
     cluster.propose(3, &["a"]);
@@ -271,8 +250,7 @@ fn leader_that_receives_no_responses_steps_down() {
 
 #[test]
 fn only_the_proposal_with_a_wrong_zxid_is_rejected() {
-    let mut cluster = Cluster::of(1);
-    cluster.elect();
+    let mut cluster = Cluster::elected(1);
     cluster.propose(1, &["a"]);
     let item = super::harness::item("b");
     let wrong = cluster.propose_at(1, at(1, 7), item.clone());

@@ -1,7 +1,7 @@
 //! Crashes between any two durable steps.
 
-use super::harness::{Cluster, Harness, ensemble_text};
-use super::{ms, z};
+use super::harness::{Cluster, Harness};
+use super::ms;
 use crate::QUORUM;
 
 /// How a learner is to be synchronized.
@@ -14,20 +14,14 @@ enum Way {
 
 /// Members 2 and 3 have "a", "b" and "c". Member 1 is behind or has diverged.
 fn ensemble(way: Way) -> Cluster {
-    let mut cluster = Cluster::empty(&ensemble_text(3, 0));
-    let all = [(z(1, 1), "a"), (z(1, 2), "b"), (z(1, 3), "c"), (z(1, 4), "void")];
+    let all = ["a", "b", "c", "void"];
     let has = match way {
         Way::Diff | Way::Snap => 1,
         Way::Trunc => 4,
     };
-    cluster.prepare_disk(1, (1, 1), &all[..has]);
-    for id in [2, 3] {
-        cluster.prepare_disk(id, (1, 1), &all[..3]);
-    }
+    let mut cluster = Cluster::with_logs([&all[..has], &all[..3], &all[..3]]);
     cluster.setup.limits.force_snapshot = matches!(way, Way::Snap);
-    cluster.restart(2);
-    cluster.restart(3);
-    cluster.elect();
+    cluster.start_and_elect(&[2, 3]);
     cluster.propose(3, &["d"]);
     cluster
 }
@@ -132,11 +126,9 @@ fn joining_member_may_crash_after_each_durable_step() {
                 assert_eq!(cluster.on_disk(1)[..3], ["a", "b", "c"], "who installed has all");
             }
             cluster.crash(2);
-            cluster.restart(1);
-            cluster.elect();
+            cluster.start_and_elect(&[1]);
             cluster.propose(3, &["e"]);
-            cluster.restart(2);
-            cluster.elect();
+            cluster.start_and_elect(&[2]);
             cluster.assert_all(&["a", "b", "c", "d", "e"]);
         }
     }
@@ -147,10 +139,7 @@ fn leader_may_crash_during_synchronization() {
     // The number of learner packets that arrive before the crash: FOLLOWERINFO, ACKEPOCH, ACK, ACK.
     for packets in 0..5 {
         for reached in [1, 2] {
-            let mut cluster = Cluster::empty(&ensemble_text(3, 0));
-            cluster.prepare_disk(1, (1, 1), &[(z(1, 1), "a")]);
-            cluster.prepare_disk(2, (1, 1), &[(z(1, 1), "a")]);
-            cluster.prepare_disk(3, (1, 1), &[(z(1, 1), "a"), (z(1, 2), "b")]);
+            let mut cluster = Cluster::with_logs([&["a"], &["a"], &["a", "b"]]);
             cluster.hold(1, 3, QUORUM);
             cluster.hold(2, 3, QUORUM);
             cluster.start_all();
@@ -165,8 +154,7 @@ fn leader_may_crash_during_synchronization() {
             if established {
                 cluster.assert_all(&["a", "b"]);
             }
-            cluster.restart(3);
-            cluster.elect();
+            cluster.start_and_elect(&[3]);
             let state = cluster.state(1);
             cluster.assert_all(&state.iter().map(String::as_str).collect::<Vec<_>>());
         }
@@ -175,11 +163,7 @@ fn leader_may_crash_during_synchronization() {
 
 #[test]
 fn leader_may_crash_after_sending_uptodate_to_one_follower() {
-    let mut cluster = Cluster::empty(&ensemble_text(3, 0));
-    for id in [1, 2] {
-        cluster.prepare_disk(id, (1, 1), &[]);
-    }
-    cluster.prepare_disk(3, (1, 1), &[(z(1, 1), "a")]);
+    let mut cluster = Cluster::with_logs([&[], &[], &["a"]]);
     cluster.hold(2, 3, QUORUM);
     cluster.start_all();
     cluster.until("1 serves", |cluster| cluster.status(1).serving);
@@ -191,8 +175,7 @@ fn leader_may_crash_after_sending_uptodate_to_one_follower() {
 
 #[test]
 fn acknowledged_entries_survive_a_crash_of_all_members() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect();
+    let mut cluster = Cluster::elected(3);
     cluster.propose(3, &["a", "b"]);
     (1..=3).for_each(|id| cluster.crash(id));
     cluster.start_all();
@@ -203,16 +186,13 @@ fn acknowledged_entries_survive_a_crash_of_all_members() {
 #[test]
 fn entry_survives_on_one_member_of_a_minimal_quorum() {
     for other in [1, 2] {
-        let mut cluster = Cluster::of(3);
-        cluster.elect();
+        let mut cluster = Cluster::elected(3);
         cluster.hold_disk(1);
         cluster.propose(3, &["a"]);
         assert_eq!(cluster.state(3), ["a"], "on the disks of 2 and 3");
         (1..=3).for_each(|id| cluster.crash(id));
         assert_eq!([1, 2, 3].map(|id| cluster.on_disk(id).len()), [0, 1, 1]);
-        cluster.restart(3);
-        cluster.restart(other);
-        cluster.elect();
+        cluster.start_and_elect(&[3, other]);
         cluster.start_all();
         cluster.elect();
         cluster.assert_all(&["a"]);
@@ -221,8 +201,7 @@ fn entry_survives_on_one_member_of_a_minimal_quorum() {
 
 #[test]
 fn follower_whose_disk_fails_leaves() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect();
+    let mut cluster = Cluster::elected(3);
     cluster.propose(3, &["a"]);
     cluster.fail_disk(1);
     cluster.propose(3, &["b"]);
@@ -231,15 +210,13 @@ fn follower_whose_disk_fails_leaves() {
     assert_eq!(cluster.view(1), broadcast::View::Silent);
     assert_eq!([2, 3].map(|id| cluster.state(id).len()), [2, 2]);
     cluster.crash(1);
-    cluster.restart(1);
-    cluster.elect();
+    cluster.start_and_elect(&[1]);
     cluster.assert_all(&["a", "b"]);
 }
 
 #[test]
 fn zk_4882_leader_whose_disk_fails_stops() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect();
+    let mut cluster = Cluster::elected(3);
     cluster.propose(3, &["a"]);
     cluster.fail_disk(3);
     let b = cluster.propose(3, &["b"]);
@@ -248,7 +225,6 @@ fn zk_4882_leader_whose_disk_fails_stops() {
     cluster.run(ms(2_000));
     assert_eq!(cluster.leaders(), [2]);
     cluster.crash(3);
-    cluster.restart(3);
-    cluster.elect();
+    cluster.start_and_elect(&[3]);
     cluster.assert_all(&["a"]);
 }

@@ -12,8 +12,7 @@ use wire::quorum::PacketKind;
 /// logged but not applied.
 #[test]
 fn zk_2845_logged_but_uncommitted_entries_are_not_hidden() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect();
+    let mut cluster = Cluster::elected(3);
     cluster.hold(3, 1, QUORUM);
     cluster.hold(3, 2, QUORUM);
     cluster.propose(3, &["void"]);
@@ -24,8 +23,7 @@ fn zk_2845_logged_but_uncommitted_entries_are_not_hidden() {
     cluster.elect();
     cluster.propose(2, &["a"]);
     cluster.crash(3);
-    cluster.restart(3);
-    cluster.elect();
+    cluster.start_and_elect(&[3]);
     cluster.assert_all(&["a"]);
     assert_eq!(cluster.on_disk(3), ["a"]);
 }
@@ -39,11 +37,8 @@ fn zk_1154_a_zxid_in_range_is_looked_up() {
         cluster.prepare_disk(id, (2, 2), &[(z(1, 1), "a"), (z(2, 1), "b"), (z(2, 2), "c")]);
     }
     cluster.prepare_disk(3, (1, 1), &[(z(1, 1), "a"), (z(1, 2), "void"), (z(1, 3), "void too")]);
-    cluster.restart(1);
-    cluster.restart(2);
-    cluster.elect();
-    cluster.restart(3);
-    cluster.elect();
+    cluster.start_and_elect(&[1, 2]);
+    cluster.start_and_elect(&[3]);
     assert_eq!(cluster.method(2, 3), Some(SyncMethod::Snap));
     cluster.assert_all(&["a", "b", "c"]);
 }
@@ -76,14 +71,8 @@ fn zk_3911_newleader_is_acknowledged_when_the_history_is_durable() {
 #[test]
 fn zk_4643_the_epoch_is_written_after_the_history() {
     for durable in 0..4 {
-        let mut cluster = Cluster::empty(&ensemble_text(3, 0));
-        cluster.prepare_disk(1, (1, 1), &[]);
-        for id in [2, 3] {
-            cluster.prepare_disk(id, (1, 1), &[(z(1, 1), "a")]);
-        }
-        cluster.restart(2);
-        cluster.restart(3);
-        cluster.elect();
+        let mut cluster = Cluster::with_logs([&[], &["a"], &["a"]]);
+        cluster.start_and_elect(&[2, 3]);
         cluster.restart(1);
         cluster.hold_disk(1);
         for _ in 0..durable {
@@ -92,8 +81,7 @@ fn zk_4643_the_epoch_is_written_after_the_history() {
         }
         cluster.crash(1);
         cluster.crash(3);
-        cluster.restart(1);
-        cluster.elect();
+        cluster.start_and_elect(&[1]);
         cluster.assert_all(&["a"]);
     }
 }
@@ -101,11 +89,7 @@ fn zk_4643_the_epoch_is_written_after_the_history() {
 /// A follower handed the history to its log thread, and acknowledged the history before the fsync.
 #[test]
 fn zk_4646_zk_4785_an_acknowledgement_waits_for_fsync() {
-    let mut cluster = Cluster::empty(&ensemble_text(3, 0));
-    cluster.prepare_disk(1, (1, 1), &[]);
-    for id in [2, 3] {
-        cluster.prepare_disk(id, (1, 1), &[(z(1, 1), "a")]);
-    }
+    let mut cluster = Cluster::with_logs([&[], &["a"], &["a"]]);
     cluster.hold_disk(1);
     cluster.hold_disk(2);
     cluster.start_all();
@@ -123,8 +107,7 @@ fn zk_4646_zk_4785_an_acknowledgement_waits_for_fsync() {
 /// The ACK of a proposal overtook the ACK of NEWLEADER, so all followers kept rejoining.
 #[test]
 fn zk_4685_joining_under_load_succeeds() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect();
+    let mut cluster = Cluster::elected(3);
     cluster.crash(1);
     cluster.restart(1);
     cluster.hold_disk(1);
@@ -142,8 +125,7 @@ fn zk_4685_joining_under_load_succeeds() {
 /// A COMMIT between NEWLEADER and UPTODATE found an empty queue.
 #[test]
 fn zk_4394_a_commit_after_newleader_finds_its_proposal() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect();
+    let mut cluster = Cluster::elected(3);
     cluster.crash(1);
     cluster.hold_disk(2);
     cluster.propose(3, &["a"]); // uncommitted: only 3 has it
@@ -162,8 +144,7 @@ fn zk_4394_a_commit_after_newleader_finds_its_proposal() {
 /// The synchronized entries were not yet applied when the follower began to serve.
 #[test]
 fn zk_3023_follower_applies_synchronized_entries_before_serving() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect();
+    let mut cluster = Cluster::elected(3);
     cluster.propose(3, &["a"]);
     cluster.crash(1);
     cluster.propose(3, &["b"]);
@@ -177,9 +158,7 @@ fn zk_3023_follower_applies_synchronized_entries_before_serving() {
 fn zk_3642_a_snapshot_counts_only_once_durable() {
     let mut cluster = Cluster::empty(&ensemble_text(3, 0));
     cluster.setup.limits.force_snapshot = true;
-    cluster.restart(2);
-    cluster.restart(3);
-    cluster.elect();
+    cluster.start_and_elect(&[2, 3]);
     cluster.propose(3, &["a", "b"]);
     cluster.restart(1);
     cluster.hold_disk(1);
@@ -191,11 +170,9 @@ fn zk_3642_a_snapshot_counts_only_once_durable() {
     assert_eq!(cluster.marks(1).last, at(0, 0), "it claims nothing of that state");
     cluster.crash(1);
     cluster.setup.limits.force_snapshot = false;
-    cluster.restart(1);
-    cluster.elect();
+    cluster.start_and_elect(&[1]);
     cluster.crash(1);
-    cluster.restart(1);
-    cluster.elect();
+    cluster.start_and_elect(&[1]);
     cluster.assert_all(&["a", "b"]);
 }
 
@@ -204,9 +181,7 @@ fn zk_3642_a_snapshot_counts_only_once_durable() {
 fn zk_3104_proposals_during_a_snapshot_transfer_are_not_missed() {
     let mut cluster = Cluster::empty(&ensemble_text(3, 0));
     cluster.setup.limits.force_snapshot = true;
-    cluster.restart(2);
-    cluster.restart(3);
-    cluster.elect();
+    cluster.start_and_elect(&[2, 3]);
     cluster.propose(3, &["a"]);
     cluster.hold_states(3);
     cluster.restart(1);
@@ -214,11 +189,9 @@ fn zk_3104_proposals_during_a_snapshot_transfer_are_not_missed() {
     cluster.crash(2);
     cluster.run(ms(100));
     cluster.release_states(3);
-    cluster.restart(2);
-    cluster.elect();
+    cluster.start_and_elect(&[2]);
     cluster.crash(1);
-    cluster.restart(1);
-    cluster.elect();
+    cluster.start_and_elect(&[1]);
     cluster.assert_all(&["a", "b", "c"]);
 }
 
@@ -226,8 +199,7 @@ fn zk_3104_proposals_during_a_snapshot_transfer_are_not_missed() {
 /// gap on to its learners.
 #[test]
 fn zk_4925_leader_restored_from_a_snapshot_serves_no_gap() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect();
+    let mut cluster = Cluster::elected(3);
     cluster.propose(3, &["a"]);
     cluster.crash(2);
     cluster.propose(3, &["b"]);
@@ -274,9 +246,7 @@ fn zk_2846_zk_2418_a_log_with_a_gap_is_not_served() {
     for log in gaps {
         let mut cluster = Cluster::empty(&ensemble_text(3, 0));
         cluster.setup.limits.recent_entries = 1;
-        cluster.restart(2);
-        cluster.restart(3);
-        cluster.elect();
+        cluster.start_and_elect(&[2, 3]);
         cluster.propose(3, &["a", "b", "c", "d", "e"]);
         cluster.play(1);
         let link = cluster.learner(1, 3, PacketKind::FollowerInfo);
@@ -292,17 +262,10 @@ fn zk_2846_zk_2418_a_log_with_a_gap_is_not_served() {
 /// The bounds of the entries in memory were wrong after a start.
 #[test]
 fn zk_3526_zk_4352_learner_behind_the_cached_entries_catches_up() {
-    let mut cluster = Cluster::empty(&ensemble_text(3, 0));
+    let mut cluster = Cluster::with_logs([&["a"], &["a", "b", "c"], &["a", "b", "c"]]);
     cluster.setup.limits.recent_entries = 1;
-    let all = [(z(1, 1), "a"), (z(1, 2), "b"), (z(1, 3), "c")];
-    cluster.prepare_disk(1, (1, 1), &all[..1]);
-    cluster.prepare_disk(2, (1, 1), &all);
-    cluster.prepare_disk(3, (1, 1), &all);
-    cluster.restart(2);
-    cluster.restart(3);
-    cluster.elect();
-    cluster.restart(1);
-    cluster.elect();
+    cluster.start_and_elect(&[2, 3]);
+    cluster.start_and_elect(&[1]);
     cluster.assert_all(&["a", "b", "c"]);
 }
 
@@ -310,8 +273,7 @@ fn zk_3526_zk_4352_learner_behind_the_cached_entries_catches_up() {
 #[test]
 fn zk_4269_zk_1653_zk_335_zk_582_epochs_match_the_disk_after_a_crash() {
     for records in 0..3 {
-        let mut cluster = Cluster::of(3);
-        cluster.elect();
+        let mut cluster = Cluster::elected(3);
         cluster.propose(3, &["a"]);
         cluster.crash(3);
         for id in [1, 2] {
@@ -341,21 +303,14 @@ fn zk_4269_zk_1653_zk_335_zk_582_epochs_match_the_disk_after_a_crash() {
 /// A member without a usable state must not vote as if it had one.
 #[test]
 fn zk_2678_a_member_that_needs_a_snapshot_has_no_vote() {
-    let mut cluster = Cluster::empty(&ensemble_text(3, 0));
-    for id in [1, 2] {
-        cluster.prepare_disk(id, (1, 1), &[(z(1, 1), "a")]);
-    }
-    cluster.prepare_disk(3, (1, 1), &[(z(1, 1), "a"), (z(1, 2), "void")]);
+    let mut cluster = Cluster::with_logs([&["a"], &["a"], &["a", "void"]]);
     cluster.purge(3, z(1, 2));
-    cluster.restart(1);
-    cluster.restart(2);
-    cluster.elect();
+    cluster.start_and_elect(&[1, 2]);
     cluster.restart(3);
     cluster.hold_states(2);
     cluster.run(ms(1_000));
     cluster.crash(2);
     assert_eq!(cluster.elect(), 1, "3 has a log that leads nowhere");
-    cluster.restart(2);
-    cluster.elect();
+    cluster.start_and_elect(&[2]);
     cluster.assert_all(&["a"]);
 }

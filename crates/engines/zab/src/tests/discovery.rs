@@ -1,7 +1,7 @@
 //! Discovery: how an epoch is agreed on, and what happens when it is not.
 
 use super::harness::{Cluster, Harness, ensemble_text};
-use super::{at, ms, z};
+use super::{alone, at, follower_info, ms, z};
 use crate::{ELECTION, QUORUM};
 use wire::quorum::PacketKind;
 use wire::quorum::PeerState;
@@ -9,32 +9,22 @@ use wire::quorum::ServerState::Looking;
 
 #[test]
 fn longest_history_is_truncated_if_it_joins_too_late() {
-    let mut cluster = Cluster::empty(&ensemble_text(3, 0));
-    cluster.prepare_disk(1, (1, 1), &[(z(1, 1), "a")]);
-    cluster.prepare_disk(2, (1, 1), &[(z(1, 1), "a")]);
-    cluster.prepare_disk(3, (1, 1), &[(z(1, 1), "a"), (z(1, 2), "late")]);
-    cluster.restart(1);
-    cluster.restart(2);
-    assert_eq!(cluster.elect(), 2);
-    cluster.restart(3);
-    assert_eq!(cluster.elect(), 2, "the leader stays");
+    let mut cluster = Cluster::with_logs([&["a"], &["a"], &["a", "late"]]);
+    assert_eq!(cluster.start_and_elect(&[1, 2]), 2);
+    assert_eq!(cluster.start_and_elect(&[3]), 2, "the leader stays");
     cluster.assert_all(&["a"]);
     assert_eq!(cluster.on_disk(3), ["a"]);
 }
 
 #[test]
 fn leader_without_a_quorum_yields_to_a_longer_history() {
-    let mut cluster = Cluster::empty(&ensemble_text(3, 0));
-    cluster.prepare_disk(1, (1, 1), &[(z(1, 1), "a")]);
-    cluster.prepare_disk(2, (1, 1), &[(z(1, 1), "a")]);
-    cluster.prepare_disk(3, (1, 1), &[(z(1, 1), "a"), (z(1, 2), "b")]);
+    let mut cluster = Cluster::with_logs([&["a"], &["a"], &["a", "b"]]);
     cluster.hold(1, 2, QUORUM);
     cluster.restart(1);
     cluster.restart(2);
     cluster.run(ms(300));
     assert_eq!(cluster.status(2).role, PeerState::Leading);
-    cluster.restart(3);
-    assert_eq!(cluster.elect(), 3);
+    assert_eq!(cluster.start_and_elect(&[3]), 3);
     cluster.assert_all(&["a", "b"]);
 }
 
@@ -52,11 +42,7 @@ fn follower_that_is_ahead_is_rejected() {
 
 /// An ensemble in which the scripted peers 1 and 2 have elected the real member 3.
 fn led_by_3() -> Cluster {
-    let mut cluster = Cluster::empty(&ensemble_text(3, 0));
-    cluster.play(1);
-    cluster.play(2);
-    cluster.restart(3);
-    cluster.flow();
+    let mut cluster = alone(3, 3);
     cluster.support(1, 3);
     assert_eq!(cluster.status(3).role, PeerState::Leading);
     cluster
@@ -81,10 +67,7 @@ fn timeout_after_an_election_includes_the_finalize_wait() {
     cluster.run(ms(20_100));
     assert_eq!(cluster.status(3).role, PeerState::Leading);
 
-    let mut cluster = Cluster::empty(&ensemble_text(3, 0));
-    [2, 3].into_iter().for_each(|id| cluster.play(id));
-    cluster.restart(1);
-    cluster.flow();
+    let mut cluster = alone(1, 3);
     let [two, three] = [2, 3].map(|id| cluster.open(id, 1));
     cluster.vote(2, two, Looking, (3, 0, 0, 1));
     cluster.vote(3, three, Looking, (3, 0, 0, 1));
@@ -113,11 +96,7 @@ fn promised_epoch_is_not_reused_after_its_leader_dies() {
 
 #[test]
 fn member_that_installed_a_dead_leaders_epoch_wins() {
-    let mut cluster = Cluster::empty(&ensemble_text(3, 0));
-    for id in 1..=2 {
-        cluster.prepare_disk(id, (1, 1), &[(z(1, 1), "a")]);
-    }
-    cluster.prepare_disk(3, (1, 1), &[(z(1, 1), "a"), (z(1, 2), "b")]);
+    let mut cluster = Cluster::with_logs([&["a"], &["a"], &["a", "b"]]);
     cluster.hold(2, 3, QUORUM);
     cluster.hold_disk(1);
     cluster.start_all();
@@ -138,11 +117,8 @@ fn member_that_installed_a_dead_leaders_epoch_wins() {
 fn learner_that_already_promised_the_epoch_is_synchronized_but_not_counted() {
     let mut cluster = Cluster::empty(&ensemble_text(3, 0));
     cluster.prepare_disk(1, (1, 0), &[]);
-    cluster.restart(2);
-    cluster.restart(3);
-    cluster.elect();
-    cluster.restart(1);
-    cluster.elect();
+    cluster.start_and_elect(&[2, 3]);
+    cluster.start_and_elect(&[1]);
     assert_eq!(cluster.epochs(1), (1, 1));
     let text = cluster.transcript.take().join("\n");
     assert!(text.contains("1 -> 3  ACKEPOCH current=(promised before) last=0x0"), "{text}");
@@ -162,12 +138,9 @@ fn learner_that_already_promised_the_epoch_is_synchronized_but_not_counted() {
 fn voter_that_promised_a_later_epoch_forces_a_new_epoch() {
     let mut cluster = Cluster::empty(&ensemble_text(3, 0));
     cluster.prepare_disk(1, (9, 0), &[]);
-    cluster.restart(2);
-    cluster.restart(3);
-    cluster.elect();
+    cluster.start_and_elect(&[2, 3]);
     cluster.propose(3, &["a"]);
-    cluster.restart(1);
-    cluster.elect();
+    cluster.start_and_elect(&[1]);
     let refusals = cluster.refusals(1);
     let reason = "the leader's epoch 0x1 is older than the promised 0x9";
     assert!(refusals.iter().any(|refusal| refusal == reason), "{refusals:?}");
@@ -230,10 +203,7 @@ fn member_that_switches_leaders_establishes_the_second() {
     cluster.hang_up(3, three);
     let two = cluster.learner(2, 5, PacketKind::FollowerInfo);
     let three = cluster.call(3, 5, QUORUM);
-    let mut data = Vec::new();
-    jute::Encode::encode(&wire::quorum::LearnerInfo::new(3, 0), &mut data);
-    let info = super::harness::packet(PacketKind::FollowerInfo, z(1, 0), Some(&data));
-    cluster.send(3, three, &info);
+    cluster.send(3, three, &follower_info(3, 1, 0));
     for (id, link) in [(2, two), (3, three)] {
         assert_eq!(cluster.received(id, link), [(PacketKind::LeaderInfo, at(2, 0))]);
         cluster.promise(id, link, 0, 0);
@@ -247,11 +217,8 @@ fn member_that_switches_leaders_establishes_the_second() {
 fn late_follower_does_not_change_the_epoch() {
     let mut cluster = Cluster::empty(&ensemble_text(3, 0));
     cluster.prepare_disk(3, (4, 4), &[]);
-    cluster.restart(2);
-    cluster.restart(3);
-    cluster.elect();
-    cluster.restart(1);
-    cluster.elect();
+    cluster.start_and_elect(&[2, 3]);
+    cluster.start_and_elect(&[1]);
     assert_eq!([1, 2, 3].map(|id| cluster.epochs(id)), [(5, 5); 3]);
 }
 

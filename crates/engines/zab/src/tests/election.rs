@@ -1,7 +1,7 @@
 //! Elections: votes, rounds, and which notifications are trusted.
 
 use super::harness::{Cluster, Harness, ensemble_text};
-use super::{ms, z};
+use super::{alone, ms, z};
 use crate::ELECTION;
 use wire::quorum::PeerState;
 use wire::quorum::ServerState::{Following, Leading, Looking};
@@ -9,19 +9,9 @@ use wire::quorum::ServerState::{Following, Leading, Looking};
 /// The minimum interval between retransmissions of a vote.
 const NOTIFY_MIN: std::time::Duration = ms(200);
 
-/// A real member among scripted peers.
-fn alone(id: u64, size: u64) -> Cluster {
-    let mut cluster = Cluster::empty(&ensemble_text(size, 0));
-    (1..=size).filter(|other| *other != id).for_each(|other| cluster.play(other));
-    cluster.start_all();
-    cluster.flow();
-    cluster
-}
-
 #[test]
 fn three_fresh_servers_have_a_leader_and_no_transaction() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect();
+    let cluster = Cluster::elected(3);
     for id in 1..=3 {
         assert_eq!(cluster.epochs(id), (1, 1), "member {id}");
     }
@@ -39,10 +29,7 @@ fn votes_are_ranked_by_epoch_then_zxid_then_id() {
     assert_eq!(cluster.elect(), 1, "the epoch");
     cluster.assert_all(&["a"]);
 
-    let mut cluster = Cluster::empty(&ensemble_text(3, 0));
-    cluster.prepare_disk(1, (1, 1), &[(z(1, 1), "a")]);
-    cluster.prepare_disk(2, (1, 1), &[(z(1, 1), "a"), (z(1, 2), "b")]);
-    cluster.prepare_disk(3, (1, 1), &[(z(1, 1), "a")]);
+    let mut cluster = Cluster::with_logs([&["a"], &["a", "b"], &["a"]]);
     cluster.start_all();
     assert_eq!(cluster.elect(), 2, "the zxid");
     cluster.assert_all(&["a", "b"]);
@@ -341,8 +328,7 @@ fn members_without_weight_neither_lead_nor_count() {
     cluster.restart(3);
     cluster.settle();
     assert_eq!(cluster.leader(), None, "3 has no weight");
-    cluster.restart(2);
-    assert_eq!(cluster.elect(), 2, "of those with weight");
+    assert_eq!(cluster.start_and_elect(&[2]), 2, "of those with weight");
     cluster.crash(1);
     cluster.settle();
     assert_eq!(cluster.leader(), None);
@@ -357,8 +343,7 @@ fn quorum_of_groups_is_necessary_and_sufficient() {
     [1, 2, 4].into_iter().for_each(|id| cluster.restart(id));
     cluster.settle();
     assert_eq!(cluster.leader(), None, "one group only");
-    cluster.restart(5);
-    assert_eq!(cluster.elect(), 5, "two groups of three, four members of nine");
+    assert_eq!(cluster.start_and_elect(&[5]), 5, "two groups of three, four members of nine");
     cluster.propose(5, &["a"]);
     cluster.assert_all(&["a"]);
     cluster.crash(4);

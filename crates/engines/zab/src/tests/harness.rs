@@ -90,6 +90,10 @@ pub(super) fn members_text(ids: &[u64]) -> String {
     ids.iter().map(|id| format!("server.{id}=m{id}:2888:3888:participant\n")).collect()
 }
 
+fn membership(text: &str) -> Membership {
+    Membership::parse(text, &Rules::DEFAULT).expect("the text is a valid membership")
+}
+
 impl Cluster {
     /// Participants 1 to `size`, all running.
     pub(super) fn of(size: u64) -> Cluster {
@@ -98,14 +102,41 @@ impl Cluster {
         cluster
     }
 
+    /// Participants 1 to `size`, all serving under one leader.
+    pub(super) fn elected(size: u64) -> Cluster {
+        Cluster::elected_with(size, 0, |_| {})
+    }
+
+    /// Like [`Cluster::elected`], with observers, and with settings that `tune` has changed.
+    pub(super) fn elected_with(
+        voters: u64,
+        observers: u64,
+        tune: impl FnOnce(&mut Setup),
+    ) -> Cluster {
+        let mut cluster = Cluster::empty(&ensemble_text(voters, observers));
+        tune(&mut cluster.setup);
+        cluster.start_all();
+        cluster.elect();
+        cluster
+    }
+
+    /// Three participants that are not running yet. Each has installed epoch 1, and has logged its
+    /// texts in that epoch.
+    pub(super) fn with_logs(logs: [&[&str]; 3]) -> Cluster {
+        let mut cluster = Cluster::empty(&ensemble_text(3, 0));
+        for (id, texts) in (1..).zip(logs) {
+            let entries: Vec<_> = (super::z(1, 1)..).zip(texts.iter().copied()).collect();
+            cluster.prepare_disk(id, (1, 1), &entries);
+        }
+        cluster
+    }
+
     /// An ensemble in which no member is running yet.
     pub(super) fn empty(text: &str) -> Cluster {
-        let membership =
-            Membership::parse(text, &Rules::DEFAULT).expect("the text is a valid membership");
         Cluster {
             now: Time::ZERO,
             setup: Setup {
-                membership,
+                membership: membership(text),
                 reconfig: false,
                 guarded: false,
                 observer_port: None,
@@ -177,9 +208,7 @@ impl Cluster {
 
     /// Starts a member with a different configuration than the others.
     pub(super) fn restart_with_members(&mut self, id: u64, text: &str) {
-        let given =
-            Membership::parse(text, &Rules::DEFAULT).expect("the text is a valid membership");
-        let known = std::mem::replace(&mut self.setup.membership, given);
+        let known = std::mem::replace(&mut self.setup.membership, membership(text));
         self.restart(id);
         self.setup.membership = known;
     }

@@ -1,19 +1,13 @@
 //! The identity of an ensemble, and what happens if a server of another ensemble takes over a
 //! member's address.
 
-use super::harness::{Cluster, Harness, ensemble_text};
-use super::{ms, z};
+use super::harness::{Cluster, Harness};
+use super::{guarded, ms, z};
 use crate::QUORUM;
-
-fn guarded() -> Cluster {
-    let mut cluster = Cluster::empty(&ensemble_text(3, 0));
-    cluster.setup.guarded = true;
-    cluster
-}
 
 /// Three members that have "a" and a confirmed identity.
 fn identified() -> Cluster {
-    let mut cluster = guarded();
+    let mut cluster = guarded(3);
     cluster.start_all();
     cluster.elect();
     cluster.propose(3, &["a"]);
@@ -39,7 +33,7 @@ fn has_refused_a_stranger(cluster: &Cluster, id: u64) -> bool {
 
 #[test]
 fn an_identity_is_confirmed_only_when_all_voters_have_stored_it() {
-    let mut cluster = guarded();
+    let mut cluster = guarded(3);
     [2, 3].into_iter().for_each(|id| cluster.restart(id));
     cluster.settle();
     let tentative = cluster.identity(3);
@@ -53,7 +47,7 @@ fn an_identity_is_confirmed_only_when_all_voters_have_stored_it() {
 
 #[test]
 fn a_voter_that_keeps_no_identity_prevents_the_confirmation() {
-    let mut cluster = guarded();
+    let mut cluster = guarded(3);
     [2, 3].into_iter().for_each(|id| cluster.restart(id));
     cluster.setup.guarded = false;
     cluster.restart(1);

@@ -15,10 +15,7 @@ use wire::quorum::{
 
 /// Three voters, of which the last leads, and an observer that looks for followers first.
 fn with_master() -> Cluster {
-    let mut cluster = Cluster::empty(&ensemble_text(3, 1));
-    cluster.setup.observer_port = Some(2191);
-    cluster.start_all();
-    cluster.elect();
+    let cluster = Cluster::elected_with(3, 1, |setup| setup.observer_port = Some(2191));
     assert_eq!(cluster.leader(), Some(3));
     cluster
 }
@@ -27,28 +24,23 @@ fn master(cluster: &Cluster, observer: u64) -> Option<u64> {
     cluster.status(observer).master.map(|node| node.0)
 }
 
-fn request(session_id: i64, op: OpCode) -> Vec<u8> {
+fn encoded(kind: PacketKind, record: &impl Encode) -> Vec<u8> {
     let mut frame = Vec::new();
-    put_packet_with_data(&mut frame, PacketKind::Request, -1, |data| {
-        ForwardedRequest { session_id, cxid: 1, op: op.number(), body: b"" }.encode(data);
-    });
+    put_packet_with_data(&mut frame, kind, -1, |data| record.encode(data));
     frame
+}
+
+fn request(session_id: i64, op: OpCode) -> Vec<u8> {
+    let request = ForwardedRequest { session_id, cxid: 1, op: op.number(), body: b"" };
+    encoded(PacketKind::Request, &request)
 }
 
 fn question(session_id: i64) -> Vec<u8> {
-    let mut frame = Vec::new();
-    put_packet_with_data(&mut frame, PacketKind::Revalidate, -1, |data| {
-        Revalidate { session_id, timeout_ms: 9 }.encode(data);
-    });
-    frame
+    encoded(PacketKind::Revalidate, &Revalidate { session_id, timeout_ms: 9 })
 }
 
 fn reply(session_id: i64) -> Vec<u8> {
-    let mut frame = Vec::new();
-    put_packet_with_data(&mut frame, PacketKind::Revalidate, -1, |data| {
-        RevalidateReply { session_id, is_valid: true }.encode(data);
-    });
-    frame
+    encoded(PacketKind::Revalidate, &RevalidateReply { session_id, is_valid: true })
 }
 
 /// Connects a scripted observer to a follower.
@@ -57,6 +49,16 @@ fn played(cluster: &mut Cluster, follower: u64, last: i64) -> LinkId {
     cluster.introduce(4, link, PacketKind::ObserverInfo);
     cluster.promise(4, link, 0, last);
     link
+}
+
+/// Like [`with_master`], but the test scripts the observer, which has joined follower 1.
+fn with_scripted_observer() -> (Cluster, LinkId) {
+    let mut cluster = with_master();
+    cluster.crash(4);
+    cluster.play(4);
+    let link = played(&mut cluster, 1, 0);
+    cluster.ack(4, link, z(1, 0));
+    (cluster, link)
 }
 
 #[test]
@@ -82,8 +84,7 @@ fn an_observer_catches_up_from_its_master() {
     let mut cluster = with_master();
     cluster.crash(4);
     cluster.propose(3, &["a", "b"]);
-    cluster.restart(4);
-    cluster.elect();
+    cluster.start_and_elect(&[4]);
     cluster.assert_all(&["a", "b"]);
     let follower = master(&cluster, 4).expect("one");
     assert_eq!(cluster.method(follower, 4), Some(SyncMethod::Diff));
@@ -92,11 +93,10 @@ fn an_observer_catches_up_from_its_master() {
 #[test]
 fn an_observer_far_behind_is_served_from_its_masters_log_or_sent_its_state() {
     for (purged, method) in [(false, SyncMethod::Diff), (true, SyncMethod::Snap)] {
-        let mut cluster = Cluster::empty(&ensemble_text(3, 1));
-        cluster.setup.observer_port = Some(2191);
-        cluster.setup.limits.recent_entries = 1;
-        cluster.start_all();
-        cluster.elect();
+        let mut cluster = Cluster::elected_with(3, 1, |setup| {
+            setup.observer_port = Some(2191);
+            setup.limits.recent_entries = 1;
+        });
         cluster.propose(3, &["a"]);
         cluster.crash(4);
         cluster.propose(3, &["b"]);
@@ -104,8 +104,7 @@ fn an_observer_far_behind_is_served_from_its_masters_log_or_sent_its_state() {
         if purged {
             [1, 2].into_iter().for_each(|id| cluster.purge(id, z(1, 2)));
         }
-        cluster.restart(4);
-        cluster.elect();
+        cluster.start_and_elect(&[4]);
         cluster.assert_all(&["a", "b", "c"]);
         let follower = master(&cluster, 4).expect("one");
         assert_eq!(cluster.method(follower, 4), Some(method));
@@ -138,13 +137,10 @@ fn observer_finds_a_master_after_a_leader_change() {
 
 #[test]
 fn an_observer_without_a_master_goes_to_the_leader() {
-    let mut cluster = Cluster::empty(&ensemble_text(3, 1));
-    cluster.start_all();
-    cluster.elect();
+    let mut cluster = Cluster::elected_with(3, 1, |_| {});
     cluster.setup.observer_port = Some(2191);
     cluster.crash(4);
-    cluster.restart(4);
-    cluster.elect();
+    cluster.start_and_elect(&[4]);
     assert_eq!(master(&cluster, 4), Some(3), "no follower has that port");
     cluster.propose(3, &["a"]);
     cluster.assert_all(&["a"]);
@@ -210,11 +206,7 @@ fn observer_port_rejects_followers_and_acknowledgements() {
 
 #[test]
 fn responses_are_relayed_to_the_requester() {
-    let mut cluster = with_master();
-    cluster.crash(4);
-    cluster.play(4);
-    let link = played(&mut cluster, 1, 0);
-    cluster.ack(4, link, z(1, 0));
+    let (mut cluster, link) = with_scripted_observer();
     // The observer sends one request before the follower's own service does, and another one
     // afterwards.
     cluster.send(4, link, &[request(7, OpCode::Sync), question(7)].concat());
@@ -229,8 +221,7 @@ fn responses_are_relayed_to_the_requester() {
     for letter in [reply(8), sync.clone(), reply(7), sync.clone(), sync.clone()] {
         cluster.input(3, Input::Answer { to: leader, letter: letter.into() });
     }
-    let own: Vec<_> = cluster.messages(1).into_iter().collect();
-    assert_eq!(own, [item_of(&reply(8)), item_of(&sync)]);
+    assert_eq!(cluster.messages(1), [reply(8), sync]);
     let heard = cluster.received(4, link);
     let answers: Vec<PacketKind> = heard.into_iter().map(|(kind, _)| kind).skip(4).collect();
     assert_eq!(answers, [PacketKind::Sync, PacketKind::Revalidate, PacketKind::Sync]);
@@ -238,11 +229,7 @@ fn responses_are_relayed_to_the_requester() {
 
 #[test]
 fn observer_session_activity_is_relayed_with_the_next_heartbeat() {
-    let mut cluster = with_master();
-    cluster.crash(4);
-    cluster.play(4);
-    let link = played(&mut cluster, 1, 0);
-    cluster.ack(4, link, z(1, 0));
+    let (mut cluster, link) = with_scripted_observer();
     let mut touches = Vec::new();
     put_touch(&mut touches, 7, 5000);
     cluster.send(4, link, &packet(PacketKind::Ping, 0, Some(&touches)));
@@ -260,21 +247,13 @@ fn observer_session_activity_is_relayed_with_the_next_heartbeat() {
 
 #[test]
 fn silent_observer_is_dropped_by_its_master() {
-    let mut cluster = with_master();
-    cluster.crash(4);
-    cluster.play(4);
-    let link = played(&mut cluster, 1, 0);
-    cluster.ack(4, link, z(1, 0));
+    let (mut cluster, link) = with_scripted_observer();
     let limits = cluster.setup.limits;
     cluster.run(limits.sync_time() - limits.tick);
     assert!(cluster.connected(4, link));
     assert!(cluster.pings(4, link) > 0);
     cluster.run(limits.tick * 2);
     assert!(!cluster.connected(4, link));
-}
-
-fn item_of(bytes: &[u8]) -> broadcast::Item {
-    broadcast::Item::copy_from_slice(bytes)
 }
 
 #[test]

@@ -7,10 +7,7 @@ use wire::quorum::PacketKind;
 use wire::quorum::PeerState;
 
 fn with_observer(voters: u64) -> Cluster {
-    let mut cluster = Cluster::empty(&ensemble_text(voters, 1));
-    cluster.start_all();
-    cluster.elect();
-    cluster
+    Cluster::elected_with(voters, 1, |_| {})
 }
 
 #[test]
@@ -22,8 +19,7 @@ fn observer_does_not_replace_a_participant() {
     cluster.crash(1);
     cluster.settle();
     assert_eq!(cluster.leader(), None);
-    cluster.restart(1);
-    cluster.elect();
+    cluster.start_and_elect(&[1]);
     cluster.assert_all(&["a"]);
 }
 
@@ -56,8 +52,7 @@ fn an_observer_catches_up_by_proposals_and_commits() {
     let mut cluster = with_observer(3);
     cluster.crash(4);
     cluster.propose(3, &["a", "b"]);
-    cluster.restart(4);
-    cluster.elect();
+    cluster.start_and_elect(&[4]);
     cluster.assert_all(&["a", "b"]);
     assert_eq!(cluster.status(3).observers.len(), 1);
 }

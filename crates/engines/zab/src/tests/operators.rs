@@ -1,13 +1,7 @@
 //! Operator actions between restarts: replacing disks and editing the member lists.
 
-use super::harness::{Cluster, Harness, ensemble_text, members_text};
-use super::{ms, z};
-
-fn guarded(size: u64) -> Cluster {
-    let mut cluster = Cluster::empty(&ensemble_text(size, 0));
-    cluster.setup.guarded = true;
-    cluster
-}
+use super::harness::{Cluster, Harness, members_text};
+use super::{guarded, ms, z};
 
 fn serving(size: u64) -> Cluster {
     let mut cluster = guarded(size);
@@ -43,8 +37,7 @@ fn an_empty_member_does_not_elect_a_lagging_one() {
     [1, 2].into_iter().for_each(|id| cluster.restart(id));
     cluster.settle();
     assert_eq!((cluster.leader(), cluster.count(2, "this member does not vote")), (None, 1));
-    cluster.restart(3);
-    assert_eq!(cluster.elect(), 3);
+    assert_eq!(cluster.start_and_elect(&[3]), 3);
     cluster.assert_all(&["a", "b"]);
 }
 
@@ -80,8 +73,7 @@ fn members_whose_disks_were_replaced_one_after_the_other_vote_again() {
         let mut cluster = serving(3);
         for id in [1, 2] {
             replace(&mut cluster, id);
-            cluster.restart(id);
-            cluster.elect();
+            cluster.start_and_elect(&[id]);
         }
         cluster.crash(3);
         assert_eq!(cluster.elect(), 2);
@@ -93,8 +85,7 @@ fn members_whose_disks_were_replaced_one_after_the_other_vote_again() {
 fn standalone_data_is_not_overwritten_by_an_ensemble_founded_without_it() {
     let mut cluster = guarded(3);
     cluster.prepare_disk(1, (0, 0), &[(z(0, 1), "kept")]);
-    [2, 3].into_iter().for_each(|id| cluster.restart(id));
-    cluster.elect();
+    cluster.start_and_elect(&[2, 3]);
     cluster.restart(1);
     cluster.until("1 stops", |cluster| cluster.fatal(1).is_some());
     assert_eq!(cluster.on_disk(1), ["kept"]);

@@ -75,8 +75,7 @@ fn a_member_that_starts_gives_the_other_time_to_start() {
     cluster.oracle_says(2, true);
     cluster.run(ms(5_000));
     assert_eq!(cluster.leaders(), []);
-    cluster.restart(1);
-    assert_eq!(cluster.elect(), 1);
+    assert_eq!(cluster.start_and_elect(&[1]), 1);
     cluster.assert_all(&["a", "decided alone"]);
 
     let mut cluster = Cluster::empty(&ensemble_text(2, 0));

@@ -1,23 +1,15 @@
 //! Reconfigurations that are in progress while a member synchronizes.
 
 use super::harness::{Cluster, Harness, ensemble_text, members_text as members};
-use super::{ms, z};
+use super::{changeable, ms, z};
 use crate::QUORUM;
 use trace::SyncMethod;
-
-fn ensemble(size: u64) -> Cluster {
-    let mut cluster = Cluster::empty(&ensemble_text(size, 0));
-    cluster.setup.reconfig = true;
-    cluster.start_all();
-    assert_eq!(cluster.elect(), size);
-    cluster
-}
 
 /// Only leader 3 has logged a reconfiguration. The other members continue without that entry in a
 /// new epoch. Member 3 then stores their snapshot, but nothing that it writes afterwards becomes
 /// durable.
 fn with_a_dropped_reconfiguration() -> Cluster {
-    let mut cluster = ensemble(3);
+    let mut cluster = changeable(3);
     cluster.propose(3, &["a"]);
     [1, 2].into_iter().for_each(|id| cluster.hold(3, id, QUORUM));
     cluster.reconfigure(3, &members(&[2, 3]));
@@ -50,7 +42,7 @@ fn a_reconfiguration_that_a_snapshot_dropped_is_not_activated_after_a_crash() {
 
 #[test]
 fn a_reconfiguration_that_came_in_a_snapshot_is_pending_after_a_crash() {
-    let mut cluster = ensemble(3);
+    let mut cluster = changeable(3);
     cluster.crash(1);
     cluster.reconfigure(3, &members(&[1, 2]));
     (2..=3).for_each(|id| cluster.crash(id));

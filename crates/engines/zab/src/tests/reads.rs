@@ -1,15 +1,14 @@
 //! Reads that must see all earlier proposals, or all earlier commits on any member.
 
 use super::harness::{Cluster, Harness, packet};
-use super::{at, ms, z};
+use super::{at, following, ms, z};
 use crate::QUORUM;
 use broadcast::{Decision, ReadLevel, Refusal};
 use wire::quorum::PacketKind;
 
 #[test]
 fn sync_waits_for_earlier_proposals() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect();
+    let mut cluster = Cluster::elected(3);
     [1, 2].into_iter().for_each(|id| cluster.hold_disk(id));
     cluster.propose(3, &["a"]);
     let read = cluster.read(3, ReadLevel::Proposed);
@@ -20,8 +19,7 @@ fn sync_waits_for_earlier_proposals() {
 
 #[test]
 fn linearizable_read_takes_a_round_trip_to_a_quorum() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect();
+    let mut cluster = Cluster::elected(3);
     cluster.propose(3, &["a"]);
     [1, 2].into_iter().for_each(|id| cluster.hold(id, 3, QUORUM));
     let read = cluster.read(3, ReadLevel::Linearizable);
@@ -32,8 +30,7 @@ fn linearizable_read_takes_a_round_trip_to_a_quorum() {
 
 #[test]
 fn zk_2136_deposed_leader_serves_no_linearizable_read() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect();
+    let mut cluster = Cluster::elected(3);
     for follower in [1, 2] {
         cluster.hold(3, follower, QUORUM);
         cluster.hold(follower, 3, QUORUM);
@@ -45,8 +42,7 @@ fn zk_2136_deposed_leader_serves_no_linearizable_read() {
 
 #[test]
 fn read_returns_a_zxid_that_the_reader_must_wait_for() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect();
+    let mut cluster = Cluster::elected(3);
     cluster.hold_disk(3);
     cluster.propose(3, &["a"]);
     let read = cluster.read(3, ReadLevel::Proposed);
@@ -56,8 +52,7 @@ fn read_returns_a_zxid_that_the_reader_must_wait_for() {
 
 #[test]
 fn reads_are_answered_in_order_and_share_rounds() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect();
+    let mut cluster = Cluster::elected(3);
     let reads: Vec<_> = (0..10).map(|_| cluster.read(3, ReadLevel::Linearizable)).collect();
     for read in reads {
         assert_eq!(cluster.read_at(3, read), Some(at(1, 0)));
@@ -71,8 +66,7 @@ fn reads_are_answered_in_order_and_share_rounds() {
 /// those ignored pings.
 #[test]
 fn a_read_is_quick_after_a_learner_was_pinged_while_it_joined() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect();
+    let mut cluster = Cluster::elected(3);
     cluster.crash(1);
     cluster.restart(1);
     cluster.hold_disk(1); // it cannot acknowledge NEWLEADER, but is still pinged
@@ -86,18 +80,12 @@ fn a_read_is_quick_after_a_learner_was_pinged_while_it_joined() {
 
 #[test]
 fn pings_of_a_leader_are_answered_in_order() {
-    let mut cluster = Cluster::empty(&super::harness::ensemble_text(3, 0));
-    cluster.play(2);
-    cluster.play(3);
-    cluster.restart(1);
-    cluster.flow();
-    let link = cluster.lead(3, 1, 0, 0);
-    cluster.offer(3, link, 1);
-    for (kind, zxid) in [(PacketKind::Diff, 0), (PacketKind::NewLeader, z(1, 0))] {
-        cluster.send(3, link, &packet(kind, zxid, None));
-    }
-    cluster.send(3, link, &packet(PacketKind::Ping, z(1, 0), None));
-    cluster.send(3, link, &packet(PacketKind::UpToDate, -1, None));
+    let (mut cluster, link) = following(&[
+        (PacketKind::Diff, 0, None),
+        (PacketKind::NewLeader, z(1, 0), None),
+        (PacketKind::Ping, z(1, 0), None),
+        (PacketKind::UpToDate, -1, None),
+    ]);
     assert_eq!(cluster.pings(3, link), 0, "before it serves, like the reference");
     cluster.send(3, link, &packet(PacketKind::Ping, z(1, 0), None));
     assert_eq!(cluster.pings(3, link), 1);

@@ -1,22 +1,12 @@
 //! Dynamic reconfiguration.
 
-use super::harness::{Cluster, Harness, ensemble_text, members_text as members, packet};
-use super::{at, ms, z};
+use super::harness::{Cluster, Harness, ensemble_text, members_text as members};
+use super::{at, changeable, follower_info, ms, z};
 use crate::{ELECTION, QUORUM};
 use broadcast::LinkId;
-use jute::Encode;
 use trace::SyncMethod;
 use wire::quorum::PeerState;
-use wire::quorum::{LearnerInfo, PacketKind, ServerState};
-
-/// An ensemble of `size` members whose configuration has been assigned its first version.
-fn changeable(size: u64) -> Cluster {
-    let mut cluster = Cluster::empty(&ensemble_text(size, 0));
-    cluster.setup.reconfig = true;
-    cluster.start_all();
-    cluster.elect();
-    cluster
-}
+use wire::quorum::{PacketKind, ServerState};
 
 #[test]
 fn the_first_epoch_gives_the_configuration_its_first_version() {
@@ -109,8 +99,7 @@ fn unreplicated_reconfiguration_is_lost_with_its_leader() {
     cluster.crash(3);
     cluster.heal();
     let leader = cluster.elect();
-    cluster.restart(3);
-    cluster.elect();
+    cluster.start_and_elect(&[3]);
     cluster.propose(leader, &["a"]);
     (1..=3).for_each(|id| assert_eq!(cluster.state(id), ["a"], "member {id}"));
     (1..=3).for_each(|id| assert_eq!(cluster.version(id), cluster.version(leader), "member {id}"));
@@ -167,13 +156,9 @@ fn learner_with_a_later_configuration_is_rejected() {
     let mut cluster = Cluster::empty(&ensemble_text(3, 0));
     cluster.setup.reconfig = true;
     cluster.play(1);
-    cluster.restart(2);
-    cluster.restart(3);
-    cluster.elect();
+    cluster.start_and_elect(&[2, 3]);
     let link = cluster.call(1, 3, QUORUM);
-    let mut data = Vec::new();
-    LearnerInfo::new(1, z(9, 9)).encode(&mut data);
-    cluster.send(1, link, &packet(PacketKind::FollowerInfo, 0, Some(&data)));
+    cluster.send(1, link, &follower_info(1, 0, z(9, 9)));
     assert!(!cluster.connected(1, link));
     assert_eq!(
         cluster.refusals(3),
@@ -183,10 +168,7 @@ fn learner_with_a_later_configuration_is_rejected() {
 
 #[test]
 fn an_observer_becomes_a_participant() {
-    let mut cluster = Cluster::empty(&ensemble_text(2, 1));
-    cluster.setup.reconfig = true;
-    cluster.start_all();
-    cluster.elect();
+    let mut cluster = Cluster::elected_with(2, 1, |setup| setup.reconfig = true);
     assert_eq!(cluster.status(3).role, PeerState::Observing);
     cluster.reconfigure(2, &members(&[1, 2, 3]));
     cluster.run(ms(3_000));
@@ -198,10 +180,8 @@ fn an_observer_becomes_a_participant() {
 }
 
 /// Participants 1 and 3 have logged a reconfiguration in which observer 2 replaces member 1. No
-/// member knows that the reconfiguration is committed. Members 1 and 3 restart, so member 2 is in a
-/// later election round than they are.
-#[test]
-fn observer_unaware_of_its_promotion_votes_when_needed() {
+/// member knows that the reconfiguration is committed.
+fn promoting_observer_2() -> Cluster {
     let mut cluster = Cluster::empty(&format!("{}{}", members(&[1, 3]), observer(2)));
     cluster.setup.reconfig = true;
     cluster.start_all();
@@ -209,6 +189,13 @@ fn observer_unaware_of_its_promotion_votes_when_needed() {
     cluster.propose(3, &["a"]);
     cluster.hold(1, 3, QUORUM);
     cluster.reconfigure(3, &members(&[2, 3]));
+    cluster
+}
+
+/// Members 1 and 3 restart, so member 2 is in a later election round than they are.
+#[test]
+fn observer_unaware_of_its_promotion_votes_when_needed() {
+    let mut cluster = promoting_observer_2();
     [1, 3].into_iter().for_each(|id| cluster.crash(id));
     cluster.run(ms(1_000));
     let rounds = cluster.marks(2).round;
@@ -226,13 +213,7 @@ fn observer_unaware_of_its_promotion_votes_when_needed() {
 /// Leader 3 has logged a reconfiguration that promotes an observer. That observer voted for member
 /// 3, but does not know about the reconfiguration.
 fn led_by_3_with_an_observer() -> (Cluster, LinkId) {
-    let mut cluster = Cluster::empty(&format!("{}{}", members(&[1, 3]), observer(2)));
-    cluster.setup.reconfig = true;
-    cluster.start_all();
-    assert_eq!(cluster.elect(), 3);
-    cluster.propose(3, &["a"]);
-    cluster.hold(1, 3, QUORUM);
-    cluster.reconfigure(3, &members(&[2, 3]));
+    let mut cluster = promoting_observer_2();
     (1..=3).for_each(|id| cluster.crash(id));
     cluster.heal();
     cluster.play(2);

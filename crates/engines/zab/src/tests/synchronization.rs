@@ -1,7 +1,7 @@
 //! Synchronization: how a learner's history is made equal to the leader's.
 
-use super::harness::{Cluster, Harness, ensemble_text, packet};
-use super::{at, ms, z};
+use super::harness::{Cluster, Harness, Setup, ensemble_text, packet};
+use super::{at, following, ms, z};
 use crate::QUORUM;
 use crate::config::ReadLogLimit;
 use base::NodeId;
@@ -11,11 +11,8 @@ use wire::quorum::PacketKind;
 use wire::quorum::PeerState;
 
 /// Three members that all have "a" and "b". Member 1 crashed before "c" and "d" were proposed.
-fn one_behind(tune: impl Fn(&mut Cluster)) -> Cluster {
-    let mut cluster = Cluster::empty(&ensemble_text(3, 0));
-    tune(&mut cluster);
-    cluster.start_all();
-    cluster.elect();
+fn one_behind(tune: impl FnOnce(&mut Setup)) -> Cluster {
+    let mut cluster = Cluster::elected_with(3, 0, tune);
     cluster.propose(3, &["a", "b"]);
     cluster.crash(1);
     cluster.propose(3, &["c"]);
@@ -23,10 +20,17 @@ fn one_behind(tune: impl Fn(&mut Cluster)) -> Cluster {
     cluster
 }
 
+/// Restarts the member that [`one_behind`] has left behind, and asserts how it catches up.
+#[track_caller]
+fn assert_catches_up_by(method: SyncMethod, mut cluster: Cluster) {
+    cluster.start_and_elect(&[1]);
+    assert_eq!(cluster.method(3, 1), Some(method));
+    cluster.assert_all(&["a", "b", "c", "d"]);
+}
+
 #[test]
 fn equal_history_gets_an_empty_diff() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect();
+    let mut cluster = Cluster::elected(3);
     cluster.propose(3, &["a"]);
     cluster.crash(1);
     cluster.play(1);
@@ -40,30 +44,19 @@ fn equal_history_gets_an_empty_diff() {
 
 #[test]
 fn lagging_follower_gets_a_diff_in_order() {
-    let mut cluster = one_behind(|_| {});
-    cluster.restart(1);
-    cluster.elect();
-    assert_eq!(cluster.method(3, 1), Some(SyncMethod::Diff));
-    cluster.assert_all(&["a", "b", "c", "d"]);
+    let cluster = one_behind(|_| {});
+    assert_catches_up_by(SyncMethod::Diff, cluster);
 }
 
 #[test]
 fn truncation_survives_a_restart() {
-    let mut cluster = Cluster::empty(&ensemble_text(3, 0));
-    for id in [1, 2] {
-        cluster.prepare_disk(id, (1, 1), &[(z(1, 1), "a")]);
-    }
-    cluster.prepare_disk(3, (1, 1), &[(z(1, 1), "a"), (z(1, 2), "void")]);
-    cluster.restart(1);
-    cluster.restart(2);
-    cluster.elect();
-    cluster.restart(3);
-    cluster.elect();
+    let mut cluster = Cluster::with_logs([&["a"], &["a"], &["a", "void"]]);
+    cluster.start_and_elect(&[1, 2]);
+    cluster.start_and_elect(&[3]);
     assert_eq!(cluster.method(2, 3), Some(SyncMethod::Trunc));
     cluster.crash(3);
     assert_eq!(cluster.on_disk(3), ["a"]);
-    cluster.restart(3);
-    cluster.elect();
+    cluster.start_and_elect(&[3]);
     cluster.assert_all(&["a"]);
 }
 
@@ -83,11 +76,8 @@ fn tail_from_another_epoch_is_replaced_by_a_snapshot() {
 
 #[test]
 fn follower_far_behind_is_served_from_the_log() {
-    let mut cluster = one_behind(|cluster| cluster.setup.limits.recent_entries = 1);
-    cluster.restart(1);
-    cluster.elect();
-    assert_eq!(cluster.method(3, 1), Some(SyncMethod::Diff));
-    cluster.assert_all(&["a", "b", "c", "d"]);
+    let cluster = one_behind(|setup| setup.limits.recent_entries = 1);
+    assert_catches_up_by(SyncMethod::Diff, cluster);
 }
 
 /// No entries are replayed, so none are in memory, and even the last entry must be read from the
@@ -108,32 +98,25 @@ fn leader_started_from_a_snapshot_serves_the_log_to_its_end() {
 
 #[test]
 fn snapshot_is_sent_if_the_log_was_purged() {
-    let mut cluster = one_behind(|cluster| cluster.setup.limits.recent_entries = 1);
+    let mut cluster = one_behind(|setup| setup.limits.recent_entries = 1);
     cluster.purge(3, z(1, 3));
-    cluster.restart(1);
-    cluster.elect();
-    assert_eq!(cluster.method(3, 1), Some(SyncMethod::Snap));
-    cluster.assert_all(&["a", "b", "c", "d"]);
+    assert_catches_up_by(SyncMethod::Snap, cluster);
 }
 
 #[test]
 fn snapshot_is_sent_if_reading_the_log_is_disabled() {
-    let mut cluster = one_behind(|cluster| {
-        cluster.setup.limits.recent_entries = 1;
-        cluster.setup.limits.read_log = ReadLogLimit::Never;
+    let cluster = one_behind(|setup| {
+        setup.limits.recent_entries = 1;
+        setup.limits.read_log = ReadLogLimit::Never;
     });
-    cluster.restart(1);
-    cluster.elect();
-    assert_eq!(cluster.method(3, 1), Some(SyncMethod::Snap));
-    cluster.assert_all(&["a", "b", "c", "d"]);
+    assert_catches_up_by(SyncMethod::Snap, cluster);
 }
 
 #[test]
 fn leader_that_has_only_a_snapshot_sends_it() {
-    let mut cluster = one_behind(|cluster| cluster.setup.limits.force_snapshot = true);
+    let mut cluster = one_behind(|setup| setup.limits.force_snapshot = true);
     cluster.setup.limits.force_snapshot = false;
-    cluster.restart(1);
-    cluster.elect();
+    cluster.start_and_elect(&[1]);
     assert_eq!(cluster.method(3, 1), Some(SyncMethod::Snap));
     cluster.propose(3, &["e"]);
     cluster.crash(2);
@@ -141,14 +124,13 @@ fn leader_that_has_only_a_snapshot_sends_it() {
     cluster.purge(1, z(1, 5));
     cluster.restart(2);
     cluster.crash(1);
-    cluster.restart(1);
-    cluster.elect();
+    cluster.start_and_elect(&[1]);
     cluster.assert_all(&["a", "b", "c", "d", "e"]);
 }
 
 #[test]
 fn snapshot_sent_during_writes_converges() {
-    let mut cluster = one_behind(|cluster| cluster.setup.limits.force_snapshot = true);
+    let mut cluster = one_behind(|setup| setup.limits.force_snapshot = true);
     cluster.hold_states(3);
     cluster.restart(1);
     cluster.propose(3, &["e", "f"]);
@@ -176,22 +158,6 @@ fn proposals_during_a_join_reach_the_learner_exactly_once() {
         cluster.elect();
         cluster.assert_all(&["a", "b", "c", "d", "e", "f"]);
     }
-}
-
-/// A real member 1 that follows the scripted peer 3, which has offered epoch 1 and sent the given
-/// packets.
-fn following(offered: &[(PacketKind, i64, Option<&[u8]>)]) -> (Cluster, broadcast::LinkId) {
-    let mut cluster = Cluster::empty(&ensemble_text(3, 0));
-    cluster.play(2);
-    cluster.play(3);
-    cluster.restart(1);
-    cluster.flow();
-    let link = cluster.lead(3, 1, 0, 0);
-    cluster.offer(3, link, 1);
-    for (kind, zxid, data) in offered {
-        cluster.send(3, link, &packet(*kind, *zxid, *data));
-    }
-    (cluster, link)
 }
 
 #[test]
@@ -249,25 +215,21 @@ fn no_proposal_is_acknowledged_before_newleader() {
 
 #[test]
 fn restarted_former_leader_needs_no_snapshot() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect();
+    let mut cluster = Cluster::elected(3);
     cluster.propose(3, &["a", "b"]);
     cluster.crash(3);
     cluster.elect();
-    cluster.restart(3);
-    cluster.elect();
+    cluster.start_and_elect(&[3]);
     assert_eq!(cluster.method(2, 3), Some(SyncMethod::Diff));
 }
 
 #[test]
 fn partitioned_former_leader_needs_no_snapshot() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect();
+    let mut cluster = Cluster::elected(3);
     cluster.propose(3, &["a"]);
     cluster.crash(3);
     cluster.elect();
-    cluster.restart(3);
-    cluster.elect();
+    cluster.start_and_elect(&[3]);
     cluster.isolate(2); // it leads epoch 2, in which nothing was proposed
     cluster.until("another one leads", |cluster| cluster.leaders() == [3]);
     cluster.heal();
@@ -305,17 +267,10 @@ fn snapshot_from_a_leader_with_a_slow_disk_misses_nothing() {
 
 #[test]
 fn failed_rollback_falls_back_to_a_snapshot() {
-    let mut cluster = Cluster::empty(&ensemble_text(3, 0));
-    for id in [1, 2] {
-        cluster.prepare_disk(id, (1, 1), &[(z(1, 1), "a")]);
-    }
-    cluster.prepare_disk(3, (1, 1), &[(z(1, 1), "a"), (z(1, 2), "void")]);
+    let mut cluster = Cluster::with_logs([&["a"], &["a"], &["a", "void"]]);
     cluster.purge(3, z(1, 2));
-    cluster.restart(1);
-    cluster.restart(2);
-    cluster.elect();
-    cluster.restart(3);
-    cluster.elect();
+    cluster.start_and_elect(&[1, 2]);
+    cluster.start_and_elect(&[3]);
     assert_eq!(cluster.method(2, 3), Some(SyncMethod::Snap));
     cluster.assert_all(&["a"]);
     assert_eq!(cluster.fatal(3), None);
@@ -323,7 +278,7 @@ fn failed_rollback_falls_back_to_a_snapshot() {
 
 #[test]
 fn role_ends_only_after_the_snapshot_is_installed() {
-    let mut cluster = one_behind(|cluster| cluster.setup.limits.force_snapshot = true);
+    let mut cluster = one_behind(|setup| setup.limits.force_snapshot = true);
     cluster.restart(1);
     cluster.hold_disk(1);
     cluster.run(ms(300));

@@ -1,14 +1,14 @@
 //! The actions and queries that tests use, and the check that each sent packet matches the sender's
 //! disk.
 
-use super::{Cluster, Harness, item};
+use super::{Cluster, Harness, item, membership};
 use crate::config::{ACCEPTED_EPOCH, CURRENT_EPOCH};
 use base::Zxid;
 use broadcast::{Channel, Context, Decision, Input, Item, LinkId, Proposal, View};
 use jute::Encode;
 use trace::{Ensemble as Event, SyncMethod};
 use wire::quorum::PeerState;
-use wire::quorum::{Membership, Packet, PacketKind, Rules};
+use wire::quorum::{Packet, PacketKind};
 use wire::{Txn, TxnHeader, TxnRecord};
 
 impl Cluster {
@@ -35,6 +35,12 @@ impl Cluster {
         self.leader().expect("there is a leader")
     }
 
+    /// Starts these members, and then waits as [`Cluster::elect`] does.
+    pub(in crate::tests) fn start_and_elect(&mut self, ids: &[u64]) -> u64 {
+        ids.iter().for_each(|id| self.restart(*id));
+        self.elect()
+    }
+
     /// Waits until these members have elected a leader among themselves and all serve clients.
     pub(in crate::tests) fn elect_among(&mut self, ids: &[u64]) -> u64 {
         self.until("they serve under one of them", |cluster| {
@@ -54,12 +60,6 @@ impl Cluster {
         self.members.contains_key(&id)
     }
 
-    pub(in crate::tests) fn propose_items(&mut self, id: u64, items: Vec<Item>) -> Vec<Context> {
-        let contexts = self.propose_items_only(id, items);
-        self.flow();
-        contexts
-    }
-
     /// Proposes an item at the given zxid.
     pub(in crate::tests) fn propose_at(&mut self, id: u64, at: Zxid, item: Item) -> Context {
         let context = self.new_context();
@@ -76,11 +76,8 @@ impl Cluster {
     /// Reports the oracle's decision on whether one of two voters may continue alone.
     pub(in crate::tests) fn oracle_says(&mut self, id: u64, may_go_on: bool) {
         let mut out = Vec::new();
-        self.members
-            .get_mut(&id)
-            .expect("the member is running")
-            .engine
-            .oracle_says(self.now, may_go_on, &mut out);
+        let now = self.now;
+        self.node_mut(id).engine.oracle_says(now, may_go_on, &mut out);
         self.perform(id, out);
         self.flow();
     }
@@ -108,9 +105,7 @@ impl Cluster {
     /// Proposes a reconfiguration, whose version is its zxid.
     pub(in crate::tests) fn reconfigure(&mut self, id: u64, text: &str) -> Context {
         let at = self.members[&id].next.next();
-        let membership =
-            Membership::parse(text, &Rules::DEFAULT).expect("the text is a valid membership");
-        let text = membership.with_version(at.0).to_string();
+        let text = membership(text).with_version(at.0).to_string();
         let txn = Txn::SetData {
             path: "/zookeeper/config".into(),
             data: Some(text.as_bytes()),
@@ -121,7 +116,9 @@ impl Cluster {
         let header = TxnHeader { client_id: 1, cxid: 1, zxid: at.0, time: 0, op };
         let mut bytes = Vec::new();
         TxnRecord { header, txn, digest: None }.encode(&mut bytes);
-        self.propose_items(id, vec![bytes.into()])[0]
+        let context = self.propose_items_only(id, vec![bytes.into()])[0];
+        self.flow();
+        context
     }
 
     /// The identity on a member's disk.

@@ -1,13 +1,13 @@
 //! ZAB's disk: a log of entries, epochs and configurations. Writes become durable in order.
 
+use super::membership;
 use crate::config::{ACCEPTED_EPOCH, CURRENT_EPOCH};
 use crate::{Durable, ENSEMBLE_ID, Safeguards};
 use base::{Lsn, Zxid};
 use broadcast::{Input, Item, LinkId, Record};
 use sim_kit::disk::WriteBuffer;
 use sorted::SortedMap;
-use wire::quorum::{CONFIGURATION, NEXT_CONFIGURATION};
-use wire::quorum::{Membership, Rules};
+use wire::quorum::{CONFIGURATION, Membership, NEXT_CONFIGURATION};
 
 #[derive(Default)]
 pub(super) struct Disk {
@@ -166,19 +166,14 @@ impl Disk {
     }
 
     pub(super) fn committed(&self, first: &Membership) -> Membership {
-        self.membership(CONFIGURATION).unwrap_or_else(|| first.clone())
+        self.texts.get(CONFIGURATION).map_or_else(|| first.clone(), |text| membership(text))
     }
 
     pub(super) fn last_seen(&self) -> Option<Membership> {
-        self.membership(NEXT_CONFIGURATION)
+        self.texts.get(NEXT_CONFIGURATION).map(|text| membership(text))
     }
 
     pub(super) fn forget_configurations(&mut self) {
         self.texts.clear();
-    }
-
-    fn membership(&self, name: &str) -> Option<Membership> {
-        let text = self.texts.get(name)?;
-        Some(Membership::parse(text, &Rules::DEFAULT).expect("the stored membership is valid"))
     }
 }

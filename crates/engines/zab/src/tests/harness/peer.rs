@@ -153,7 +153,7 @@ impl Cluster {
     /// The peer votes for a real member in the first round, so that the member becomes leader.
     pub(in crate::tests) fn support(&mut self, id: u64, leader: u64) {
         let link = self.link_to(id, ELECTION);
-        let (epoch, last) = self.members[&leader].engine.standing();
+        let (epoch, last) = self.members[&leader].engine.core.standing();
         let round = self.marks(leader).round;
         self.vote(id, link, ServerState::Looking, (leader as i64, epoch, last.0, round));
         self.run(std::time::Duration::from_millis(250));

@@ -4,7 +4,6 @@ use super::decode;
 use crate::{ELECTION, OBSERVERS};
 use base::Time;
 use broadcast::{Channel, Decision, Input, Output, Record};
-use std::fmt::Write as _;
 use trace::Event;
 
 #[derive(Default)]
@@ -90,21 +89,19 @@ impl Transcript {
 }
 
 fn recorded(record: &Record) -> String {
-    let mut words = String::new();
-    let _ = match record {
-        Record::Entry { at, item } => write!(words, "entry {at} {}", decode::text(item)),
-        Record::Truncate { to } => write!(words, "cut behind {to}"),
-        Record::Register { name, value } => write!(words, "{name} = {value:#x}"),
-        Record::Text { name, text: None } => write!(words, "{name} removed"),
+    match record {
+        Record::Entry { at, item } => format!("entry {at} {}", decode::text(item)),
+        Record::Truncate { to } => format!("cut behind {to}"),
+        Record::Register { name, value } => format!("{name} = {value:#x}"),
+        Record::Text { name, text: None } => format!("{name} removed"),
         Record::Text { name, text: Some(text) } => {
             let version = text.lines().find(|line| line.starts_with("version="));
-            write!(words, "{name} {}", version.unwrap_or_default())
+            format!("{name} {}", version.unwrap_or_default())
         }
         Record::Slot(_) | Record::Cut { .. } | Record::Base(_) | Record::Announced(_) => {
             panic!("ZAB has no slots")
         }
-    };
-    words
+    }
 }
 
 fn port(channel: Channel) -> &'static str {
