@@ -6,7 +6,7 @@ mod votes;
 
 use crate::core::{Core, millis, tell};
 use crate::election::{Decided, Looking, Mesh, ReceivedVote, Vote};
-use crate::leader::Leading;
+use crate::leader::{Leading, peers};
 use crate::learner::Learning;
 use crate::{ELECTION, OBSERVERS, QUORUM};
 use base::{Lsn, Machine, NodeId, Time};
@@ -79,7 +79,8 @@ impl Zab {
         }
     }
 
-    /// Decides the election immediately if this member alone is a quorum.
+    /// Advances the election if its deadline has been reached. That is the case immediately if this
+    /// member alone is a quorum.
     fn look_again(&mut self, now: Time, out: &mut Vec<Output>) {
         let Role::Looking(looking) = &mut self.role else { return };
         if looking.deadline() <= now {
@@ -128,13 +129,7 @@ impl Zab {
     fn expired(&mut self, now: Time, out: &mut Vec<Output>) {
         self.mesh.expired(&self.core, now, out);
         let ended = match &mut self.role {
-            Role::Looking(looking) => {
-                if looking.deadline() <= now {
-                    let decided = looking.expired(&mut self.core, &mut self.mesh, now, out);
-                    self.decided(decided, now, out);
-                }
-                Ok(())
-            }
+            Role::Looking(_) => return self.look_again(now, out),
             Role::Learning(learning) => learning.expired(&mut self.core, now, out),
             Role::Leading(leading) => leading.expired(&mut self.core, now, out),
             Role::Silent => Ok(()),
@@ -149,7 +144,7 @@ impl Zab {
         }
         match &mut self.role {
             Role::Leading(leading) if link.is_accepted() && channel == QUORUM => {
-                leading.link_up(link, now, out);
+                peers::accept(&mut leading.learners, link, now, out);
             }
             Role::Learning(learning) if learning.has(link) => {
                 learning.link_up(&self.core, now, out);

@@ -188,14 +188,6 @@ impl Leading {
         out.extend(self.learners.keys().map(|&link| Output::Close { link }));
     }
 
-    /// A learner has connected.
-    pub(crate) fn link_up(&mut self, link: LinkId, now: Time, out: &mut Vec<Output>) {
-        if self.learners.len() >= LEARNERS_MAX {
-            return out.push(Output::Close { link });
-        }
-        self.learners.insert(link, Learner::new(now));
-    }
-
     /// Handles the loss of a learner's connection.
     pub(crate) fn link_down(
         &mut self,
@@ -262,12 +254,8 @@ impl Leading {
                 Ok(Some(frame)) => frame,
                 Ok(None) => break,
                 Err(error) => {
-                    return self.drop_learner(
-                        core,
-                        link,
-                        format!("malformed packet: {error}"),
-                        out,
-                    );
+                    let reason = format!("malformed packet: {error}");
+                    return self.drop_learner(core, link, reason, out);
                 }
             };
             if let Err(reason) = self.packet(core, link, &frame, now, out) {
@@ -363,6 +351,3 @@ impl Leading {
         epoch_start(self.epoch)
     }
 }
-
-/// The maximum number of connections on the quorum port.
-const LEARNERS_MAX: usize = 1024;

@@ -19,6 +19,7 @@ mod queue;
 use crate::core::Core;
 use crate::ensemble::sid;
 use crate::identity::Identity;
+use crate::leader::peers;
 use crate::{OBSERVERS, QUORUM};
 use base::{Lsn, NodeId, Time, Zxid};
 use broadcast::Inbound;
@@ -190,7 +191,7 @@ impl Learning {
     /// An observer has connected.
     pub(crate) fn observer_connected(&mut self, link: LinkId, now: Time, out: &mut Vec<Output>) {
         match &mut self.observers {
-            Some(observers) => observers.link_up(link, now, out),
+            Some(master) => peers::accept(&mut master.observers, link, now, out),
             None => out.push(Output::Close { link }), // this member no longer serves observers
         }
     }

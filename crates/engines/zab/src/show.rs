@@ -13,56 +13,50 @@ impl Zab {
     #[must_use]
     pub fn status(&self) -> Status {
         let core = &self.core;
-        let (role, leader, serving) = match &self.role {
-            Role::Looking(_) => (PeerState::Looking, None, false),
-            Role::Learning(learning) => {
-                let observes = is_observer(core);
-                let role = if observes { PeerState::Observing } else { PeerState::Following };
-                (role, Some(learning.leader), learning.is_active())
-            }
-            Role::Leading(leading) => (PeerState::Leading, Some(core.me), leading.is_established()),
-            Role::Silent => (PeerState::Silent, None, false),
-        };
-        let (followers, observers) = match &self.role {
-            Role::Leading(leading) => leading.active(),
-            Role::Learning(learning) => {
-                let observers = learning.observers.as_ref();
-                (Vec::new(), observers.map(|o| o.active()).unwrap_or_default())
-            }
-            Role::Looking(_) | Role::Silent => Default::default(),
-        };
-        let (learners, pending_syncs) = match &self.role {
-            Role::Leading(leading) => (leading.named(), leading.pending_syncs()),
-            Role::Looking(_) | Role::Learning(_) | Role::Silent => (0, 0),
-        };
-        let (master, serves_observers) = match &self.role {
-            Role::Learning(learning) => (Some(learning.master), learning.observers.is_some()),
-            Role::Leading(_) => (Some(core.me), false),
-            Role::Looking(_) | Role::Silent => (None, false),
-        };
-        let method = match &self.role {
-            Role::Learning(learning) => learning.method(),
-            Role::Looking(_) | Role::Leading(_) | Role::Silent => None,
-        };
-        let synchronizing = match &self.role {
-            Role::Leading(leading) => leading.is_synchronizing(),
-            Role::Learning(_) => method.is_some() && !serving,
-            Role::Looking(_) | Role::Silent => false,
-        };
-        Status {
-            role,
-            leader,
-            master,
-            serves_observers,
-            serving,
-            synchronizing,
-            method,
+        let looking = Status {
+            role: PeerState::Looking,
+            leader: None,
+            master: None,
+            serves_observers: false,
+            serving: false,
+            synchronizing: false,
+            method: None,
             committed: core.history.committed(),
-            followers,
-            observers,
-            learners,
-            pending_syncs,
+            followers: Vec::new(),
+            observers: Vec::new(),
+            learners: 0,
+            pending_syncs: 0,
             configuration: core.ensemble.committed.clone(),
+        };
+        match &self.role {
+            Role::Looking(_) => looking,
+            Role::Silent => Status { role: PeerState::Silent, ..looking },
+            Role::Learning(learning) => Status {
+                role: if is_observer(core) { PeerState::Observing } else { PeerState::Following },
+                leader: Some(learning.leader),
+                master: Some(learning.master),
+                serves_observers: learning.observers.is_some(),
+                serving: learning.is_active(),
+                synchronizing: learning.method().is_some() && !learning.is_active(),
+                method: learning.method(),
+                observers: learning.observers.as_ref().map(|o| o.active()).unwrap_or_default(),
+                ..looking
+            },
+            Role::Leading(leading) => {
+                let (followers, observers) = leading.active();
+                Status {
+                    role: PeerState::Leading,
+                    leader: Some(core.me),
+                    master: Some(core.me),
+                    serving: leading.is_established(),
+                    synchronizing: leading.is_synchronizing(),
+                    followers,
+                    observers,
+                    learners: leading.named(),
+                    pending_syncs: leading.pending_syncs(),
+                    ..looking
+                }
+            }
         }
     }
 
@@ -76,12 +70,6 @@ impl Zab {
             last: core.history.last(),
             round: core.round,
         }
-    }
-
-    /// The current epoch and last zxid, for tests that script this member's peers.
-    #[cfg(test)]
-    pub(crate) fn standing(&self) -> (i64, base::Zxid) {
-        self.core.standing()
     }
 
     /// Whether this member takes part in an election.

@@ -1,10 +1,11 @@
 //! Vote counting: which members agree with a vote, and whether the leader that they report can be
 //! followed.
 
-use super::vote::{ReceivedVote, State};
+use super::vote::ReceivedVote;
 use crate::core::Core;
 use base::NodeId;
 use sorted::{SortedMap, SortedSet};
+use wire::quorum::ServerState;
 
 /// The last vote received from each voter.
 pub(crate) type Votes = SortedMap<NodeId, ReceivedVote>;
@@ -20,5 +21,5 @@ pub(crate) fn leader_knows(core: &Core, votes: &Votes, leader: NodeId, round: i6
     if leader == core.me {
         return core.round == round;
     }
-    votes.get(&leader).is_some_and(|vote| vote.state == State::Leading)
+    votes.get(&leader).is_some_and(|vote| vote.state == ServerState::Leading)
 }

@@ -6,7 +6,7 @@
 use super::count::{Votes, leader_knows, supporters};
 use super::empty::{self, EmptyVoter};
 use super::mesh::Mesh;
-use super::vote::{ReceivedVote, State, Vote, notification};
+use super::vote::{ReceivedVote, Vote, notification};
 use crate::core::{Core, NOT_INITIALISED, millis, tell};
 use base::{NodeId, Time};
 use broadcast::Output;
@@ -112,7 +112,8 @@ impl Looking {
     }
 
     fn own(&self, core: &Core) -> ReceivedVote {
-        ReceivedVote { vote: self.proposal, round: core.round, state: State::Looking, version: 2 }
+        let state = ServerState::Looking;
+        ReceivedVote { vote: self.proposal, round: core.round, state, version: 2 }
     }
 
     /// Handles an expired deadline. Returns the outcome if the election is now decided.
@@ -163,8 +164,8 @@ impl Looking {
             tell(Event::Notice(Notice::VoteSuspended { reason: empty::REASON }), out);
         }
         match heard.state {
-            State::Looking => self.heard_looking(core, mesh, from, heard, now, out),
-            State::Following | State::Leading => {
+            ServerState::Looking => self.heard_looking(core, mesh, from, heard, now, out),
+            ServerState::Following | ServerState::Leading => {
                 if core.other_files.differs(from) {
                     self.led_elsewhere.insert(from, heard.vote.leader);
                 }
@@ -180,7 +181,7 @@ impl Looking {
                     return Some(decided);
                 }
             }
-            State::Observing => return None,
+            ServerState::Observing => return None,
         }
         if self.empty.abstains(core) != abstained {
             self.propose(core, mesh, out);
@@ -306,7 +307,7 @@ impl Looking {
             core.round = heard.round;
             return Some(Decided { vote: heard.vote, supporters });
         }
-        if heard.state == State::Leading && leader == from && core.ensemble.yields() {
+        if heard.state == ServerState::Leading && leader == from && core.ensemble.yields() {
             core.round = heard.round;
             return Some(Decided { vote: heard.vote, supporters });
         }

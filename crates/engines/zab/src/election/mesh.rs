@@ -143,12 +143,8 @@ impl Mesh {
         let late = self.links.iter().filter(|(_, link)| is_late(link)).map(|(id, _)| *id);
         for link in late.collect::<Vec<_>>() {
             let ms = core.limits.opening.as_millis();
-            self.refuse(
-                link,
-                None,
-                format!("the peer did not identify itself within {ms} ms"),
-                out,
-            );
+            let reason = format!("the peer did not identify itself within {ms} ms");
+            self.refuse(link, None, reason, out);
         }
     }
 
@@ -349,12 +345,8 @@ impl Mesh {
     /// from now on.
     fn name(&mut self, core: &mut Core, link: LinkId, out: &mut Vec<Output>) -> Option<NodeId> {
         let found = self.links.get_mut(&link)?;
-        let opening = match found.inbound.next(opening_len) {
-            Ok(Some(frame)) => Opening::decode(&frame),
-            Ok(None) => return None,
-            Err(error) => Err(error),
-        };
-        let opening = match opening {
+        let frame = found.inbound.next(opening_len).transpose()?;
+        let opening = match frame.and_then(|frame| Opening::decode(&frame)) {
             Ok(opening) => opening,
             Err(error) => {
                 self.refuse(link, None, format!("malformed election handshake: {error}"), out);

@@ -47,19 +47,10 @@ pub(crate) struct ReceivedVote {
     pub(crate) vote: Vote,
     /// The sender's round. Votes of looking members are compared only within the same round.
     pub(crate) round: i64,
-    pub(crate) state: State,
+    pub(crate) state: ServerState,
     /// The message version. Members of old releases send 0, and the epochs in their votes cannot be
     /// compared.
     pub(crate) version: i32,
-}
-
-/// The state of the sender, as [`ServerState`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) enum State {
-    Looking,
-    Following,
-    Leading,
-    Observing,
 }
 
 impl ReceivedVote {
@@ -71,25 +62,20 @@ impl ReceivedVote {
                 epoch: notification.peer_epoch,
             },
             round: notification.election_epoch,
-            state: match notification.state {
-                ServerState::Looking => State::Looking,
-                ServerState::Following => State::Following,
-                ServerState::Leading => State::Leading,
-                ServerState::Observing => State::Observing,
-            },
+            state: notification.state,
             version: notification.version,
         }
     }
 
     pub(crate) fn is_looking(&self) -> bool {
-        self.state == State::Looking
+        self.state == ServerState::Looking
     }
 
     /// Whether both votes count for the same leader. Votes of looking members must be equal.
     /// Members that already have a leader may have joined it at different times, so their zxids and
     /// rounds may differ.
     pub(crate) fn agrees(&self, other: &ReceivedVote) -> bool {
-        if self.state == State::Looking || other.state == State::Looking {
+        if self.is_looking() || other.is_looking() {
             return self.vote == other.vote && self.round == other.round;
         }
         if (self.version == 0) != (other.version == 0) {

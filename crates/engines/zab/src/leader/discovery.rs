@@ -34,7 +34,11 @@ impl Leading {
         };
         let (info, accepted) = read_info(core, packet)?;
         let who = node(info.server_id);
-        self.take_over(core, who, now, out)?;
+        let quiet = if self.is_established() { core.limits.tick } else { Duration::ZERO };
+        if let Some(old) = taken_over(core, &self.learners, who, (now, quiet))? {
+            self.learners.remove(&old);
+            out.push(Output::Close { link: old });
+        }
         let Some(learner) = self.learners.get_mut(&link) else { return Ok(()) };
         (learner.node, learner.observes, learner.stage) = (who, observes, Stage::Registered);
         learner.identity = identity_of(packet);
@@ -59,22 +63,6 @@ impl Leading {
             self.connected.insert(who, accepted);
         }
         self.discover(core, now, out);
-        Ok(())
-    }
-
-    /// Replaces the old connection of a member that reconnects. An old connection that is still
-    /// active means that two servers have the same id. In that case the new connection is rejected.
-    fn take_over(
-        &mut self,
-        core: &Core,
-        who: NodeId,
-        now: Time,
-        out: &mut Vec<Output>,
-    ) -> Result<(), String> {
-        let quiet = if self.is_established() { core.limits.tick } else { Duration::ZERO };
-        let Some(old) = taken_over(core, &self.learners, who, (now, quiet))? else { return Ok(()) };
-        self.learners.remove(&old);
-        out.push(Output::Close { link: old });
         Ok(())
     }
 

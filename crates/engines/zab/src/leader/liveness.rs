@@ -3,11 +3,11 @@
 //! The leader steps down as soon as it and its remaining followers are no longer a quorum. A
 //! partitioned leader thus stops serving while the other members elect a new one.
 
-use super::peers::Stage;
+use super::peers::{Stage, silent};
 use super::{Leading, Lost, Phase};
 use crate::core::Core;
 use base::Time;
-use broadcast::{LinkId, Output};
+use broadcast::Output;
 use std::time::Duration;
 
 impl Leading {
@@ -89,19 +89,7 @@ impl Leading {
 
     /// Closes the connections of learners that have been silent for too long.
     fn drop_silent(&mut self, core: &Core, now: Time, out: &mut Vec<Output>) -> Result<(), Lost> {
-        let limits = &core.limits;
-        let silent: Vec<(LinkId, Duration)> = (self.learners.iter())
-            .map(|(link, learner)| (*link, learner.stage, now.since(learner.heard)))
-            .filter(|(_, stage, silence)| {
-                // A registered learner is exempt from the timeout: it has nothing to send until a
-                // quorum has connected.
-                let joined = *stage >= Stage::Installed;
-                *stage != Stage::Registered
-                    && *silence > if joined { limits.sync_time() } else { limits.init_time() }
-            })
-            .map(|(link, _, silence)| (link, silence))
-            .collect();
-        for (link, silence) in silent {
+        for (link, silence) in silent(core, &self.learners, now) {
             let reason = format!("no message from the learner for {} ms", silence.as_millis());
             self.drop_learner(core, link, reason, out)?;
         }
@@ -126,12 +114,8 @@ impl Leading {
             }
         }
         for link in slow {
-            self.drop_learner(
-                core,
-                link,
-                "the learner did not acknowledge in time".to_owned(),
-                out,
-            )?;
+            let reason = "the learner did not acknowledge in time".to_owned();
+            self.drop_learner(core, link, reason, out)?;
         }
         Ok(())
     }

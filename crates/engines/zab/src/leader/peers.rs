@@ -5,8 +5,7 @@ use super::sync::Plan;
 use crate::core::Core;
 use crate::identity::Identity;
 use base::{NodeId, Time, Zxid};
-use broadcast::Inbound;
-use broadcast::LinkId;
+use broadcast::{Inbound, LinkId, Output};
 use sorted::SortedMap;
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -65,7 +64,7 @@ pub(crate) enum Stage {
 }
 
 impl Learner {
-    pub(crate) fn new(now: Time) -> Learner {
+    fn new(now: Time) -> Learner {
         Learner {
             node: NodeId(0),
             stage: Stage::Nameless,
@@ -97,8 +96,29 @@ impl Learner {
 /// All learners by link.
 pub(crate) type Learners = SortedMap<LinkId, Learner>;
 
+/// Adds a new connection, or closes it if there are too many.
+pub(crate) fn accept(learners: &mut Learners, link: LinkId, now: Time, out: &mut Vec<Output>) {
+    if learners.len() >= LEARNERS_MAX {
+        return out.push(Output::Close { link });
+    }
+    learners.insert(link, Learner::new(now));
+}
+
+/// The connections that have been silent for too long, each with the duration of its silence.
+pub(crate) fn silent(core: &Core, learners: &Learners, now: Time) -> Vec<(LinkId, Duration)> {
+    let overdue = |(link, learner): (&LinkId, &Learner)| {
+        let joined = learner.stage >= Stage::Installed;
+        let limit = if joined { core.limits.sync_time() } else { core.limits.init_time() };
+        let silence = now.since(learner.heard);
+        // A registered learner is exempt from the timeout: it has nothing to send until a quorum
+        // has connected.
+        (learner.stage != Stage::Registered && silence > limit).then_some((*link, silence))
+    };
+    learners.iter().filter_map(overdue).collect()
+}
+
 /// The connection of a member.
-pub(crate) fn link_of(learners: &Learners, node: NodeId) -> Option<LinkId> {
+fn link_of(learners: &Learners, node: NodeId) -> Option<LinkId> {
     let named = |learner: &Learner| learner.stage > Stage::Nameless && learner.node == node;
     learners.iter().find(|(_, learner)| named(learner)).map(|(link, _)| *link)
 }
@@ -139,3 +159,6 @@ pub(crate) fn taken_over(
     }
     Ok(Some(old))
 }
+
+/// The maximum number of connections on the quorum port, and on the observer port.
+const LEARNERS_MAX: usize = 1024;

@@ -110,7 +110,7 @@ mod tests {
     use super::{Plan, choose};
     use base::Zxid;
 
-    fn at(epoch: i64, counter: i64) -> Zxid {
+    const fn at(epoch: i64, counter: i64) -> Zxid {
         Zxid(epoch << 32 | counter)
     }
 
@@ -118,11 +118,7 @@ mod tests {
         choose(p, None, entries.iter().copied(), last)
     }
 
-    const fn z(epoch: i64, counter: i64) -> Zxid {
-        Zxid(epoch << 32 | counter)
-    }
-
-    const RING: &[Zxid] = &[z(1, 7), z(1, 8), z(2, 1), z(2, 2)];
+    const RING: &[Zxid] = &[at(1, 7), at(1, 8), at(2, 1), at(2, 2)];
 
     #[test]
     fn up_to_date_learner_gets_an_empty_diff() {

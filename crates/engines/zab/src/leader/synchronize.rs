@@ -34,13 +34,12 @@ impl Leading {
         if self.must_wait(core, p, plan) || self.is_throttled(core, link, plan) {
             return;
         }
+        let Some(learner) = self.learners.get_mut(&link) else { return };
         if plan == Plan::ReadLog && core.limits.read_log == ReadLogLimit::Host {
-            if let Some(learner) = self.learners.get_mut(&link) {
-                learner.stage = Stage::ReadingLog(p);
-            }
+            learner.stage = Stage::ReadingLog(p);
             return out.push(Output::ReadLog { link, from: p });
         }
-        self.send_difference(core, link, (p, plan), &[], out);
+        learner.send_difference(core, (link, self.epoch), (p, plan), &[], (last, decided), out);
     }
 
     /// Whether a learner joined as an observer although the latest configuration makes it a voter.
@@ -87,32 +86,15 @@ impl Leading {
     ) {
         let Some(learner) = self.learners.get_mut(&link) else { return };
         let Stage::ReadingLog(p) = learner.stage else { return };
-        let (plan, log) = choose_with_log(core, p, log, decided(core, self.phase));
-        if self.is_throttled(core, link, plan) {
-            if let Some(learner) = self.learners.get_mut(&link) {
-                learner.stage = Stage::Promised(p);
-            }
-            return;
-        }
-        self.send_difference(core, link, (p, plan), log, out);
-    }
-
-    /// Sends the missing entries to a learner whose history ends at `p`. `log` holds the entries
-    /// before those in memory, if the plan uses them.
-    fn send_difference(
-        &mut self,
-        core: &Core,
-        link: LinkId,
-        (p, plan): (Zxid, Plan),
-        log: &[(Zxid, Item)],
-        out: &mut Vec<Output>,
-    ) {
+        let decided = decided(core, self.phase);
+        let (plan, log) = choose_with_log(core, p, log, decided);
+        let is_throttled = self.is_throttled(core, link, plan);
         let Some(learner) = self.learners.get_mut(&link) else { return };
-        let (last, decided) = decided(core, self.phase);
-        let to = SyncTarget { link, observes: learner.observes, epoch: self.epoch };
-        let frame = put_difference(core, to, (plan, log), (last, decided), out);
-        learner.was_sent(plan, p, last, out);
-        self.send(link, frame, Lsn::ZERO, out);
+        if is_throttled {
+            learner.stage = Stage::Promised(p);
+        } else {
+            learner.send_difference(core, (link, self.epoch), (p, plan), log, decided, out);
+        }
     }
 
     /// ACK of NEWLEADER: a learner has the history and the epoch on its disk.
@@ -190,14 +172,6 @@ impl Leading {
     }
 }
 
-/// The learner to synchronize.
-pub(crate) struct SyncTarget {
-    pub(crate) link: LinkId,
-    pub(crate) observes: bool,
-    /// The epoch that NEWLEADER names.
-    pub(crate) epoch: i64,
-}
-
 /// Whether an observer's `Ack` of `NewLeader` proves that the observer has the whole history on
 /// disk. This depends on the plan. ZooKeeper's observers acknowledge a DIFF before logging it. They
 /// acknowledge a SNAP or TRUNC only after storing a snapshot that includes all entries sent during
@@ -244,55 +218,58 @@ pub(crate) fn choose_with_log<'l>(
     (choose(p, None, places.iter().copied(), last), log)
 }
 
-/// Encodes the packets that this plan sends to a learner, up to NEWLEADER. If the plan includes a
-/// snapshot, this function sends the snapshot itself and returns only the packets that follow it.
-/// `log` holds the entries before those in memory, if the plan uses them.
-pub(crate) fn put_difference(
-    core: &Core,
-    to: SyncTarget,
-    (plan, log): (Plan, &[(Zxid, Item)]),
-    (last, decided): (Zxid, usize),
-    out: &mut Vec<Output>,
-) -> Vec<u8> {
-    let SyncTarget { link, observes, epoch } = to;
-    let mut frame = Vec::new();
-    let from = match plan {
-        Plan::Diff { upto, from } => {
-            put_packet(&mut frame, PacketKind::Diff, upto.0, None);
-            from
+impl Learner {
+    /// Sends the packets of this plan, up to NEWLEADER for `epoch`, to a learner whose history ends
+    /// at `p`. `log` holds the entries before those in memory, if the plan uses them.
+    pub(crate) fn send_difference(
+        &mut self,
+        core: &Core,
+        (link, epoch): (LinkId, i64),
+        (p, plan): (Zxid, Plan),
+        log: &[(Zxid, Item)],
+        (last, decided): (Zxid, usize),
+        out: &mut Vec<Output>,
+    ) {
+        let mut frame = Vec::new();
+        let from = match plan {
+            Plan::Diff { upto, from } => {
+                put_packet(&mut frame, PacketKind::Diff, upto.0, None);
+                from
+            }
+            Plan::Trunc { to, from } => {
+                put_packet(&mut frame, PacketKind::Trunc, to.0, None);
+                from
+            }
+            Plan::Snap | Plan::ReadLog => {
+                // The snapshot includes the entries that are committed and locally durable; the
+                // rest are sent after it. The snapshot's zxid must belong to a real entry, not to
+                // the start of an epoch, so that other members can compare it with their histories.
+                let at = last.min(applied(core)).min(core.history.last_entry());
+                put_packet(&mut frame, PacketKind::Snap, at.0, None);
+                let frame = std::mem::take(&mut frame).into();
+                out.push(Output::Send { link, frame, after: Lsn::ZERO });
+                out.push(Output::SendSnapshot { link });
+                log.len() + core.history.entries().partition_point(|entry| entry.at <= at)
+            }
+        };
+        let entries = core.history.entries();
+        let recent = entries.range(..decided).map(|entry| (entry.at, &entry.item));
+        let all = log.iter().map(|(at, item)| (*at, item)).chain(recent);
+        for (at, item) in all.skip(from) {
+            put_packet(&mut frame, PacketKind::Proposal, at.0, Some(item));
+            put_packet(&mut frame, PacketKind::Commit, at.0, None);
         }
-        Plan::Trunc { to, from } => {
-            put_packet(&mut frame, PacketKind::Trunc, to.0, None);
-            from
+        if !self.observes {
+            for entry in entries.range(decided..) {
+                put_packet(&mut frame, PacketKind::Proposal, entry.at.0, Some(&entry.item));
+            }
         }
-        Plan::Snap | Plan::ReadLog => {
-            // The snapshot includes the entries that are committed and locally durable; the rest
-            // are sent after it. The snapshot's zxid must belong to a real entry, not to the start
-            // of an epoch, so that other members can compare it with their histories.
-            let at = last.min(applied(core)).min(core.history.last_entry());
-            put_packet(&mut frame, PacketKind::Snap, at.0, None);
-            let frame = std::mem::take(&mut frame).into();
-            out.push(Output::Send { link, frame, after: Lsn::ZERO });
-            out.push(Output::SendSnapshot { link });
-            log.len() + core.history.entries().partition_point(|entry| entry.at <= at)
-        }
-    };
-    let entries = core.history.entries();
-    let recent = entries.range(..decided).map(|entry| (entry.at, &entry.item));
-    let all = log.iter().map(|(at, item)| (*at, item)).chain(recent);
-    for (at, item) in all.skip(from) {
-        put_packet(&mut frame, PacketKind::Proposal, at.0, Some(item));
-        put_packet(&mut frame, PacketKind::Commit, at.0, None);
+        let text = core.ensemble.last_seen().to_string();
+        let start = crate::core::epoch_start(epoch).0;
+        put_packet(&mut frame, PacketKind::NewLeader, start, Some(text.as_bytes()));
+        self.was_sent(plan, p, last, out);
+        out.push(Output::Send { link, frame: frame.into(), after: Lsn::ZERO });
     }
-    if !observes {
-        for entry in entries.range(decided..) {
-            put_packet(&mut frame, PacketKind::Proposal, entry.at.0, Some(&entry.item));
-        }
-    }
-    let text = core.ensemble.last_seen().to_string();
-    let start = crate::core::epoch_start(epoch).0;
-    put_packet(&mut frame, PacketKind::NewLeader, start, Some(text.as_bytes()));
-    frame
 }
 
 /// Like [`decided`], for a member whose leader is established.

@@ -16,13 +16,12 @@ mod relay;
 use crate::OBSERVERS;
 use crate::core::{Core, tell};
 use crate::leader::LISTEN_RETRY;
-use crate::leader::peers::{Learner, Learners, Stage};
+use crate::leader::peers::{Learner, Learners, Stage, silent};
 use base::{Lsn, NodeId, Time};
 use broadcast::{LinkId, Output};
 use bytes::Bytes;
 use relay::PendingRequests;
 use sorted::SortedMap;
-use std::time::Duration;
 use trace::Ensemble as Event;
 use wire::quorum::{PacketKind, packet_len, put_packet};
 
@@ -98,14 +97,6 @@ impl ObserverMaster {
         out.extend(self.observers.keys().map(|&link| Output::Close { link }));
     }
 
-    /// An observer has connected.
-    pub(crate) fn link_up(&mut self, link: LinkId, now: Time, out: &mut Vec<Output>) {
-        if self.observers.len() >= OBSERVERS_MAX {
-            return out.push(Output::Close { link });
-        }
-        self.observers.insert(link, Learner::new(now));
-    }
-
     /// Handles the loss of an observer's connection.
     pub(crate) fn link_down(&mut self, link: LinkId, reason: String, out: &mut Vec<Output>) {
         let Some(observer) = self.observers.remove(&link) else { return };
@@ -172,16 +163,7 @@ impl ObserverMaster {
     }
 
     fn drop_silent(&mut self, core: &Core, now: Time, out: &mut Vec<Output>) {
-        let limits = &core.limits;
-        let silent: Vec<(LinkId, Duration)> = (self.observers.iter())
-            .map(|(link, observer)| (*link, observer.stage, now.since(observer.heard)))
-            .filter(|(_, stage, silence)| {
-                let joined = *stage == Stage::Active;
-                *silence > if joined { limits.sync_time() } else { limits.init_time() }
-            })
-            .map(|(link, _, silence)| (link, silence))
-            .collect();
-        for (link, silence) in silent {
+        for (link, silence) in silent(core, &self.observers, now) {
             let reason = format!("no message from the observer for {} ms", silence.as_millis());
             self.close(link, reason, out);
         }
@@ -197,6 +179,3 @@ impl ObserverMaster {
         }
     }
 }
-
-/// The maximum number of connections on the observer port.
-const OBSERVERS_MAX: usize = 1024;

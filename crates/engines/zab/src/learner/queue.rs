@@ -21,14 +21,9 @@ impl Queue {
     /// Adds a proposal. `after` is the end of the history, and the first proposal in the queue must
     /// directly follow it.
     pub(super) fn push(&mut self, after: Zxid, at: Zxid, item: Item) -> Result<(), Lost> {
-        match self.last {
-            Some(last) if !follows(last, at) => {
-                return Err(format!("proposal {at} does not follow {last}"));
-            }
-            None if !follows(after, at) => {
-                return Err(format!("proposal {at} does not follow {after}"));
-            }
-            Some(_) | None => {}
+        let last = self.last.unwrap_or(after);
+        if !follows(last, at) {
+            return Err(format!("proposal {at} does not follow {last}"));
         }
         self.last = Some(at);
         self.items.push_back((at, item));

@@ -7,10 +7,8 @@ use crate::ensemble::node;
 use crate::leader::handshake::{leader_info, read_epoch_ack, read_history_ack, read_info};
 use crate::leader::peers::{Stage, is_full, taken_over};
 use crate::leader::sync::Plan;
-use crate::leader::synchronize::{
-    SyncTarget, choose_in_memory, choose_with_log, decided_by_quorum, put_difference,
-};
-use base::{Lsn, NodeId, Time, Zxid};
+use crate::leader::synchronize::{choose_in_memory, choose_with_log, decided_by_quorum};
+use base::{Lsn, Time, Zxid};
 use broadcast::{Item, LinkId, Output};
 use bytes::Bytes;
 use wire::quorum::{Packet, PacketKind};
@@ -30,9 +28,14 @@ impl ObserverMaster {
         let Some(observer) = self.observers.get_mut(&link) else { return Ok(()) };
         match observer.stage {
             Stage::Nameless => self.info(core, link, kind, &packet, now, out),
-            Stage::Offered => self.epoch_ack(core, link, &packet, out),
+            Stage::Offered => {
+                observer.stage = Stage::Promised(read_epoch_ack(&packet)?);
+                self.synchronize(core, link, out);
+                Ok(())
+            }
             Stage::Synced => {
-                self.history_ack(link, &packet, out)?;
+                read_history_ack(&packet, self.epoch)?;
+                observer.joins(link, out);
                 self.synchronize_all(core, out);
                 Ok(())
             }
@@ -58,43 +61,14 @@ impl ObserverMaster {
         }
         let (info, _) = read_info(core, packet)?;
         let who = node(info.server_id);
-        self.take_over(core, who, now, out)?;
+        if let Some(old) = taken_over(core, &self.observers, who, (now, core.limits.tick))? {
+            self.close(old, "the observer has reconnected".to_owned(), out);
+        }
         let Some(observer) = self.observers.get_mut(&link) else { return Ok(()) };
         (observer.node, observer.observes, observer.stage) = (who, true, Stage::Offered);
         // A quorum has promised this epoch already, and it is on this member's disk.
         let frame = leader_info(core, self.epoch).into();
         out.push(Output::Send { link, frame, after: Lsn::ZERO });
-        Ok(())
-    }
-
-    /// Replaces the old connection of a reconnecting observer, unless that connection is still
-    /// active.
-    fn take_over(
-        &mut self,
-        core: &Core,
-        who: NodeId,
-        now: Time,
-        out: &mut Vec<Output>,
-    ) -> Result<(), String> {
-        let since = (now, core.limits.tick);
-        let Some(old) = taken_over(core, &self.observers, who, since)? else { return Ok(()) };
-        self.close(old, "the observer has reconnected".to_owned(), out);
-        Ok(())
-    }
-
-    /// Handles ACKEPOCH, which reports the observer's last zxid.
-    fn epoch_ack(
-        &mut self,
-        core: &Core,
-        link: LinkId,
-        packet: &Packet<'_>,
-        out: &mut Vec<Output>,
-    ) -> Result<(), String> {
-        let last = read_epoch_ack(packet)?;
-        if let Some(observer) = self.observers.get_mut(&link) {
-            observer.stage = Stage::Promised(last);
-        }
-        self.synchronize(core, link, out);
         Ok(())
     }
 
@@ -123,7 +97,7 @@ impl ObserverMaster {
             observer.stage = Stage::ReadingLog(p);
             return out.push(Output::ReadLog { link, from: p });
         }
-        self.send_difference(core, link, (p, plan), &[], out);
+        observer.send_difference(core, (link, self.epoch), (p, plan), &[], (last, decided), out);
     }
 
     /// Synchronizes all waiting observers that no longer need to wait.
@@ -145,42 +119,14 @@ impl ObserverMaster {
     ) {
         let stage = self.observers.get(&link).map(|observer| observer.stage);
         let Some(Stage::ReadingLog(p)) = stage else { return };
-        let (plan, log) = choose_with_log(core, p, log, decided_by_quorum(core));
-        if is_full(core, &self.observers, plan) {
-            if let Some(observer) = self.observers.get_mut(&link) {
-                observer.stage = Stage::Promised(p);
-            }
-            return;
-        }
-        self.send_difference(core, link, (p, plan), log, out);
-    }
-
-    fn send_difference(
-        &mut self,
-        core: &Core,
-        link: LinkId,
-        (p, plan): (Zxid, Plan),
-        log: &[(Zxid, Item)],
-        out: &mut Vec<Output>,
-    ) {
+        let decided = decided_by_quorum(core);
+        let (plan, log) = choose_with_log(core, p, log, decided);
+        let is_throttled = is_full(core, &self.observers, plan);
         let Some(observer) = self.observers.get_mut(&link) else { return };
-        let (last, decided) = decided_by_quorum(core);
-        let to = SyncTarget { link, observes: true, epoch: self.epoch };
-        let frame = put_difference(core, to, (plan, log), (last, decided), out);
-        observer.was_sent(plan, p, last, out);
-        out.push(Output::Send { link, frame: frame.into(), after: Lsn::ZERO });
-    }
-
-    /// ACK of NEWLEADER: the observer has the history, and may serve clients.
-    fn history_ack(
-        &mut self,
-        link: LinkId,
-        packet: &Packet<'_>,
-        out: &mut Vec<Output>,
-    ) -> Result<(), String> {
-        let Some(observer) = self.observers.get_mut(&link) else { return Ok(()) };
-        read_history_ack(packet, self.epoch)?;
-        observer.joins(link, out);
-        Ok(())
+        if is_throttled {
+            observer.stage = Stage::Promised(p);
+        } else {
+            observer.send_difference(core, (link, self.epoch), (p, plan), log, decided, out);
+        }
     }
 }
