@@ -2,7 +2,7 @@
 
 use crate::config::{Config, Durable, TERM, VOTE, VOTE_TERM};
 use crate::frames::Message;
-use crate::log::{Log, Stored};
+use crate::log::{Entry, Log, Payload, Stored};
 use crate::snapshot::Snapshot;
 use base::{Lsn, NodeId, Rng, Time, Timers};
 use broadcast::Output;
@@ -142,6 +142,12 @@ impl Core {
         self.vote = Some(node);
         self.journal.set(VOTE, node.0, out);
         self.hard = self.journal.set(VOTE_TERM, self.term, out);
+    }
+
+    /// Appends an entry of this term that is not one of the service's items.
+    pub(crate) fn append_control(&mut self, payload: Payload, out: &mut Vec<Output>) {
+        let entry = Entry::new(self.term, self.log.last_at(), payload);
+        self.log.append(entry, &mut self.journal, out);
     }
 
     /// Whether term and vote are durable.

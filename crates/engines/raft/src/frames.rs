@@ -14,7 +14,7 @@ use replication::frames::{byte, bytes, decode, flags, frame, put_bytes, put_word
 use replication::{Configuration, Greeting, Message as _, ReadIndex};
 
 impl replication::Message for Message {
-    const VERSION: u16 = VERSION;
+    const VERSION: u16 = 1;
 
     fn put(&self, out: &mut Vec<u8>) {
         frame(out, |out| self.put_body(out));
@@ -25,7 +25,24 @@ impl replication::Message for Message {
     }
 
     fn is_asked(&self) -> bool {
-        self.comes_from_dialler()
+        match self {
+            Message::Greeting(_, Some(_))
+            | Message::Vote { .. }
+            | Message::Append { .. }
+            | Message::Heartbeat { .. }
+            | Message::Commit { .. }
+            | Message::Snapshot { .. }
+            | Message::TimeoutNow { .. }
+            | Message::Read(ReadIndex::Response { .. })
+            | Message::Answer { .. } => true,
+            Message::Greeting(_, None)
+            | Message::VoteResponse { .. }
+            | Message::AppendResponse { .. }
+            | Message::HeartbeatResponse { .. }
+            | Message::Read(ReadIndex::Request { .. })
+            | Message::Forward { .. }
+            | Message::Touch { .. } => false,
+        }
     }
 
     fn hello(greeting: Greeting, to: NodeId) -> Message {
@@ -241,8 +258,6 @@ fn configuration(bytes: &[u8]) -> Result<Configuration, &'static str> {
     Configuration::decode(bytes).map_err(|_| "its configuration is invalid")
 }
 
-/// The protocol version.
-pub(crate) const VERSION: u16 = 1;
 /// The bytes of an `Append` besides its first item.
 pub(crate) const APPEND_OVERHEAD: usize = 1 + 4 * 8 + 2 * 8 + 1 + 4;
 /// The maximum number of entries for which the decoder preallocates.

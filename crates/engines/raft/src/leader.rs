@@ -57,8 +57,7 @@ impl Raft {
         core.timers.set(Timer::Heartbeat, now + core.config.limits.heartbeat);
         let last = core.log.last_index();
         core.log.forget_contexts();
-        let noop = Entry::new(core.term, core.log.last_at(), Payload::NoOp);
-        core.log.append(noop, &mut core.journal, out);
+        core.append_control(Payload::NoOp, out);
         let me = core.me();
         let configuration = core.configuration();
         let others = configuration.members().filter(|node| *node != me);

@@ -19,4 +19,82 @@ mod serving;
 mod snapshots;
 mod transfers;
 
+use crate::frames::Message;
+use crate::log::{Entry, Payload};
+use crate::{Config, Corrupt, Durable, Raft};
+use base::{NodeId, Rng, Time, Zxid};
+use broadcast::LinkId;
+use harness::{Cluster, Harness, Setup, item};
 pub(crate) use sim_kit::cluster::configuration as of;
+use sim_kit::cluster::scenarios::alone;
+
+/// A cluster of running voters with the ids 1 to `size`, whose settings `tune` has changed.
+fn started(size: u64, tune: impl FnOnce(&mut Setup)) -> Cluster {
+    let mut cluster = Cluster::empty(&(1..=size).collect::<Vec<_>>(), &[]);
+    tune(&mut cluster.setup);
+    (1..=size).for_each(|id| cluster.start(id));
+    cluster
+}
+
+/// Like [`started`], once member 1 leads and all members serve.
+fn led_by_1_with(size: u64, tune: impl FnOnce(&mut Setup)) -> Cluster {
+    let mut cluster = started(size, tune);
+    cluster.elect_one(1);
+    cluster
+}
+
+fn led_by_1(size: u64) -> Cluster {
+    led_by_1_with(size, |_| {})
+}
+
+/// Waits until a member other than member 1 is primary, and returns that member.
+fn successor_of_1(cluster: &mut Cluster) -> u64 {
+    cluster.until("another one leads", |cluster| cluster.primary().is_some_and(|id| id != 1));
+    cluster.primary().expect("it was seen")
+}
+
+/// A cluster of three in which only member 1 runs the engine, and a connection from member 2 to it.
+/// The test acts as members 2 and 3.
+fn follower() -> (Cluster, LinkId) {
+    let mut cluster: Cluster = alone();
+    let link = cluster.dial_as(2, 1);
+    (cluster, link)
+}
+
+/// Like [`follower`], after member 2 has handed over to member 1 and voted for it in this term.
+fn elected_in(term: u64) -> Cluster {
+    let (mut cluster, link) = follower();
+    cluster.send(2, link, &Message::TimeoutNow { term: term - 1 });
+    cluster.answer_as(2, 1, &Message::VoteResponse { term, pre: false, granted: true });
+    cluster
+}
+
+/// Starts member 1 of these voters outside a cluster.
+fn recover(voters: &[u64], durable: Durable) -> Result<Raft, Corrupt> {
+    let config = Config::new(NodeId(1), 1, of(voters, &[]));
+    Raft::recover(config, durable, Rng::new(1), Time::ZERO, &mut Vec::new())
+}
+
+fn voters(cluster: &Cluster, id: u64) -> Vec<u64> {
+    cluster.status(id).configuration.voters().map(|node| node.0).collect()
+}
+
+/// An item whose text is `term.at`.
+fn entry(term: u64, at: i64) -> Entry {
+    Entry::new(term, Zxid(at), Payload::Item(item(&format!("{term}.{at}"))))
+}
+
+fn noop(term: u64, at: i64) -> Entry {
+    Entry::new(term, Zxid(at), Payload::NoOp)
+}
+
+fn append(term: u64, prev: (u64, u64), commit: u64, entries: Vec<Entry>) -> Message {
+    let (prev_index, prev_term) = prev;
+    Message::Append { term, prev_index, prev_term, commit, entries }
+}
+
+/// Announces a snapshot of `index` items of term 1.
+fn snapshot(index: u64, history: u64) -> Message {
+    let (at, configuration) = (Zxid(index.cast_signed()), of(&[1, 2, 3], &[]));
+    Message::Snapshot { term: 1, history, index, index_term: 1, at, configuration }
+}

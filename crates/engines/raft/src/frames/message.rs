@@ -165,29 +165,6 @@ impl Message {
                 | Message::TimeoutNow { .. }
         )
     }
-
-    /// Whether this message is one that the dialling side sends. If the accepting side sends such a
-    /// message, that is a protocol violation, and the connection is closed.
-    pub(crate) fn comes_from_dialler(&self) -> bool {
-        match self {
-            Message::Greeting(_, Some(_))
-            | Message::Vote { .. }
-            | Message::Append { .. }
-            | Message::Heartbeat { .. }
-            | Message::Commit { .. }
-            | Message::Snapshot { .. }
-            | Message::TimeoutNow { .. }
-            | Message::Read(ReadIndex::Response { .. })
-            | Message::Answer { .. } => true,
-            Message::Greeting(_, None)
-            | Message::VoteResponse { .. }
-            | Message::AppendResponse { .. }
-            | Message::HeartbeatResponse { .. }
-            | Message::Read(ReadIndex::Request { .. })
-            | Message::Forward { .. }
-            | Message::Touch { .. } => false,
-        }
-    }
 }
 
 impl From<ReadIndex> for Message {

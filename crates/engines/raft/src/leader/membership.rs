@@ -12,7 +12,7 @@ use super::Leader;
 use crate::core::Core;
 use crate::engine::{Raft, Role};
 use crate::frames::Message;
-use crate::log::{Entry, Payload};
+use crate::log::Payload;
 use crate::progress::Progress;
 use base::{Lsn, NodeId, Time};
 use broadcast::Output;
@@ -27,8 +27,7 @@ impl Raft {
         let is_committed = index <= core.log.committed();
         if configuration.is_joint() && is_committed && core.log.committed() >= leader.first {
             let next = Payload::Configuration(Arc::new(configuration.leave()));
-            let leave = Entry::new(core.term, core.log.last_at(), next);
-            core.log.append(leave, &mut core.journal, out);
+            core.append_control(next, out);
         }
         leader.follow_members(core, now, out);
     }
@@ -40,11 +39,7 @@ impl Raft {
         let is_synced = |node| leader.peers.get(&node).is_some_and(Progress::is_synced);
         if let Some(target) = core.links.next_members(&members, is_synced, out) {
             let next = Payload::Configuration(Arc::new(members.enter(&target)));
-            core.log.append(
-                Entry::new(core.term, core.log.last_at(), next),
-                &mut core.journal,
-                out,
-            );
+            core.append_control(next, out);
         }
     }
 

@@ -13,7 +13,7 @@
 
 use super::Leader;
 use crate::core::Core;
-use crate::log::{Entry, Payload};
+use crate::log::Payload;
 use crate::progress::Readmission;
 use broadcast::Output;
 use replication::Note;
@@ -39,8 +39,7 @@ impl Leader {
             };
             match progress.readmission {
                 Readmission::NotBegun => {
-                    let fresh = Entry::new(core.term, core.log.last_at(), Payload::NoOp);
-                    core.log.append(fresh, &mut core.journal, out);
+                    core.append_control(Payload::NoOp, out);
                     progress.readmission = Readmission::Awaits(core.log.last_index());
                 }
                 Readmission::Awaits(index)

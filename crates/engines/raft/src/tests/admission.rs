@@ -1,11 +1,13 @@
 //! Empty, wiped and restored disks, and members of other ensembles.
 
-use super::harness::{Cluster, Harness, members, ms};
+use super::harness::{Cluster, Harness, ms};
+use super::{led_by_1, recover};
 use crate::candidate::Claim;
 use crate::frames::Message;
-use crate::{Config, Durable, PEERS, Raft};
-use base::{Machine, NodeId, Rng, Time};
+use crate::{Durable, PEERS};
+use base::{Machine, NodeId, Time};
 use broadcast::{Input, LinkId, Output, ReadLevel, View};
+use bytes::Bytes;
 use replication::{Greeting, Message as _};
 use sim_kit::cluster::Disk;
 
@@ -37,6 +39,11 @@ fn votes(cluster: &Cluster, id: u64) -> bool {
 
 fn identity(cluster: &Cluster, id: u64) -> Option<u64> {
     cluster.members[&id].engine.relations().identity
+}
+
+fn hello_from_2() -> Bytes {
+    let greeting = Greeting { version: 1, cluster: 1, history: 0, from: NodeId(2) };
+    Message::hello(greeting, NodeId(1)).to_frame()
 }
 
 #[test]
@@ -232,8 +239,7 @@ fn a_member_of_another_ensemble_is_refused_and_both_sides_say_why() {
 
 #[test]
 fn data_without_an_identity_gets_one_when_all_members_are_upgraded() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     cluster.propose(1, &["a"]);
     cluster.setup.stores_identity = true;
     for id in 1..=3 {
@@ -262,19 +268,14 @@ fn a_paused_follower_is_not_synced() {
 
 #[test]
 fn a_delayed_greeting_does_not_close_the_connection_that_has_replaced_it() {
-    let config = Config::new(NodeId(1), 1, members(&[1, 2], &[]));
+    let mut raft = recover(&[1, 2], Durable::default()).expect("an empty disk is good");
     let mut out = Vec::new();
-    let raft = Raft::recover(config, Durable::default(), Rng::new(1), Time::ZERO, &mut out);
-    let (mut raft, mut hello) = (raft.expect("an empty disk is good"), Vec::new());
-    let (from, to) = (NodeId(2), NodeId(1));
-    Message::Greeting(Greeting { version: 1, cluster: 1, history: 0, from }, Some(to))
-        .put(&mut hello);
     let [old, new] = [1, 2].map(LinkId::accepted);
     for link in [old, new] {
         raft.handle(Time::ZERO, Input::LinkUp { link, channel: PEERS }, &mut out);
     }
     for link in [new, old] {
-        raft.handle(Time::ZERO, Input::Received { link, bytes: hello.clone().into() }, &mut out);
+        raft.handle(Time::ZERO, Input::Received { link, bytes: hello_from_2() }, &mut out);
     }
     assert!(
         out.contains(&Output::Close { link: old }) && !out.contains(&Output::Close { link: new })
@@ -286,15 +287,11 @@ fn a_delayed_greeting_does_not_close_the_connection_that_has_replaced_it() {
 #[test]
 fn a_lost_member_gives_no_vote_to_a_candidate_of_an_older_release() {
     for is_lost in [false, true] {
-        let config = Config::new(NodeId(1), 1, members(&[1, 2, 3], &[]));
-        let (durable, mut out) = (Durable { is_lost, ..Durable::default() }, Vec::new());
-        let raft = Raft::recover(config, durable, Rng::new(1), Time::ZERO, &mut out);
-        let (mut raft, mut hello) = (raft.expect("an empty disk is good"), Vec::new());
-        let (from, to, link) = (NodeId(2), NodeId(1), LinkId::accepted(1));
-        Message::Greeting(Greeting { version: 1, cluster: 1, history: 0, from }, Some(to))
-            .put(&mut hello);
+        let durable = Durable { is_lost, ..Durable::default() };
+        let mut raft = recover(&[1, 2, 3], durable).expect("an empty disk is good");
+        let (from, link, mut out) = (NodeId(2), LinkId::accepted(1), Vec::new());
         raft.handle(Time::ZERO, Input::LinkUp { link, channel: PEERS }, &mut out);
-        raft.handle(Time::ZERO, Input::Received { link, bytes: hello.into() }, &mut out);
+        raft.handle(Time::ZERO, Input::Received { link, bytes: hello_from_2() }, &mut out);
         let claim = Claim { term: 2, last_index: 5, last_term: 1, pre: false, transfer: true };
         raft.vote_asked(from, link, &claim, Time::ZERO, &mut out);
         assert_eq!(raft.core.vote, (!is_lost).then_some(from), "is_lost: {is_lost}");

@@ -1,9 +1,8 @@
 //! Unknown peers and protocol violations: each closes only its own connection, with one reason.
 
-use super::harness::{Setup, item};
+use super::harness::Setup;
+use super::{append, entry, follower, noop};
 use crate::frames::Message;
-use crate::log::{Entry, Payload};
-use base::Zxid;
 use sim_kit::cluster::scenarios::{self, alone, assert_refused};
 
 #[test]
@@ -25,34 +24,26 @@ fn a_silent_connection_times_out() {
 
 #[test]
 fn invalid_leader_messages_are_refused() {
-    let append = |term, entries| {
-        let (prev_index, prev_term, commit) = (0, 0, 0);
-        Message::Append { term, prev_index, prev_term, commit, entries }
-    };
-    let entry = |term, at| Entry::new(term, Zxid(at), Payload::Item(item("x")));
-    let noop = |term, at| Entry::new(term, Zxid(at), Payload::NoOp);
     for entries in [
         vec![entry(3, 1)],              // a future term
         vec![entry(2, 1), entry(1, 2)], // a decreasing term
         vec![entry(2, 1), entry(2, 1)], // a repeated zxid
         vec![entry(2, 1), noop(2, 2)],  // a no-op must not advance the zxid
     ] {
-        let mut cluster = alone::<Setup>();
-        let link = cluster.dial_as(2, 1);
-        cluster.send(2, link, &append(2, entries));
+        let (mut cluster, link) = follower();
+        cluster.send(2, link, &append(2, (0, 0), 0, entries));
         assert_refused(&mut cluster, link, "cannot follow");
     }
     let mut cluster = alone::<Setup>();
     let (link, other) = (cluster.dial_as(2, 1), cluster.dial_as(3, 1));
-    cluster.send(3, other, &append(2, vec![]));
-    cluster.send(2, link, &append(2, vec![]));
+    cluster.send(3, other, &append(2, (0, 0), 0, vec![]));
+    cluster.send(2, link, &append(2, (0, 0), 0, vec![]));
     assert_refused(&mut cluster, link, "3 leads term 2");
 }
 
 #[test]
 fn messages_in_the_wrong_direction_are_refused() {
-    let mut cluster = alone::<Setup>();
-    let link = cluster.dial_as(2, 1);
+    let (mut cluster, link) = follower();
     cluster.send(2, link, &Message::AppendResponse { term: 1, index: 0, hint: None });
     assert_refused(&mut cluster, link, "wrong direction");
 }

@@ -1,6 +1,7 @@
 //! Elections: safety and liveness.
 
 use super::harness::{Cluster, Harness, ms};
+use super::{append, follower, led_by_1, led_by_1_with, started};
 use crate::Role;
 use crate::frames::Message;
 use crate::log::{Entry, Payload};
@@ -45,8 +46,7 @@ fn scenario_3_every_member_can_lead() {
 
 #[test]
 fn scenario_4_a_candidate_without_committed_entries_is_not_elected() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     cluster.isolate(3);
     cluster.propose(1, &["a"]);
     cluster.run(ms(300));
@@ -57,28 +57,14 @@ fn scenario_4_a_candidate_without_committed_entries_is_not_elected() {
     cluster.assert_all(&["a"]);
 }
 
-/// A cluster in which one follower runs the engine. The test acts as its peers.
-fn voter() -> (Cluster, broadcast::LinkId) {
-    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
-    [2, 3].into_iter().for_each(|id| cluster.play(id));
-    cluster.start(1);
-    let link = cluster.dial_as(2, 1);
-    (cluster, link)
-}
-
 fn vote(term: u64, last: (u64, u64), pre: bool) -> Message {
     let (last_index, last_term) = last;
     Message::Vote { term, last_index, last_term, pre, transfer: false }
 }
 
-fn append(term: u64, prev: (u64, u64), commit: u64) -> Message {
-    let ((prev_index, prev_term), entries) = (prev, Vec::new());
-    Message::Append { term, prev_index, prev_term, commit, entries }
-}
-
 #[test]
 fn scenario_5_a_vote_is_given_once_in_a_term() {
-    let (mut cluster, link) = voter();
+    let (mut cluster, link) = follower();
     cluster.send(2, link, &vote(5, (0, 0), false));
     let granted = |term, granted| vec![Message::VoteResponse { term, pre: false, granted }];
     assert_eq!(cluster.received(2, link), Some(granted(5, true)));
@@ -97,7 +83,7 @@ fn scenario_5_a_vote_is_given_once_in_a_term() {
 
 #[test]
 fn scenario_6_a_prevote_changes_nothing() {
-    let (mut cluster, link) = voter();
+    let (mut cluster, link) = follower();
     cluster.send(2, link, &vote(5, (0, 0), true));
     let answer = |term, granted| vec![Message::VoteResponse { term, pre: true, granted }];
     assert_eq!(
@@ -114,7 +100,7 @@ fn scenario_6_a_prevote_changes_nothing() {
 
 #[test]
 fn scenario_111_a_vote_is_sent_when_it_is_durable() {
-    let (mut cluster, link) = voter();
+    let (mut cluster, link) = follower();
     cluster.hold_disk(1);
     cluster.send(2, link, &vote(5, (0, 0), false));
     assert_eq!(cluster.received(2, link), Some(vec![]));
@@ -137,9 +123,7 @@ fn scenario_12_its_own_vote_counts_when_it_is_durable() {
 
 #[test]
 fn a_candidate_does_not_lead_before_its_term_is_durable() {
-    let mut cluster = Cluster::empty(&[1, 2, 3, 4, 5], &[]);
-    cluster.setup.pre_vote = false;
-    (1..=5).for_each(|id| cluster.start(id));
+    let mut cluster = started(5, |setup| setup.pre_vote = false);
     cluster.flow();
     cluster.hold_disk(1);
     cluster.time_out(1);
@@ -151,7 +135,7 @@ fn a_candidate_does_not_lead_before_its_term_is_durable() {
 
 #[test]
 fn scenario_9_a_candidate_concedes_to_the_leader_of_its_term() {
-    let (mut cluster, link) = voter();
+    let (mut cluster, link) = follower();
     cluster.setup.pre_vote = false;
     cluster.restart(1);
     cluster.run(ms(2_500));
@@ -159,7 +143,7 @@ fn scenario_9_a_candidate_concedes_to_the_leader_of_its_term() {
     let term = cluster.status(1).term;
     assert_eq!(cluster.received(2, link), None, "of the run before");
     let link = cluster.dial_as(2, 1);
-    cluster.send(2, link, &append(term, (0, 0), 0));
+    cluster.send(2, link, &append(term, (0, 0), 0, vec![]));
     assert_eq!(
         (cluster.status(1).role, cluster.status(1).leader),
         (Role::Follower, Some(NodeId(2)))
@@ -247,8 +231,7 @@ fn scenarios_27_28_a_leader_without_a_quorum_steps_down() {
 
 #[test]
 fn scenario_33_a_partitioned_member_causes_no_disruption() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     let term = cluster.status(1).term;
     cluster.isolate(3);
     cluster.run(ms(20_000));
@@ -259,10 +242,7 @@ fn scenario_33_a_partitioned_member_causes_no_disruption() {
 
 #[test]
 fn scenarios_32_30_without_prevote_a_higher_term_forces_a_new_election() {
-    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
-    cluster.setup.pre_vote = false;
-    (1..=3).for_each(|id| cluster.start(id));
-    cluster.elect_one(1);
+    let mut cluster = led_by_1_with(3, |setup| setup.pre_vote = false);
     cluster.isolate(3);
     cluster.run(ms(20_000));
     let term = cluster.status(3).term;
@@ -274,8 +254,8 @@ fn scenarios_32_30_without_prevote_a_higher_term_forces_a_new_election() {
 
 #[test]
 fn scenarios_24_29_a_follower_with_a_live_leader_refuses_votes() {
-    let (mut cluster, link) = voter();
-    cluster.send(2, link, &append(3, (0, 0), 0));
+    let (mut cluster, link) = follower();
+    cluster.send(2, link, &append(3, (0, 0), 0, vec![]));
     cluster.received(2, link);
     let other = cluster.dial_as(3, 1);
     cluster.send(3, other, &vote(9, (9, 9), false));
@@ -293,14 +273,11 @@ fn scenarios_24_29_a_follower_with_a_live_leader_refuses_votes() {
 
 #[test]
 fn scenario_20_a_member_that_missed_terms_rejoins() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     cluster.isolate(3);
     for id in [2, 1, 2] {
-        cluster.give(
-            cluster.primary().expect("one leads"),
-            Input::TransferRequested { to: NodeId(id) },
-        );
+        let leader = cluster.primary().expect("one leads");
+        cluster.give(leader, Input::TransferRequested { to: NodeId(id) });
         cluster.until("it leads", |cluster| cluster.primary() == Some(id));
     }
     assert!(cluster.status(3).term < cluster.status(2).term);
@@ -314,9 +291,7 @@ fn scenario_20_a_member_that_missed_terms_rejoins() {
 
 #[test]
 fn scenarios_21_38_members_with_different_settings_make_progress() {
-    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
-    (cluster.setup.pre_vote, cluster.setup.check_quorum) = (false, false);
-    (1..=3).for_each(|id| cluster.start(id));
+    let mut cluster = started(3, |setup| (setup.pre_vote, setup.check_quorum) = (false, false));
     let mut texts = Vec::new();
     for (id, pre_vote, check_quorum) in
         [(1, true, false), (2, false, true), (3, true, true), (1, true, true), (2, true, true)]
@@ -379,8 +354,7 @@ fn scenario_19_a_candidate_with_a_joint_configuration_needs_both_majorities() {
     let link = cluster.dial_as(2, 1);
     let change = Payload::Item(super::harness::item("members 1,4,5 "));
     let entries = vec![Entry::new(1, base::Zxid(1), change)];
-    let (prev_index, prev_term, commit) = (0, 0, 0);
-    cluster.send(2, link, &Message::Append { term: 1, prev_index, prev_term, commit, entries });
+    cluster.send(2, link, &append(1, (0, 0), 0, entries));
     cluster.send(2, link, &Message::TimeoutNow { term: 1 });
     let granted = Message::VoteResponse { term: 2, pre: false, granted: true };
     [2, 3].into_iter().for_each(|id| cluster.answer_as(id, 1, &granted));
@@ -391,9 +365,7 @@ fn scenario_19_a_candidate_with_a_joint_configuration_needs_both_majorities() {
 
 #[test]
 fn scenario_7_two_candidates_and_one_of_them_wins() {
-    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
-    cluster.setup.pre_vote = false;
-    (1..=3).for_each(|id| cluster.start(id));
+    let mut cluster = started(3, |setup| setup.pre_vote = false);
     cluster.flow();
     cluster.cut(1, 3);
     [1, 3].into_iter().for_each(|id| cluster.time_out(id));
@@ -406,8 +378,7 @@ fn scenario_7_two_candidates_and_one_of_them_wins() {
 
 #[test]
 fn a_stalled_election_reports_missing_voters_with_back_off() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     cluster.crash(1);
     cluster.crash(2);
     cluster.take_events(3);
@@ -426,8 +397,7 @@ fn a_stalled_election_reports_missing_voters_with_back_off() {
 
 #[test]
 fn a_follower_reports_a_silent_leader() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     cluster.take_events(3);
     cluster.pause(1);
     cluster.run(ms(3_000));

@@ -2,6 +2,7 @@
 
 use super::admission::founded;
 use super::harness::{Cluster, Harness, members, ms};
+use super::voters;
 use crate::Profile;
 use broadcast::Input;
 
@@ -21,10 +22,6 @@ fn give_file(cluster: &mut Cluster, id: u64, voters: &[u64], setting: &str) {
         Profile { settings: vec![setting.to_owned()], members: Some(members(voters, &[])) };
     cluster.members.get_mut(&id).expect("it runs").engine.set_profile(profile, &mut Vec::new());
     cluster.give(id, Input::TimerExpired);
-}
-
-fn voters(cluster: &Cluster, id: u64) -> Vec<u64> {
-    cluster.status(id).configuration.voters().map(|node| node.0).collect()
 }
 
 #[test]

@@ -1,18 +1,14 @@
 //! Reconfiguration.
 
 use super::harness::{Cluster, Harness, ms};
+use super::{led_by_1, successor_of_1, voters};
 use crate::Role;
 use base::NodeId;
 use broadcast::{Decision, Refusal};
 
-fn voters(cluster: &Cluster, id: u64) -> Vec<u64> {
-    cluster.status(id).configuration.voters().map(|node| node.0).collect()
-}
-
 #[test]
 fn scenarios_84_85_voters_are_added_through_a_joint_configuration() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     cluster.propose(1, &["a"]);
     for id in [4, 5] {
         cluster.setup.initial = super::harness::members(&[1, 2, 3], &[]);
@@ -34,9 +30,7 @@ fn scenarios_84_85_voters_are_added_through_a_joint_configuration() {
 
 #[test]
 fn a_joint_configuration_takes_both_majorities() {
-    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
-    (1..=3).for_each(|id| cluster.start(id));
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     // Members 4 and 5 do not run, so the new voters of the joint configuration have no majority.
     cluster.propose(1, &["members 1,4,5 "]);
     cluster.propose(1, &["b"]);
@@ -56,8 +50,7 @@ fn a_joint_configuration_takes_both_majorities() {
 
 #[test]
 fn scenario_88_one_change_at_a_time() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     [2, 3].into_iter().for_each(|id| cluster.hold_disk(id));
     cluster.propose(1, &["members 1,2 "]);
     assert!(!cluster.members[&1].engine.may_reconfigure());
@@ -72,8 +65,7 @@ fn scenario_88_one_change_at_a_time() {
 
 #[test]
 fn scenarios_86_87_a_leader_that_is_removed_hands_over() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     cluster.propose(1, &["members 2,3 "]);
     cluster.run(ms(300));
     let leader = cluster.primary().expect("it took no time-out");
@@ -87,8 +79,7 @@ fn scenarios_86_87_a_leader_that_is_removed_hands_over() {
 
 #[test]
 fn scenario_92_a_removal_shrinks_the_quorum() {
-    let mut cluster = Cluster::of(4);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(4);
     [3, 4].into_iter().for_each(|id| cluster.crash(id));
     cluster.propose(1, &["a"]);
     assert!(cluster.state(1).is_empty(), "two of four");
@@ -131,13 +122,11 @@ fn scenario_91_learners_are_added_promoted_and_removed() {
 
 #[test]
 fn truncating_a_reconfiguration_reverts_it() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     cluster.isolate(1);
     cluster.propose(1, &["members 1 "]);
     assert!(cluster.status(1).configuration.is_joint(), "it counts from the log on");
-    cluster.until("another one leads", |cluster| cluster.primary().is_some_and(|id| id != 1));
-    let leader = cluster.primary().expect("it was seen");
+    let leader = successor_of_1(&mut cluster);
     cluster.propose(leader, &["b"]);
     cluster.heal_anew();
     cluster.elect();
@@ -149,8 +138,7 @@ fn truncating_a_reconfiguration_reverts_it() {
 
 #[test]
 fn scenario_90_naming_a_member_again_changes_nothing() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     cluster.propose_only(1, &["members 1,2,3 "]);
     assert!(!cluster.status(1).configuration.is_joint());
     cluster.run(ms(300));
@@ -176,8 +164,7 @@ fn scenario_94_a_new_member_gets_an_election_timeout_to_respond() {
 
 #[test]
 fn scenarios_97_110_late_messages_of_a_removed_member_are_ignored() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     cluster.hold_disk(3);
     cluster.propose(1, &["a"]);
     cluster.propose(1, &["members 1,2 "]);
@@ -195,8 +182,7 @@ fn scenarios_97_110_late_messages_of_a_removed_member_are_ignored() {
 
 #[test]
 fn scenario_93_a_new_leader_ends_the_change_that_it_finds() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     cluster.propose_only(1, &["members 1,2 "]);
     [2, 3].into_iter().for_each(|id| cluster.hold_disk(id));
     cluster.flow();

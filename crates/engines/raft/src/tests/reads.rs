@@ -1,8 +1,8 @@
 //! Reads that must see earlier commits or proposals.
 
-use super::harness::{Cluster, Harness, Setup, ms};
+use super::harness::{Cluster, Harness, Setup, item, ms};
+use super::{append, elected_in, follower, led_by_1, led_by_1_with, noop, successor_of_1};
 use crate::frames::Message;
-use crate::log::{Entry, Payload};
 use crate::{Lease, Role};
 use base::{Machine, NodeId, Zxid};
 use broadcast::{Context, Decision, Input, Output, ReadLevel, Refusal};
@@ -16,8 +16,7 @@ fn scenarios_73_74_reads_at_the_leader_a_follower_and_a_learner() {
 
 #[test]
 fn a_read_takes_a_round_that_a_quorum_answers_and_many_share_it() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     cluster.propose(1, &["a"]);
     [2, 3].into_iter().for_each(|id| cluster.net.block(id, 1));
     let reads: Vec<_> = (0..50).map(|_| cluster.read(1, ReadLevel::Linearizable)).collect();
@@ -30,12 +29,10 @@ fn a_read_takes_a_round_that_a_quorum_answers_and_many_share_it() {
 
 #[test]
 fn scenario_82_a_leader_that_is_cut_off_answers_no_safe_read() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     cluster.isolate(1);
     let read = cluster.read(1, ReadLevel::Linearizable);
-    cluster.until("another one leads", |cluster| cluster.primary().is_some_and(|id| id != 1));
-    let leader = cluster.primary().expect("it was seen");
+    let leader = successor_of_1(&mut cluster);
     cluster.propose(leader, &["b"]);
     cluster.run(ms(5_000));
     assert_eq!(cluster.read_at(1, read), None);
@@ -45,11 +42,9 @@ fn scenario_82_a_leader_that_is_cut_off_answers_no_safe_read() {
 /// heartbeat round before it answers a read.
 #[test]
 fn a_paused_leader_serves_no_stale_read() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     cluster.pause(1);
-    cluster.until("another one leads", |cluster| cluster.primary().is_some_and(|id| id != 1));
-    let leader = cluster.primary().expect("it was seen");
+    let leader = successor_of_1(&mut cluster);
     cluster.propose(leader, &["b"]);
     let read = cluster.read_only(1, ReadLevel::Linearizable);
     assert_eq!(cluster.read_at(1, read), None, "before the read reaches other members");
@@ -60,12 +55,7 @@ fn a_paused_leader_serves_no_stale_read() {
 
 #[test]
 fn scenario_75_a_new_leader_waits_for_an_entry_of_its_own_term() {
-    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
-    [2, 3].into_iter().for_each(|id| cluster.play(id));
-    cluster.start(1);
-    let link = cluster.dial_as(2, 1);
-    cluster.send(2, link, &Message::TimeoutNow { term: 4 });
-    cluster.answer_as(2, 1, &Message::VoteResponse { term: 5, pre: false, granted: true });
+    let mut cluster = elected_in(5);
     assert_eq!(cluster.status(1).role, Role::Leader);
     let read = cluster.read(1, ReadLevel::Linearizable);
     cluster.run(ms(150));
@@ -81,8 +71,7 @@ fn scenario_75_a_new_leader_waits_for_an_entry_of_its_own_term() {
 
 #[test]
 fn a_round_that_began_before_the_read_does_not_confirm_it() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     [2, 3].into_iter().for_each(|id| cluster.net.block(id, 1));
     let first = cluster.read(1, ReadLevel::Linearizable);
     let second = cluster.read(1, ReadLevel::Linearizable);
@@ -98,10 +87,7 @@ fn a_round_that_began_before_the_read_does_not_confirm_it() {
 /// A cluster led by member 1, with one committed entry and a lease that allows for 25 % clock
 /// drift.
 fn led_by_1_with_leases() -> Cluster {
-    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
-    cluster.setup.lease = Some(Lease { drift_percent: 25 });
-    (1..=3).for_each(|id| cluster.start(id));
-    cluster.elect_one(1);
+    let mut cluster = led_by_1_with(3, |setup| setup.lease = Some(Lease { drift_percent: 25 }));
     cluster.propose(1, &["a"]);
     cluster.run(ms(300));
     cluster
@@ -133,8 +119,7 @@ fn scenario_83_clock_drift_beyond_the_bound_is_detected_as_a_stale_lease_read() 
     let paused_at = cluster.now;
     cluster.isolate(1);
     cluster.pause(1);
-    cluster.until("another leads", |cluster| cluster.primary().is_some_and(|leader| leader != 1));
-    let leader = cluster.primary().expect("it was seen");
+    let leader = successor_of_1(&mut cluster);
     cluster.propose(leader, &["b"]);
     assert_eq!(cluster.status(leader).committed_at, Zxid(2));
     cluster.resume(1);
@@ -158,26 +143,13 @@ fn scenario_77_every_read_is_answered_even_with_the_same_context() {
 
 #[test]
 fn scenario_79_reads_sent_to_a_lost_leader_are_dropped() {
-    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
-    [2, 3].into_iter().for_each(|id| cluster.play(id));
-    cluster.start(1);
-    let append = |cluster: &mut Cluster, link, term, prev: (u64, u64)| {
-        let entries = vec![Entry::new(term, Zxid(0), Payload::NoOp)];
-        let (prev_index, prev_term) = prev;
-        let commit = prev_index + 1;
-        cluster.send(2, link, &Message::Append { term, prev_index, prev_term, commit, entries });
-    };
-    let link = cluster.dial_as(2, 1);
-    append(&mut cluster, link, 1, (0, 0));
+    let (mut cluster, link) = follower();
+    cluster.send(2, link, &append(1, (0, 0), 1, vec![noop(1, 0)]));
     let first = cluster.read(1, ReadLevel::Linearizable);
-    assert!(cluster.received(2, link).is_some_and(|heard| {
-        heard.contains(&Message::Read(ReadIndex::Request {
-            number: 1,
-            level: ReadLevel::Linearizable,
-        }))
-    }));
+    let request = Message::Read(ReadIndex::Request { number: 1, level: ReadLevel::Linearizable });
+    assert!(cluster.received(2, link).is_some_and(|heard| heard.contains(&request)));
     let link = cluster.dial_as(2, 1);
-    append(&mut cluster, link, 2, (1, 1));
+    cluster.send(2, link, &append(2, (1, 1), 2, vec![noop(2, 0)]));
     let second = cluster.read(1, ReadLevel::Linearizable);
     let answer = |number| Message::Read(ReadIndex::Response { number, at: Some(Zxid(0)) });
     cluster.send(2, link, &answer(1));
@@ -186,16 +158,10 @@ fn scenario_79_reads_sent_to_a_lost_leader_are_dropped() {
     assert_eq!((cluster.read_at(1, first), cluster.read_at(1, second)), (None, Some(0)));
     // Another member leads, and the previous leader's response arrives late.
     let other = cluster.dial_as(3, 1);
-    let entries = vec![Entry::new(3, Zxid(0), Payload::NoOp)];
-    let (prev_index, prev_term, commit) = (2, 2, 3);
-    cluster.send(3, other, &Message::Append { term: 3, prev_index, prev_term, commit, entries });
+    cluster.send(3, other, &append(3, (2, 2), 3, vec![noop(3, 0)]));
     let third = cluster.read(1, ReadLevel::Linearizable);
     cluster.send(2, link, &answer(3));
-    cluster.send(
-        2,
-        link,
-        &Message::Answer { term: 2, behind: 1, letter: super::harness::item("late") },
-    );
+    cluster.send(2, link, &Message::Answer { term: 2, behind: 1, letter: item("late") });
     assert_eq!((cluster.read_at(1, third), cluster.members[&1].messages.len()), (None, 0));
     cluster.send(3, other, &answer(3));
     assert_eq!(cluster.read_at(1, third), Some(0));
@@ -203,12 +169,7 @@ fn scenario_79_reads_sent_to_a_lost_leader_are_dropped() {
 
 #[test]
 fn scenario_80_a_read_is_answered_by_the_quorum_that_is_left() {
-    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
-    [2, 3].into_iter().for_each(|id| cluster.play(id));
-    cluster.start(1);
-    let link = cluster.dial_as(2, 1);
-    cluster.send(2, link, &Message::TimeoutNow { term: 1 });
-    cluster.answer_as(2, 1, &Message::VoteResponse { term: 2, pre: false, granted: true });
+    let mut cluster = elected_in(2);
     let accept = |cluster: &mut Cluster, index| {
         cluster.answer_as(2, 1, &Message::AppendResponse { term: 2, index, hint: None });
     };
@@ -222,10 +183,7 @@ fn scenario_80_a_read_is_answered_by_the_quorum_that_is_left() {
 
 #[test]
 fn a_leader_that_sent_timeout_now_has_no_lease_in_that_term() {
-    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
-    cluster.setup.lease = Some(Lease { drift_percent: 10 });
-    (1..=3).for_each(|id| cluster.start(id));
-    cluster.elect_one(1);
+    let mut cluster = led_by_1_with(3, |setup| setup.lease = Some(Lease { drift_percent: 10 }));
     cluster.propose(1, &["a"]);
     cluster.pause(3);
     cluster.give(1, Input::TransferRequested { to: NodeId(3) });
@@ -243,10 +201,7 @@ fn a_leader_that_sent_timeout_now_has_no_lease_in_that_term() {
 
 #[test]
 fn a_voter_honours_the_lease_across_a_restart() {
-    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
-    cluster.setup.lease = Some(Lease { drift_percent: 10 });
-    (1..=3).for_each(|id| cluster.start(id));
-    cluster.elect_one(1);
+    let mut cluster = led_by_1_with(3, |setup| setup.lease = Some(Lease { drift_percent: 10 }));
     cluster.run(ms(200));
     cluster.isolate(1);
     [2, 3].into_iter().for_each(|id| cluster.restart(id));
@@ -258,8 +213,7 @@ fn a_voter_honours_the_lease_across_a_restart() {
 
 #[test]
 fn scenario_78_a_member_without_a_leader_refuses_reads() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     cluster.crash(1);
     cluster.flow();
     let read = cluster.read(2, ReadLevel::Linearizable);
@@ -275,8 +229,7 @@ fn a_proposed_read_waits_for_what_was_proposed_before_it() {
 
 #[test]
 fn a_sync_is_a_barrier_a_leader_that_is_cut_off_answers_none() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     cluster.propose(1, &["a"]);
     let read = cluster.read(1, ReadLevel::Proposed);
     cluster.run(ms(150));

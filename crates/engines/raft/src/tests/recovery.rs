@@ -1,6 +1,7 @@
 //! Recovery from durable state.
 
 use super::harness::{Cluster, Harness, ms};
+use super::{led_by_1, recover, successor_of_1};
 use crate::{Config, Durable, Raft};
 use base::{Lsn, Machine, NodeId, Rng, Time, Zxid};
 use broadcast::{Input, LinkId, Output, SlotKind};
@@ -21,8 +22,7 @@ fn a_whole_ensemble_that_is_restarted_has_all_that_was_acknowledged() {
 
 #[test]
 fn an_unsynced_tail_is_lost_and_retransmitted() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     cluster.hold_disk(3);
     cluster.propose(1, &["a", "b"]);
     cluster.crash_keeping(3, 1);
@@ -45,42 +45,31 @@ fn scenario_114_completions_of_an_earlier_run_mean_nothing() {
 
 #[test]
 fn a_lost_member_does_not_stand_for_election() {
-    let config = Config::new(NodeId(1), 1, super::harness::members(&[1], &[]));
-    let durable = Durable { is_lost: true, ..Durable::default() };
-    let mut out = Vec::new();
-    let raft = Raft::recover(config, durable, Rng::new(1), Time::ZERO, &mut out);
+    let raft = recover(&[1], Durable { is_lost: true, ..Durable::default() });
     let raft = raft.expect("there is nothing that could be wrong");
     assert!(!raft.may_campaign());
 }
 
 #[test]
 fn an_unrecoverable_log_is_refused_with_its_reason() {
-    let config = || Config::new(NodeId(1), 1, super::harness::members(&[1], &[]));
-    let recover = |durable| {
-        let mut out = Vec::new();
-        let raft = Raft::recover(config(), durable, Rng::new(1), Time::ZERO, &mut out);
+    let reason = |slots| {
+        let raft = recover(&[1], Durable { slots, term: 1, ..Durable::default() });
         raft.err().map(|error| error.to_string()).unwrap_or_default()
     };
     let slot = |index, period| {
         let (at, kind, body) = (Zxid(0), SlotKind::Empty, bytes::Bytes::new());
         broadcast::Slot { index, period, at, kind, body }
     };
-    let slots = vec![slot(1, 1), slot(3, 1)];
-    assert!(
-        recover(Durable { slots, term: 1, ..Durable::default() }).contains("slot 3 follows slot 1")
-    );
-    let slots = vec![slot(1, 4)];
-    assert!(recover(Durable { slots, term: 1, ..Durable::default() }).contains("term 4"));
+    assert!(reason(vec![slot(1, 1), slot(3, 1)]).contains("slot 3 follows slot 1"));
+    assert!(reason(vec![slot(1, 4)]).contains("term 4"));
 }
 
 #[test]
 fn a_pause_and_late_messages_break_nothing() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     cluster.propose(1, &["a"]);
     cluster.pause(1);
-    cluster.until("another one leads", |cluster| cluster.primary().is_some_and(|id| id != 1));
-    let leader = cluster.primary().expect("it was seen");
+    let leader = successor_of_1(&mut cluster);
     cluster.propose(leader, &["b"]);
     cluster.resume(1);
     cluster.elect();

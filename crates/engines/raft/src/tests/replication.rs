@@ -1,20 +1,11 @@
 //! Replication and commitment.
 
 use super::harness::{Cluster, Harness, item, ms};
+use super::{append, entry, follower, led_by_1, led_by_1_with, started};
 use crate::frames::Message;
-use crate::log::{Entry, Payload};
 use crate::{Replication, Role};
 use base::{NodeId, Zxid};
-use broadcast::{Decision, Input, LinkId, Refusal};
-
-fn entry(term: u64, at: i64) -> Entry {
-    Entry::new(term, Zxid(at), Payload::Item(item(&format!("{term}.{at}"))))
-}
-
-fn append(term: u64, prev: (u64, u64), commit: u64, entries: Vec<Entry>) -> Message {
-    let (prev_index, prev_term) = prev;
-    Message::Append { term, prev_index, prev_term, commit, entries }
-}
+use broadcast::{Decision, Input, Refusal};
 
 fn accepted(term: u64, index: u64) -> Option<Vec<Message>> {
     Some(vec![Message::AppendResponse { term, index, hint: None }])
@@ -22,15 +13,6 @@ fn accepted(term: u64, index: u64) -> Option<Vec<Message>> {
 
 fn rejected(term: u64, index: u64, hint: (u64, u64)) -> Option<Vec<Message>> {
     Some(vec![Message::AppendResponse { term, index, hint: Some(hint) }])
-}
-
-/// Member 1 as a follower; the test plays its leader, member 2.
-fn follower() -> (Cluster, LinkId) {
-    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
-    [2, 3].into_iter().for_each(|id| cluster.play(id));
-    cluster.start(1);
-    let link = cluster.dial_as(2, 1);
-    (cluster, link)
 }
 
 #[test]
@@ -133,8 +115,7 @@ fn scenario_112_an_acknowledgement_waits_for_the_disk() {
 
 #[test]
 fn a_leader_counts_itself_when_its_disk_has_it_and_others_without() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     [2, 3].into_iter().for_each(|id| cluster.hold_disk(id));
     cluster.propose(1, &["a"]);
     assert_eq!(cluster.status(1).committed_at, Zxid(0), "its own disk is one of three");
@@ -154,10 +135,7 @@ fn a_leader_counts_itself_when_its_disk_has_it_and_others_without() {
 /// Ousterhout, "In search of an understandable consensus algorithm", USENIX ATC 2014.
 #[test]
 fn scenarios_40_41_an_old_entry_is_committed_with_one_of_the_own_term() {
-    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
-    [2, 3].into_iter().for_each(|id| cluster.play(id));
-    cluster.start(1);
-    let link = cluster.dial_as(2, 1);
+    let (mut cluster, link) = follower();
     cluster.send(2, link, &append(1, (0, 0), 0, vec![entry(1, 1)]));
     // Member 1 stands for election in term 2, and member 2 votes for it.
     cluster.send(2, link, &Message::TimeoutNow { term: 1 });
@@ -176,10 +154,7 @@ fn scenarios_40_41_an_old_entry_is_committed_with_one_of_the_own_term() {
 /// A new leader repairs diverging logs with few probes: figure 7 of the same paper.
 #[test]
 fn scenario_47_diverging_logs_are_repaired_with_one_probe_per_term() {
-    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
-    [2, 3].into_iter().for_each(|id| cluster.play(id));
-    cluster.start(1);
-    let link = cluster.dial_as(2, 1);
+    let (mut cluster, link) = follower();
     let terms = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6];
     let entries = (1..).zip(terms).map(|(at, term)| entry(term, at)).collect();
     cluster.send(2, link, &append(6, (0, 0), 0, entries));
@@ -207,9 +182,7 @@ fn scenario_50_a_commit_reaches_followers_at_once() {
 
 #[test]
 fn scenarios_51_116_refused_proposals_carry_their_reason() {
-    let mut cluster = Cluster::empty(&[1], &[]);
-    cluster.setup.limits.uncommitted_bytes_max = 5;
-    cluster.start(1);
+    let mut cluster = started(1, |setup| setup.limits.uncommitted_bytes_max = 5);
     cluster.elect();
     cluster.hold_disk(1);
     let contexts = cluster.propose(1, &["a first one, however large"]);
@@ -226,8 +199,7 @@ fn scenarios_51_116_refused_proposals_carry_their_reason() {
 
 #[test]
 fn scenario_116_a_follower_refuses_proposals_and_a_deposed_leader_reports_it() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     let contexts = cluster.propose(2, &["a"]);
     let refused = Some(Some(Decision::Rejected(Refusal::NotPrimary)));
     assert_eq!(cluster.outcome(2, contexts[0]), refused);
@@ -246,8 +218,7 @@ fn scenario_116_a_follower_refuses_proposals_and_a_deposed_leader_reports_it() {
 
 #[test]
 fn scenario_115_a_proposal_with_unknown_outcome_is_applied_at_most_once() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     // One proposal that the next leader has, and one that it lacks.
     [2, 3].into_iter().for_each(|id| cluster.hold_disk(id));
     let contexts = cluster.propose(1, &["kept"]);
@@ -267,10 +238,9 @@ fn scenario_115_a_proposal_with_unknown_outcome_is_applied_at_most_once() {
 
 #[test]
 fn scenarios_56_58_the_window_bounds_the_frames_in_flight_to_a_silent_follower() {
-    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
-    (cluster.setup.limits.inflight_max, cluster.setup.limits.append_size_max) = (3, 1);
-    (1..=3).for_each(|id| cluster.start(id));
-    cluster.elect_one(1);
+    let mut cluster = led_by_1_with(3, |setup| {
+        (setup.limits.inflight_max, setup.limits.append_size_max) = (3, 1);
+    });
     cluster.hold_disk(3);
     for n in 0..20 {
         cluster.propose(1, &[&format!("{n}")]);
@@ -351,8 +321,7 @@ fn scenario_107_two_appends_being_written_are_acknowledged_one_by_one() {
 
 #[test]
 fn scenario_109_a_leader_whose_disk_is_slow_is_replaced_and_keeps_what_was_decided() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     cluster.hold_disk(1);
     cluster.propose(1, &["a"]);
     assert_eq!(
@@ -390,8 +359,7 @@ fn scenario_59_a_follower_that_resumes_acknowledges_earlier_entries() {
 
 #[test]
 fn scenario_60_a_follower_that_comes_back_is_served_at_once() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     cluster.propose(1, &["a"]);
     cluster.restart(3);
     cluster.run(ms(600));
@@ -402,10 +370,7 @@ fn scenario_60_a_follower_that_comes_back_is_served_at_once() {
 
 #[test]
 fn scenario_54_a_batch_of_proposals_shares_one_frame() {
-    let mut cluster = Cluster::empty(&[1, 2], &[]);
-    cluster.start(1);
-    cluster.start(2);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(2);
     let texts: Vec<String> = (0..100).map(|n| n.to_string()).collect();
     let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
     cluster.propose_only(1, &texts);
@@ -417,8 +382,7 @@ fn scenario_54_a_batch_of_proposals_shares_one_frame() {
 
 #[test]
 fn a_follower_stays_silent_after_a_disk_failure() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     cluster.give(2, Input::DiskFailed { at: base::Lsn(9) });
     assert_eq!(cluster.status(2).role, Role::Silent);
     cluster.propose(1, &["a"]);

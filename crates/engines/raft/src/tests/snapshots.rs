@@ -1,16 +1,14 @@
 //! Snapshot transfer.
 
 use super::harness::{Cluster, Harness, is_state, ms};
+use super::{append, entry, follower, led_by_1_with, snapshot, started};
 use crate::{Replication, Role};
 use base::NodeId;
 
 /// A cluster of three members that keep only one delivered entry in memory. Member 3 has missed
 /// nine entries.
 fn behind() -> Cluster {
-    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
-    cluster.setup.limits.recent_entries = 1;
-    (1..=3).for_each(|id| cluster.start(id));
-    cluster.elect_one(1);
+    let mut cluster = led_by_1_with(3, |setup| setup.limits.recent_entries = 1);
     cluster.propose(1, &["a"]);
     cluster.crash(3);
     for n in 0..9 {
@@ -114,24 +112,9 @@ fn scenarios_69_72_a_crash_before_the_snapshot_is_durable_leaves_the_old_log() {
 
 #[test]
 fn scenario_66_an_unneeded_snapshot_is_refused() {
-    use crate::frames::Message;
-    use base::Zxid;
-    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
-    [2, 3].into_iter().for_each(|id| cluster.play(id));
-    cluster.start(1);
-    let link = cluster.dial_as(2, 1);
-    let entry = |at| {
-        let item = crate::log::Payload::Item(super::harness::item("x"));
-        crate::log::Entry::new(1, Zxid(at), item)
-    };
-    let (prev_index, prev_term, commit) = (0, 0, 1);
-    let entries = vec![entry(1), entry(2)];
-    cluster.send(2, link, &Message::Append { term: 1, prev_index, prev_term, commit, entries });
-    let configuration = super::harness::members(&[1, 2, 3], &[]);
-    let (index, index_term, at) = (2, 1, Zxid(2));
-    let (term, history) = (1, 1);
-    let message = Message::Snapshot { term, history, index, index_term, at, configuration };
-    cluster.send(2, link, &message);
+    let (mut cluster, link) = follower();
+    cluster.send(2, link, &append(1, (0, 0), 1, vec![entry(1, 1), entry(1, 2)]));
+    cluster.send(2, link, &snapshot(2, 1));
     assert_eq!(cluster.received(2, link), None, "the unread snapshot blocks the connection");
     assert_eq!(cluster.status(1).committed, 2, "what is in the log is committed");
     assert_eq!(cluster.state(1).len(), 2);
@@ -183,38 +166,17 @@ fn scenario_70_nothing_is_delivered_during_a_snapshot_transfer() {
 /// Another member may lead by now, and its entries would be mistaken for part of the snapshot.
 #[test]
 fn nothing_is_appended_during_a_snapshot_transfer() {
-    use crate::frames::Message;
-    use base::Zxid;
-    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
-    [2, 3].into_iter().for_each(|id| cluster.play(id));
-    cluster.start(1);
-    let entry = |term, at| {
-        let item = crate::log::Payload::Item(super::harness::item("x"));
-        crate::log::Entry::new(term, Zxid(at), item)
-    };
-    let append = |term, prev_index, prev_term, entry| {
-        let (commit, entries) = (0, vec![entry]);
-        Message::Append { term, prev_index, prev_term, commit, entries }
-    };
-    let link = cluster.dial_as(2, 1);
-    cluster.send(2, link, &append(1, 0, 0, entry(1, 1)));
-    let configuration = super::harness::members(&[1, 2, 3], &[]);
-    let (index, index_term, at, history) = (9, 1, Zxid(9), 0);
-    cluster.send(
-        2,
-        link,
-        &Message::Snapshot { term: 1, history, index, index_term, at, configuration },
-    );
+    let (mut cluster, link) = follower();
+    cluster.send(2, link, &append(1, (0, 0), 0, vec![entry(1, 1)]));
+    cluster.send(2, link, &snapshot(9, 0));
     let other = cluster.dial_as(3, 1);
-    cluster.send(3, other, &append(2, 1, 1, entry(2, 2)));
+    cluster.send(3, other, &append(2, (1, 1), 0, vec![entry(2, 2)]));
     assert_eq!((cluster.status(1).term, cluster.status(1).last_index), (2, 1));
 }
 
 #[test]
 fn the_log_on_disk_is_compacted_after_a_checkpoint() {
-    let mut cluster = Cluster::empty(&[1], &[]);
-    cluster.setup.limits.recent_entries = 10;
-    cluster.start(1);
+    let mut cluster = started(1, |setup| setup.limits.recent_entries = 10);
     cluster.elect();
     for n in 0..100 {
         cluster.propose(1, &[&format!("{n}")]);
