@@ -25,7 +25,7 @@ use crate::run::Run;
 use crate::value::{Payload, Value};
 use base::{NodeId, Zxid};
 use broadcast::LinkId;
-use harness::{Cluster, item};
+use harness::{Cluster, Harness, Setup, item};
 
 const fn ballot(round: u64, node: u64) -> Ballot {
     Ballot { round, node: NodeId(node) }
@@ -44,6 +44,43 @@ fn accept(chosen: u64, ballot: Ballot, first: u64, values: Vec<Value>) -> Messag
     Message::Accept { chosen, run: Run::of(ballot, first, values) }
 }
 
+/// A leader's first heartbeat, which is not a periodic one.
+fn lead(ballot: Ballot, chosen: u64) -> Message {
+    Message::Lead { ballot, chosen, round: 1, beat: false }
+}
+
+/// A cluster of running voters with the ids 1 to `size`, whose settings `tune` has changed.
+fn started(size: u64, tune: impl FnOnce(&mut Setup)) -> Cluster {
+    let mut cluster = Cluster::empty(&(1..=size).collect::<Vec<_>>(), &[]);
+    tune(&mut cluster.setup);
+    (1..=size).for_each(|id| cluster.start(id));
+    cluster
+}
+
+/// Like [`started`], once member 1 leads and all members serve.
+fn led_by_1_with(size: u64, tune: impl FnOnce(&mut Setup)) -> Cluster {
+    let mut cluster = started(size, tune);
+    cluster.elect_one(1);
+    cluster
+}
+
+fn led_by_1(size: u64) -> Cluster {
+    led_by_1_with(size, |_| {})
+}
+
+/// Waits until a member other than member 1 is primary, and returns that member.
+fn successor_of_1(cluster: &mut Cluster) -> u64 {
+    cluster.until("another one leads", |cluster| cluster.primary().is_some_and(|id| id != 1));
+    cluster.primary().expect("it was seen")
+}
+
+/// Asserts that member 1 has reported an event with this text.
+#[track_caller]
+fn assert_reported(cluster: &mut Cluster, text: &str) {
+    let told = cluster.take_events(1);
+    assert!(told.iter().any(|line| line.contains(text)), "{told:?}");
+}
+
 /// A cluster of three in which only member 1 runs the engine. The test acts as the other members.
 fn alone() -> Cluster {
     sim_kit::cluster::scenarios::alone()
@@ -55,6 +92,20 @@ fn hand_over(cluster: &mut Cluster, ballot: Ballot) -> LinkId {
     let link = cluster.dial_as(2, 1);
     cluster.send(2, link, &Message::HandOver { ballot });
     link
+}
+
+/// Like [`alone`], after member 2 has handed over. Also returns the ballot that member 1 prepares.
+fn preparing() -> (Cluster, Ballot) {
+    let mut cluster = alone();
+    hand_over(&mut cluster, ballot(4, 2));
+    (cluster, ballot(5, 1))
+}
+
+/// Like [`preparing`], after member 2 has promised the ballot without reporting a vote.
+fn elected() -> (Cluster, Ballot) {
+    let (mut cluster, ballot) = preparing();
+    cluster.answer_as(2, 1, &Message::Promise { ballot, chosen: 0 });
+    (cluster, ballot)
 }
 
 /// The values that member 1 sends to member `id`, each with its slot. The test acts as member `id`.

@@ -1,7 +1,7 @@
 //! Unknown peers and protocol violations: each closes only its own connection, with one reason.
 
 use super::harness::Setup;
-use super::{accept, alone, ballot, hand_over, no_op};
+use super::{accept, alone, assert_reported, ballot, elected, lead, no_op};
 use crate::message::Message;
 use crate::status::Role;
 use sim_kit::cluster::scenarios::{self, assert_refused};
@@ -26,9 +26,8 @@ fn a_silent_connection_times_out() {
 #[test]
 fn invalid_leader_messages_are_refused() {
     let (own, other) = (ballot(3, 2), ballot(3, 3));
-    let lead = |ballot| Message::Lead { ballot, chosen: 0, round: 1, beat: false };
     for (message, reason) in [
-        (lead(other), "member 2 claims to lead ballot 3.3"),
+        (lead(other, 0), "member 2 claims to lead ballot 3.3"),
         (accept(0, own, 1, vec![]), "slots 1 to 0 do not follow slot 0"),
         (accept(0, own, 7, vec![no_op(own)]), "slots 7 to 7 do not follow slot 0"),
         (Message::Led { ballot: own, round: 1 }, "wrong direction"),
@@ -48,13 +47,10 @@ fn accepting_an_unproposed_slot_assert_refused() {
         Message::Follow { ballot: own, upto: 9, votes: true },
         Message::Accepted { ballot: own, upto: 9 },
     ] {
-        let mut cluster = alone();
-        hand_over(&mut cluster, ballot(4, 2));
-        cluster.answer_as(2, 1, &Message::Promise { ballot: own, chosen: 0 });
+        let (mut cluster, _) = elected();
         assert_eq!(cluster.status(1).role, Role::Leader);
         cluster.answer_as(2, 1, &message);
-        let told = cluster.take_events(1);
-        assert!(told.iter().any(|line| line.contains("the last proposed slot is 1")));
+        assert_reported(&mut cluster, "the last proposed slot is 1");
         assert_eq!(cluster.status(1).chosen, 0);
     }
 }

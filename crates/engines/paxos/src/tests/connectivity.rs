@@ -1,6 +1,7 @@
 //! Partial connectivity: connections stay open, but some deliver nothing.
 
 use super::harness::{Cluster, Harness, ms};
+use super::{assert_reported, led_by_1, started};
 use crate::status::Role;
 
 /// Five members, with member 5 as leader. From now on, each member is connected only to the hub,
@@ -39,9 +40,7 @@ fn scenario_50_quorum_loss_the_only_one_with_a_quorum_leads() {
 #[test]
 fn scenario_51_constrained_election_the_only_one_with_a_quorum_leads_though_it_is_behind() {
     for recent_entries in [1000, 1] {
-        let mut cluster = Cluster::empty(&[1, 2, 3, 4, 5], &[]);
-        cluster.setup.limits.recent_entries = recent_entries;
-        (1..=5).for_each(|id| cluster.start(id));
+        let mut cluster = started(5, |setup| setup.limits.recent_entries = recent_entries);
         cluster.elect_one(5);
         cluster.isolate(1);
         (0..20).for_each(|n| drop(cluster.propose(5, &[&n.to_string()])));
@@ -77,8 +76,7 @@ fn scenario_52_chained_the_leader_stays_while_it_has_a_quorum() {
 #[test]
 fn scenario_53_a_leader_with_one_way_connectivity_is_replaced() {
     for is_complete in [true, false] {
-        let mut cluster = Cluster::of(3);
-        cluster.elect_one(1);
+        let mut cluster = led_by_1(3);
         for id in 2..=3 {
             if is_complete { cluster.net.block(id, 1) } else { cluster.net.block(1, id) }
         }
@@ -97,8 +95,7 @@ fn scenario_53_a_leader_with_one_way_connectivity_is_replaced() {
 #[test]
 fn scenario_54_answers_arrive_after_the_items_that_the_primary_has_seen() {
     use broadcast::Input;
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     cluster.give(2, Input::Forward { letter: super::item("a question") });
     cluster.flow();
     assert!(cluster.members[&1].messages.contains(&super::item("a question")));
@@ -153,7 +150,5 @@ fn no_ballot_starts_without_a_quorum() {
     [1, 2].into_iter().for_each(|id| cluster.start(id));
     cluster.run(ms(20_000));
     assert_eq!((cluster.primary(), cluster.status(1).promised.round), (None, 0));
-    let stalled = |line: &String| line.contains("voted=1,2 missing=3,4,5");
-    let told = cluster.take_events(1);
-    assert!(told.iter().any(stalled), "{told:?}");
+    assert_reported(&mut cluster, "voted=1,2 missing=3,4,5");
 }

@@ -1,7 +1,10 @@
 //! Leaders: choosing values, adopting earlier votes and stepping down.
 
 use super::harness::{Cluster, Harness, ms};
-use super::{accept, alone, ballot, hand_over, no_op, proposed, value};
+use super::{
+    accept, alone, assert_reported, ballot, elected, hand_over, led_by_1, led_by_1_with, no_op,
+    preparing, proposed, started, successor_of_1, value,
+};
 use crate::message::Message;
 use crate::run::Run;
 use crate::status::Role;
@@ -9,8 +12,7 @@ use broadcast::{Decision, Refusal};
 
 #[test]
 fn scenario_17_a_leader_has_a_value_chosen_with_one_round() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     let began = cluster.now;
     cluster.transcript.take();
     cluster.propose(1, &["a"]);
@@ -34,10 +36,9 @@ fn scenario_17_a_leader_has_a_value_chosen_with_one_round() {
 /// A cluster of three in which leader 1 has proposed three items. Only member 3 has accepted the
 /// first item.
 fn one_of_three_is_accepted() -> Cluster {
-    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
-    (cluster.setup.limits.append_size_max, cluster.setup.limits.inflight_max) = (1, 1);
-    (1..=3).for_each(|id| cluster.start(id));
-    cluster.elect_one(1);
+    let mut cluster = led_by_1_with(3, |setup| {
+        (setup.limits.append_size_max, setup.limits.inflight_max) = (1, 1);
+    });
     cluster.hold_disk(1);
     cluster.net.block(1, 2);
     cluster.net.block(3, 1);
@@ -61,8 +62,7 @@ fn scenarios_18_31_a_new_leader_completes_the_surviving_part_of_a_batch() {
 
 #[test]
 fn scenario_23_a_replaced_leader_reports_no_outcome() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     cluster.hold_disk(1);
     cluster.net.block(1, 2);
     cluster.net.block(3, 1);
@@ -82,9 +82,8 @@ fn scenario_23_a_replaced_leader_reports_no_outcome() {
 /// new leader may therefore reuse the slots from the gap on.
 #[test]
 fn scenario_18_a_leader_takes_over_what_is_reported_up_to_the_first_gap() {
-    let mut cluster = alone();
-    hand_over(&mut cluster, ballot(4, 2));
-    let (own, first) = (ballot(5, 1), ballot(3, 3));
+    let (mut cluster, own) = preparing();
+    let first = ballot(3, 3);
     for (slot, at) in [(1, 1), (3, 3), (1 << 60, 9)] {
         let run = Run::of(first, slot, vec![value(first, at, "a")]);
         cluster.answer_as(2, 1, &Message::Report { ballot: own, run });
@@ -124,10 +123,7 @@ fn scenario_22_a_leader_that_was_replaced_is_refused_and_learns_the_ballot() {
     assert!(cluster.received(2, old).is_some_and(|heard| heard.contains(&nack)));
     assert_eq!(cluster.status(1).last_slot, 0, "it has not voted");
     // The opposite direction: member 1 leads and receives the refusal.
-    let mut cluster = alone();
-    hand_over(&mut cluster, ballot(4, 2));
-    let own = ballot(5, 1);
-    cluster.answer_as(2, 1, &Message::Promise { ballot: own, chosen: 0 });
+    let (mut cluster, own) = elected();
     assert_eq!(cluster.status(1).role, Role::Leader);
     cluster.answer_as(3, 1, &Message::Nack { ballot: own, promised: ballot(9, 3) });
     assert_eq!(cluster.status(1).role, Role::Follower);
@@ -138,11 +134,9 @@ fn scenario_22_a_leader_that_was_replaced_is_refused_and_learns_the_ballot() {
 
 #[test]
 fn a_paused_leader_gets_nothing_chosen() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     cluster.pause(1);
-    cluster.until("another one leads", |cluster| cluster.primary().is_some_and(|id| id != 1));
-    let leader = cluster.primary().expect("it was seen");
+    let leader = successor_of_1(&mut cluster);
     cluster.propose(leader, &["b"]);
     cluster.resume(1);
     let late = cluster.propose(1, &["late"])[0];
@@ -154,31 +148,24 @@ fn a_paused_leader_gets_nothing_chosen() {
 
 #[test]
 fn scenario_24_a_leader_without_a_quorum_steps_down_and_refuses() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     cluster.isolate(1);
     cluster.propose(1, &["a"]);
     cluster.run(ms(900));
     assert_eq!(cluster.status(1).role, Role::Leader);
     cluster.run(ms(300));
     assert_eq!(cluster.status(1).role, Role::Follower);
-    assert!(
-        cluster
-            .take_events(1)
-            .iter()
-            .any(|line| line.contains("no response from a quorum for 1000 ms"))
-    );
+    assert_reported(&mut cluster, "no response from a quorum for 1000 ms");
     let refused = cluster.propose(1, &["b"])[0];
     assert_eq!(cluster.outcome(1, refused), Some(Some(Decision::Rejected(Refusal::NotPrimary))));
 }
 
 #[test]
 fn scenario_25_proposals_in_flight_stay_within_the_limits() {
-    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
-    (cluster.setup.limits.append_size_max, cluster.setup.limits.inflight_max) = (1, 2);
-    cluster.setup.limits.uncommitted_bytes_max = 5;
-    (1..=3).for_each(|id| cluster.start(id));
-    cluster.elect_one(1);
+    let mut cluster = led_by_1_with(3, |setup| {
+        (setup.limits.append_size_max, setup.limits.inflight_max) = (1, 2);
+        setup.limits.uncommitted_bytes_max = 5;
+    });
     (2..=3).for_each(|id| cluster.hold_disk(id));
     cluster.transcript.take();
     let contexts = cluster.propose(1, &["a", "b", "c", "d", "e", "f"]);
@@ -193,10 +180,10 @@ fn scenario_25_proposals_in_flight_stay_within_the_limits() {
 
 #[test]
 fn an_oversized_item_is_refused_and_a_single_item_passes_the_byte_limit() {
-    let mut cluster = Cluster::empty(&[1], &[]);
-    cluster.setup.limits.uncommitted_bytes_max = 5;
-    cluster.setup.limits.frame_size_max = 1000;
-    cluster.start(1);
+    let mut cluster = started(1, |setup| {
+        setup.limits.uncommitted_bytes_max = 5;
+        setup.limits.frame_size_max = 1000;
+    });
     cluster.elect();
     let fits = cluster.propose(1, &[&"x".repeat(900)])[0];
     assert_eq!(cluster.outcome(1, fits), Some(None));

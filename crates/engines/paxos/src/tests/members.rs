@@ -1,16 +1,18 @@
 //! Reconfiguration.
 
 use super::harness::{Cluster, Harness, ms};
-use super::{accept, alone, ballot, hand_over, no_op, proposed, value};
+use super::{
+    accept, alone, ballot, hand_over, led_by_1, no_op, preparing, proposed, started,
+    successor_of_1, value,
+};
 use crate::message::Message;
 use crate::run::Run;
 use crate::status::Role;
 use broadcast::{Decision, Refusal};
 
-/// Member 3 has become the only member and has chosen a later value. Member 1 still leads in the
-/// old configuration, and receives the report of member 3's vote before it needs that report.
-#[test]
-fn a_promise_by_the_old_members_does_not_cover_the_new_ones() {
+/// Member 1 has voted in ballot 3.2 to make member 3 the only member, and now leads with the
+/// promise of member 2. Also returns its ballot.
+fn elected_by_the_old_members() -> (Cluster, crate::Ballot) {
     let mut cluster = alone();
     let (link, first) = (cluster.dial_as(2, 1), ballot(3, 2));
     let change = value(first, 1, "members 3 ");
@@ -18,6 +20,15 @@ fn a_promise_by_the_old_members_does_not_cover_the_new_ones() {
     hand_over(&mut cluster, ballot(4, 2));
     let own = ballot(5, 1);
     cluster.answer_as(2, 1, &Message::Promise { ballot: own, chosen: 0 });
+    (cluster, own)
+}
+
+/// Member 3 has become the only member and has chosen a later value. Member 1 still leads in the
+/// old configuration, and receives the report of member 3's vote before it needs that report.
+#[test]
+fn a_promise_by_the_old_members_does_not_cover_the_new_ones() {
+    let (mut cluster, own) = elected_by_the_old_members();
+    let first = ballot(3, 2);
     let promise = |cluster: &mut Cluster| {
         let run = Run::of(first, 3, vec![no_op(first)]);
         cluster.answer_as(3, 1, &Message::Report { ballot: own, run });
@@ -49,8 +60,7 @@ fn voters(cluster: &Cluster, id: u64) -> Vec<u64> {
 
 #[test]
 fn scenario_38_members_are_added_and_removed_under_load() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     [4, 5].into_iter().for_each(|id| cluster.start(id));
     cluster.propose(1, &["a", "members 1,2,3,4,5 ", "b", "c"]);
     cluster.run(ms(1_000));
@@ -72,8 +82,7 @@ fn scenario_38_members_are_added_and_removed_under_load() {
 
 #[test]
 fn scenario_38_nothing_is_chosen_after_a_change_without_the_new_members() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     // Members 4 and 5 are not running.
     let contexts = cluster.propose(1, &["members 1,4,5 ", "b"]);
     cluster.run(ms(500));
@@ -90,8 +99,7 @@ fn scenario_38_nothing_is_chosen_after_a_change_without_the_new_members() {
 
 #[test]
 fn a_voter_that_missed_a_change_elects_a_leader_with_the_new_voter() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     cluster.start(4);
     cluster.crash(2);
     cluster.propose(1, &["members 1,2,4 ", "a"]);
@@ -107,8 +115,7 @@ fn a_voter_that_missed_a_change_elects_a_leader_with_the_new_voter() {
 
 #[test]
 fn scenario_39_a_leader_that_is_removed_hands_over() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     let began = cluster.now;
     cluster.propose(1, &["members 2,3 "]);
     let leader = cluster.primary().expect("it took no time-out");
@@ -122,8 +129,7 @@ fn scenario_39_a_leader_that_is_removed_hands_over() {
 
 #[test]
 fn scenario_40_a_new_leader_ends_the_change_that_it_finds() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     cluster.hold_disk(1);
     cluster.net.block(2, 1);
     cluster.net.block(3, 1);
@@ -139,12 +145,10 @@ fn scenario_40_a_new_leader_ends_the_change_that_it_finds() {
 
 #[test]
 fn scenarios_41_45_a_member_removed_while_down_gets_nothing_chosen_and_causes_no_disruption() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     cluster.propose(1, &["a"]);
     cluster.pause(1);
-    cluster.until("another one leads", |cluster| cluster.primary().is_some_and(|id| id != 1));
-    let leader = cluster.primary().expect("it was seen");
+    let leader = successor_of_1(&mut cluster);
     cluster.propose(leader, &["members 2,3 "]);
     cluster.run(ms(500));
     let period = cluster.status(leader).promised;
@@ -161,9 +165,7 @@ fn scenarios_41_45_a_member_removed_while_down_gets_nothing_chosen_and_causes_no
 
 #[test]
 fn scenario_42_a_new_voter_counts_once_it_has_the_state() {
-    let mut cluster = Cluster::empty(&[1], &[]);
-    cluster.setup.limits.recent_entries = 1;
-    cluster.start(1);
+    let mut cluster = started(1, |setup| setup.limits.recent_entries = 1);
     cluster.elect();
     (0..5).for_each(|n| drop(cluster.propose(1, &[&n.to_string()])));
     cluster.start(4);
@@ -183,8 +185,7 @@ fn scenario_42_a_new_voter_counts_once_it_has_the_state() {
 #[test]
 fn scenario_43_a_change_ends_wherever_the_connections_break() {
     for steps in 0..80 {
-        let mut cluster = Cluster::of(3);
-        cluster.elect_one(1);
+        let mut cluster = led_by_1(3);
         cluster.start(4);
         cluster.flow();
         cluster.propose_only(1, &["members 2,3,4 "]);
@@ -209,8 +210,7 @@ fn scenario_43_a_change_ends_wherever_the_connections_break() {
 
 #[test]
 fn scenario_44_there_is_one_change_at_a_time() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     [2, 3].into_iter().for_each(|id| cluster.hold_disk(id));
     cluster.propose(1, &["members 1,2 "]);
     assert!(!cluster.members[&1].engine.may_reconfigure());
@@ -241,9 +241,7 @@ fn a_learner_follows_and_neither_votes_nor_leads() {
 
 #[test]
 fn scenario_46_small_write_quorums_need_large_election_quorums() {
-    let mut cluster = Cluster::empty(&[1, 2, 3, 4, 5, 6, 7], &[]);
-    cluster.setup.accept = 3;
-    (1..=7).for_each(|id| cluster.start(id));
+    let mut cluster = started(7, |setup| setup.accept = 3);
     cluster.run(ms(300));
     cluster.elect_one(1);
     (4..=7).for_each(|id| cluster.crash(id));
@@ -281,9 +279,8 @@ fn the_size_of_quorums_changes_by_an_entry_of_the_order() {
 
 #[test]
 fn scenario_40_votes_after_a_change_wait_until_the_change_is_chosen_again() {
-    let mut cluster = alone();
-    hand_over(&mut cluster, ballot(4, 2));
-    let (own, first) = (ballot(5, 1), ballot(3, 2));
+    let (mut cluster, own) = preparing();
+    let first = ballot(3, 2);
     let votes = vec![no_op(first), value(first, 1, "members 1,2 "), no_op(first)];
     let run = Run::of(first, 1, votes.clone());
     cluster.answer_as(2, 1, &Message::Report { ballot: own, run });
@@ -298,13 +295,7 @@ fn scenario_40_votes_after_a_change_wait_until_the_change_is_chosen_again() {
 /// The new members have chosen slots that a leader elected by the old members cannot know about.
 #[test]
 fn a_leader_of_the_old_members_yields_to_values_chosen_by_the_new_ones() {
-    let mut cluster = alone();
-    let (link, first) = (cluster.dial_as(2, 1), ballot(3, 2));
-    let change = value(first, 1, "members 3 ");
-    cluster.send(2, link, &accept(0, first, 1, vec![no_op(first), change]));
-    hand_over(&mut cluster, ballot(4, 2));
-    let own = ballot(5, 1);
-    cluster.answer_as(2, 1, &Message::Promise { ballot: own, chosen: 0 });
+    let (mut cluster, own) = elected_by_the_old_members();
     cluster.answer_as(2, 1, &Message::Follow { ballot: own, upto: 0, votes: true });
     cluster.answer_as(2, 1, &Message::Accepted { ballot: own, upto: 2 });
     assert_eq!((cluster.status(1).chosen, cluster.status(1).role), (2, Role::Leader));

@@ -1,19 +1,17 @@
 //! A voter with a higher priority takes over only if it can lead.
 
 use super::harness::{Cluster, Harness, ms};
-use super::{alone, ballot, hand_over};
+use super::{alone, ballot, hand_over, led_by_1_with};
 use crate::election::Reach;
 use crate::message::Message;
 use base::NodeId;
 
 /// Voter 1 leads. The last voter has the highest priority and is not started yet.
 fn without_the_preferred_voter(voters: u64, accept: u16) -> Cluster {
-    let ids: Vec<u64> = (1..=voters).collect();
-    let mut cluster = Cluster::empty(&ids, &[]);
-    cluster.setup.accept = accept;
-    cluster.setup.priorities = [(1, 5)].into();
-    ids.iter().for_each(|id| cluster.start(*id));
-    cluster.elect_one(1);
+    let mut cluster = led_by_1_with(voters, |setup| {
+        setup.accept = accept;
+        setup.priorities = [(1, 5)].into();
+    });
     cluster.crash(voters);
     cluster.setup.priorities.insert(voters, 10);
     cluster

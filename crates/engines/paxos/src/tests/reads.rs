@@ -1,7 +1,7 @@
 //! Reads that must see earlier chosen or proposed values.
 
 use super::harness::{Cluster, Harness, Setup, ms};
-use super::{alone, ballot, hand_over, value};
+use super::{alone, ballot, led_by_1, led_by_1_with, preparing, successor_of_1, value};
 use crate::Lease;
 use crate::message::Message;
 use crate::run::Run;
@@ -18,9 +18,8 @@ fn reads_at_the_leader_a_follower_and_a_learner_see_what_was_chosen() {
 
 #[test]
 fn scenario_33_a_new_leader_reads_after_its_inherited_values() {
-    let mut cluster = alone();
-    hand_over(&mut cluster, ballot(4, 2));
-    let (own, first) = (ballot(5, 1), ballot(3, 3));
+    let (mut cluster, own) = preparing();
+    let first = ballot(3, 3);
     let run = Run::of(first, 1, vec![super::no_op(first), value(first, 1, "a")]);
     cluster.answer_as(2, 1, &Message::Report { ballot: own, run });
     cluster.answer_as(2, 1, &Message::Promise { ballot: own, chosen: 0 });
@@ -38,16 +37,14 @@ fn scenario_33_a_new_leader_reads_after_its_inherited_values() {
 #[test]
 fn scenario_34_a_partitioned_or_paused_leader_answers_no_read() {
     for is_paused in [false, true] {
-        let mut cluster = Cluster::of(3);
-        cluster.elect_one(1);
+        let mut cluster = led_by_1(3);
         if is_paused {
             cluster.pause(1)
         } else {
             cluster.isolate(1)
         }
         let early = cluster.read(1, ReadLevel::Linearizable);
-        cluster.until("another one leads", |cluster| cluster.primary().is_some_and(|id| id != 1));
-        let leader = cluster.primary().expect("it was seen");
+        let leader = successor_of_1(&mut cluster);
         cluster.propose(leader, &["b"]);
         let late = cluster.read_only(1, ReadLevel::Linearizable);
         assert_eq!((cluster.read_at(1, early), cluster.read_at(1, late)), (None, None));
@@ -59,10 +56,7 @@ fn scenario_34_a_partitioned_or_paused_leader_answers_no_read() {
 
 /// A cluster led by member 1, with one chosen value and a lease that allows for 25 % clock drift.
 fn led_by_1_with_leases() -> Cluster {
-    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
-    cluster.setup.lease = Some(Lease { drift_percent: 25 });
-    (1..=3).for_each(|id| cluster.start(id));
-    cluster.elect_one(1);
+    let mut cluster = led_by_1_with(3, |setup| setup.lease = Some(Lease { drift_percent: 25 }));
     cluster.propose(1, &["a"]);
     cluster.run(ms(300));
     cluster
@@ -90,8 +84,7 @@ fn scenario_35_clock_drift_beyond_the_bound_is_detected_as_a_stale_lease_read() 
     let paused_at = cluster.now;
     cluster.isolate(1);
     cluster.pause(1);
-    cluster.until("another leads", |cluster| cluster.primary().is_some_and(|leader| leader != 1));
-    let leader = cluster.primary().expect("it was seen");
+    let leader = successor_of_1(&mut cluster);
     cluster.propose(leader, &["b"]);
     assert_eq!(cluster.status(leader).chosen_at, Zxid(2));
     cluster.resume(1);
@@ -127,8 +120,7 @@ fn a_leader_that_sent_a_hand_over_has_no_lease() {
 
 #[test]
 fn a_member_without_a_leader_refuses_reads() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     [1, 2].into_iter().for_each(|id| cluster.crash(id));
     cluster.flow();
     let read = cluster.read(3, ReadLevel::Linearizable);

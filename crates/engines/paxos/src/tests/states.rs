@@ -1,7 +1,9 @@
 //! Snapshot transfer.
 
 use super::harness::{Cluster, Harness, item, members, ms};
-use super::{accept, alone, ballot, no_op, value};
+use super::{
+    accept, alone, assert_reported, ballot, elected, lead, led_by_1_with, no_op, started, value,
+};
 use crate::Replication;
 use crate::log::{DeliveryPosition, Mark};
 use crate::members::Members;
@@ -14,10 +16,7 @@ use replication::ReadIndex;
 /// A cluster of three members that keep only one delivered entry in memory. Member 3 has missed
 /// nine entries.
 fn behind() -> Cluster {
-    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
-    cluster.setup.limits.recent_entries = 1;
-    (1..=3).for_each(|id| cluster.start(id));
-    cluster.elect_one(1);
+    let mut cluster = led_by_1_with(3, |setup| setup.limits.recent_entries = 1);
     cluster.propose(1, &["a"]);
     cluster.crash(3);
     (0..9).for_each(|n| drop(cluster.propose(1, &[&n.to_string()])));
@@ -132,11 +131,7 @@ fn a_leader_elected_during_a_transfer_gets_the_position_afterwards() {
         let (link, first) = (cluster.dial_as(2, 1), ballot(3, 2));
         cluster.send(2, link, &state(first, 10));
         let (other, second) = (cluster.dial_as(3, 1), ballot(4, 3));
-        cluster.send(
-            3,
-            other,
-            &Message::Lead { ballot: second, chosen: 12, round: 1, beat: false },
-        );
+        cluster.send(3, other, &lead(second, 12));
         let follows = |cluster: &mut Cluster| {
             let heard = cluster.received(3, other).expect("the connection exists");
             heard.iter().find_map(|message| {
@@ -156,18 +151,11 @@ fn a_leader_elected_during_a_transfer_gets_the_position_afterwards() {
 
 #[test]
 fn a_leader_refuses_a_snapshot_that_it_requested_as_a_proposer() {
-    let mut cluster = alone();
-    super::hand_over(&mut cluster, ballot(4, 2));
-    let own = ballot(5, 1);
-    cluster.answer_as(2, 1, &Message::Promise { ballot: own, chosen: 0 });
+    let (mut cluster, own) = elected();
     assert_eq!(cluster.status(1).role, Role::Leader);
     let Message::State { begin, .. } = state(ballot(3, 2), 10) else { unreachable!() };
     cluster.answer_as(3, 1, &Message::LearnedState(begin));
-    let told = cluster.take_events(1);
-    assert!(
-        told.iter().any(|line| line.contains("the snapshot at 10 is no longer expected")),
-        "{told:?}"
-    );
+    assert_reported(&mut cluster, "the snapshot at 10 is no longer expected");
     cluster.answer_as(2, 1, &Message::Follow { ballot: own, upto: 0, votes: true });
     cluster.answer_as(2, 1, &Message::Accepted { ballot: own, upto: 1 });
     assert!(cluster.status(1).serving);
@@ -227,9 +215,7 @@ fn scenario_20_a_proposer_that_is_behind_learns_what_is_chosen_before_it_leads()
 #[test]
 fn scenarios_29_67_the_log_on_disk_is_compacted_after_a_checkpoint_or_kept() {
     for kept in [0, 1] {
-        let mut cluster = Cluster::empty(&[1], &[]);
-        cluster.setup.limits.recent_entries = 10;
-        cluster.start(1);
+        let mut cluster = started(1, |setup| setup.limits.recent_entries = 10);
         cluster.elect();
         (0..100).for_each(|n| drop(cluster.propose(1, &[&n.to_string()])));
         assert_eq!(cluster.disks[&1].slots().len(), 101);

@@ -1,7 +1,9 @@
 //! Acceptors and followers, message by message: the test plays all others.
 
 use super::harness::{Cluster, Harness, ms};
-use super::{accept, alone, ballot, hand_over, no_op, value};
+use super::{
+    accept, alone, assert_reported, ballot, elected, hand_over, lead, led_by_1, no_op, value,
+};
 use crate::message::Message;
 use crate::status::Role;
 use base::NodeId;
@@ -65,7 +67,7 @@ fn scenarios_4_7_a_vote_is_sent_when_it_is_durable_and_only_in_the_promised_ball
 fn a_vote_after_a_reconfiguration_is_sent_once_that_is_durable() {
     let mut cluster = alone();
     let (link, leader) = (cluster.dial_as(2, 1), ballot(3, 2));
-    cluster.send(2, link, &Message::Lead { ballot: leader, chosen: 0, round: 1, beat: false });
+    cluster.send(2, link, &lead(leader, 0));
     cluster.hold_disk(1);
     let change = value(leader, 1, "members 1 ");
     cluster.send(2, link, &accept(2, leader, 1, vec![no_op(leader), change, no_op(leader)]));
@@ -134,12 +136,7 @@ fn scenarios_19_62_a_gap_closes_the_connection_and_later_values_are_dropped() {
     cluster.send(2, link, &accept(0, leader, 2, vec![no_op(leader)]));
     assert_eq!(cluster.received(2, link), None);
     assert_eq!(cluster.status(1).last_slot, 0);
-    assert!(
-        cluster
-            .take_events(1)
-            .iter()
-            .any(|line| line.contains("slots 2 to 2 do not follow slot 0"))
-    );
+    assert_reported(&mut cluster, "slots 2 to 2 do not follow slot 0");
     let link = cluster.dial_as(2, 1);
     cluster.send(2, link, &accept(9, leader, 1, vec![no_op(leader)]));
     assert_eq!(cluster.status(1).chosen, 1, "as far as it knows the values");
@@ -153,17 +150,14 @@ fn scenario_65_a_follower_that_connects_again_keeps_what_it_has_of_the_same_ball
     let (link, leader) = (cluster.dial_as(2, 1), ballot(3, 2));
     cluster.send(2, link, &accept(1, leader, 1, vec![no_op(leader), value(leader, 1, "a")]));
     let link = cluster.dial_as(2, 1);
-    cluster.send(2, link, &Message::Lead { ballot: leader, chosen: 1, round: 1, beat: false });
+    cluster.send(2, link, &lead(leader, 1));
     let follows = Message::Follow { ballot: leader, upto: 2, votes: true };
     assert!(cluster.received(2, link).is_some_and(|heard| heard.contains(&follows)));
 }
 
 #[test]
 fn scenario_66_forwarded_requests_wait_until_there_is_a_primary() {
-    let mut cluster = alone();
-    hand_over(&mut cluster, ballot(4, 2));
-    let own = ballot(5, 1);
-    cluster.answer_as(2, 1, &Message::Promise { ballot: own, chosen: 0 });
+    let (mut cluster, own) = elected();
     let letter = |ballot, text| Message::Forward { ballot, letter: super::item(text) };
     cluster.answer_as(2, 1, &letter(own, "early"));
     assert!(cluster.members[&1].messages.is_empty(), "no service may propose yet");
@@ -177,8 +171,7 @@ fn scenario_66_forwarded_requests_wait_until_there_is_a_primary() {
 
 #[test]
 fn scenario_63_messages_lost_with_a_connection_are_requested_again() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect_one(1);
+    let mut cluster = led_by_1(3);
     cluster.crash(1);
     for _ in 0..4 {
         // All messages in flight between members 2 and 3 are lost: Prepare, Report and Promise.
@@ -225,11 +218,7 @@ fn scenario_14_a_lost_member_promises_nothing_and_reports_that_it_does_not_vote(
     let link = cluster.dial_as(2, 1);
     cluster.send(2, link, &prepare(5, 2));
     assert_eq!(answers(&mut cluster, 2, link), []);
-    cluster.send(
-        2,
-        link,
-        &Message::Lead { ballot: ballot(5, 2), chosen: 0, round: 1, beat: false },
-    );
+    cluster.send(2, link, &lead(ballot(5, 2), 0));
     let follows = Message::Follow { ballot: ballot(5, 2), upto: 0, votes: false };
     assert!(cluster.received(2, link).is_some_and(|heard| heard.contains(&follows)));
 }
