@@ -74,20 +74,6 @@ pub struct Log {
     names: fn(&[u8]) -> Option<Configuration>,
 }
 
-/// The inputs for recovering a log, and its retention limits.
-struct Parts {
-    /// Where the log on the disk begins.
-    base: Base,
-    /// The slots after the base, without a gap.
-    slots: Vec<Slot>,
-    /// The last zxid in the service's state.
-    applied: Zxid,
-    /// Which delivered entries stay in memory.
-    retention: Retention,
-    /// Returns the new members if an item is a reconfiguration.
-    names: fn(&[u8]) -> Option<Configuration>,
-}
-
 /// A member's log as stored on disk.
 pub struct Stored {
     /// The positions at which the log may start. [`Log::open`] uses the latest position that is not
@@ -120,14 +106,11 @@ impl Log {
             journal.persist(Record::Cut { from }, out);
         }
         let base = base.unwrap_or_else(|| {
-            let mut configuration = Vec::new();
-            initial.encode(&mut configuration);
-            let configuration = configuration.into();
-            let base = Base { index: 0, period: 0, at: applied, configuration };
+            let base = base_of(Mark { index: 0, term: 0, at: applied }, initial);
             journal.persist(Record::Base(base.clone()), out);
             base
         });
-        Log::recover(Parts { base, slots, applied, retention: limits.retention(), names })
+        Log::recover(base, slots, applied, limits.retention(), names)
     }
 
     /// Recovers the log from disk. The entries that the service has already applied count as
@@ -135,8 +118,13 @@ impl Log {
     ///
     /// # Errors
     /// If the slots are not consecutive or cannot be decoded.
-    fn recover(parts: Parts) -> Result<Log, String> {
-        let Parts { base, slots, applied, retention, names } = parts;
+    fn recover(
+        base: Base,
+        slots: Vec<Slot>,
+        applied: Zxid,
+        retention: Retention,
+        names: fn(&[u8]) -> Option<Configuration>,
+    ) -> Result<Log, String> {
         let Base { index, period: term, at, configuration } = base;
         let configuration = Configuration::decode(&configuration).map_err(|e| e.to_string())?;
         let mark = Mark { index, term, at };

@@ -1,27 +1,25 @@
 //! Unit tests of the log.
 
-use super::{Entry, Log, Parts, Payload, Persisted, Retention};
+use super::{Entry, Log, Mark, Payload, Persisted, Retention, base_of};
 use crate::configuration::tests::of;
 use base::{Lsn, Zxid};
-use broadcast::{Base, Items, Output, Record, Slot, SlotKind};
+use broadcast::{Items, Output, Record, Slot, SlotKind};
 use bytes::Bytes;
-
-fn base(index: u64, period: u64, at: i64) -> Base {
-    let mut configuration = Vec::new();
-    of(&[1], &[]).encode(&mut configuration);
-    Base { index, period, at: Zxid(at), configuration: configuration.into() }
-}
 
 fn slot(index: u64, period: u64) -> Slot {
     let (kind, body) = (SlotKind::Item, Bytes::from_static(b"x"));
     Slot { index, period, at: Zxid(index.cast_signed()), kind, body }
 }
 
+/// Recovers a log that starts with the first slot, and keeps four entries in memory.
+fn recover(slots: Vec<Slot>, applied: i64) -> Result<Log, String> {
+    let base = base_of(Mark { index: 0, term: 0, at: Zxid::ZERO }, &of(&[1], &[]));
+    Log::recover(base, slots, Zxid(applied), Retention::new(4, 1000), |_| None)
+}
+
 fn log(slots: &[(u64, u64)], applied: i64) -> Log {
     let slots = slots.iter().map(|(index, period)| slot(*index, *period)).collect();
-    let retention = Retention::new(4, 1000);
-    let (base, applied) = (base(0, 0, 0), Zxid(applied));
-    Log::recover(Parts { base, slots, applied, retention, names: |_| None }).expect("a good log")
+    recover(slots, applied).expect("a good log")
 }
 
 /// The result is the largest index whose term is not later than the given one.
@@ -87,15 +85,10 @@ fn the_disk_is_freed_up_to_a_mark_that_its_state_holds() {
 
 #[test]
 fn an_unrecoverable_log_is_refused() {
-    let recover = |slots: Vec<Slot>, applied| {
-        let retention = Retention::new(4, 1000);
-        let (base, applied) = (base(0, 0, 0), Zxid(applied));
-        Log::recover(Parts { base, slots, applied, retention, names: |_| None }).err()
-    };
-    assert!(recover(vec![slot(2, 1)], 0).is_some(), "a gap");
-    assert!(recover(vec![slot(1, 1)], 2).is_some(), "a state that the log does not reach");
+    assert!(recover(vec![slot(2, 1)], 0).is_err(), "a gap");
+    assert!(recover(vec![slot(1, 1)], 2).is_err(), "a state that the log does not reach");
     let wrong = Slot { kind: SlotKind::Control, ..slot(1, 1) };
-    assert!(recover(vec![wrong], 0).is_some(), "no configuration");
+    assert!(recover(vec![wrong], 0).is_err(), "no configuration");
 }
 
 /// A log of entries with three items each, and a state at `applied`.
@@ -107,9 +100,7 @@ fn log_of_batches(entries: u64, applied: i64) -> Log {
         let at = Zxid(3 * index.cast_signed());
         Slot { index, period: 1, at, kind, body: body.clone() }
     };
-    let (slots, retention) = ((1..=entries).map(batch).collect(), Retention::new(4, 1000));
-    let (base, applied) = (base(0, 0, 0), Zxid(applied));
-    Log::recover(Parts { base, slots, applied, retention, names: |_| None }).expect("a good log")
+    recover((1..=entries).map(batch).collect(), applied).expect("a good log")
 }
 
 #[test]
