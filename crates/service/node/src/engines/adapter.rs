@@ -2,9 +2,41 @@
 //! These engines have methods with the same names and signatures, but no common trait declares
 //! them.
 
-/// Implements `StartEngine` for a configuration with the fields `engine` and `membership`.
-macro_rules! start_engine {
-    ($config:ty, $engine:ty) => {
+/// Defines the type `$config`, from which the engine `$engine` starts. `Config` must name the
+/// engine's own configuration. `names` is for engines that recognize reconfigurations in their log.
+macro_rules! engine_config {
+    ($config:ident, $engine:ty, $title:literal $(, names = $names:expr)?) => {
+        #[doc = concat!("The configuration of a ", $title, " member.")]
+        #[derive(Clone, Debug)]
+        pub struct $config {
+            /// The configuration of the engine.
+            pub engine: Config,
+            /// The members in the configuration file, which apply until a log entry replaces them.
+            /// The addresses in the file apply until an entry with a later version sets new ones.
+            /// If dynamic reconfiguration is disabled ([`keeper::Config::reconfig_enabled`]), the
+            /// addresses in the file always apply.
+            pub membership: Membership,
+        }
+
+        impl $config {
+            /// The default configuration for the member `own`. That member need not be part of the
+            /// membership yet.
+            ///
+            /// # Errors
+            /// If the engine cannot run with these members.
+            pub fn new(
+                own: &wire::quorum::Server,
+                cluster: u64,
+                membership: Membership,
+            ) -> Result<Self, replication::ConfigurationError> {
+                let me = NodeId(own.id().cast_unsigned());
+                let mut engine = Config::new(me, cluster, configuration(&membership)?);
+                engine.listen = super::elected::addresses(own);
+                $(engine.names = $names;)?
+                Ok(Self { engine, membership })
+            }
+        }
+
         impl StartEngine for $config {
             fn start(&self, from: Beginning<'_>) -> Result<Box<dyn MemberEngine>, RecoverError> {
                 let Self { engine, membership } = self.clone();
@@ -20,7 +52,8 @@ macro_rules! start_engine {
 }
 
 /// Implements the methods of `JournalEngine` that just call the engine's own method of the same
-/// name. The argument `leader` adds the methods that exist only in engines with a leader.
+/// name. The argument `leader` adds the methods that exist only in engines with a leader; the
+/// module must then have a function `activity` that translates the engine's roles.
 macro_rules! delegate {
     () => {
         fn members_in_force(&self) -> &replication::Configuration {
@@ -57,7 +90,18 @@ macro_rules! delegate {
         fn may_reconfigure(&self) -> bool {
             Self::may_reconfigure(self)
         }
+
+        fn standing(&self) -> EngineStatus {
+            let status = self.status();
+            let progress = |(node, (matched, _))| (node, (matched, self.is_synced(node)));
+            EngineStatus {
+                activity: activity(status.role),
+                serving: status.serving,
+                configuration: status.configuration,
+                followers: status.followers.into_iter().map(progress).collect(),
+            }
+        }
     };
 }
 
-pub(super) use {delegate, start_engine};
+pub(super) use {delegate, engine_config};

@@ -52,11 +52,6 @@ pub(super) trait JournalEngine:
         true
     }
 
-    /// As [`MemberEngine::ring`].
-    fn ring(&self) -> Option<totem::Figures> {
-        None
-    }
-
     /// As [`MemberEngine::replica`].
     fn replica(&self) -> Option<&totem::replica::Replica> {
         None
@@ -357,7 +352,7 @@ impl<E: JournalEngine> MemberEngine for Elected<E> {
     }
 
     fn ring(&self) -> Option<totem::Figures> {
-        self.engine.ring()
+        self.engine.replica().map(totem::replica::Replica::figures)
     }
 
     fn replica(&self) -> Option<&totem::replica::Replica> {

@@ -1,68 +1,19 @@
 //! The adapter for Paxos.
 
-use super::adapter::{delegate, start_engine};
-use super::elected::{
-    Activity, Elected, EngineStatus, JournalEngine, addresses, configuration, named,
-};
+use super::adapter::{delegate, engine_config};
+use super::elected::{Activity, Elected, EngineStatus, JournalEngine, configuration, named};
 use super::{Beginning, MemberEngine, StartEngine, StoppedLog};
 use crate::recovery::RecoverError;
 use base::{NodeId, Rng, Time, Zxid};
 use broadcast::{Item, Log, Output, Slot};
 use bytes::Bytes;
 use paxos::{Config, Paxos, Role};
-use replication::ConfigurationError;
-use wire::quorum::{Membership, Server};
+use wire::quorum::Membership;
 
-/// The configuration of a Paxos member.
-#[derive(Clone, Debug)]
-pub struct PaxosConfig {
-    /// The configuration of the engine.
-    pub engine: Config,
-    /// The members of the configuration file, as for [`RaftConfig`](super::RaftConfig).
-    pub membership: Membership,
-}
-
-impl PaxosConfig {
-    /// The default configuration for the member `own`. That member need not be part of the
-    /// membership yet.
-    ///
-    /// # Errors
-    /// If Paxos cannot run with these members.
-    pub fn new(
-        own: &Server,
-        cluster: u64,
-        membership: Membership,
-    ) -> Result<PaxosConfig, ConfigurationError> {
-        let me = NodeId(own.id().cast_unsigned());
-        let mut engine = Config::new(me, cluster, configuration(&membership)?);
-        (engine.names, engine.listen) = (named, addresses(own));
-        Ok(PaxosConfig { engine, membership })
-    }
-}
-
-start_engine!(PaxosConfig, Paxos);
+engine_config!(PaxosConfig, Paxos, "Paxos", names = named);
 
 impl JournalEngine for Paxos {
     delegate!(leader);
-
-    fn standing(&self) -> EngineStatus {
-        let status = self.status();
-        let activity = match status.role {
-            Role::Leader => Activity::Leads,
-            Role::Follower => Activity::Follows,
-            Role::Proposer => Activity::Stands,
-            Role::Silent => Activity::Silent,
-        };
-        let followers = status.followers.into_iter();
-        EngineStatus {
-            activity,
-            serving: status.serving,
-            configuration: status.configuration,
-            followers: followers
-                .map(|(node, (matched, _))| (node, (matched, self.is_synced(node))))
-                .collect(),
-        }
-    }
 
     fn committed_at(&self) -> Zxid {
         self.chosen_at()
@@ -70,6 +21,15 @@ impl JournalEngine for Paxos {
 
     fn each_item(record: &Slot, take: &mut dyn FnMut(Zxid, &[u8])) {
         paxos::each_item(&record.body, take);
+    }
+}
+
+fn activity(role: Role) -> Activity {
+    match role {
+        Role::Leader => Activity::Leads,
+        Role::Follower => Activity::Follows,
+        Role::Proposer => Activity::Stands,
+        Role::Silent => Activity::Silent,
     }
 }
 

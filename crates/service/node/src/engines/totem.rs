@@ -1,44 +1,17 @@
 //! The adapter for Totem, in which every member orders its own clients' requests.
 
-use super::adapter::{delegate, start_engine};
-use super::elected::{Activity, Elected, EngineStatus, JournalEngine, addresses, configuration};
+use super::adapter::{delegate, engine_config};
+use super::elected::{Activity, Elected, EngineStatus, JournalEngine, configuration};
 use super::{Beginning, MemberEngine, StartEngine, StoppedLog, last_entry};
 use crate::recovery::RecoverError;
 use base::{NodeId, Rng, Time, Zxid};
 use broadcast::{LinkId, Log, Order, Output};
-use replication::{Configuration, ConfigurationError};
+use replication::Configuration;
 use std::collections::BTreeMap;
 use totem::replica::{Config, EPOCH, HISTORY, RING, Replica, Role};
-use wire::quorum::{Membership, Server};
+use wire::quorum::Membership;
 
-/// The configuration of a Totem member.
-#[derive(Clone, Debug)]
-pub struct TotemConfig {
-    /// The configuration of the engine.
-    pub engine: Config,
-    /// The members of the configuration file, as for [`RaftConfig`](super::RaftConfig).
-    pub membership: Membership,
-}
-
-impl TotemConfig {
-    /// The default configuration for the member `own`. That member need not be part of the
-    /// membership yet.
-    ///
-    /// # Errors
-    /// If a ring cannot run with these members.
-    pub fn new(
-        own: &Server,
-        cluster: u64,
-        membership: Membership,
-    ) -> Result<TotemConfig, ConfigurationError> {
-        let me = NodeId(own.id().cast_unsigned());
-        let mut engine = Config::new(me, cluster, configuration(&membership)?);
-        engine.listen = addresses(own);
-        Ok(TotemConfig { engine, membership })
-    }
-}
-
-start_engine!(TotemConfig, Replica);
+engine_config!(TotemConfig, Replica, "Totem");
 
 impl JournalEngine for Replica {
     const ORDER: Order = Order::Requests;
@@ -55,10 +28,6 @@ impl JournalEngine for Replica {
 
     fn has_members(&self, named: &Configuration) -> bool {
         Replica::has_members(self, named)
-    }
-
-    fn ring(&self) -> Option<totem::Figures> {
-        Some(self.figures())
     }
 
     fn replica(&self) -> Option<&Replica> {
