@@ -198,8 +198,8 @@ impl<D: Disk> Recorder<D> {
         self.perform(Output::BeginInstall { at })?;
         let files = match &self.store {
             Store::Txns(txns) => txns.files(),
-            Store::Slots(slots) => slots.files(),
-            Store::Memory(memory) => memory.files(),
+            Store::Slots(slots) => &slots.files,
+            Store::Memory(memory) => &memory.files,
         };
         let (disk, dir) = (files.disk.clone(), files.dirs.snapshots());
         if let Err(error) = SnapshotTask::take(disk, &dir, tree, options) {
@@ -212,9 +212,9 @@ impl<D: Disk> Recorder<D> {
 
     fn fail(&mut self) {
         match &mut self.store {
-            Store::Txns(txns) => txns.fail(),
-            Store::Slots(slots) => slots.fail(),
-            Store::Memory(memory) => memory.fail(),
+            Store::Txns(txns) => txns.log.fail(),
+            Store::Slots(slots) => slots.journal.fail(),
+            Store::Memory(memory) => memory.has_failed = true,
         }
     }
 

@@ -395,15 +395,13 @@ impl<S: Shared> Member<S> {
         out.extend(self.events.drain(..).map(Output::Event));
     }
 
-    fn disk_failed(&mut self, now: Time, reason: String) {
-        self.events.push(Event::DiskFailed { reason });
+    /// Stops the engine and any incoming transfer, because nothing more may be written.
+    fn stop_writing(&mut self, now: Time) {
         self.abandon_transfer();
         let input = broadcast::Input::DiskFailed { at: Lsn(self.durable.0 + 1) };
         self.engine.handle(now, input, &mut self.engine_out);
     }
-}
 
-impl<S: Shared> Member<S> {
     /// Whether the last reconfiguration is complete, so that only the new members vote. Until then
     /// the old members are needed as well.
     pub fn has_reconfigured(&self) -> bool {
@@ -455,7 +453,8 @@ impl<S: Shared> Machine for Member<S> {
             Input::TimerExpired { wall } => self.timer_expired(now, wall, out),
             Input::Durable { upto, wall } => self.durable(now, upto, wall, out),
             Input::DiskFailed { reason } => {
-                self.disk_failed(now, reason);
+                self.events.push(Event::DiskFailed { reason });
+                self.stop_writing(now);
                 self.settle(now, out);
             }
             Input::SnapshotTaken { zxid } => self.snapshot_taken(now, zxid, out),

@@ -171,11 +171,10 @@ pub fn recover_member<D: Disk>(
         SnapshotTask::take(disk.clone(), &dirs.snapshots(), &tree, snapshot)?;
     }
     let is_lost = is_lost || restored.outcome == Outcome::Unknown;
-    if !is_lost {
-        storage::mark_database(disk, dirs)?;
-    }
     if is_lost {
         storage::mark_lost(disk, dirs, true)?;
+    } else {
+        storage::mark_database(disk, dirs)?;
     }
     let last = restored.last;
     let epochs = storage::load_epochs(disk, &dirs.snapshots(), last)?;

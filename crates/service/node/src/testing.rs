@@ -77,3 +77,14 @@ impl Texts for Elsewhere {
 pub(crate) fn append(lsn: u64, zxid: i64, record: Bytes) -> Output {
     Output::Append { lsn: Lsn(lsn), at: Zxid(zxid), record }
 }
+
+pub(crate) fn register(lsn: u64, name: &'static str, value: i64) -> Output {
+    Output::Register { lsn: Lsn(lsn), name, value }
+}
+
+/// The last zxid and the digest of a tree.
+pub(crate) type State = (Zxid, u64);
+
+pub(crate) fn state(tree: &Tree) -> State {
+    (tree.last_zxid(), tree.digest())
+}

@@ -9,8 +9,8 @@ use storage::{Disk, Error};
 
 /// A store that persists only configurations.
 pub(super) struct Memory<D: Disk> {
-    files: JournalFiles<D>,
-    has_failed: bool,
+    pub(super) files: JournalFiles<D>,
+    pub(super) has_failed: bool,
 }
 
 impl<D: Disk> Memory<D> {
@@ -56,13 +56,5 @@ impl<D: Disk> Memory<D> {
     /// If an earlier write of a configuration failed.
     pub(super) fn commit(&mut self) -> Result<(), Error> {
         if self.has_failed { Err(Error::Poisoned) } else { Ok(()) }
-    }
-
-    pub(super) fn fail(&mut self) {
-        self.has_failed = true;
-    }
-
-    pub(super) fn files(&self) -> &JournalFiles<D> {
-        &self.files
     }
 }

@@ -26,7 +26,7 @@ use storage::{Disk, Error};
 /// The journal and its companion files.
 pub(super) struct Slots<D: Disk> {
     pub(super) journal: Journal<D>,
-    files: JournalFiles<D>,
+    pub(super) files: JournalFiles<D>,
     /// The base of a tree that is being received.
     announced: Option<Base>,
     /// Segments to remove, because the last checkpoint covers them.
@@ -133,14 +133,6 @@ impl<D: Disk> Slots<D> {
         let removal = self.removal.take().map(Chore::Removal);
         removal.or_else(|| self.journal.plan_ahead().map(Chore::Ahead))
     }
-
-    pub(super) fn files(&self) -> &JournalFiles<D> {
-        &self.files
-    }
-
-    pub(super) fn fail(&mut self) {
-        self.journal.fail();
-    }
 }
 
 /// The contents of a journal of slots at startup.
@@ -202,8 +194,7 @@ pub(crate) fn find_slots<D: Disk>(
         return Err(RecoverError::SnapshotLost { dir, at: base.at, found: applied });
     }
     let from = base.as_ref().map_or(1, |base| base.index + 1);
-    let slots = slots_from(&mut journal, from, usize::MAX)
-        .map_err(|error| error.unwrap_or(malformed("a slot")))?;
+    let slots = slots_from(&mut journal, from)?.ok_or(malformed("a slot"))?;
     let registers = journal.kept().registers.clone();
     Ok(FoundSlots { journal, torn, base, slots, registers })
 }
@@ -233,24 +224,16 @@ fn put_base<D: Disk>(
     journal.flush()
 }
 
-/// Reads up to `count` slots starting at this index, or none if the index does not exist. The error
-/// is `None` if an entry is not a valid slot.
-fn slots_from<D: Disk>(
-    journal: &mut Journal<D>,
-    from: u64,
-    count: usize,
-) -> Result<Vec<Slot>, Option<RecoverError>> {
+/// Reads the slots starting at this index, or none if the index does not exist. Returns `None` if
+/// an entry is not a valid slot.
+fn slots_from<D: Disk>(journal: &mut Journal<D>, from: u64) -> Result<Option<Vec<Slot>>, Error> {
     let mut slots = Vec::new();
-    let failed = |error: Error| Some(RecoverError::Storage(error));
-    let Some(mut entries) = journal.entries(place(from)).map_err(failed)? else {
-        return Ok(slots);
-    };
-    while slots.len() < count
-        && let Some((at, bytes)) = entries.next_entry().map_err(failed)?
-    {
-        slots.push(Slot::decode(at.0.cast_unsigned(), bytes).ok_or(None)?);
+    let Some(mut entries) = journal.entries(place(from))? else { return Ok(Some(slots)) };
+    while let Some((at, bytes)) = entries.next_entry()? {
+        let Some(slot) = Slot::decode(at.0.cast_unsigned(), bytes) else { return Ok(None) };
+        slots.push(slot);
     }
-    Ok(slots)
+    Ok(Some(slots))
 }
 
 fn read_base(kept: &Checkpoint) -> Option<Base> {

@@ -3,7 +3,8 @@
 
 use super::{Progress, Recorder};
 use crate::testing::{
-    CONFIG, Elsewhere, SNAPSHOT, append, apply, dirs, entry, journal, journal_with,
+    CONFIG, Elsewhere, SNAPSHOT, State, append, apply, dirs, entry, journal, journal_with,
+    register, state,
 };
 use crate::{
     Output, RecentLimits, RecoverError, RecoveredMember, SnapshotTask, recover_member, reload,
@@ -41,8 +42,7 @@ fn a_register_is_durable_after_all_before_it() {
     let disk = disk(MetadataMode::Strict);
     let mut journal = journal(&disk);
     journal.perform(append(1, 1, entry(1, "a"))).unwrap();
-    let register = Output::Register { lsn: Lsn(2), name: "acceptedEpoch", value: 7 };
-    assert_eq!(journal.perform(register).unwrap(), None);
+    assert_eq!(journal.perform(register(2, "acceptedEpoch", 7)).unwrap(), None);
     let before = disk.fork();
     before.crash(&mut Rng::new(1));
     let recovered = recover(&before).ok().unwrap();
@@ -53,8 +53,7 @@ fn a_register_is_durable_after_all_before_it() {
     // Write a register again, this time while an fsync is in progress.
     journal.perform(append(3, 2, entry(2, "a"))).unwrap();
     let job = journal.begin_sync().unwrap().expect("an entry");
-    let register = Output::Register { lsn: Lsn(4), name: "currentEpoch", value: 7 };
-    journal.perform(register).unwrap();
+    journal.perform(register(4, "currentEpoch", 7)).unwrap();
     assert_eq!(journal.end_sync(job.perform()).unwrap(), Progress::Durable(Lsn(3)));
     assert!(journal.is_dirty());
     assert!(journal.begin_sync().unwrap().is_none());
@@ -89,9 +88,9 @@ fn a_failed_number_ends_the_journal() {
     let disk = disk(MetadataMode::Ordered);
     let mut journal = journal(&disk);
     disk.fail_after(Operation::Name, 0);
-    let register = || Output::Register { lsn: Lsn(1), name: "acceptedEpoch", value: 7 };
-    assert!(matches!(journal.perform(register()), Err(storage::Error::Io { .. })));
-    assert!(matches!(journal.perform(register()), Err(storage::Error::Poisoned)));
+    let promise = || register(1, "acceptedEpoch", 7);
+    assert!(matches!(journal.perform(promise()), Err(storage::Error::Io { .. })));
+    assert!(matches!(journal.perform(promise()), Err(storage::Error::Poisoned)));
     let refused = journal.perform(append(2, 1, entry(1, "a")));
     assert!(matches!(refused, Err(storage::Error::Poisoned)));
 }
@@ -126,9 +125,6 @@ fn after_a_truncation_the_state_is_reloaded_with_its_last_entries() {
     assert!(lost.to_string().contains("no transaction 0x11"), "{lost}");
     assert_eq!(recover(&disk).ok().unwrap().durable.last, Zxid(3));
 }
-
-/// The state of a member: its last zxid and its digest.
-type State = (Zxid, u64);
 
 /// A test fixture for one member. The model is the list of states in its history.
 struct TxnsFixture {
@@ -216,8 +212,7 @@ impl TxnsFixture {
             }
             16 => {
                 self.accepted = self.accepted.max(i64::from(self.last().epoch())) + 1;
-                let (name, value, lsn) = ("acceptedEpoch", self.accepted, self.next_lsn());
-                let output = Output::Register { lsn, name, value };
+                let output = register(self.next_lsn().0, "acceptedEpoch", self.accepted);
                 self.journal.perform(output).map_err(|_| from_durable)?;
                 self.durable = self.history.len();
                 Ok(())
@@ -307,10 +302,6 @@ impl TxnsFixture {
     }
 }
 
-fn state(tree: &Tree) -> State {
-    (tree.last_zxid(), tree.digest())
-}
-
 #[test]
 fn no_crash_mixes_histories_or_loses_what_was_promised() {
     for seed in 0..300 {
@@ -330,9 +321,8 @@ fn no_crash_mixes_histories_or_loses_what_was_promised() {
                 // A member accepts entries only from an epoch that it has promised to follow.
                 if i64::from(life.last().epoch()) + 1 > life.accepted {
                     life.accepted = i64::from(life.last().epoch()) + 1;
-                    let (lsn, value) = (life.next_lsn(), life.accepted);
-                    let name = "acceptedEpoch";
-                    if life.journal.perform(Output::Register { lsn, name, value }).is_err() {
+                    let promise = register(life.next_lsn().0, "acceptedEpoch", life.accepted);
+                    if life.journal.perform(promise).is_err() {
                         break;
                     }
                     life.durable = life.history.len();

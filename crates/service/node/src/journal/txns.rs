@@ -101,8 +101,4 @@ impl<D: Disk> Txns<D> {
     pub(super) fn files(&self) -> &JournalFiles<D> {
         self.files.as_ref().expect("a standalone server installs nothing")
     }
-
-    pub(super) fn fail(&mut self) {
-        self.log.fail();
-    }
 }

@@ -89,9 +89,7 @@ impl<S: Shared> Member<S> {
     fn leave_diverged(&mut self, now: Time, zxid: Zxid) {
         self.events.push(Event::Ensemble(Ensemble::Notice(Notice::Diverged { zxid })));
         self.settled = false;
-        self.abandon_transfer();
-        let input = broadcast::Input::DiskFailed { at: Lsn(self.durable.0 + 1) };
-        self.engine.handle(now, input, &mut self.engine_out);
+        self.stop_writing(now);
     }
 
     fn pass_gate(&mut self, now: Time) {

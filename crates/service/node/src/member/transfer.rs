@@ -211,14 +211,10 @@ impl<S: Shared> Member<S> {
             self.install(now, out);
             return self.settle(now, out);
         };
-        let Member { shared, engine, .. } = self;
-        shared.read(|tree| engine.replaced(tree));
+        self.shared.read(|tree| self.engine.replaced(tree));
         // From here on, the old history on disk is invalid.
         out.push(Output::Install { at });
-        let rest = match rest.len() {
-            1 => rest.into_iter().next().unwrap_or_default(),
-            _ => Bytes::from(rest.concat()),
-        };
+        let rest = if let [only] = &rest[..] { only.clone() } else { rest.concat().into() };
         self.tell_engine(now, broadcast::Input::SnapshotInstalled { link, at, rest }, out);
     }
 
@@ -254,8 +250,7 @@ impl<S: Shared> Member<S> {
         out: &mut Vec<Output>,
     ) {
         self.replace_tree(tree);
-        let Member { shared, engine, .. } = self;
-        shared.read(|tree| engine.replaced(tree));
+        self.shared.read(|tree| self.engine.replaced(tree));
         self.tell_engine(now, broadcast::Input::ResetDone { recent }, out);
     }
 
@@ -283,8 +278,7 @@ impl<S: Shared> Member<S> {
         assert!(self.gated.is_empty() && self.keeper.outstanding() == 0, "nothing is in flight");
         let last = tree.last_zxid();
         self.replace_tree(tree);
-        let Member { shared, engine, .. } = self;
-        shared.read(|tree| engine.replaced(tree));
+        self.shared.read(|tree| self.engine.replaced(tree));
         self.gated.push_back(Gated::BecomePrimary { last });
         self.settle(now, out);
         self.take_events(out);
@@ -293,7 +287,6 @@ impl<S: Shared> Member<S> {
     /// Closes a link at the request of the engine or the service.
     pub(super) fn close(&mut self, link: LinkId, out: &mut Vec<Output>) {
         self.forget(link);
-        self.keeper.link_lost(link);
         out.push(Output::Close { link });
     }
 
@@ -305,11 +298,11 @@ impl<S: Shared> Member<S> {
         out: &mut Vec<Output>,
     ) {
         self.forget(link);
-        self.keeper.link_lost(link);
         self.tell_engine(now, broadcast::Input::LinkDown { link, reason }, out);
     }
 
     fn forget(&mut self, link: LinkId) {
+        self.keeper.link_lost(link);
         self.sends.forget(link);
         self.transfer.fetching.take_if(|fetching| fetching.link == link);
         // `installing` is left unchanged: a received tree that has already replaced this member's

@@ -7,7 +7,6 @@
 
 use super::MigrateError;
 use broadcast::EngineKind;
-use std::fmt::Write;
 use std::path::{Path, PathBuf};
 use storage::{Dirs, Disk, DiskFile, Error, list_snapshots, write_text};
 
@@ -157,9 +156,7 @@ impl Note {
 /// The directory next to `version-2` into which the old files of `version-2` are moved. Servers
 /// ignore it.
 pub(super) fn aside(root: &Path, number: u32) -> PathBuf {
-    let mut name = ASIDE.to_owned();
-    let _ = write!(name, "{number}"); // writing to a String cannot fail
-    root.join(name)
+    root.join(format!("{ASIDE}{number}"))
 }
 
 /// The fallback directory for the old files, inside `version-2`. Files can only be renamed within a

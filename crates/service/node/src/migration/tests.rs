@@ -70,9 +70,8 @@ fn zab_disk(mode: MetadataMode) -> SimulatedDisk {
         entry(0x2_0000_0003, "a"),
         entry(LAST.0, "a"),
     ];
-    let places =
-        [0x1_0000_0001, 0x1_0000_0002, 0x2_0000_0001, 0x2_0000_0002, 0x2_0000_0003, LAST.0];
-    for (n, (item, at)) in items.iter().zip(places).enumerate() {
+    for (n, item) in items.iter().enumerate() {
+        let at = wire::TxnRecord::decode(item).unwrap().header.zxid;
         journal.perform(append(n as u64 + 3, at, item.clone())).unwrap();
         apply(&mut tree, item);
         if n == 2 {

@@ -1,9 +1,9 @@
 //! Tests of startup recovery, and of reading the log for other members.
 
 use super::{Durable, read_log, recover_member};
-use crate::testing::{CONFIG, SNAPSHOT, append, apply, dirs, entry, journal};
-use crate::{Output, RecentLimits, RecoverError, RecoveredMember, SnapshotTask};
-use base::{Lsn, Zxid};
+use crate::testing::{CONFIG, SNAPSHOT, append, apply, dirs, entry, journal, register};
+use crate::{RecentLimits, RecoverError, RecoveredMember, SnapshotTask};
+use base::Zxid;
 use std::path::Path;
 use storage::simulated::SimulatedDisk;
 use storage::{Disk, Outcome, RecoveryOptions};
@@ -12,15 +12,13 @@ use wire::{TxnDigest, TxnRecord};
 
 const RECENT: RecentLimits = RecentLimits { entries: 500, bytes: 1 << 20 };
 
-fn recover(
-    disk: &SimulatedDisk,
-    options: RecoveryOptions,
-) -> Result<RecoveredMember, RecoverError> {
+fn recover(disk: &SimulatedDisk) -> Result<RecoveredMember, RecoverError> {
+    let options = RecoveryOptions::default();
     recover_member(disk, &dirs(), options, CONFIG, SNAPSHOT, RECENT, &mut || {})
 }
 
 fn durable(disk: &SimulatedDisk) -> (Outcome, Durable) {
-    let recovered = recover(disk, RecoveryOptions::default()).ok().unwrap();
+    let recovered = recover(disk).ok().unwrap();
     (recovered.restored.outcome, recovered.durable)
 }
 
@@ -36,7 +34,6 @@ fn a_member_begins_with_its_epochs_and_its_last_entries() {
         Durable { accepted: 0, current: 0, last: Zxid(0), is_lost: false, recent: Vec::new() };
     assert_eq!(durable(&disk), (Outcome::Empty, nothing));
     let mut journal = journal(&disk);
-    let register = |lsn, name, value| Output::Register { lsn: Lsn(lsn), name, value };
     journal.perform(register(1, "acceptedEpoch", 4)).unwrap();
     let places = [0x4_0000_0001, 0x4_0000_0002, 0x4_0000_0003];
     for (lsn, zxid) in (2..).zip(places) {
@@ -61,7 +58,7 @@ fn a_flipped_bit_of_the_only_snapshot_is_refused_with_the_name_of_the_file() {
     for bit in 0..bits {
         let disk = whole.fork();
         disk.flip_bit(&path, bit);
-        let refused = recover(&disk, RecoveryOptions::default()).err().map(|e| e.to_string());
+        let refused = recover(&disk).err().map(|e| e.to_string());
         let names_it = |refused: &String| refused.contains(&*path.to_string_lossy());
         assert!(refused.as_ref().is_some_and(names_it), "bit {bit}: {refused:?}");
     }
@@ -76,7 +73,7 @@ fn a_fuzzy_state_at_zxid_zero_is_still_fuzzy_after_a_restart() {
     durable(&disk);
     journal(&disk).install(&received, SNAPSHOT).unwrap();
 
-    let mut tree = recover(&disk, RecoveryOptions::default()).ok().unwrap().tree;
+    let mut tree = recover(&disk).ok().unwrap().tree;
     // The snapshot may hold later changes, so the digest in the next transaction need not match the
     // tree.
     let (next, digest) = (entry(1, "a"), Some(TxnDigest { version: TxnDigest::VERSION, tree: 1 }));
@@ -104,8 +101,7 @@ fn a_member_that_lost_its_database_is_not_a_new_one() {
     let mut tree = Tree::new(CONFIG);
     apply(&mut tree, &entry(0x1_0000_0003, "leader"));
     let mut journal = journal(&disk);
-    let (lsn, name) = (Lsn(1), "acceptedEpoch");
-    journal.perform(Output::Register { lsn, name, value: 1 }).unwrap();
+    journal.perform(register(1, "acceptedEpoch", 1)).unwrap();
     journal.install(&tree, SNAPSHOT).unwrap();
     let found = |disk: &SimulatedDisk| {
         let (outcome, found) = durable(disk);
@@ -113,8 +109,7 @@ fn a_member_that_lost_its_database_is_not_a_new_one() {
     };
     let last = Zxid(0x1_0000_0003);
     assert_eq!(found(&disk), (Outcome::Restored, last, true));
-    let (lsn, name) = (Lsn(2), "currentEpoch");
-    self::journal(&disk).perform(Output::Register { lsn, name, value: 1 }).unwrap();
+    self::journal(&disk).perform(register(2, "currentEpoch", 1)).unwrap();
     assert_eq!(found(&disk), (Outcome::Restored, last, false));
     // An operator can also declare that the ensemble starts from scratch.
     for name in ["snapshot.100000003", "acceptedEpoch", "currentEpoch"] {

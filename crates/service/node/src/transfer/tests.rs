@@ -50,11 +50,8 @@ fn receive(
     let mut bytes = Bytes::copy_from_slice(bytes);
     while !bytes.is_empty() {
         let piece = bytes.split_to((rng.between(1, piece_max) as usize).min(bytes.len()));
-        if let SnapshotProgress::Done { tree, mut rest } = receiver.feed(piece)? {
-            let mut all = rest.to_vec();
-            all.extend_from_slice(&bytes);
-            rest = all.into();
-            return Ok(Some((*tree, rest)));
+        if let SnapshotProgress::Done { tree, rest } = receiver.feed(piece)? {
+            return Ok(Some((*tree, [rest, bytes].concat().into())));
         }
     }
     Ok(None)
@@ -314,17 +311,12 @@ fn an_exact_transfer_omits_later_changes_and_states_its_position() {
     bytes.extend_from_slice(b"rest");
     for piece in [1, 7, bytes.len()] {
         let mut receiver = SnapshotReceiver::new(CONFIG, Zxid(3)).exactly();
-        let mut done = None;
-        for bytes in bytes.chunks(piece) {
-            if done.is_some() {
-                break;
+        let done = bytes.chunks(piece).find_map(|bytes| {
+            match receiver.feed(Bytes::copy_from_slice(bytes)).unwrap() {
+                SnapshotProgress::Done { tree, .. } => Some(tree),
+                SnapshotProgress::More => None,
             }
-            if let SnapshotProgress::Done { tree, .. } =
-                receiver.feed(Bytes::copy_from_slice(bytes)).unwrap()
-            {
-                done = Some(tree);
-            }
-        }
+        });
         let tree = done.unwrap();
         assert_eq!((tree.last_zxid(), elements(&tree)), (Zxid(49), was.clone()));
     }

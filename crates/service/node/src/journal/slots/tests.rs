@@ -5,25 +5,20 @@ mod crashes;
 mod damage;
 
 use super::{Chore, JournalFiles};
-use crate::testing::{CONFIG, SNAPSHOT, apply, dirs, entry};
+use crate::testing::{CONFIG, SNAPSHOT, State, apply, dirs, entry, state};
 use crate::{Output, Recorder, RecoverError, RecoveredSlots, SnapshotTask, recover_slots};
 use base::{Lsn, NodeId, Rng, Zxid};
 use broadcast::{Base, Slot, SlotKind};
 use bytes::Bytes;
 use std::path::Path;
 use storage::journal::{Identity, Options, TornTail};
-use storage::simulated::{MetadataMode, SimulatedDisk};
+use storage::simulated::SimulatedDisk;
 use storage::{Disk, Error, ReadOptions, RecoveryOptions};
 use tree::Tree;
 
 const IDENTITY: Identity = Identity { cluster: *b"a cluster of one", member: NodeId(7) };
 /// Segments are short, so that a few slots fill one.
 const OPTIONS: Options = Options { segment_size: 4096 };
-
-/// An empty disk.
-fn new_disk(mode: MetadataMode) -> SimulatedDisk {
-    SimulatedDisk::new(mode)
-}
 
 fn recover(disk: &SimulatedDisk) -> Result<RecoveredSlots<SimulatedDisk>, RecoverError> {
     let (options, journal) = (RecoveryOptions::default(), (IDENTITY, OPTIONS));
@@ -78,13 +73,6 @@ impl Log {
         self.announced = None;
         self.put_base(base);
     }
-}
-
-/// The last zxid and the digest of a tree.
-type State = (Zxid, u64);
-
-fn state(tree: &Tree) -> State {
-    (tree.last_zxid(), tree.digest())
 }
 
 /// The states that a disk may hold.
@@ -230,13 +218,18 @@ impl SlotsFixture {
             }
             Step::Held(back) => {
                 self.apply_up_to(self.log().last().0 - back);
-                self.install(self.applied)
+                self.announce(self.base_of(self.applied))
             }
             Step::Foreign(back) => {
                 let (index, period, _) = self.log().last();
                 self.receive(index - back, period + 1)
             }
         }
+    }
+
+    /// Performs steps that must succeed.
+    fn steps(&mut self, steps: &[Step]) {
+        steps.iter().for_each(|step| self.step(*step).unwrap());
     }
 
     fn append(&mut self, bytes: usize) -> Result<(), Error> {
@@ -357,11 +350,6 @@ impl SlotsFixture {
         self.applied = index;
         let configuration = Bytes::from_static(b"others");
         self.announce(Base { index, period, at, configuration })
-    }
-
-    /// Receives a tree whose position is a slot that the log contains.
-    fn install(&mut self, index: u64) -> Result<(), Error> {
-        self.announce(self.base_of(index))
     }
 
     fn announce(&mut self, base: Base) -> Result<(), Error> {

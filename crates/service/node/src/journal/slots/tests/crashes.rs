@@ -1,7 +1,7 @@
 //! Injects a power failure or a disk error at every point of a scenario that uses every journal
 //! operation.
 
-use super::{SlotsFixture, Step, in_logs, new_disk, recover, segments, state};
+use super::{SlotsFixture, Step, in_logs, recover, segments, state};
 use crate::testing::{CONFIG, SNAPSHOT, apply, dirs, entry};
 use crate::{Output, SnapshotTask};
 use base::{Lsn, Rng};
@@ -52,7 +52,7 @@ const SCENARIO: &[Step] = &[
 ];
 
 fn begin(mode: MetadataMode) -> SlotsFixture {
-    SlotsFixture::begin(new_disk(mode)).unwrap_or_else(|error| panic!("{error}"))
+    SlotsFixture::begin(SimulatedDisk::new(mode)).unwrap_or_else(|error| panic!("{error}"))
 }
 
 /// Runs all steps, until one fails.
@@ -91,9 +91,7 @@ fn check_failure_and_recovery(mut life: SlotsFixture, error: &Error, seed: u64) 
         life.disk.crash(&mut Rng::new(seed));
     }
     life.restart();
-    for step in [Step::Cut(1), Step::Slots(6, 500), Step::Snapshot(1), Step::Chores] {
-        life.step(step).unwrap();
-    }
+    life.steps(&[Step::Cut(1), Step::Slots(6, 500), Step::Snapshot(1), Step::Chores]);
     life.disk.crash(&mut Rng::new(seed + 1));
     life.restart();
 }
@@ -121,10 +119,7 @@ fn the_power_may_fail_during_a_sync() {
     let (mut found, mut torn) = (SortedSet::new(), 0);
     for seed in 0..60 {
         let mut life = begin(MetadataMode::Ordered);
-        life.step(Step::Cut(0)).unwrap();
-        life.step(Step::Slots(2, 100)).unwrap();
-        life.step(Step::Commit).unwrap();
-        life.step(Step::Slots(4, 600)).unwrap();
+        life.steps(&[Step::Cut(0), Step::Slots(2, 100), Step::Commit, Step::Slots(4, 600)]);
         assert!(life.journal.begin_sync().unwrap().is_some());
         life.disk.crash(&mut Rng::new(seed));
         torn += u32::from(life.restart().is_some());
@@ -144,7 +139,7 @@ fn every_operation_may_fail() {
         let counters = whole.disk.counters();
         for operation in [Operation::Write, Operation::Sync, Operation::Name, Operation::SyncDir] {
             for skipped in 0..of_kind(counters, operation) {
-                let disk = new_disk(mode);
+                let disk = SimulatedDisk::new(mode);
                 disk.fail_after(operation, skipped);
                 let mut life = match SlotsFixture::begin(disk.clone()) {
                     Ok(life) => life,
@@ -171,7 +166,7 @@ fn every_operation_may_fail() {
 fn a_full_disk_ends_the_journal_and_loses_nothing() {
     let mut failures = 0;
     for capacity in (8_000..60_000).step_by(500) {
-        let disk = new_disk(MetadataMode::Ordered);
+        let disk = SimulatedDisk::new(MetadataMode::Ordered);
         disk.set_capacity(Some(capacity));
         let Ok(mut life) = SlotsFixture::begin(disk) else { continue };
         if let Err(error) = live(&mut life) {
@@ -187,11 +182,11 @@ fn a_full_disk_ends_the_journal_and_loses_nothing() {
 fn half_installed(step: Step, seed: u64) -> SlotsFixture {
     let mut life = begin(MetadataMode::Strict);
     let before = [Step::Cut(0), Step::Slots(9, 200), Step::Commit, Step::Slots(2, 600)];
-    before.iter().for_each(|step| life.step(*step).unwrap());
+    life.steps(&before);
     let syncs = |disk: &SimulatedDisk| disk.counters().syncs;
     let whole = life.disk.counters().syncs;
     let mut trial = begin(MetadataMode::Strict);
-    before.iter().for_each(|step| trial.step(*step).unwrap());
+    trial.steps(&before);
     trial.step(step).unwrap();
     // The last fsync is the one that makes the base durable.
     life.disk.fail_after(Operation::Sync, syncs(&trial.disk) - whole - 1);
@@ -230,9 +225,7 @@ fn a_start_may_fail_anywhere_between_two_states_and_is_tried_again() {
 #[test]
 fn an_announced_state_that_never_arrived_is_discarded() {
     let mut life = begin(MetadataMode::Ordered);
-    for step in [Step::Cut(0), Step::Slots(5, 200), Step::Commit] {
-        life.step(step).unwrap();
-    }
+    life.steps(&[Step::Cut(0), Step::Slots(5, 200), Step::Commit]);
     let before = life.log().clone();
     life.disk.fail_after(Operation::Name, 0); // the snapshot's file
     life.step(Step::Ahead(4)).unwrap_err();
@@ -253,9 +246,7 @@ fn an_announced_state_that_never_arrived_is_discarded() {
 fn a_lost_journal_is_reported_even_after_failed_starts() {
     let mut life = begin(MetadataMode::Strict);
     life.restart(); // a new member has lost nothing
-    for step in [Step::Cut(0), Step::Slots(5, 200), Step::Snapshot(0)] {
-        life.step(step).unwrap();
-    }
+    life.steps(&[Step::Cut(0), Step::Slots(5, 200), Step::Snapshot(0)]);
     let lost = life.disk.fork();
     for name in segments(&lost) {
         lost.remove(&in_logs(name)).unwrap();

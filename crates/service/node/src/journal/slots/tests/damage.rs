@@ -1,7 +1,7 @@
 //! Tests of journals that were damaged after an fsync, and of undamaged journals with impossible
 //! contents.
 
-use super::{IDENTITY, OPTIONS, SlotsFixture, Step, in_logs, new_disk, recover, segments};
+use super::{IDENTITY, OPTIONS, SlotsFixture, Step, in_logs, recover, segments};
 use crate::RecoverError;
 use crate::testing::dirs;
 use base::{Lsn, Zxid};
@@ -13,12 +13,10 @@ use storage::{Disk, Error};
 /// A member whose journal has a base, a truncation, and separately synced slots in several
 /// segments.
 fn lived() -> SlotsFixture {
-    let mut life = SlotsFixture::begin(new_disk(MetadataMode::Ordered)).ok().unwrap();
-    let steps = [Step::Cut(0), Step::Slots(3, 300), Step::Snapshot(1), Step::Cut(1)];
-    steps.iter().for_each(|step| life.step(*step).unwrap());
+    let mut life = SlotsFixture::begin(SimulatedDisk::new(MetadataMode::Ordered)).ok().unwrap();
+    life.steps(&[Step::Cut(0), Step::Slots(3, 300), Step::Snapshot(1), Step::Cut(1)]);
     for _ in 0..9 {
-        life.step(Step::Slots(1, 900)).unwrap();
-        life.step(Step::Commit).unwrap();
+        life.steps(&[Step::Slots(1, 900), Step::Commit]);
     }
     life
 }
@@ -114,7 +112,7 @@ fn a_base_without_its_snapshot_is_refused() {
 
 /// A member's journal with this record at its end.
 fn with(record: &Record<'_>) -> SimulatedDisk {
-    let disk = SlotsFixture::begin(new_disk(MetadataMode::Ordered)).ok().unwrap().disk;
+    let disk = SlotsFixture::begin(SimulatedDisk::new(MetadataMode::Ordered)).ok().unwrap().disk;
     let recovered = Journal::recover(disk.clone(), dirs().logs(), IDENTITY, OPTIONS).unwrap();
     let mut journal = recovered.journal;
     journal.append(Lsn(journal.appended().0 + 1), record).unwrap();
