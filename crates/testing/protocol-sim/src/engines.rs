@@ -62,6 +62,6 @@ pub use subject::raft::RaftSubject;
 pub use subject::totem::TotemSubject;
 pub use subject::zab::{ZabSubject, draw_limits, membership, settles_within};
 pub use subject::{
-    Changes, Claim, MessageKind, Observation, Properties, Registers, Setup, Subject,
+    Changes, Claim, MessageKind, Observation, Properties, Registers, RunningEngine, Setup, Subject,
 };
 pub use votes::{Counted, Votes, ballot};

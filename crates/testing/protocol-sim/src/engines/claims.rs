@@ -108,7 +108,7 @@ impl Host {
         if self.fuse == Some(0) {
             return Ok(()); // about to lose power; the engine is ahead of its disk
         }
-        if let Some(in_force) = engine.quorum_in_force() {
+        if let Some(in_force) = engine.quorum_in_force(scene.subject.accept_size()) {
             scene.judge.fallback.observe(in_force);
         }
         let Some(seen) = engine.observe() else { return Ok(()) };

@@ -77,10 +77,7 @@ impl Image {
 
     fn change(&mut self, record: &Record) {
         match record {
-            Record::Entry { at, item } => {
-                let chain = self.tip().1.then(*at, hash_bytes(item));
-                self.entries.push_back(Logged { at: *at, item: item.clone(), chain });
-            }
+            Record::Entry { at, item } => self.push(*at, item.clone()),
             // The log does not reach back that far, so nothing changes, as on a real disk. The
             // member needs a state transfer.
             Record::Truncate { to } if *to < self.purged.0 => {}
@@ -101,8 +98,7 @@ impl Image {
             }
             Record::Slot(slot) => {
                 for (at, item) in slot.entries() {
-                    let chain = self.tip().1.then(at, hash_bytes(item));
-                    self.entries.push_back(Logged { at, item: slot.body.slice_ref(item), chain });
+                    self.push(at, slot.body.slice_ref(item));
                 }
                 self.slots.push_back(slot.clone());
             }
@@ -118,6 +114,12 @@ impl Image {
                 self.rebase();
             }
         }
+    }
+
+    /// Appends an entry to the log.
+    pub(crate) fn push(&mut self, at: Zxid, item: Item) {
+        let chain = self.tip().1.then(at, hash_bytes(&item));
+        self.entries.push_back(Logged { at, item, chain });
     }
 
     /// Replaces the log and the snapshots with a snapshot received from another member.
@@ -172,20 +174,6 @@ impl Image {
             }
         }
         Some(state)
-    }
-
-    fn durable(&self) -> Durable {
-        Durable {
-            entries: self.entries.iter().map(|e| (e.at, e.item.clone())).collect(),
-            registers: self.registers.clone(),
-            texts: self.texts.clone(),
-            slots: self.slots.iter().cloned().collect(),
-            bases: self.bases.clone(),
-            snapshot: self.snapshots.last().copied(),
-            lost: false,
-            last_change: None,
-            listed: None,
-        }
     }
 }
 
@@ -311,7 +299,18 @@ impl Disk {
     }
 
     pub(crate) fn recovered(&self) -> Durable {
-        Durable { lost: self.lost, ..self.durable.durable() }
+        let image = &self.durable;
+        Durable {
+            entries: image.entries.iter().map(|e| (e.at, e.item.clone())).collect(),
+            registers: image.registers.clone(),
+            texts: image.texts.clone(),
+            slots: image.slots.iter().cloned().collect(),
+            bases: image.bases.clone(),
+            snapshot: image.snapshots.last().copied(),
+            lost: self.lost,
+            last_change: None,
+            listed: None,
+        }
     }
 
     /// Stores a snapshot of the member's own state. Keeps only the newest snapshots (`kept` of

@@ -1,7 +1,7 @@
 //! Performs the effects that hosts request: connections, syncs, starts and crashes.
 
 use crate::engines::events::{Event, World};
-use crate::engines::host::{Effect, Link};
+use crate::engines::host::{Effect, Job, Link};
 use crate::engines::judge::Step;
 use broadcast::Input;
 use sim_kit::net::{self, LinkEvent, LinkNotice};
@@ -21,17 +21,14 @@ impl World {
             }
             Effect::Listen { channel, addresses } => self.net.listen(index, channel, &addresses),
             Effect::Unlisten { channel } => self.net.unlisten(index, Some(channel)),
-            Effect::Reset => {
-                let delay = self.disk_time(index) * 2;
-                self.schedule(delay, Event::Reset { member: index, run });
-            }
-            Effect::Store { link } => {
-                let delay = self.disk_time(index) * 3;
-                self.schedule(delay, Event::Stored { member: index, run, link });
-            }
-            Effect::ReadLog { link, from } => {
-                let delay = self.disk_time(index);
-                self.schedule(delay, Event::LogRead { member: index, run, link, from });
+            Effect::Job(job) => {
+                let factor = match job {
+                    Job::ReadLog(..) => 1,
+                    Job::Reset => 2,
+                    Job::Store(_) => 3,
+                };
+                let delay = self.disk_time(index) * factor;
+                self.schedule(delay, Event::Job { member: index, run, job });
             }
             Effect::Ended { reason } => {
                 let evidence = format!("node {}: {reason}", self.members[index].host.node.0);
@@ -55,10 +52,7 @@ impl World {
     pub(crate) fn net(&mut self, event: net::Event) -> Step {
         let news = self.net.take(self.now, event, &mut self.rng);
         self.plan_net();
-        match news {
-            Some(news) => self.news(news),
-            None => Ok(()),
-        }
+        news.map_or(Ok(()), |news| self.news(news))
     }
 
     fn news(&mut self, LinkNotice { member, link, what }: LinkNotice) -> Step {
@@ -205,6 +199,17 @@ impl World {
                 Ok(())
             }
         }
+    }
+
+    /// Completes a job, or fails it if a fault is armed.
+    pub(crate) fn complete(&mut self, index: usize, job: Job) -> Step {
+        self.counts.log_reads += u64::from(matches!(job, Job::ReadLog(..)));
+        if let Job::Store(link) = job
+            && std::mem::take(&mut self.members[index].store_fails)
+        {
+            return self.with(index, |host, now, scene| host.not_stored(now, link, scene));
+        }
+        self.with(index, |host, now, scene| host.complete(now, job, scene))
     }
 
     fn disk_time(&mut self, index: usize) -> Duration {

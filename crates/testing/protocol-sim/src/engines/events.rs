@@ -3,14 +3,14 @@
 use crate::engines::chaos::FaultStep;
 use crate::engines::heal::Phase;
 use crate::engines::history::{Chain, State};
-use crate::engines::host::{Effect, Host, StepContext};
+use crate::engines::host::{Effect, Host, Job, StepContext};
 use crate::engines::judge::{Checker, Step, violated};
 use crate::engines::options::Options;
 use crate::engines::report::{Counts, Report};
 use crate::engines::service::Notice;
 use crate::engines::subject::AnySubject;
-use base::{Machine, NodeId, Rng, Time, Zxid};
-use broadcast::{Input, LinkId};
+use base::{NodeId, Rng, Time, Zxid};
+use broadcast::Input;
 use sim_kit::chance;
 use sim_kit::clock::Clock;
 use sim_kit::hash::{hash_bytes, mix};
@@ -26,9 +26,7 @@ pub(crate) enum Event {
     Wake { member: usize, at: Time },
     Net(net::Event),
     Synced { member: usize, run: u32 },
-    Reset { member: usize, run: u32 },
-    Stored { member: usize, run: u32, link: LinkId },
-    LogRead { member: usize, run: u32, link: LinkId, from: Zxid },
+    Job { member: usize, run: u32, job: Job },
     Checkpoint { member: usize },
     Crash { member: usize, run: u32 },
     Resume { member: usize },
@@ -40,6 +38,7 @@ pub(crate) enum Event {
 }
 
 /// A member and its current faults.
+#[derive(Default)]
 pub(crate) struct SimMember {
     pub(crate) host: Host,
     pub(crate) clock: Clock,
@@ -96,19 +95,14 @@ impl World {
         run.parameters = format!("{options}; {}", subject.describe());
         run.select(&mut options.strikes);
         let nodes = options.setup.all_nodes();
-        let hosts = nodes.iter().enumerate().map(|(index, node)| {
-            let mut host = Host::new(*node, index);
-            host.service.window = options.window;
-            if subject.properties.votes_by_slot {
-                host.disk.keep_votes();
-            }
-            host
-        });
-        let members: Vec<SimMember> = hosts.map(SimMember::new).collect();
+        let member = |(index, node)| {
+            let host = Host::new(&subject, node, index, options.window);
+            SimMember { host, disk_factor: 1, ..SimMember::default() }
+        };
+        let members: Vec<SimMember> = nodes.into_iter().enumerate().map(member).collect();
         let count = members.len();
         let unit = subject.patience();
         let Options { latency, cuts, .. } = options;
-        let accept = subject.accept_size();
         let manners = NetConfig { latency, patience: unit, cuts };
         World {
             unit,
@@ -117,7 +111,7 @@ impl World {
             queue: Queue::default(),
             members,
             net: Net::new(count, manners),
-            judge: Checker::new(subject.properties.unique_zxids, &options.setup, accept),
+            judge: Checker::new(&subject, &options.setup),
             logs: vec![Chain::ROOT; count],
             effects: Vec::new(),
             notices: Vec::new(),
@@ -248,30 +242,14 @@ impl World {
             Event::Wake { member, at } => self.wake(member, at),
             Event::Net(event) => self.net(event),
             Event::Synced { member, run } if self.runs(member, run) => self.synced(member),
-            Event::Reset { member, run } if self.runs(member, run) => {
-                self.with(member, |host, now, scene| host.reset(now, scene))
-            }
-            Event::Stored { member, run, link } if self.runs(member, run) => {
-                let fails = std::mem::take(&mut self.members[member].store_fails);
-                self.with(member, |host, now, scene| match fails {
-                    true => host.not_stored(now, link, scene),
-                    false => host.stored(now, link, scene),
-                })
-            }
-            Event::LogRead { member, run, link, from } if self.runs(member, run) => {
-                self.counts.log_reads += 1;
-                self.with(member, |host, now, scene| host.log_read(now, link, from, scene))
-            }
+            Event::Job { member, run, job } if self.runs(member, run) => self.complete(member, job),
             Event::Crash { member, run }
                 if self.phase == Phase::Unsafe && self.runs(member, run) =>
             {
                 self.crash(member)
             }
-            Event::Synced { .. }
-            | Event::Reset { .. }
-            | Event::Stored { .. }
-            | Event::LogRead { .. }
-            | Event::Crash { .. } => Ok(()), // the member has restarted since
+            // The member has restarted since.
+            Event::Synced { .. } | Event::Job { .. } | Event::Crash { .. } => Ok(()),
             Event::Checkpoint { member } => self.checkpoint(member),
             Event::Resume { member } => self.resume(member),
             Event::Work => self.work(),
@@ -287,9 +265,7 @@ impl World {
         match event {
             Event::Wake { member, .. }
             | Event::Synced { member, .. }
-            | Event::Reset { member, .. }
-            | Event::Stored { member, .. }
-            | Event::LogRead { member, .. } => Some(*member),
+            | Event::Job { member, .. } => Some(*member),
             Event::Net(event) => self.net.target(event),
             Event::Start { .. }
             | Event::Checkpoint { .. }
@@ -381,7 +357,7 @@ impl World {
         }
         member.wake = None;
         let local = member.clock.local(self.now);
-        let due = member.host.engine.as_deref().and_then(Machine::deadline);
+        let due = member.host.deadline();
         if due.is_none_or(|due| due > local) {
             self.rewake(index);
             return Ok(());
@@ -398,7 +374,7 @@ impl World {
     /// Schedules an event for the engine's deadline, unless an earlier one is scheduled.
     pub(crate) fn rewake(&mut self, index: usize) {
         let member = &mut self.members[index];
-        let Some(due) = member.host.engine.as_deref().and_then(Machine::deadline) else { return };
+        let Some(due) = member.host.deadline() else { return };
         let at = member.clock.world(due).max(self.now);
         if at > self.now {
             member.spins = 0;
@@ -439,24 +415,6 @@ impl World {
     /// Draws a duration that is usually near `mean`, and occasionally much shorter or longer.
     pub(crate) fn around(&mut self, mean: Duration) -> Duration {
         chance::around(&mut self.rng, mean)
-    }
-}
-
-impl SimMember {
-    fn new(host: Host) -> SimMember {
-        SimMember {
-            host,
-            clock: Clock::default(),
-            wake: None,
-            spins: 0,
-            paused: false,
-            deferred: Vec::new(),
-            frozen: false,
-            disk_factor: 1,
-            store_fails: false,
-            sync_trap: None,
-            crash_loop: 0,
-        }
     }
 }
 

@@ -33,7 +33,6 @@ use moves::Move;
 use small::ExploreState;
 use sorted::SortedSet;
 use std::fmt;
-use std::hash::Hash;
 
 /// The initial state of an exploration, and its limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -161,18 +160,12 @@ pub fn explorer(engine: EngineKind) -> Option<fn(&Bounds) -> Explored> {
     }
 }
 
-fn explore<S: Subject>(bounds: &Bounds, build: impl Fn(&Setup) -> S) -> Explored
-where
-    S::Engine: Hash,
-{
+fn explore<S: Subject>(bounds: &Bounds, build: fn(&Setup) -> S) -> Explored {
     let setup = Setup::voters(bounds.members);
-    explore_any(bounds, &setup, &AnySubject::hashable(build(&setup)))
-}
-
-fn explore_any(bounds: &Bounds, setup: &Setup, subject: &AnySubject) -> Explored {
+    let subject = AnySubject::new(build(&setup));
     let mut explored = Explored::default();
-    match ExploreState::begin(subject, setup, bounds) {
-        Ok(root) => search(subject, root, bounds, &mut explored),
+    match ExploreState::begin(&subject, &setup, bounds) {
+        Ok(root) => search(&subject, root, bounds, &mut explored),
         Err(violation) => explored.violation = Some((violation, Vec::new())),
     }
     explored
@@ -189,6 +182,7 @@ fn search(subject: &AnySubject, root: ExploreState, bounds: &Bounds, explored: &
     let mut seen = SortedSet::from([root.fingerprint()]);
     let fork =
         |state: ExploreState| state.moves(subject).map(|moves| Fork { state, moves, next: 0 });
+    explored.states = 1;
     let first = root.clone();
     let mut way = vec![fork(root).expect("the initial state violates no invariant")];
     while let Some(last) = way.last_mut() {
@@ -203,6 +197,7 @@ fn search(subject: &AnySubject, root: ExploreState, bounds: &Bounds, explored: &
         if stepped.is_ok() && !seen.insert(state.fingerprint()) {
             continue;
         }
+        explored.states = seen.len() as u64;
         match stepped.and_then(|()| fork(state)) {
             Ok(next) => {
                 explored.ends += u64::from(next.moves.is_empty());
@@ -213,16 +208,13 @@ fn search(subject: &AnySubject, root: ExploreState, bounds: &Bounds, explored: &
             }
             Err(violation) => {
                 let moves: Vec<Move> = way.iter().map(|fork| fork.moves[fork.next - 1]).collect();
-                explored.states = seen.len() as u64;
                 explored.violation = Some((violation, first.retrace(subject, &moves)));
                 return;
             }
         }
-        if seen.len() as u64 >= bounds.limit {
-            explored.states = seen.len() as u64;
+        if explored.states >= bounds.limit {
             return;
         }
     }
-    explored.states = seen.len() as u64;
     explored.finished = true;
 }

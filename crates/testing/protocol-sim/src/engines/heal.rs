@@ -149,12 +149,11 @@ impl World {
         mut probes: Vec<Probe>,
     ) -> Step {
         self.phase = Phase::Healing { progress, core: core.clone(), probes: Vec::new() };
-        let leads = |view: Option<View>| matches!(view, Some(View::Primary { .. }));
         // An entry proposed earlier may still change the membership during healing, so probe only
         // the nodes that are members now.
         let serving: Vec<usize> =
             core.iter().copied().filter(|member| self.judge.is_member(*member)).collect();
-        let established = serving.iter().any(|member| leads(self.members[*member].host.view));
+        let established = serving.iter().any(|member| self.members[*member].host.leads());
         if established {
             probes.retain(|probe| !self.decided_ids.contains(&probe.id));
             for probe in probes.iter_mut().filter(|probe| serving.contains(&probe.member)) {
@@ -169,13 +168,13 @@ impl World {
         // A replica that has missed a leader change has not converged yet.
         let is_primary = |node| {
             !self.subject.names_primary()
-                || self.members.iter().any(|m| m.host.node == node && leads(m.host.view))
+                || self.members.iter().any(|m| m.host.node == node && m.host.leads())
         };
         let agrees = |member: &usize| {
             let host = &self.members[*member].host;
             let follows =
                 matches!(host.view, Some(View::Replica { primary }) if is_primary(primary));
-            host.state.chain == frontier && (follows || leads(host.view))
+            host.state.chain == frontier && (follows || host.leads())
         };
         let slowest = serving.iter().map(|member| self.members[*member].host.state.last).min();
         let applied = slowest.unwrap_or(Zxid::ZERO).min(progress.backlog);
@@ -203,9 +202,8 @@ impl World {
     /// Whether one of these members is an electable voter whose priority is higher than the
     /// primary's. The core has not converged until such a voter has taken over.
     pub(crate) fn awaits_hand_over(&self, members: &[usize]) -> bool {
-        let hosts = || members.iter().map(|member| &self.members[*member].host);
-        let primary = hosts().find(|host| matches!(host.view, Some(View::Primary { .. })));
-        let Some(primary) = primary else { return false };
+        let mut hosts = members.iter().map(|member| &self.members[*member].host);
+        let Some(primary) = hosts.find(|host| host.leads()) else { return false };
         let is_preferred = |member: &usize| {
             let node = self.members[*member].host.node;
             self.subject.priority(node) > self.subject.priority(primary.node)
@@ -227,18 +225,8 @@ impl World {
 
     fn describe_core(&self, core: &[usize], probes: &[Probe]) -> String {
         let decided = self.judge.describe(self.judge.frontier());
-        let mut text = format!("decided {decided}, not yet done: {probes:?}");
-        for index in core {
-            let member = &self.members[*index];
-            let (host, view) = (&member.host, member.host.view);
-            text += &format!(
-                "; node {} {view:?} applied {} logged {}",
-                host.node.0,
-                host.state.last,
-                host.disk.live.tip().0
-            );
-        }
-        text
+        let hosts: String = core.iter().map(|index| self.members[*index].host.describe()).collect();
+        format!("decided {decided}, not yet done: {probes:?}{hosts}")
     }
 
     fn begin_quiet(&mut self, core: Vec<usize>) {

@@ -9,7 +9,7 @@ use sim_kit::hash::{hash_bytes, mix};
 pub struct Chain(pub u64);
 
 impl Chain {
-    /// The empty history.
+    /// The empty history, which is also the default.
     pub(crate) const ROOT: Chain = Chain(0);
 
     /// This history with one more entry.

@@ -42,22 +42,23 @@ pub(crate) enum Effect {
     Unlisten {
         channel: Channel,
     },
-    /// Rebuild the state from the disk.
-    Reset,
-    /// Write the state that was received on this link.
-    Store {
-        link: LinkId,
-    },
-    ReadLog {
-        link: LinkId,
-        from: Zxid,
-    },
+    Job(Job),
     /// Cut the power, between two outputs.
     Crash,
     /// The engine returned `Fatal`.
     Ended {
         reason: String,
     },
+}
+
+/// Disk work that a host has requested, and that completes in a separate step.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Job {
+    /// Rebuild the state from the disk.
+    Reset,
+    /// Write the state that was received on this link.
+    Store(LinkId),
+    ReadLog(LinkId, Zxid),
 }
 
 /// An item waiting to be sent on a link. Items are sent in order.
@@ -102,7 +103,7 @@ pub(crate) struct StepContext<'a> {
 }
 
 /// A member: its engine, service, disk and links.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(crate) struct Host {
     pub(crate) node: NodeId,
     pub(crate) index: usize,
@@ -130,28 +131,27 @@ pub(crate) struct Host {
 }
 
 impl Host {
-    pub(crate) fn new(node: NodeId, index: usize) -> Host {
-        Host {
-            node,
-            index,
-            engine: None,
-            run: 0,
-            disk: Disk::default(),
-            tampering: Tampering::default(),
-            state: State::default(),
-            view: None,
-            links: SortedMap::new(),
-            service: Service::new(usize::MAX),
-            silent: false,
-            is_failing: false,
-            fuse: None,
-            inputs: VecDeque::new(),
-            out: Vec::new(),
-            frames: 0,
-            roles: 0,
-            transfers: 0,
-            resets: 0,
+    pub(crate) fn new(subject: &AnySubject, node: NodeId, index: usize, window: usize) -> Host {
+        let mut host = Host { node, index, service: Service::new(window), ..Host::default() };
+        if subject.properties.votes_by_slot {
+            host.disk.keep_votes();
         }
+        host
+    }
+
+    pub(crate) fn leads(&self) -> bool {
+        matches!(self.view, Some(View::Primary { .. }))
+    }
+
+    /// The engine's deadline, on the member's clock.
+    pub(crate) fn deadline(&self) -> Option<Time> {
+        self.engine.as_ref()?.deadline()
+    }
+
+    /// The member's progress, to append to the report of an ensemble that has not converged.
+    pub(crate) fn describe(&self) -> String {
+        let (applied, logged) = (self.state.last, self.disk.live.tip().0);
+        format!("; node {} {:?} applied {applied} logged {logged}", self.node.0, self.view)
     }
 
     /// Starts the engine with what is durable on the member's disk.
@@ -173,7 +173,7 @@ impl Host {
             .expect("the log reaches back to the newest snapshot");
         let mut out = std::mem::take(&mut self.out);
         let durable = Durable { last_change: scene.judge.last_change(self.state.chain), ..durable };
-        let engine = scene.subject.recover(self.node, &durable, now, rng, &mut out);
+        let engine = (scene.subject.recover)(self.node, &durable, now, rng, &mut out);
         self.engine = Some(engine);
         self.perform(out, scene)?;
         self.settle(now, scene)
@@ -196,6 +196,12 @@ impl Host {
     pub(crate) fn handle(&mut self, now: Time, input: Input, scene: &mut StepContext<'_>) -> Step {
         self.step(now, input, scene)?;
         self.settle(now, scene)
+    }
+
+    /// Proposes an entry for each id, if this member is the primary.
+    pub(crate) fn propose(&mut self, now: Time, ids: &[u64], scene: &mut StepContext<'_>) -> Step {
+        let input = self.service.propose(scene.subject, ids);
+        input.map_or(Ok(()), |input| self.handle(now, input, scene))
     }
 
     /// Performs all work that needs no further event: the service's outputs, and the inputs that
@@ -275,7 +281,9 @@ impl Host {
                 scene.effects.push(Effect::Dial { link, channel, addresses });
             }
             Output::FetchSnapshot { link, at, rest } => return self.fetch(link, at, rest, scene),
-            Output::ReadLog { link, from } => scene.effects.push(Effect::ReadLog { link, from }),
+            Output::ReadLog { link, from } => {
+                scene.effects.push(Effect::Job(Job::ReadLog(link, from)))
+            }
             Output::Fatal { reason } => scene.effects.push(Effect::Ended { reason }),
             Output::HeartbeatDue { link } => self.heartbeat(link, scene),
             Output::Trace(_) => {}
@@ -316,16 +324,7 @@ impl Host {
                 scene.judge.changes(chain, &members);
             }
         }
-        let slot = match &record {
-            Record::Slot(slot) => Some((slot.period, slot.index)),
-            Record::Entry { .. }
-            | Record::Truncate { .. }
-            | Record::Register { .. }
-            | Record::Text { .. }
-            | Record::Cut { .. }
-            | Record::Announced(_)
-            | Record::Base(_) => None,
-        };
+        let slot = if let Record::Slot(it) = &record { Some((it.period, it.index)) } else { None };
         let same = self.disk.append(lsn, record);
         match slot {
             Some(_) if scene.subject.properties.votes_by_slot => self.check_votes(same, scene),

@@ -10,7 +10,7 @@ use crate::engines::change::Members;
 use crate::engines::fallback::Fallback;
 use crate::engines::history::Chain;
 use crate::engines::quorums::Quorums;
-use crate::engines::subject::Setup;
+use crate::engines::subject::{AnySubject, Setup};
 use base::{NodeId, Zxid};
 use broadcast::Item;
 pub(crate) use sim_kit::Violation;
@@ -25,7 +25,7 @@ pub(crate) fn violated(rule: &'static str, evidence: String) -> Step {
     Err(Violation::new(rule, evidence))
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Entry {
     at: Zxid,
     item: u64,
@@ -58,8 +58,9 @@ pub(crate) struct Holding {
 }
 
 /// The checker's record of the run.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Checker {
+    /// Whether a zxid may belong to only one entry.
     unique: bool,
     /// The size of the write quorum; 0 for a majority.
     pub(super) accept: u16,
@@ -90,35 +91,22 @@ pub(crate) struct Checker {
 }
 
 impl Checker {
-    /// Creates a checker. Members are numbered as in `setup`, voters first. If `unique` is set, a
-    /// zxid may belong to only one entry. `accept` is the size of the write quorum, or 0 for a
-    /// majority.
-    pub(crate) fn new(unique: bool, setup: &Setup, accept: u16) -> Checker {
-        let nodes = setup.all_nodes();
+    /// Creates a checker. Members are numbered as in `setup`, voters first.
+    pub(crate) fn new(subject: &AnySubject, setup: &Setup) -> Checker {
+        let (nodes, accept) = (setup.all_nodes(), subject.accept_size());
         let members = nodes.len();
-        let first = Members {
-            voters: setup.voters.iter().copied().collect(),
-            observers: setup.observers.iter().copied().collect(),
-        };
-        let (quorums, before) = (Quorums::of(setup).accepting(accept), Chain::ROOT);
-        let first = Change { members: first, quorums, before };
+        let quorums = Quorums::of(setup).accepting(accept);
+        let first = Change { members: setup.initial(), quorums, before: Chain::ROOT };
         Checker {
-            unique,
+            unique: subject.properties.unique_zxids,
             accept,
-            fallback: Fallback::default(),
             nodes,
             changes: SortedMap::from([(Chain::ROOT, first)]),
-            slots: SortedMap::new(),
-            entries: SortedMap::new(),
-            by_zxid: SortedMap::new(),
-            order: Vec::new(),
             holdings: vec![Holding::default(); members],
-            established: SortedMap::new(),
-            requests: SortedMap::new(),
             lost: vec![false; members],
             forgotten: vec![Chain::ROOT; members],
             waiting: vec![false; members],
-            readmitted: 0,
+            ..Checker::default()
         }
     }
 
@@ -178,16 +166,7 @@ impl Checker {
     /// Creates the first entry of all histories, with this zxid.
     pub(crate) fn found(&mut self, at: Zxid) -> Chain {
         let chain = Chain::ROOT.then(at, 0);
-        let entry = Entry {
-            at,
-            item: 0,
-            before: Chain::ROOT,
-            skip: Chain::ROOT,
-            depth: 1,
-            configuration: Chain::ROOT,
-            by: NodeId(0),
-        };
-        self.entries.insert(chain, entry);
+        self.entries.insert(chain, Entry { at, depth: 1, ..Entry::default() });
         self.by_zxid.insert(at, chain);
         chain
     }

@@ -83,7 +83,7 @@ impl Simulation for World {
     }
 
     fn leader(&self) -> Option<usize> {
-        self.members.iter().position(|it| matches!(it.host.view, Some(View::Primary { .. })))
+        self.members.iter().position(|it| it.host.leads())
     }
 
     fn perform_command(&mut self, command: &Command) -> Result<bool, Violation> {

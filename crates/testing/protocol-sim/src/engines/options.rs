@@ -136,14 +136,8 @@ impl Options {
 pub(crate) fn draw_setup(rng: &mut Rng, voters_min: u64, changes: bool) -> Setup {
     let voters = *rng.pick(&[1, 2, 3, 3, 3, 3, 4, 5, 5, 6, 7]).max(&voters_min);
     let observers = *rng.pick(&[0, 0, 1, 2]);
-    let nodes = |from: u64, count: u64| (from..from + count).map(NodeId).collect();
-    let mut setup = Setup {
-        voters: nodes(1, voters),
-        observers: nodes(voters + 1, observers),
-        groups: vec![],
-        spares: vec![],
-        changes,
-    };
+    let observers = (voters + 1..=voters + observers).map(NodeId).collect();
+    let mut setup = Setup { observers, changes, ..Setup::voters(voters) };
     setup.spares = draw_spares(&setup, rng);
     setup
 }

@@ -63,22 +63,12 @@ impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let hours = self.simulated.as_secs_f64() / 3600.0;
         writeln!(f, "{} seeds, {} steps, {hours:.2} simulated hours", self.seeds, self.steps)?;
-        writeln!(
-            f,
-            "proposed {}, refused {}, decided {}, acknowledged {}, reads {}",
-            self.proposed, self.refused, self.decided, self.acknowledged, self.reads
-        )?;
-        writeln!(
-            f,
-            "primaries {}, replicas {}, periods {}, starts {}, crashes {}, dials {}, frames {}",
-            self.primaries,
-            self.replicas,
-            self.periods,
-            self.starts,
-            self.crashes,
-            self.dials,
-            self.frames
-        )?;
+        let Counts { proposed, refused, decided, acknowledged, reads, .. } = self;
+        write!(f, "proposed {proposed}, refused {refused}, decided {decided}, ")?;
+        writeln!(f, "acknowledged {acknowledged}, reads {reads}")?;
+        let Counts { primaries, replicas, periods, starts, crashes, dials, frames, .. } = self;
+        write!(f, "primaries {primaries}, replicas {replicas}, periods {periods}, ")?;
+        writeln!(f, "starts {starts}, crashes {crashes}, dials {dials}, frames {frames}")?;
         writeln!(
             f,
             "truncations {}, states sent {}, resets {}, logs read {}, checkpoints {}",
@@ -103,13 +93,8 @@ impl fmt::Display for Counts {
             slowest as f64 / 10.0
         )?;
         let total: u64 = self.faults.values().sum();
-        write!(f, "faults {total}: ")?;
-        let mut separator = "";
-        for (fault, count) in &self.faults {
-            write!(f, "{separator}{fault:?} {count}")?;
-            separator = ", ";
-        }
-        Ok(())
+        let faults = self.faults.iter().map(|(fault, count)| format!("{fault:?} {count}"));
+        write!(f, "faults {total}: {}", faults.collect::<Vec<_>>().join(", "))
     }
 }
 

@@ -10,7 +10,7 @@ mod messages;
 mod requests;
 
 use crate::engines::change::Members;
-use crate::engines::host::{Effect, Host, StepContext};
+use crate::engines::host::{Effect, Host, Job, StepContext};
 use crate::engines::judge::{Step, violated};
 use crate::engines::payload;
 use crate::engines::subject::{AnySubject, MessageKind};
@@ -75,7 +75,7 @@ struct Read {
 }
 
 /// The state of a service. It is lost in a crash.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Service {
     pub(crate) queue: VecDeque<Queued>,
     pub(crate) busy: Option<Busy>,
@@ -98,18 +98,7 @@ pub(crate) struct Service {
 impl Service {
     /// The service of a member that has just started.
     pub(crate) fn new(window: usize) -> Service {
-        Service {
-            queue: VecDeque::new(),
-            busy: None,
-            proposer: None,
-            window,
-            outstanding: SortedMap::new(),
-            lapsed: SortedMap::new(),
-            void: SortedMap::new(),
-            reads: SortedMap::new(),
-            asked: SortedMap::new(),
-            fuzzy: Zxid::ZERO,
-        }
+        Service { window, ..Service::default() }
     }
 
     pub(crate) fn queue(&mut self, output: Output, mark: Lsn, order: Order) {
@@ -204,7 +193,7 @@ impl Host {
                 Queued::Output(output, _) => self.handle_output(output, scene)?,
                 Queued::Install { link, .. } => {
                     self.service.busy = Some(Busy::Store { link });
-                    scene.effects.push(Effect::Store { link });
+                    scene.effects.push(Effect::Job(Job::Store(link)));
                 }
             }
         }
@@ -227,7 +216,7 @@ impl Host {
             }
             Output::ResetTo { at } => {
                 self.service.busy = Some(Busy::Reset { at });
-                scene.effects.push(Effect::Reset);
+                scene.effects.push(Effect::Job(Job::Reset));
                 Ok(())
             }
             Output::Persist { .. }

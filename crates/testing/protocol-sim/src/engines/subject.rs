@@ -1,5 +1,6 @@
 //! What the simulator must know about an engine beyond the contract in `broadcast`.
 
+mod engine;
 mod erased;
 mod journal;
 pub(crate) mod paxos;
@@ -7,18 +8,19 @@ pub(crate) mod raft;
 pub(crate) mod totem;
 pub(crate) mod zab;
 
-pub(crate) use erased::{AnyEngine, AnySubject};
+pub(crate) use engine::AnyEngine;
+pub use engine::RunningEngine;
+pub(crate) use erased::AnySubject;
 
 use crate::engines::change::Members;
 use crate::engines::disk::Durable;
-use crate::engines::fallback::QuorumInForce;
 use base::{NodeId, Rng, Time, Zxid};
 use broadcast::{Channel, Engine, Item, Order, Output};
 use bytes::Bytes;
 use sim_kit::Fault;
 use sorted::SortedMap;
 use std::time::Duration;
-use trace::view::{MessageView, RoleClass, RoleView};
+use trace::view::MessageView;
 
 /// The numbers that an engine persists, by name.
 pub type Registers = SortedMap<&'static str, i64>;
@@ -55,6 +57,14 @@ impl Setup {
     pub fn voters(count: u64) -> Setup {
         let voters = (1..=count).map(NodeId).collect();
         Setup { voters, observers: vec![], groups: vec![], spares: vec![], changes: false }
+    }
+
+    /// The initial membership.
+    pub(crate) fn initial(&self) -> Members {
+        Members {
+            voters: self.voters.iter().copied().collect(),
+            observers: self.observers.iter().copied().collect(),
+        }
     }
 
     /// All members, voters first.
@@ -177,11 +187,11 @@ impl Default for Properties {
 
 /// An engine under test, with the parameters drawn for it from a seed.
 ///
-/// The simulator uses a subject as a trait object. Methods that create a subject or take an engine
+/// The simulator uses a subject as a trait object. Methods that create a subject or an engine
 /// therefore require `Self: Sized`; an implementation need not repeat that bound.
 pub trait Subject: Send + Sync + 'static {
     /// The engine itself.
-    type Engine: Engine + Clone
+    type Engine: Engine + RunningEngine
     where
         Self: Sized;
 
@@ -229,27 +239,10 @@ pub trait Subject: Send + Sync + 'static {
         true
     }
 
-    /// Whether this primary's service may now propose this membership.
-    fn may_reconfigure(&self, _engine: &Self::Engine, _target: &Members) -> bool
-    where
-        Self: Sized,
-    {
-        false
-    }
-
     /// The size of the write quorum; 0 for a majority. A new leader needs enough voters to
     /// intersect every write quorum.
     fn accept_size(&self) -> u16 {
         0
-    }
-
-    /// The quorum size that the engine currently uses. This is relevant only if `accept_size` is
-    /// not 0.
-    fn quorum_in_force(&self, _engine: &Self::Engine) -> Option<QuorumInForce>
-    where
-        Self: Sized,
-    {
-        None
     }
 
     /// A member's priority. A leader transfers leadership to a voter with a higher priority as soon
@@ -265,15 +258,6 @@ pub trait Subject: Send + Sync + 'static {
     /// Whether every replica that serves knows which member is primary.
     fn names_primary(&self) -> bool {
         true
-    }
-
-    /// Whether the member has withdrawn from its ensemble because it was too slow. Only withdrawals
-    /// since the previous call count.
-    fn has_withdrawn(_engine: &mut Self::Engine) -> bool
-    where
-        Self: Sized,
-    {
-        false
     }
 
     /// The longest interval at which a member without a leader resends its vote to all other
@@ -298,14 +282,6 @@ pub trait Subject: Send + Sync + 'static {
         false
     }
 
-    /// Notifies the engine that the member's state was replaced. `change` is the last membership
-    /// change in the new state.
-    fn state_replaced(&self, _engine: &mut Self::Engine, _change: Option<(Zxid, Members)>)
-    where
-        Self: Sized,
-    {
-    }
-
     /// How many frames a member may send per [`Subject::patience`] while an ensemble of this size
     /// is idle.
     fn frames_per_unit(&self, _members: u64) -> u64 {
@@ -326,22 +302,6 @@ pub trait Subject: Send + Sync + 'static {
     /// its limit.
     fn is_end_of_period(&self, _at: Zxid) -> bool {
         false
-    }
-
-    /// Resets the engine's random generator to the same value in every state, so that an
-    /// exploration recognizes states that it has visited.
-    fn reset_rng(&self, _node: NodeId, _engine: &mut Self::Engine)
-    where
-        Self: Sized,
-    {
-    }
-
-    /// The state that the engine exposes.
-    fn observe(&self, _engine: &Self::Engine) -> Option<Observation>
-    where
-        Self: Sized,
-    {
-        None
     }
 
     /// The value that elections compare: the member with the larger one wins.
@@ -388,14 +348,6 @@ pub trait Subject: Send + Sync + 'static {
     /// Decodes a frame for a trace.
     fn decode(&self, _channel: Channel, _frame: &Bytes) -> Vec<MessageView> {
         Vec::new()
-    }
-
-    /// The engine's role, for an observer of the trace.
-    fn view(&self, _engine: &Self::Engine) -> RoleView
-    where
-        Self: Sized,
-    {
-        RoleView::new(RoleClass::Normal, "running", "Its engine does not describe its role.")
     }
 
     /// Describes the parameters drawn, in one line.

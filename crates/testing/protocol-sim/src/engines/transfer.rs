@@ -2,7 +2,7 @@
 //! members.
 
 use crate::engines::history::State;
-use crate::engines::host::{Host, StepContext};
+use crate::engines::host::{Host, Job, StepContext};
 use crate::engines::judge::{Step, violated};
 use crate::engines::service::{Busy, Queued};
 use base::{Time, Zxid};
@@ -98,8 +98,17 @@ impl Host {
         }
     }
 
+    /// Completes a job successfully.
+    pub(crate) fn complete(&mut self, now: Time, job: Job, scene: &mut StepContext<'_>) -> Step {
+        match job {
+            Job::Reset => self.reset(now, scene),
+            Job::Store(link) => self.stored(now, link, scene),
+            Job::ReadLog(link, from) => self.log_read(now, link, from, scene),
+        }
+    }
+
     /// Finishes storing a snapshot from another member, which replaces this member's log and state.
-    pub(crate) fn stored(&mut self, now: Time, id: LinkId, scene: &mut StepContext<'_>) -> Step {
+    fn stored(&mut self, now: Time, id: LinkId, scene: &mut StepContext<'_>) -> Step {
         if self.service.busy != Some(Busy::Store { link: id }) {
             return Ok(());
         }
@@ -119,10 +128,7 @@ impl Host {
         self.state_replaced(scene);
         let rest = Bytes::copy_from_slice(&bytes[len..]);
         self.handle(now, Input::SnapshotInstalled { link: id, at, rest }, scene)?;
-        match down {
-            Some(reason) => self.link_down(now, id, reason, scene),
-            None => Ok(()),
-        }
+        down.map_or(Ok(()), |reason| self.link_down(now, id, reason, scene))
     }
 
     /// Handles a failure to store a received snapshot. The member keeps its old state.
@@ -139,10 +145,7 @@ impl Host {
         self.cancel(id);
         let reason = "no space".to_owned();
         self.handle(now, Input::SnapshotRefused { link: id, reason }, scene)?;
-        match down {
-            Some(reason) => self.link_down(now, id, reason, scene),
-            None => Ok(()),
-        }
+        down.map_or(Ok(()), |reason| self.link_down(now, id, reason, scene))
     }
 
     /// Notifies the engine that a connection has closed. If a snapshot from that connection is
@@ -165,7 +168,7 @@ impl Host {
     }
 
     /// Rebuilds the state from the disk, as the engine has requested.
-    pub(crate) fn reset(&mut self, now: Time, scene: &mut StepContext<'_>) -> Step {
+    fn reset(&mut self, now: Time, scene: &mut StepContext<'_>) -> Step {
         let Some(Busy::Reset { at }) = self.service.busy.take() else { return Ok(()) };
         let work = |item: &Item| scene.subject.contents(item).is_some();
         let Some(state) = self.disk.durable.replay(at, work) else {
@@ -190,7 +193,7 @@ impl Host {
 
     /// Reads the log starting at `from`. The result is empty if the log does not reach back that
     /// far.
-    pub(crate) fn log_read(
+    fn log_read(
         &mut self,
         now: Time,
         link: LinkId,

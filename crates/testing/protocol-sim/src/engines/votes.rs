@@ -5,11 +5,10 @@
 //! of valid items (log entries) that the member has voted for. An item is invalid, or void, if the
 //! previous slot holds another proposer's value.
 
-use crate::engines::disk::{Image, Logged};
+use crate::engines::disk::Image;
 use base::Zxid;
 use broadcast::{Base, Item, Slot, SlotKind};
 use bytes::Bytes;
-use sim_kit::hash::hash_bytes;
 use sorted::SortedMap;
 use std::collections::VecDeque;
 
@@ -108,7 +107,7 @@ impl Image {
         let Some(votes) = &mut self.votes else { return self.entries.len() };
         let (same, new) = votes.take(slot);
         self.entries.truncate(same);
-        self.extend(new);
+        new.into_iter().for_each(|(_, at, item)| self.push(at, item));
         same
     }
 
@@ -119,15 +118,7 @@ impl Image {
         let Some(votes) = &mut self.votes else { return };
         let new = votes.begin(base);
         self.entries.clear();
-        self.extend(new);
-    }
-
-    fn extend(&mut self, new: Vec<Counted>) {
-        let mut chain = self.tip().1;
-        for (_, at, item) in new {
-            chain = chain.then(at, hash_bytes(&item));
-            self.entries.push_back(Logged { at, item, chain });
-        }
+        new.into_iter().for_each(|(_, at, item)| self.push(at, item));
     }
 }
 

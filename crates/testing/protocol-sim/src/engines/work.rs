@@ -4,8 +4,7 @@ use crate::engines::events::{Event, World};
 use crate::engines::heal::Phase;
 use crate::engines::judge::Step;
 use crate::engines::operator::has_identity;
-use crate::engines::subject::AnyEngine;
-use crate::engines::subject::MessageKind;
+use crate::engines::subject::{AnyEngine, MessageKind};
 use base::{NodeId, Rng};
 use broadcast::{Input, ReadLevel, View};
 use bytes::Bytes;
@@ -76,10 +75,8 @@ impl World {
         let id = self.next_id;
         self.next_id += 1;
         self.with(primary, |host, now, scene| {
-            match host.service.propose_change(scene.subject, id, &target) {
-                Some(input) => host.handle(now, input, scene),
-                None => Ok(()),
-            }
+            let input = host.service.propose_change(scene.subject, id, &target);
+            input.map_or(Ok(()), |input| host.handle(now, input, scene))
         })
     }
 
@@ -92,11 +89,8 @@ impl World {
         })
     }
 
-    pub(crate) fn primary(&mut self) -> Option<usize> {
-        let leads = |view: Option<View>| matches!(view, Some(View::Primary { .. }));
-        let mut all = self.members.iter();
-        let index = all.position(|member| leads(member.host.view) && !member.paused)?;
-        Some(index)
+    pub(crate) fn primary(&self) -> Option<usize> {
+        self.members.iter().position(|member| member.host.leads() && !member.paused)
     }
 
     /// Sends write requests with these ids to a member.
@@ -108,12 +102,7 @@ impl World {
         match member.host.view {
             Some(View::Primary { .. }) => {
                 self.counts.proposed += ids.len() as u64;
-                self.with(index, |host, now, scene| {
-                    match host.service.propose(scene.subject, ids) {
-                        Some(input) => host.handle(now, input, scene),
-                        None => Ok(()),
-                    }
-                })
+                self.with(index, |host, now, scene| host.propose(now, ids, scene))
             }
             Some(View::Replica { .. }) => {
                 self.counts.proposed += ids.len() as u64;

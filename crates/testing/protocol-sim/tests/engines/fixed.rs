@@ -7,14 +7,15 @@
 use base::{Lsn, Machine, NodeId, Rng, Time, Zxid};
 use broadcast::{Channel, Context, Engine, Input, Item, LinkId, Output, ReadLevel, Record, View};
 use bytes::Bytes;
-use protocol_sim::engines::{Claim, Durable, Properties, Registers, Setup, Subject};
-use sorted::{SortedMap, SortedSet};
+use protocol_sim::engines::{Claim, Durable, Properties, RunningEngine, Setup, Subject};
+use sorted::SortedMap;
 use std::collections::VecDeque;
 use std::time::Duration;
 
 /// The flaw of a variant of the engine.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Flaw {
+    #[default]
     None,
     AcknowledgesEarly,
     AcknowledgesEarlyUnseen,
@@ -96,10 +97,6 @@ impl Subject for Fixed {
         self.patience() * 50
     }
 
-    fn rank(&self, _registers: &Registers, _last: Zxid) -> Option<(i64, Zxid)> {
-        None
-    }
-
     fn claims(&self, _channel: Channel, frame: &Bytes) -> Vec<Claim> {
         let unseen = self.flaw == Flaw::AcknowledgesEarlyUnseen;
         match frame[4] {
@@ -122,7 +119,7 @@ struct Peer {
 }
 
 /// The engine of one member.
-#[derive(Clone, Debug, Hash)]
+#[derive(Clone, Debug, Default, Hash)]
 pub struct FixedEngine {
     flaw: Flaw,
     node: NodeId,
@@ -172,27 +169,13 @@ impl FixedEngine {
             leader,
             observes: setup.observers.contains(&node),
             majority: setup.voters.len() / 2 + 1,
-            lsn: Lsn::ZERO,
-            durable: Lsn::ZERO,
             log,
             base: if durable.snapshot.is_some() { first } else { Zxid::ZERO },
             last,
             recovered: last,
             delivered: last,
-            decided: Zxid::ZERO,
             period: durable.registers.get("currentEpoch").copied().unwrap_or(0),
-            primary: false,
-            replica: false,
-            contexts: SortedMap::new(),
-            peers: SortedMap::new(),
-            buffers: SortedMap::new(),
-            uplink: None,
-            next_link: 0,
-            redial: None,
-            ping: None,
-            reads: VecDeque::new(),
-            failed: false,
-            dialled: false,
+            ..FixedEngine::default()
         };
         out.push(Output::View(View::WithoutQuorum));
         if node == leader {
@@ -421,8 +404,7 @@ impl FixedEngine {
         if self.flaw == Flaw::SwapsEntries {
             frames.reverse();
         }
-        let links: SortedSet<LinkId> = self.peers.keys().copied().collect();
-        for link in links {
+        for &link in self.peers.keys() {
             for (at, item, lsn) in &frames {
                 send(link, ENTRY, &[at.0], item, *lsn, out);
             }
@@ -551,6 +533,8 @@ impl Machine for FixedEngine {
 }
 
 impl Engine for FixedEngine {}
+
+impl RunningEngine for FixedEngine {}
 
 pub fn send(link: LinkId, kind: u8, words: &[i64], body: &[u8], after: Lsn, out: &mut Vec<Output>) {
     let len = 1 + words.len() * 8 + body.len();

@@ -7,14 +7,7 @@ fn quorums(groups: &[&[(u64, u64)]]) -> Quorums {
     let group =
         |group: &&[(u64, u64)]| group.iter().map(|(id, weight)| (NodeId(*id), *weight)).collect();
     let groups = groups.iter().map(group).collect();
-    let voters = (1..=6).map(NodeId).collect();
-    Quorums::of(&Setup {
-        voters,
-        observers: vec![NodeId(7)],
-        groups,
-        spares: vec![],
-        changes: false,
-    })
+    Quorums::of(&Setup { observers: vec![NodeId(7)], groups, ..Setup::voters(6) })
 }
 
 #[test]

@@ -20,7 +20,7 @@ pub(super) const BEGIN: Time = Time(1 << 62);
 
 /// A 128-bit hash. It is not cryptographic.
 #[derive(Clone, Debug)]
-pub(crate) struct Mixer {
+pub struct Mixer {
     lanes: [u64; 2],
     now: Time,
 }
@@ -148,7 +148,7 @@ impl Node {
 fn host_into(host: &Host, mixer: &mut Mixer) {
     host.engine.is_some().hash(mixer);
     if let Some(engine) = &host.engine {
-        engine.hash(mixer);
+        engine.fingerprint(mixer);
     }
     disk_into(&host.disk, mixer);
     mixer.state(&host.state);

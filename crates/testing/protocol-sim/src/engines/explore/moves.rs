@@ -3,7 +3,7 @@
 use super::small::ExploreState;
 use crate::engines::judge::{Violation, violated};
 use crate::engines::subject::AnySubject;
-use base::{Machine, Time};
+use base::Time;
 use broadcast::View;
 use sim_kit::net::Packet;
 
@@ -85,7 +85,7 @@ impl ExploreState {
             if !node.jobs.is_empty() {
                 moves.push(Move::Job { member });
             }
-            if let Some(at) = node.deadline().filter(|at| *at <= self.now) {
+            if let Some(at) = node.host.deadline().filter(|at| *at <= self.now) {
                 moves.push(Move::Timer { member, at, early: false });
             }
         }
@@ -99,7 +99,7 @@ impl ExploreState {
             return;
         }
         let timers = self.nodes.iter().enumerate();
-        let timers = timers.filter_map(|(member, node)| Some((node.deadline()?, member)));
+        let timers = timers.filter_map(|(member, node)| Some((node.host.deadline()?, member)));
         if let Some((at, member)) = timers.min().filter(|(at, _)| *at > self.now) {
             moves.push(Move::Timer { member, at, early: !is_free });
         }
@@ -123,7 +123,7 @@ impl ExploreState {
         }
         if self.left.stalls > 0 {
             let timers = self.nodes.iter().enumerate();
-            let timers = timers.filter_map(|(member, node)| Some((member, node.deadline()?)));
+            let timers = timers.filter_map(|(member, node)| Some((member, node.host.deadline()?)));
             let ahead = timers.filter(|(_, at)| *at > self.now);
             moves.extend(ahead.map(|(member, at)| Move::Stall { member, at }));
         }
@@ -137,8 +137,7 @@ impl ExploreState {
     fn has_converged(&self) -> bool {
         let frontier = self.judge.frontier();
         let up: Vec<_> = self.nodes.iter().filter(|node| node.is_up()).collect();
-        let leads = |view: Option<View>| matches!(view, Some(View::Primary { .. }));
-        let leader = up.iter().find(|node| leads(node.host.view)).map(|node| node.host.node);
+        let leader = up.iter().find(|node| node.host.leads()).map(|node| node.host.node);
         leader.is_some_and(|leader| {
             up.iter().all(|node| {
                 let follows = node.host.view == Some(View::Replica { primary: leader });
@@ -152,24 +151,14 @@ impl ExploreState {
 
     fn describe(&self) -> String {
         let decided = self.judge.describe(self.judge.frontier());
-        let mut text = format!("decided {decided}");
-        for node in &self.nodes {
-            let (host, view) = (&node.host, node.host.view);
-            let (applied, logged) = (host.state.last, host.disk.live.tip().0);
-            let id = host.node.0;
-            text += &format!("; node {id} {view:?} applied {applied} logged {logged}");
-        }
-        text
+        let hosts: String = self.nodes.iter().map(|node| node.host.describe()).collect();
+        format!("decided {decided}{hosts}")
     }
 }
 
 impl super::small::Node {
     pub(super) fn is_up(&self) -> bool {
         self.host.engine.is_some()
-    }
-
-    fn deadline(&self) -> Option<Time> {
-        self.host.engine.as_deref().and_then(Machine::deadline)
     }
 }
 

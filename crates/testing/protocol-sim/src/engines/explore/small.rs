@@ -6,10 +6,10 @@ use super::Bounds;
 use super::conn::Conn;
 use super::fingerprint::BEGIN;
 use super::moves::{Move, RESET};
-use crate::engines::host::{Effect, Host, Link, StepContext};
+use crate::engines::host::{Effect, Host, Job, Link, StepContext};
 use crate::engines::judge::{Checker, Step, Violation, violated};
 use crate::engines::subject::{AnySubject, Setup};
-use base::{Rng, Time, Zxid};
+use base::{Rng, Time};
 use broadcast::{Addresses, Channel, Input, LinkId};
 use bytes::Bytes;
 use sim_kit::net::{End, Packet};
@@ -18,16 +18,8 @@ use std::collections::VecDeque;
 use std::hash::Hash;
 use std::rc::Rc;
 
-/// Work that a host has requested, and that completes in a separate step.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Job {
-    Reset,
-    Store(LinkId),
-    ReadLog(LinkId, Zxid),
-}
-
 /// A member, its connection endpoints, and its pending jobs.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(super) struct Node {
     pub(super) host: Host,
     pub(super) peers: SortedMap<LinkId, usize>,
@@ -42,7 +34,7 @@ pub(super) struct Node {
 }
 
 /// How many more proposals and faults of each kind the bounds allow.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Budget {
     pub(super) proposals: u32,
     pub(super) crashes: u32,
@@ -74,39 +66,17 @@ impl ExploreState {
     ) -> Result<Self, Violation> {
         let members = setup.members();
         let node = |(index, node)| {
-            let mut host = Host::new(node, index);
-            if subject.properties.votes_by_slot {
-                host.disk.keep_votes();
-            }
-            Rc::new(Node {
-                host,
-                peers: SortedMap::new(),
-                conns: SortedMap::new(),
-                jobs: VecDeque::new(),
-                listening: SortedMap::new(),
-                accepted: vec![0; members.len()],
-                print: 0,
-            })
+            let host = Host::new(subject, node, index, usize::MAX);
+            Rc::new(Node { host, accepted: vec![0; members.len()], ..Node::default() })
         };
         let count = members.len();
         let mut small = ExploreState {
             nodes: members.iter().copied().enumerate().map(node).collect(),
             conns: SortedMap::new(),
-            judge: Rc::new(Checker::new(
-                subject.properties.unique_zxids,
-                setup,
-                subject.accept_size(),
-            )),
+            judge: Rc::new(Checker::new(subject, setup)),
             now: BEGIN,
             since: BEGIN,
-            left: Budget {
-                proposals: 0,
-                crashes: 0,
-                restarts: 0,
-                breaks: 0,
-                timeouts: 0,
-                stalls: 0,
-            },
+            left: Budget::default(),
             lines: None,
         };
         if !bounds.cold {
@@ -276,11 +246,7 @@ impl ExploreState {
             Effect::Unlisten { channel } => {
                 self.node(index).listening.remove(&channel);
             }
-            Effect::Reset => self.node(index).jobs.push_back(Job::Reset),
-            Effect::Store { link } => self.node(index).jobs.push_back(Job::Store(link)),
-            Effect::ReadLog { link, from } => {
-                self.node(index).jobs.push_back(Job::ReadLog(link, from));
-            }
+            Effect::Job(job) => self.node(index).jobs.push_back(job),
             Effect::Ended { reason } => {
                 let evidence = format!("node {}: {reason}", self.nodes[index].host.node.0);
                 return violated("no engine fails fatally", evidence);
@@ -391,22 +357,13 @@ impl ExploreState {
     fn job(&mut self, subject: &AnySubject, member: usize) -> Step {
         let job =
             self.node(member).jobs.pop_front().expect("the step was chosen because a job waits");
-        self.with(subject, member, |host, now, scene| match job {
-            Job::Reset => host.reset(now, scene),
-            Job::Store(link) => host.stored(now, link, scene),
-            Job::ReadLog(link, from) => host.log_read(now, link, from, scene),
-        })
+        self.with(subject, member, |host, now, scene| host.complete(now, job, scene))
     }
 
     fn propose(&mut self, subject: &AnySubject, member: usize) -> Step {
         let id = u64::from(self.left.proposals);
         (self.left.proposals, self.since) = (self.left.proposals - 1, self.now);
-        self.with(subject, member, |host, now, scene| {
-            match host.service.propose(scene.subject, &[id]) {
-                Some(input) => host.handle(now, input, scene),
-                None => Ok(()),
-            }
-        })
+        self.with(subject, member, |host, now, scene| host.propose(now, &[id], scene))
     }
 
     fn crash(&mut self, subject: &AnySubject, member: usize, kept: usize) -> Step {

@@ -33,10 +33,7 @@ impl Settings {
 
     /// A server's default settings.
     pub(super) fn usual(setup: &Setup) -> Settings {
-        let initial = named(&Members {
-            voters: setup.voters.iter().copied().collect(),
-            observers: setup.observers.iter().copied().collect(),
-        });
+        let initial = named(&setup.initial());
         Settings { stores_identity: true, initial, limits: usual_limits(), lease: None }
     }
 
@@ -66,10 +63,6 @@ macro_rules! elected_subject {
             self.settings.lease.is_none() || fault != sim_kit::Fault::ClockJump
         }
 
-        fn may_reconfigure(&self, engine: &Self::Engine, _target: &super::Members) -> bool {
-            engine.may_reconfigure()
-        }
-
         fn patience(&self) -> std::time::Duration {
             self.settings.limits.election_timeout * 2
         }
@@ -83,10 +76,6 @@ macro_rules! elected_subject {
         /// not, because the engine itself delivers the entries that it knows to be chosen.
         fn replayed(&self, durable: &super::Durable) -> base::Zxid {
             durable.snapshot_at()
-        }
-
-        fn reset_rng(&self, node: base::NodeId, engine: &mut Self::Engine) {
-            engine.reseed(base::Rng::new(node.0));
         }
     };
 }

@@ -1,14 +1,19 @@
 //! Adapts Paxos to the simulator: how it recovers, and what its frames assert about the disk.
 
 use super::journal::{Settings, draw_limits, elected_subject, named_by};
+use crate::engines::change::Members;
 use crate::engines::disk::Durable;
+use crate::engines::explore::Mixer;
 use crate::engines::fallback::QuorumInForce;
-use crate::engines::subject::{Claim, Observation, Properties, Registers, Setup, Subject};
+use crate::engines::subject::{
+    Claim, Observation, Properties, Registers, RunningEngine, Setup, Subject,
+};
 use base::{NodeId, Rng, Time, Zxid};
 use broadcast::{Channel, Output};
 use bytes::Bytes;
 use paxos::{Ballot, Config, PEERS, Paxos, ROUND, Role};
 use std::collections::BTreeMap;
+use std::hash::Hash;
 use trace::view::{MessageView, RoleView};
 
 /// The Paxos engine with the parameters drawn from a seed.
@@ -76,13 +81,6 @@ impl Subject for PaxosSubject {
         self.accept
     }
 
-    fn quorum_in_force(&self, engine: &Paxos) -> Option<QuorumInForce> {
-        let status = (self.accept > 0).then(|| engine.status())?;
-        let setting = usize::from(self.accept).min(status.configuration.voters().count());
-        let is_fallback = status.accept != setting;
-        Some(QuorumInForce { slot: status.chosen, at: status.chosen_at, is_fallback })
-    }
-
     fn priority(&self, node: NodeId) -> u32 {
         if self.has_priorities { (node.0 * 7 % 4) as u32 } else { 0 }
     }
@@ -90,18 +88,6 @@ impl Subject for PaxosSubject {
     /// With each heartbeat, every voter reports to all others which peers it can reach.
     fn frames_per_unit(&self, _members: u64) -> u64 {
         500
-    }
-
-    fn observe(&self, engine: &Paxos) -> Option<Observation> {
-        let status = engine.status();
-        let period = number(status.promised);
-        Some(Observation {
-            accepted: period,
-            current: period,
-            established: status.role == Role::Leader,
-            logged: Zxid(i64::MAX), // the engine does not report this
-            committed: status.chosen_at,
-        })
     }
 
     fn periods(&self, registers: &Registers) -> Option<(i64, i64)> {
@@ -123,16 +109,49 @@ impl Subject for PaxosSubject {
         paxos::decode(frame)
     }
 
-    fn view(&self, engine: &Paxos) -> RoleView {
-        engine.view()
-    }
-
     fn describe(&self) -> String {
         let PaxosSubject { settings, accept, has_priorities } = self;
         let Settings { limits, lease, stores_identity: identity, .. } = settings;
         format!(
             "{limits:?} accept {accept} priorities {has_priorities} {lease:?} identity {identity}"
         )
+    }
+}
+
+impl RunningEngine for Paxos {
+    fn may_reconfigure(&self, _target: &Members) -> bool {
+        Paxos::may_reconfigure(self)
+    }
+
+    fn reset_rng(&mut self, node: NodeId) {
+        self.reseed(Rng::new(node.0));
+    }
+
+    fn fingerprint(&self, mixer: &mut Mixer) {
+        self.hash(mixer);
+    }
+
+    fn quorum_in_force(&self, accept: u16) -> Option<QuorumInForce> {
+        let status = (accept > 0).then(|| self.status())?;
+        let setting = usize::from(accept).min(status.configuration.voters().count());
+        let is_fallback = status.accept != setting;
+        Some(QuorumInForce { slot: status.chosen, at: status.chosen_at, is_fallback })
+    }
+
+    fn observe(&self) -> Option<Observation> {
+        let status = self.status();
+        let period = number(status.promised);
+        Some(Observation {
+            accepted: period,
+            current: period,
+            established: status.role == Role::Leader,
+            logged: Zxid(i64::MAX), // the engine does not report this
+            committed: status.chosen_at,
+        })
+    }
+
+    fn view(&self) -> RoleView {
+        Paxos::view(self)
     }
 }
 

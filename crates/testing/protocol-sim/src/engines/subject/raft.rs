@@ -1,13 +1,18 @@
 //! Adapts Raft to the simulator: how it recovers, and what its frames assert about the disk.
 
 use super::journal::{Settings, draw_limits, elected_subject, named_by};
+use crate::engines::change::Members;
 use crate::engines::disk::Durable;
-use crate::engines::subject::{Claim, Observation, Properties, Registers, Setup, Subject};
+use crate::engines::explore::Mixer;
+use crate::engines::subject::{
+    Claim, Observation, Properties, Registers, RunningEngine, Setup, Subject,
+};
 use base::{NodeId, Rng, Time};
 use broadcast::{Channel, Output};
 use bytes::Bytes;
 use raft::{Config, Limits, PEERS, Promise, Raft, Role, TERM, VOTE_TERM};
 use std::collections::BTreeMap;
+use std::hash::Hash;
 use trace::view::{MessageView, RoleView};
 
 /// The Raft engine with the parameters drawn from a seed.
@@ -61,17 +66,6 @@ impl Subject for RaftSubject {
         engine.expect("the simulated disk does not damage data")
     }
 
-    fn observe(&self, engine: &Raft) -> Option<Observation> {
-        let status = engine.status();
-        Some(Observation {
-            accepted: status.term.cast_signed(),
-            current: status.term.cast_signed(),
-            established: status.role == Role::Leader,
-            logged: status.last,
-            committed: status.committed_at,
-        })
-    }
-
     fn periods(&self, registers: &Registers) -> Option<(i64, i64)> {
         Some((registers.get(TERM).copied().unwrap_or(0), 0))
     }
@@ -94,13 +88,38 @@ impl Subject for RaftSubject {
         raft::decode(frame)
     }
 
-    fn view(&self, engine: &Raft) -> RoleView {
-        engine.view()
-    }
-
     fn describe(&self) -> String {
         let Settings { limits, lease, stores_identity, .. } = &self.settings;
         format!("{limits:?} PreVote {} {lease:?} identity {stores_identity}", self.pre_vote)
+    }
+}
+
+impl RunningEngine for Raft {
+    fn may_reconfigure(&self, _target: &Members) -> bool {
+        Raft::may_reconfigure(self)
+    }
+
+    fn reset_rng(&mut self, node: NodeId) {
+        self.reseed(Rng::new(node.0));
+    }
+
+    fn fingerprint(&self, mixer: &mut Mixer) {
+        self.hash(mixer);
+    }
+
+    fn observe(&self) -> Option<Observation> {
+        let status = self.status();
+        Some(Observation {
+            accepted: status.term.cast_signed(),
+            current: status.term.cast_signed(),
+            established: status.role == Role::Leader,
+            logged: status.last,
+            committed: status.committed_at,
+        })
+    }
+
+    fn view(&self) -> RoleView {
+        Raft::view(self)
     }
 }
 

@@ -6,7 +6,7 @@
 
 use super::journal::Settings;
 use crate::engines::disk::Durable;
-use crate::engines::subject::{Properties, Registers, Setup, Subject};
+use crate::engines::subject::{Properties, Registers, RunningEngine, Setup, Subject};
 use base::{NodeId, Rng, Time, Zxid};
 use broadcast::{Order, Output};
 use raft::{Limits, PEERS};
@@ -85,10 +85,6 @@ impl Subject for TotemSubject {
         engine.expect("the simulated disk does not damage data")
     }
 
-    fn has_withdrawn(engine: &mut Replica) -> bool {
-        engine.take_warning().is_some()
-    }
-
     /// The token timeout, derived as in a server.
     fn patience(&self) -> Duration {
         self.settings.limits.election_timeout / 2
@@ -126,13 +122,19 @@ impl Subject for TotemSubject {
         totem::replica::decode(frame)
     }
 
-    fn view(&self, engine: &Replica) -> RoleView {
-        engine.view()
-    }
-
     fn describe(&self) -> String {
         let identity = self.settings.stores_identity;
         format!("{:?} packet and window {:?} identity {identity}", self.settings.limits, self.sizes)
+    }
+}
+
+impl RunningEngine for Replica {
+    fn has_withdrawn(&mut self) -> bool {
+        self.take_warning().is_some()
+    }
+
+    fn view(&self) -> RoleView {
+        Replica::view(self)
     }
 }
 

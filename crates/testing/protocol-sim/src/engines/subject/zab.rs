@@ -2,15 +2,17 @@
 
 use crate::engines::change::Members;
 use crate::engines::disk::Durable;
+use crate::engines::explore::Mixer;
 use crate::engines::payload;
 use crate::engines::subject::{
-    Changes, Claim, MessageKind, Observation, Properties, Registers, Setup, Subject,
+    Changes, Claim, MessageKind, Observation, Properties, Registers, RunningEngine, Setup, Subject,
 };
 use base::{NodeId, Rng, Time, Zxid};
 use broadcast::{Channel, Item, Output};
 use bytes::Bytes;
 use jute::{Decode, Encode, Reader};
 use std::fmt::Write as _;
+use std::hash::Hash;
 use std::time::Duration;
 use trace::view::{MessageView, RoleView};
 use wire::quorum::{
@@ -117,24 +119,12 @@ impl Subject for ZabSubject {
         Zab::recover_with(config, durable, safeguards, now, out)
     }
 
-    fn state_replaced(&self, engine: &mut Zab, change: Option<(Zxid, Members)>) {
-        engine.state_replaced(change.map(|(at, members)| named(at, &members)));
-    }
-
     fn knows_ensemble(&self, registers: &Registers) -> bool {
         registers.get(zab::ENSEMBLE_ID).is_some_and(|identity| *identity > 0)
     }
 
     fn abstains(&self, registers: &Registers) -> bool {
         self.is_guarded && epochs(registers).1 == 0
-    }
-
-    /// Checks the conditions that a service must check before it proposes a new membership.
-    fn may_reconfigure(&self, engine: &Zab, target: &Members) -> bool {
-        let Some(now) = engine.reconfigurable() else { return false };
-        let synced = target.voters.iter().filter(|voter| now.synced.contains(voter)).count();
-        let is_pending = now.last_seen.version() != now.committed;
-        !is_pending && target.voters.len() >= 2 && synced * 2 > target.voters.len()
     }
 
     fn repeats_votes_every(&self) -> Option<Duration> {
@@ -163,17 +153,6 @@ impl Subject for ZabSubject {
 
     fn is_end_of_period(&self, at: Zxid) -> bool {
         at.counter() >= self.limits.counter_max
-    }
-
-    fn observe(&self, engine: &Zab) -> Option<Observation> {
-        let (status, marks) = (engine.status(), engine.marks());
-        Some(Observation {
-            accepted: marks.accepted_epoch,
-            current: marks.current_epoch,
-            established: status.role == PeerState::Leading && status.serving,
-            logged: marks.last,
-            committed: status.committed,
-        })
     }
 
     fn rank(&self, registers: &Registers, last: Zxid) -> Option<(i64, Zxid)> {
@@ -240,12 +219,41 @@ impl Subject for ZabSubject {
         zab::decode(channel, frame)
     }
 
-    fn view(&self, engine: &Zab) -> RoleView {
-        engine.view()
-    }
-
     fn describe(&self) -> String {
         format!("{:?} observer port {:?}", self.limits, self.observer_port)
+    }
+}
+
+impl RunningEngine for Zab {
+    fn fingerprint(&self, mixer: &mut Mixer) {
+        self.hash(mixer);
+    }
+
+    /// Checks the conditions that a service must check before it proposes a new membership.
+    fn may_reconfigure(&self, target: &Members) -> bool {
+        let Some(now) = self.reconfigurable() else { return false };
+        let synced = target.voters.iter().filter(|voter| now.synced.contains(voter)).count();
+        let is_pending = now.last_seen.version() != now.committed;
+        !is_pending && target.voters.len() >= 2 && synced * 2 > target.voters.len()
+    }
+
+    fn state_replaced(&mut self, change: Option<(Zxid, Members)>) {
+        Zab::state_replaced(self, change.map(|(at, members)| named(at, &members)));
+    }
+
+    fn observe(&self) -> Option<Observation> {
+        let (status, marks) = (self.status(), self.marks());
+        Some(Observation {
+            accepted: marks.accepted_epoch,
+            current: marks.current_epoch,
+            established: status.role == PeerState::Leading && status.serving,
+            logged: marks.last,
+            committed: status.committed,
+        })
+    }
+
+    fn view(&self) -> RoleView {
+        Zab::view(self)
     }
 }
 
@@ -254,14 +262,7 @@ impl ZabSubject {
     #[must_use]
     pub fn small(setup: &Setup) -> ZabSubject {
         let limits = Limits { finalize_wait: Duration::ZERO, ..Limits::default() };
-        ZabSubject {
-            membership: membership(setup),
-            limits,
-            observer_port: None,
-            begins_late: false,
-            is_guarded: false,
-            changes: false,
-        }
+        ZabSubject { limits, is_guarded: false, ..ZabSubject::usual(setup) }
     }
 
     /// The packets in a frame; none if the frame belongs to an election.
