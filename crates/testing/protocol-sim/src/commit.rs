@@ -3,7 +3,7 @@
 //! The state machines of `atomic-commit` run unmodified: a coordinator and its participants. The
 //! replicated protocol adds a three-member ensemble, which decides the outcome with `paxos::synod`.
 //! [`World`] feeds the state machines their inputs, crashes processes, drops unsynced writes and
-//! partitions the network. [`judge`] checks all disks after each step.
+//! partitions the network. `judge` checks all disks after each step.
 //!
 //! [`run_applications`] runs the state machines of `quorate-tx`. Several processes transfer money
 //! between passive databases, which only vote and apply the decision. The processes also run
@@ -17,7 +17,7 @@
 mod application_seeds;
 mod applications;
 mod ensemble;
-pub mod judge;
+mod judge;
 mod manual;
 mod seeds;
 mod stores;

@@ -128,7 +128,7 @@ impl AppCluster {
             self.databases[*place].branches.insert((id, manager.add()), work);
         }
         self.trace_line(|| format!("process {at} begins {id:?} in {places:?}"));
-        process_of(&mut self.processes, at).insert(id, Running { manager, places, writes });
+        self.processes[at].running.insert(id, Running { manager, places, writes });
         let wish = if self.rng.one_in(10) { Fact::GiveUp } else { Fact::Commit };
         self.give(at, id, wish);
     }
@@ -430,10 +430,6 @@ impl AppCluster {
         self.hash = mix(self.hash, hash_bytes(line().as_bytes()) ^ self.now.0);
         self.trace.detail(self.now, line);
     }
-}
-
-fn process_of(processes: &mut [Process], at: usize) -> &mut SortedMap<Id, Running> {
-    &mut processes[at].running
 }
 
 /// The same request, with its response discarded.

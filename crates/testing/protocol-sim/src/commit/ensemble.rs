@@ -1,5 +1,6 @@
 //! The ensemble that stores the outcome: three members that decide one value.
 
+use crate::commit::world::shown;
 use atomic_commit::Outcome;
 use base::{Lsn, Machine, NodeId, Rng, Time};
 use bytes::Bytes;
@@ -80,7 +81,7 @@ impl EnsembleMember {
         outcome: Outcome,
     ) -> Vec<EnsembleEffect> {
         self.askers.insert(from);
-        self.give(now, Input::Proposed(encode(outcome)))
+        self.give(now, Input::Proposed(Bytes::from_static(shown(outcome).as_bytes())))
     }
 
     pub(crate) fn synced(&mut self, now: Time, lsn: Lsn) -> Vec<EnsembleEffect> {
@@ -122,13 +123,6 @@ fn synod(id: NodeId, record: Record, rng: Rng) -> Synod {
     config.round_trip = Duration::from_millis(20);
     config.back_off_max = Duration::from_millis(200);
     Synod::recover(config, record, rng)
-}
-
-fn encode(outcome: Outcome) -> Bytes {
-    Bytes::from_static(match outcome {
-        Outcome::Commit => b"commit",
-        Outcome::Abort => b"abort",
-    })
 }
 
 fn decode(value: &[u8]) -> Outcome {

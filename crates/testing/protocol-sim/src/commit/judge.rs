@@ -5,29 +5,20 @@ use atomic_commit::{Outcome, Record, Stage};
 use sim_kit::Violation;
 use sorted::SortedSet;
 
-/// The contents of the disks and the outcome that the client received.
-#[derive(Clone, Debug, Default)]
-pub struct Facts {
-    /// The disk of each participant.
-    pub participants: Vec<Option<Record>>,
-    /// The coordinator's disk.
-    pub coordinator: Option<Record>,
-    /// The outcome reported to the client.
-    pub answer: Option<Outcome>,
-}
-
-/// Checks the disks. An outcome that exists only in memory has no effect yet.
-///
-/// # Errors
-/// Returns the invariant that is violated.
-pub fn check(facts: &Facts) -> Result<(), Violation> {
-    let finished = facts.participants.iter().filter_map(|record| match record {
+/// Checks the disks of the participants and the coordinator, and the outcome that the client has
+/// received. An outcome that exists only in memory has no effect yet.
+pub(super) fn check(
+    participants: &[Option<Record>],
+    coordinator: Option<Record>,
+    answer: Option<Outcome>,
+) -> Result<(), Violation> {
+    let finished = participants.iter().filter_map(|record| match record {
         Some(Record::Participant(Stage::Finished(outcome))) => Some(*outcome),
         Some(Record::Participant(_) | Record::Committed | Record::Ended) | None => None,
     });
-    let recorded = matches!(facts.coordinator, Some(Record::Committed | Record::Ended));
+    let recorded = matches!(coordinator, Some(Record::Committed | Record::Ended));
     let outcomes: SortedSet<Outcome> =
-        finished.chain(facts.answer).chain(recorded.then_some(Outcome::Commit)).collect();
+        finished.chain(answer).chain(recorded.then_some(Outcome::Commit)).collect();
     if outcomes.len() > 1 {
         return Err(Violation::new("AC1", "some processes committed and others aborted"));
     }
@@ -39,7 +30,7 @@ pub fn check(facts: &Facts) -> Result<(), Violation> {
             ))
         )
     };
-    if outcomes.contains(&Outcome::Commit) && !facts.participants.iter().all(has_voted) {
+    if outcomes.contains(&Outcome::Commit) && !participants.iter().all(has_voted) {
         return Err(Violation::new("AC3", "committed although not all branches are prepared"));
     }
     Ok(())

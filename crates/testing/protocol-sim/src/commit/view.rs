@@ -161,27 +161,20 @@ fn message_view(message: Message) -> MessageView {
 }
 
 /// A message in the text form of a trace.
-pub(super) fn describe_message(message: Message) -> String {
+pub(super) fn describe_message(message: Message) -> &'static str {
     match message {
-        Message::Prepare => "prepare".to_owned(),
-        Message::Vote(true) => "yes".to_owned(),
-        Message::Vote(false) => "no".to_owned(),
-        Message::PreCommit => "pre-commit".to_owned(),
-        Message::PreCommitted => "noted".to_owned(),
-        Message::Decision(outcome) => shown(outcome).to_owned(),
-        Message::Done => "done".to_owned(),
-        Message::Inquiry => "outcome inquiry".to_owned(),
-        Message::Tells(stage) => match stage {
-            Stage::Working => "state: not voted".to_owned(),
-            Stage::Prepared => "state: in doubt".to_owned(),
-            Stage::PreCommitted => "state: pre-committed".to_owned(),
-            Stage::Finished(outcome) => format!(
-                "state: {}ed",
-                match outcome {
-                    Outcome::Commit => "committ",
-                    Outcome::Abort => "abort",
-                }
-            ),
-        },
+        Message::Prepare => "prepare",
+        Message::Vote(true) => "yes",
+        Message::Vote(false) => "no",
+        Message::PreCommit => "pre-commit",
+        Message::PreCommitted => "noted",
+        Message::Decision(outcome) => shown(outcome),
+        Message::Done => "done",
+        Message::Inquiry => "outcome inquiry",
+        Message::Tells(Stage::Working) => "state: not voted",
+        Message::Tells(Stage::Prepared) => "state: in doubt",
+        Message::Tells(Stage::PreCommitted) => "state: pre-committed",
+        Message::Tells(Stage::Finished(Outcome::Commit)) => "state: committed",
+        Message::Tells(Stage::Finished(Outcome::Abort)) => "state: aborted",
     }
 }

@@ -1,7 +1,7 @@
 //! The simulated world: processes, their disks, the network between them, and the clock.
 
 use crate::commit::ensemble::{ENSEMBLE_MEMBERS, EnsembleEffect, EnsembleMember};
-use crate::commit::judge::{Facts, check};
+use crate::commit::judge::check;
 use crate::commit::view::describe_message;
 use atomic_commit::{
     Config, Coordinator, Input, Message, Outcome, Output, Participant, Protocol, Record, Stage,
@@ -372,9 +372,8 @@ impl World {
                 self.perform_effects(to, wants);
             }
             Event::Told { from, to, outcome } if self.reaches(from, to) => {
-                let (ensemble, to_whom) = ("the ensemble", name(to));
                 self.trace_line(|| {
-                    format!("{ensemble} -> {to_whom}: {} is chosen", shown(outcome))
+                    format!("the ensemble -> {}: {} is chosen", name(to), shown(outcome))
                 });
                 self.give(to, Input::Chosen(outcome));
             }
@@ -417,13 +416,9 @@ impl World {
 
     fn judge(&mut self) {
         let record = |id: &NodeId| self.processes[id].disk.record;
-        let facts = Facts {
-            participants: self.config.participants.iter().map(record).collect(),
-            coordinator: record(&COORDINATOR),
-            answer: self.answer,
-        };
+        let participants: Vec<_> = self.config.participants.iter().map(record).collect();
         if self.breach.is_none()
-            && let Err(breach) = check(&facts)
+            && let Err(breach) = check(&participants, record(&COORDINATOR), self.answer)
         {
             self.trace_line(|| format!("violated: {breach}"));
             self.breach = Some(breach);

@@ -113,8 +113,7 @@ pub(crate) fn strike(
         }
         Fault::ClockJump => {
             let ahead = between(&mut rng, Duration::from_millis(1), Duration::from_secs(100));
-            let now = swarm.now;
-            swarm.hosts[host].jump(now, ahead);
+            swarm.hosts[host].clock.jump(swarm.now, ahead);
             None
         }
         Fault::Leave if swarm.hosts[host].is_running() => {

@@ -9,7 +9,6 @@ use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
-use std::time::Duration;
 use swim::{Config, Input, Output, Record, State, Swim};
 use trace::view::Fields;
 
@@ -68,7 +67,7 @@ impl Gossiper for Swim {
     }
 
     fn request(swarm: &mut Swarm, host: usize) {
-        let bytes = Bytes::from(swarm.events().to_string());
+        let bytes = Bytes::from(swarm.events.added().to_string());
         swarm.latest = Some(bytes.clone());
         for (at, it) in swarm.hosts.iter_mut().enumerate() {
             it.is_informed = at == host;
@@ -162,11 +161,6 @@ impl<G: Gossiper> Host<G> {
         (self.power, self.is_informed) = (power, false);
         self.inbox.clear();
         self.wakes_at = None;
-    }
-
-    /// Moves the clock forward.
-    pub fn jump(&mut self, now: Time, ahead: Duration) {
-        self.clock.jump(now, ahead);
     }
 }
 

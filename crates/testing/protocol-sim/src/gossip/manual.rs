@@ -59,7 +59,7 @@ impl<G: Gossiper> Simulation for Swarm<G> {
                 self.plan_wake(member);
             }
             Command::ClockJump { member, ahead } => {
-                self.hosts[member].jump(self.now, ahead);
+                self.hosts[member].clock.jump(self.now, ahead);
                 self.plan_wake(member);
             }
             Command::Hold { .. } | Command::Break { .. } => {

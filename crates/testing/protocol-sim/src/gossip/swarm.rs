@@ -78,8 +78,6 @@ pub struct Traffic {
     pub largest: usize,
     /// The number of requests over TCP.
     pub questions: u64,
-    /// The bytes of those requests and their responses.
-    pub connection_bytes: u64,
 }
 
 #[derive(Debug)]
@@ -190,12 +188,6 @@ impl<G: Gossiper> Swarm<G> {
     /// The hosts whose process runs, stalled or not.
     pub fn running(&self) -> impl Iterator<Item = usize> {
         (0..self.hosts.len()).filter(|host| self.hosts[*host].swim.is_some())
-    }
-
-    /// The number of events so far.
-    #[must_use]
-    pub fn events(&self) -> u64 {
-        self.events.added()
     }
 
     /// Runs the simulation for this duration.
@@ -354,7 +346,6 @@ impl<G: Gossiper> Swarm<G> {
 
     fn dial(&mut self, by: usize, call: Call) {
         self.traffic.questions += 1;
-        self.traffic.connection_bytes += call.bytes.len() as u64;
         self.last_connection += 1;
         let id = self.last_connection;
         self.events.push(self.now + call.within, SwarmEvent::Fails(id, None));
@@ -416,7 +407,6 @@ impl<G: Gossiper> Swarm<G> {
 
     fn answer(&mut self, call: CallId, bytes: Bytes) {
         let Some(connection) = self.connections.remove(&call.0) else { return };
-        self.traffic.connection_bytes += bytes.len() as u64;
         let takes = self.net.packet(false, &mut self.rng);
         let (host, life) = connection.asker;
         let input = Input::Answered { call: connection.call.id, answer: Ok(bytes.clone()) };

@@ -4,6 +4,7 @@
 use atomic_commit::{Input, Outcome, Protocol, Stage};
 use base::NodeId;
 use protocol_sim::commit::{COORDINATOR, World};
+use std::fmt::Debug;
 use std::time::Duration;
 
 /// More steps than a transaction without faults has.
@@ -20,6 +21,19 @@ fn after(protocol: Protocol, steps: usize) -> Option<World> {
     (0..steps).all(|_| world.step(end)).then_some(world)
 }
 
+/// The world after each possible number of steps, with that number.
+fn each_step(protocol: Protocol) -> impl Iterator<Item = (usize, World)> {
+    (0..STEPS_MAX).map_while(move |steps| Some((steps, after(protocol, steps)?)))
+}
+
+/// Asserts that all participants finish within `time`, and that no invariant is violated.
+#[track_caller]
+fn assert_finishes(world: &mut World, time: Duration, case: impl Debug) {
+    world.run(time);
+    assert!(world.breach.is_none(), "{case:?}: {:?}", world.breach);
+    assert!(world.is_over(), "{case:?}: a participant is in doubt");
+}
+
 /// Runs one transaction for each possible step: the process `victim` crashes after that step, and
 /// restarts later. Returns the outcomes.
 fn crash_at_every_step(
@@ -28,8 +42,7 @@ fn crash_at_every_step(
     again_after: Option<usize>,
 ) -> Vec<Outcome> {
     let mut outcomes = Vec::new();
-    for steps in 0..STEPS_MAX {
-        let Some(mut world) = after(protocol, steps) else { break };
+    for (steps, mut world) in each_step(protocol) {
         world.crash(victim);
         world.run(A_WHILE);
         world.restart(victim);
@@ -40,9 +53,7 @@ fn crash_at_every_step(
             world.run(A_WHILE);
             world.restart(victim);
         }
-        world.run(LONG);
-        assert!(world.breach.is_none(), "{protocol:?}, {victim:?}, {steps}: {:?}", world.breach);
-        assert!(world.is_over(), "{protocol:?}, {victim:?}, {steps}: a participant is in doubt");
+        assert_finishes(&mut world, LONG, (protocol, victim, steps));
         let outcome = world.outcome().expect("it is over");
         let answer = world.answer();
         assert!(answer.is_none_or(|answer| answer == outcome), "{protocol:?}, {steps}: {answer:?}");
@@ -83,11 +94,9 @@ fn participant_crashes_at_every_step() {
 
 #[test]
 fn three_phase_commit_finishes_without_its_coordinator() {
-    for steps in 0..STEPS_MAX {
-        let Some(mut world) = after(Protocol::ThreePhase, steps) else { break };
+    for (steps, mut world) in each_step(Protocol::ThreePhase) {
         world.crash(COORDINATOR);
-        world.run(LONG);
-        assert!(world.is_over() && world.breach.is_none(), "{steps}: {:?}", world.breach);
+        assert_finishes(&mut world, LONG, steps);
     }
 }
 
@@ -109,8 +118,7 @@ fn one_precommitted_participant_makes_all_commit() {
         let Some(mut world) = broken_off(steps, NodeId(3)) else { break };
         let stages = [1, 2, 3].map(|id| world.stage(NodeId(id)));
         let one_knows = [Stage::Prepared, Stage::Prepared, Stage::PreCommitted].map(Some);
-        world.run(A_WHILE);
-        assert!(world.is_over() && world.breach.is_none(), "{steps}: {:?}", world.breach);
+        assert_finishes(&mut world, A_WHILE, steps);
         if stages == one_knows {
             assert_eq!(world.outcome(), Some(Outcome::Commit), "{steps}");
             times += 1;
@@ -132,12 +140,7 @@ fn next_participant_takes_over_from_a_crashed_replacement_coordinator() {
             let others = [2, 3].map(|id| is_finished(&world, NodeId(id)));
             assert_eq!(others, [true; 2], "{steps}, {more}: a participant is in doubt");
             world.restart(NodeId(1));
-            world.run(LONG);
-            assert!(
-                world.is_over() && world.breach.is_none(),
-                "{steps}, {more}: {:?}",
-                world.breach
-            );
+            assert_finishes(&mut world, LONG, (steps, more));
             if !goes_on {
                 break;
             }
@@ -154,8 +157,7 @@ fn is_finished(world: &World, id: NodeId) -> bool {
 /// has healed.
 fn divides(protocol: Protocol, mut strike: impl FnMut(&mut World)) -> usize {
     let mut divided = 0;
-    for steps in 0..STEPS_MAX {
-        let Some(mut world) = after(protocol, steps) else { break };
+    for (steps, mut world) in each_step(protocol) {
         strike(&mut world);
         world.run(A_WHILE);
         world.heal();
@@ -213,8 +215,7 @@ fn after_total_failure_all_wait_for_the_last_process_to_fail() {
             world.run(A_WHILE);
             waited += usize::from(others[1..].iter().any(|id| !is_finished(&world, *id)));
             world.restart(last);
-            world.run(LONG);
-            assert!(world.is_over() && world.breach.is_none(), "{steps}: {:?}", world.breach);
+            assert_finishes(&mut world, LONG, steps);
         }
     }
     assert!(waited > 0, "no participant was ever in doubt");
@@ -224,8 +225,7 @@ fn after_total_failure_all_wait_for_the_last_process_to_fail() {
 /// majority can always decide.
 #[test]
 fn connected_majority_decides_during_successive_partitions() {
-    for steps in 0..STEPS_MAX {
-        let Some(mut world) = after(Protocol::Replicated, steps) else { break };
+    for (steps, mut world) in each_step(Protocol::Replicated) {
         let (databases, members) = (world.participants().to_vec(), world.keepers());
         world.crash(COORDINATOR);
         for (database, member) in databases.iter().zip(members) {
@@ -236,25 +236,21 @@ fn connected_majority_decides_during_successive_partitions() {
         // The last database is still partitioned.
         assert!(databases[..2].iter().all(|id| is_finished(&world, *id)), "{steps}");
         world.heal();
-        world.run(LONG);
-        assert!(world.is_over() && world.breach.is_none(), "{steps}: {:?}", world.breach);
+        assert_finishes(&mut world, LONG, steps);
     }
 }
 
 #[test]
 fn one_ensemble_crash_is_harmless_and_two_only_delay() {
-    for steps in (0..STEPS_MAX).step_by(3) {
-        let Some(mut world) = after(Protocol::Replicated, steps) else { break };
+    for (steps, mut world) in each_step(Protocol::Replicated).step_by(3) {
         let members: Vec<NodeId> = world.keepers().collect();
         world.crash(members[0]);
         let mut worse = after(Protocol::Replicated, steps).expect("it had these steps before");
         members[..2].iter().for_each(|member| worse.crash(*member));
-        world.run(LONG);
-        assert!(world.is_over() && world.breach.is_none(), "{steps}: {:?}", world.breach);
+        assert_finishes(&mut world, LONG, steps);
         worse.run(A_WHILE);
         members[..2].iter().for_each(|member| worse.restart(*member));
-        worse.run(LONG);
-        assert!(worse.is_over() && worse.breach.is_none(), "{steps}: {:?}", worse.breach);
+        assert_finishes(&mut worse, LONG, steps);
     }
 }
 
@@ -266,8 +262,7 @@ fn transaction_finishes_after_coordinator_and_ensemble_member_crash() {
             let member = world.keepers().nth(member).expect("there are three");
             world.crash(COORDINATOR);
             world.crash(member);
-            world.run(LONG);
-            assert!(world.is_over() && world.breach.is_none(), "{steps}: {:?}", world.breach);
+            assert_finishes(&mut world, LONG, steps);
         }
     }
 }

@@ -114,14 +114,11 @@ fn slow_member_causes_no_suspicion_of_others() {
     let mut swarm = settled(30);
     stall_for(&mut swarm, 0..1, 2_000, 60_000);
     assert_eq!(deaths(&swarm), 0);
-    let accused = swarm.said.iter().filter_map(|said| match &said.what {
-        NotificationKind::Event(Event::Suspected { name, .. }) => Some(&**name),
-        NotificationKind::Event(_)
-        | NotificationKind::Heard(_)
-        | NotificationKind::Gone
-        | NotificationKind::Answered(..) => None,
-    });
-    assert!(accused.into_iter().all(|name| name == "m0"), "only it may be suspected");
+    for said in &swarm.said {
+        if let NotificationKind::Event(Event::Suspected { name, .. }) = &said.what {
+            assert_eq!(&**name, "m0", "only it may be suspected");
+        }
+    }
 }
 
 #[test]
