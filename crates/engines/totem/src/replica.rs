@@ -62,7 +62,6 @@ use crate::{Ring, RingId};
 use announcements::Announcement;
 use base::{Lsn, Machine, NodeId, Rng, Time, Timers, Zxid};
 use broadcast::{Addresses, Context, Engine, Input, Items, LinkId, Output, Record, View};
-use bytes::Bytes;
 use epochs::Phase;
 use message::{LinkMessage, RingMessage};
 use pace::Pace;
@@ -278,13 +277,15 @@ impl Replica {
         }
     }
 
-    /// Broadcasts a message to all members of the ring, in total order.
-    fn submit_to_ring(&mut self, now: Time, said: &RingMessage) {
-        self.submit(now, said.encode());
+    /// Drops the pending reads, and reports that there is no quorum.
+    fn stop_serving(&mut self, out: &mut Vec<Output>) {
+        self.reads.forget();
+        self.say(View::WithoutQuorum, out);
     }
 
-    fn submit(&mut self, now: Time, message: Bytes) {
-        let input = contract::Input::Submitted(vec![(message, crate::Guarantee::Safe)]);
+    /// Broadcasts a message to all members of the ring, in total order.
+    fn submit_to_ring(&mut self, now: Time, said: &RingMessage) {
+        let input = contract::Input::Submitted(vec![(said.encode(), crate::Guarantee::Safe)]);
         self.ring.handle(now, input, &mut self.told);
     }
 
@@ -359,10 +360,7 @@ impl Replica {
                 Timer::Listen => self.listen(out),
                 Timer::Offer => self.repeat_offer(now, out),
                 Timer::Heartbeat => self.heartbeat_due(now, out),
-                Timer::Patience => {
-                    self.reads.forget();
-                    self.say(View::WithoutQuorum, out);
-                }
+                Timer::Patience => self.stop_serving(out),
                 Timer::Fetch => self.fetch_due(now, out),
             }
         }
@@ -402,7 +400,7 @@ impl Machine for Replica {
             Input::Heartbeat { link, letter } => self.report_sessions(link, letter, now, out),
             Input::LinkUp { link, channel: DATAGRAMS } => self.udp_up(link, now, out),
             Input::LinkUp { link, .. } => self.links.up::<LinkMessage>(link, now, out),
-            Input::LinkDown { link, reason } => self.link_down(link, reason, now, out),
+            Input::LinkDown { link, .. } => self.link_down(link, now, out),
             Input::Received { link, bytes } if self.udp.is_inlet(link) => {
                 self.udp_received(&bytes, now);
             }

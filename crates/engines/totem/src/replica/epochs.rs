@@ -223,8 +223,7 @@ impl Replica {
         let counts = |node: NodeId| votes(node) || counts_lost && reports.contains_key(&node);
         let is_quorum = best.configuration.is_quorum(counts);
         if !is_quorum {
-            self.reads.forget();
-            return self.say(View::WithoutQuorum, out);
+            return self.stop_serving(out);
         }
         let me = self.config.me;
         // The epoch can begin only if a quorum can obtain this history from log entries alone. If
@@ -241,8 +240,7 @@ impl Replica {
             return self.fall_behind(now, *owner, out);
         }
         if !can_begin {
-            self.reads.forget();
-            return self.say(View::WithoutQuorum, out);
+            return self.stop_serving(out);
         }
         let end = best.last();
         let number = self.here.0.seq << 16 | u64::from(self.round);

@@ -149,18 +149,27 @@ fn configuration(body: &mut &[u8]) -> Read<Configuration> {
     Configuration::decode(std::mem::take(body)).map_err(|_| "invalid member list")
 }
 
+fn put_greeting(out: &mut Vec<u8>, greeting: &Greeting) {
+    out.put_u16_le(greeting.version);
+    put_words(out, &[greeting.cluster, greeting.history, greeting.from.0]);
+}
+
+fn greeting(body: &mut &[u8]) -> Read<Greeting> {
+    let (version, [cluster, history, from]) = (short_word(body)?, words(body)?);
+    Ok(Greeting { version, cluster, history, from: NodeId(from) })
+}
+
 impl LinkMessage {
     fn put_body(&self, out: &mut Vec<u8>) {
         match self {
-            LinkMessage::Hello { version, cluster, history, from, to } => {
+            LinkMessage::Hello(greeting, to) => {
                 out.put_slice(&[HELLO, b'Q', b'T', b'O', b'T']);
-                out.put_u16_le(*version);
-                put_words(out, &[*cluster, *history, from.0, to.0]);
+                put_greeting(out, greeting);
+                put_words(out, &[to.0]);
             }
-            LinkMessage::Welcome { version, cluster, history, from } => {
+            LinkMessage::Welcome(greeting) => {
                 out.put_u8(WELCOME);
-                out.put_u16_le(*version);
-                put_words(out, &[*cluster, *history, from.0]);
+                put_greeting(out, greeting);
             }
             LinkMessage::Alike { settings, is_back } => {
                 out.put_u8(if *is_back { ALIKE_BACK } else { ALIKE });
@@ -207,16 +216,10 @@ impl LinkMessage {
         Ok(match byte(body)? {
             HELLO => {
                 *body = body.strip_prefix(b"QTOT").ok_or("not a Totem handshake")?;
-                let version = short_word(body)?;
-                let [cluster, history, from, to] = words(body)?;
-                let (from, to) = (NodeId(from), NodeId(to));
-                LinkMessage::Hello { version, cluster, history, from, to }
+                let (greeting, [to]) = (greeting(body)?, words(body)?);
+                LinkMessage::Hello(greeting, NodeId(to))
             }
-            WELCOME => {
-                let version = short_word(body)?;
-                let [cluster, history, from] = words(body)?;
-                LinkMessage::Welcome { version, cluster, history, from: NodeId(from) }
-            }
+            WELCOME => LinkMessage::Welcome(greeting(body)?),
             kind @ (ALIKE | ALIKE_BACK) => {
                 let mut settings = Vec::new();
                 while !body.is_empty() {
@@ -272,37 +275,27 @@ impl replication::Message for LinkMessage {
 
     fn is_asked(&self) -> bool {
         match self {
-            LinkMessage::Hello { .. } | LinkMessage::Fetch { .. } | LinkMessage::Touch { .. } => {
-                true
-            }
+            LinkMessage::Hello(..) | LinkMessage::Fetch { .. } | LinkMessage::Touch { .. } => true,
             LinkMessage::Alike { is_back, .. }
             | LinkMessage::Datagram { is_back, .. }
             | LinkMessage::Members { is_back, .. } => !is_back,
-            LinkMessage::Welcome { .. } | LinkMessage::State(_) | LinkMessage::Entries { .. } => {
-                false
-            }
+            LinkMessage::Welcome(_) | LinkMessage::State(_) | LinkMessage::Entries { .. } => false,
             LinkMessage::Reversed(letter) => !letter.is_asked(),
         }
     }
 
     fn hello(greeting: Greeting, to: NodeId) -> LinkMessage {
-        let Greeting { version, cluster, history, from } = greeting;
-        LinkMessage::Hello { version, cluster, history, from, to }
+        LinkMessage::Hello(greeting, to)
     }
 
     fn welcome(greeting: Greeting) -> LinkMessage {
-        let Greeting { version, cluster, history, from } = greeting;
-        LinkMessage::Welcome { version, cluster, history, from }
+        LinkMessage::Welcome(greeting)
     }
 
     fn greeting(&self) -> Option<(Greeting, Option<NodeId>)> {
-        let (version, cluster, history, from, to) = match *self {
-            LinkMessage::Hello { version, cluster, history, from, to } => {
-                (version, cluster, history, from, Some(to))
-            }
-            LinkMessage::Welcome { version, cluster, history, from } => {
-                (version, cluster, history, from, None)
-            }
+        match *self {
+            LinkMessage::Hello(greeting, to) => Some((greeting, Some(to))),
+            LinkMessage::Welcome(greeting) => Some((greeting, None)),
             LinkMessage::Alike { .. }
             | LinkMessage::Datagram { .. }
             | LinkMessage::Fetch { .. }
@@ -310,9 +303,8 @@ impl replication::Message for LinkMessage {
             | LinkMessage::State(_)
             | LinkMessage::Members { .. }
             | LinkMessage::Touch { .. }
-            | LinkMessage::Reversed(_) => return None,
-        };
-        Some((Greeting { version, cluster, history, from }, to))
+            | LinkMessage::Reversed(_) => None,
+        }
     }
 }
 

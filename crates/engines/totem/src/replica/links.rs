@@ -6,7 +6,7 @@ use super::{Replica, Timer, tell};
 use crate::contract;
 use crate::message::Message;
 use base::{Lsn, Machine, NodeId, Time};
-use broadcast::{LinkId, Output, View};
+use broadcast::{LinkId, Output};
 use bytes::Bytes;
 use replication::{Configuration, Next};
 use std::collections::BTreeSet;
@@ -80,7 +80,7 @@ impl Replica {
                 out.push(Output::HeartbeatHeard { from: link, node: from, letter });
             }
             LinkMessage::Reversed(letter) => self.letter(from, link, *letter, now, out)?,
-            LinkMessage::Hello { .. } | LinkMessage::Welcome { .. } => {
+            LinkMessage::Hello(..) | LinkMessage::Welcome(_) => {
                 unreachable!("the connections greet by themselves")
             }
         }
@@ -154,8 +154,7 @@ impl Replica {
             if is_removed {
                 // Do not make clients wait until this member detects that the ring has continued
                 // without it.
-                self.reads.forget();
-                self.say(View::WithoutQuorum, out);
+                self.stop_serving(out);
             }
             self.links.leave(&self.members.1, out);
             self.send_members_to_all(out);
@@ -212,19 +211,13 @@ impl Replica {
         self.links.flush(link, out);
         out.push(Output::Close { link });
         let peer = self.links.node(link);
-        tell(Ensemble::LinkRefused { link: link.0, peer, reason: reason.clone() }, out);
-        self.link_down(link, reason, now, out);
+        tell(Ensemble::LinkRefused { link: link.0, peer, reason }, out);
+        self.link_down(link, now, out);
     }
 
     /// Handles a lost connection. If it was the last connection to a member, that member's process
     /// or network has failed. The ring can then react without waiting for the token timeout.
-    pub(super) fn link_down(
-        &mut self,
-        link: LinkId,
-        _reason: String,
-        now: Time,
-        out: &mut Vec<Output>,
-    ) {
+    pub(super) fn link_down(&mut self, link: LinkId, now: Time, out: &mut Vec<Output>) {
         self.state_lost(link, now, out);
         self.udp.down(link);
         let lost = self.links.down(link, now, &mut self.rng);

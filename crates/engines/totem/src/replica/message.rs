@@ -4,8 +4,8 @@
 use base::{NodeId, Zxid};
 use broadcast::Items;
 use bytes::Bytes;
-use replication::Configuration;
 use replication::log::Entry;
+use replication::{Configuration, Greeting};
 
 /// A message that all members of a ring receive in the same order.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,20 +84,9 @@ impl Report {
 /// A message from one member to another on a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum LinkMessage {
-    /// Greetings: see [`replication::Message`].
-    Hello {
-        version: u16,
-        cluster: u64,
-        history: u64,
-        from: NodeId,
-        to: NodeId,
-    },
-    Welcome {
-        version: u16,
-        cluster: u64,
-        history: u64,
-        from: NodeId,
-    },
+    /// Greetings: see [`replication::Message`]. `Hello` also names its receiver.
+    Hello(Greeting, NodeId),
+    Welcome(Greeting),
     /// An announcement: the sender's settings, its offer to use UDP, and its health. Each side
     /// sends it before anything else.
     Alike {

@@ -14,7 +14,7 @@ use super::epochs::Phase;
 use super::message::{LinkMessage, RingMessage, State};
 use super::{Replica, Timer};
 use base::{NodeId, Time};
-use broadcast::{LinkId, Output, View};
+use broadcast::{LinkId, Output};
 use bytes::Bytes;
 use replication::Configuration;
 use replication::log::{Entry, Log};
@@ -36,8 +36,7 @@ impl Replica {
     /// Starts to catch up, because the epoch begins without this member.
     pub(super) fn fall_behind(&mut self, now: Time, owner: NodeId, out: &mut Vec<Output>) {
         self.phase = Phase::Behind(owner);
-        self.reads.forget();
-        self.say(View::WithoutQuorum, out);
+        self.stop_serving(out);
         self.fetch_due(now, out);
     }
 

@@ -73,13 +73,7 @@ fn a_member_with_other_settings_is_left_out_and_says_why() {
     cluster.run(ms(1000));
     assert_eq!((cluster.state(2), cluster.state(3)), (vec!["a".to_owned()], vec![]));
     for (id, theirs, own) in [(1, "true", "false"), (3, "false", "true")] {
-        let reason = cluster.members[&id].events.iter().find_map(|event| {
-            if let trace::Ensemble::LinkRefused { reason, .. } = event {
-                Some(&**reason)
-            } else {
-                None
-            }
-        });
+        let reason = cluster.refusals(id).first().copied();
         let expected = format!(
             "the peer has b=\"{theirs}\", but this member has b={own}: with Totem all members need \
              the same value"

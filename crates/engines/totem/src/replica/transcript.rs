@@ -36,8 +36,8 @@ pub(crate) fn recorded(record: &Record) -> String {
 /// Formats a message on a connection. `None` if transcripts omit it.
 pub(crate) fn said(letter: &LinkMessage) -> Option<String> {
     match letter {
-        LinkMessage::Hello { .. }
-        | LinkMessage::Welcome { .. }
+        LinkMessage::Hello(..)
+        | LinkMessage::Welcome(_)
         | LinkMessage::Alike { .. }
         | LinkMessage::Members { .. }
         | LinkMessage::Touch { .. } => None,

@@ -18,7 +18,7 @@ pub fn decode(bytes: &Bytes) -> Vec<MessageView> {
 fn on_connection(message: &LinkMessage) -> Option<MessageView> {
     let new = MessageView::new;
     Some(match message {
-        LinkMessage::Hello { .. } | LinkMessage::Welcome { .. } => view::greeting(),
+        LinkMessage::Hello(..) | LinkMessage::Welcome(_) => view::greeting(),
         LinkMessage::Alike { .. } | LinkMessage::Members { .. } => {
             new("Announcement", "Compares settings and membership with a peer.").routine()
         }

@@ -132,12 +132,15 @@ impl Cluster {
     }
 
     /// Starts all members, and runs until they form one ring.
-    pub(super) fn together(count: usize, seed: u64) -> Cluster {
-        let mut cluster = Cluster::new(count, seed);
-        (0..count).for_each(|node| cluster.start(node));
-        cluster.run(Duration::from_secs(1));
-        assert!(cluster.is_whole(), "a ring of all: {:?}", cluster.rings());
+    pub(super) fn together(count: usize) -> Cluster {
+        let mut cluster = Cluster::new(count, 1);
+        cluster.start_all();
+        cluster.assert_whole_after(Duration::from_secs(1));
         cluster
+    }
+
+    pub(super) fn start_all(&mut self) {
+        (0..self.hosts.len()).for_each(|node| self.start(node));
     }
 
     pub(super) fn start(&mut self, node: usize) {
@@ -322,12 +325,8 @@ impl Cluster {
         if fate == Fate::Lost || is_lost || !self.net.is_open(from, to) {
             return;
         }
-        self.transmit(
-            from,
-            to,
-            datagram,
-            if let Fate::Late(more) = fate { more } else { Duration::ZERO },
-        );
+        let delay = if let Fate::Late(more) = fate { more } else { Duration::ZERO };
+        self.transmit(from, to, datagram, delay);
         if let Fate::Twice(more) = fate {
             self.transmit(from, to, datagram, more);
         }
@@ -346,7 +345,7 @@ impl Cluster {
         for output in out {
             match output {
                 Output::Cast { datagram } => {
-                    let ring = self.hosts[node].ring.as_ref().expect("the member is running");
+                    let ring = self.member(node);
                     let to: Vec<usize> = ring.audience().iter().map(|id| index(*id)).collect();
                     if let Ok(Message::Packet(_)) = Message::decode(&datagram)
                         && let Some(token) = self.tokens.get_mut(&self.forming(node))
@@ -371,7 +370,7 @@ impl Cluster {
                     self.later(self.disk_latency, Scheduled::Reserved { node, run, number });
                 }
                 Output::Deliver(delivery) => {
-                    let ring = self.hosts[node].ring.as_ref().expect("the member is running").id();
+                    let ring = self.member(node).id();
                     self.checker.delivers(node, &delivery);
                     if self.stores && self.dead_disk != Some(node) {
                         let seq = delivery.seq;
@@ -401,13 +400,13 @@ impl Cluster {
 
     /// The ring that a member has installed, or is forming.
     fn forming(&self, node: usize) -> RingId {
-        let ring = self.hosts[node].ring.as_ref().expect("the member is running");
+        let ring = self.member(node);
         if let State::Recovery(recovery) = &ring.state { recovery.circle.id } else { ring.id() }
     }
 
     /// Checks that all members have stored the messages that one member reports as safe.
     fn check_disks(&self, node: usize, seq: u64) {
-        let ring = self.hosts[node].ring.as_ref().expect("the member is running");
+        let ring = self.member(node);
         // A packet that completes no message adds nothing to store.
         let Some(seq) = self.checker.last_message(node, seq).filter(|_| self.stores) else {
             return;
@@ -488,11 +487,27 @@ impl Cluster {
         self.hosts.iter().map(|host| host.ring.as_ref().map(shown)).collect()
     }
 
+    fn running(&self) -> Vec<usize> {
+        (0..self.hosts.len()).filter(|node| self.hosts[*node].ring.is_some()).collect()
+    }
+
+    /// Runs for `time`, and asserts that all running members are then in one ring.
+    #[track_caller]
+    pub(super) fn assert_whole_after(&mut self, time: Duration) {
+        self.run(time);
+        assert!(self.is_whole(), "{:?} {:?}", self.rings(), self.events);
+    }
+
+    /// Runs for `time`, and asserts that each of these sets of members then forms a ring.
+    #[track_caller]
+    pub(super) fn assert_rings_after(&mut self, time: Duration, rings: &[&[usize]]) {
+        self.run(time);
+        assert!(rings.iter().all(|nodes| self.is_ring(nodes)), "{:?}", self.rings());
+    }
+
     /// Whether all running members are in one ring.
     pub(super) fn is_whole(&self) -> bool {
-        let running: Vec<usize> =
-            (0..self.hosts.len()).filter(|node| self.hosts[*node].ring.is_some()).collect();
-        self.is_ring(&running)
+        self.is_ring(&self.running())
     }
 
     /// Whether exactly these members form one ring.
@@ -520,8 +535,7 @@ impl Cluster {
 
     /// Checks that every running member has delivered its own messages and knows they are safe.
     pub(super) fn ends(&self) {
-        let running = (0..self.hosts.len()).filter(|node| self.hosts[*node].ring.is_some());
-        running.for_each(|node| self.checker.ends(node));
+        self.running().into_iter().for_each(|node| self.checker.ends(node));
     }
 }
 

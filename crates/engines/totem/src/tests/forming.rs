@@ -9,9 +9,8 @@ use crate::{Event, Input, Ring};
 #[test]
 fn three_nodes_that_start_together_form_one_ring_immediately() {
     let mut cluster = Cluster::new(3, 1);
-    (0..3).for_each(|node| cluster.start(node));
-    cluster.run(ms(3));
-    assert!(cluster.is_whole(), "{:?}", cluster.rings());
+    cluster.start_all();
+    cluster.assert_whole_after(ms(3));
     for node in 0..3 {
         cluster.send(node, 50, 10);
     }
@@ -25,8 +24,7 @@ fn each_node_that_starts_later_causes_one_new_ring() {
     let mut cluster = Cluster::new(3, 1);
     for node in 0..3 {
         cluster.start(node);
-        cluster.run(if node == 0 { ms(250) } else { ms(5) });
-        assert!(cluster.is_whole(), "{:?}", cluster.rings());
+        cluster.assert_whole_after(if node == 0 { ms(250) } else { ms(5) });
         cluster.send(node, 10, 10);
     }
     cluster.run(ms(5));
@@ -39,25 +37,22 @@ fn singleton_rings_merge_once_they_can_reach_each_other() {
     let mut cluster = Cluster::new(3, 1);
     cluster.split(&[0]);
     cluster.split(&[1]);
-    (0..3).for_each(|node| cluster.start(node));
-    cluster.run(ms(1000));
-    assert!((0..3).all(|node| cluster.is_ring(&[node])), "{:?}", cluster.rings());
+    cluster.start_all();
+    cluster.assert_rings_after(ms(1000), &[&[0], &[1], &[2]]);
     cluster.net.blocked.clear();
-    cluster.run(cluster.timing.merge * 2);
-    assert!(cluster.is_whole(), "{:?}", cluster.rings());
+    cluster.assert_whole_after(cluster.timing.merge * 2);
     assert!(cluster.member(0).figures().rings <= 3);
 }
 
 #[test]
 fn representative_restarts_before_its_failure_is_detected() {
     for detects_closed in [true, false] {
-        let mut cluster = Cluster::together(3, 1);
+        let mut cluster = Cluster::together(3);
         cluster.detects_closed = detects_closed;
         let before = cluster.member(1).id();
         cluster.kill(0);
         cluster.start(0);
-        cluster.run(ms(5));
-        assert!(cluster.is_whole(), "{:?}", cluster.rings());
+        cluster.assert_whole_after(ms(5));
         assert!(cluster.member(0).id().seq > before.seq);
     }
 }
@@ -68,8 +63,7 @@ fn ring_ids_are_not_reused_after_a_restart() {
     cluster.disk_latency = ms(1);
     for _ in 0..20 {
         cluster.start(0);
-        cluster.run(ms(250));
-        assert!(cluster.is_whole()); // the checker remembers the last ring id
+        cluster.assert_whole_after(ms(250)); // the checker remembers the last ring id
         cluster.kill(0);
     }
     // No ring forms until the ring number is durable, however long that takes.
@@ -78,16 +72,14 @@ fn ring_ids_are_not_reused_after_a_restart() {
     cluster.start(0);
     cluster.run(ms(4900));
     assert!(!cluster.is_whole(), "{:?}", cluster.rings());
-    cluster.run(ms(1000));
-    assert!(cluster.is_whole(), "{:?}", cluster.rings());
+    cluster.assert_whole_after(ms(1000));
 }
 
 /// Three members that are about to form a new ring with a fourth, which has just started.
 fn with_a_new_member() -> Cluster {
     let mut cluster = Cluster::new(4, 1);
     (0..3).for_each(|node| cluster.start(node));
-    cluster.run(ms(1000));
-    assert!(cluster.is_whole(), "{:?}", cluster.rings());
+    cluster.assert_whole_after(ms(1000));
     cluster.send(1, 100, 1000);
     cluster.start(3);
     cluster
@@ -139,8 +131,7 @@ fn duplicate_commit_token_does_not_start_the_ring_early() {
             _ => Fate::Arrives,
         }
     }));
-    cluster.run(ms(10));
-    assert!(cluster.is_whole(), "{:?}", cluster.rings());
+    cluster.assert_whole_after(ms(10));
 }
 
 type Phase = fn(&Ring) -> bool;
@@ -189,13 +180,12 @@ fn ring_may_break_when_only_one_member_has_installed_it() {
 
 #[test]
 fn failed_node_is_ignored_until_the_next_ring_is_installed() {
-    let mut cluster = Cluster::together(3, 1);
+    let mut cluster = Cluster::together(3);
     cluster.kill(1);
     cluster.run_until(ms(1), |cluster| !cluster.member(0).is_operational());
     cluster.start(1);
     assert!(cluster.run_until(ms(5), |cluster| cluster.is_ring(&[0, 2])), "{:?}", cluster.rings());
-    cluster.run(cluster.timing.merge + ms(50));
-    assert!(cluster.is_whole(), "{:?}", cluster.rings());
+    cluster.assert_whole_after(cluster.timing.merge + ms(50));
     assert_eq!(cluster.member(0).figures().rings, 3);
 }
 
@@ -208,8 +198,7 @@ fn node_that_starts_during_ring_formation_joins_the_next_ring() {
         cluster.start(3);
         assert!(cluster.run_until(ms(100), |cluster| phase(cluster.member(1))));
         cluster.start(4);
-        cluster.run(cluster.timing.join + ms(5));
-        assert!(cluster.is_whole(), "{:?} {:?}", cluster.rings(), cluster.events);
+        cluster.assert_whole_after(cluster.timing.join + ms(5));
         cluster.ends();
     }
 }
@@ -217,19 +206,17 @@ fn node_that_starts_during_ring_formation_joins_the_next_ring() {
 #[test]
 fn sixteen_nodes_form_one_ring_within_20_ms() {
     let mut cluster = Cluster::new(16, 1);
-    (0..16).for_each(|node| cluster.start(node));
-    cluster.run(ms(20));
-    assert!(cluster.is_whole(), "{:?}", cluster.rings());
+    cluster.start_all();
+    cluster.assert_whole_after(ms(20));
     cluster.kill(7);
-    cluster.run(ms(20));
-    assert!(cluster.is_whole(), "{:?}", cluster.rings());
+    cluster.assert_whole_after(ms(20));
     assert_eq!(cluster.member(0).figures().rings, 2);
 }
 
 #[test]
 fn first_message_of_a_ring_becomes_safe_promptly() {
     for count in 1..4 {
-        let mut cluster = Cluster::together(count, 1);
+        let mut cluster = Cluster::together(count);
         let names = cluster.send(count - 1, 1, 10);
         cluster.run(ms(2));
         assert!((0..count).all(|node| cluster.checker.has(node, &names)));
@@ -239,7 +226,7 @@ fn first_message_of_a_ring_becomes_safe_promptly() {
 
 #[test]
 fn one_crash_causes_one_event_per_member() {
-    let mut cluster = Cluster::together(3, 1);
+    let mut cluster = Cluster::together(3);
     cluster.events.clear();
     cluster.kill(2);
     cluster.run(ms(100));
@@ -254,7 +241,7 @@ fn one_crash_causes_one_event_per_member() {
 
 #[test]
 fn late_join_that_bans_a_member_does_not_break_the_next_ring() {
-    let mut cluster = Cluster::together(3, 1);
+    let mut cluster = Cluster::together(3);
     let (before, [from, me]) = (cluster.gatherings(), [0, 1].map(id));
     let join = Join {
         nodes: [from, me].into(),

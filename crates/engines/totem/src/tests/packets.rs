@@ -14,7 +14,7 @@ fn is_packet(message: &Message) -> bool {
 #[test]
 fn another_member_retransmits_if_the_sender_cannot_reach_a_member() {
     for (from, to) in [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)] {
-        let mut cluster = Cluster::together(3, 1);
+        let mut cluster = Cluster::together(3);
         cluster.lose(usize::MAX, move |a, b, message| (a, b) == (from, to) && is_packet(message));
         let names = cluster.send(from, 100, 100);
         cluster.run(ms(20));
@@ -27,7 +27,7 @@ fn another_member_retransmits_if_the_sender_cannot_reach_a_member() {
 
 #[test]
 fn packet_that_only_its_sender_has_is_retransmitted() {
-    let mut cluster = Cluster::together(4, 1);
+    let mut cluster = Cluster::together(4);
     let lost = cluster.lose(3, |_, _, message| is_packet(message));
     let names = cluster.send(1, 1, 10);
     cluster.run(ms(5));
@@ -41,7 +41,7 @@ fn packet_that_only_its_sender_has_is_retransmitted() {
 /// has then sent one packet, and these later packets have arrived. Returns the names of the missing
 /// message and of the later messages.
 fn with_a_gap() -> (Cluster, Vec<Name>, Vec<Vec<Name>>) {
-    let mut cluster = Cluster::together(5, 1);
+    let mut cluster = Cluster::together(5);
     cluster.lose(usize::MAX, |from, _, message| from == 0 && is_packet(message));
     let lost = cluster.send(0, 1, 10);
     assert!(cluster.run_until(ms(50), |cluster| cluster.member(0).backlog() == 0));
@@ -58,8 +58,7 @@ fn after_a_gap_only_messages_from_remaining_members_are_delivered() {
     let (mut cluster, lost, others) = with_a_gap();
     cluster.kill(0);
     cluster.kill(1);
-    cluster.run(ms(10));
-    assert!(cluster.is_ring(&[2, 3, 4]), "{:?}", cluster.rings());
+    cluster.assert_rings_after(ms(10), &[&[2, 3, 4]]);
     for node in 2..5 {
         assert!(others[1..].iter().all(|names| cluster.checker.has(node, names)));
         assert_eq!(cluster.checker.count(node, &lost) + cluster.checker.count(node, &others[0]), 0);
@@ -77,8 +76,7 @@ fn messages_that_one_member_delivered_after_a_gap_are_delivered_by_the_others() 
     assert!((1..5).all(|node| node == first || !is_there(&cluster, node)));
     cluster.split(&[first]);
     cluster.lose_all_of(first); // the token in flight would let the others install the ring
-    cluster.run(ms(1000));
-    assert!(cluster.is_ring(&[first]), "{:?}", cluster.rings());
+    cluster.assert_rings_after(ms(1000), &[&[first]]);
     for node in 1..5 {
         assert!(others.iter().all(|names| cluster.checker.has(node, names)), "{node}");
     }
@@ -86,7 +84,7 @@ fn messages_that_one_member_delivered_after_a_gap_are_delivered_by_the_others() 
 
 #[test]
 fn member_recovers_more_packets_than_fit_in_the_retransmission_list() {
-    let mut cluster = Cluster::together(3, 1);
+    let mut cluster = Cluster::together(3);
     let lost = cluster.lose(300, |_, to, message| to == 2 && is_packet(message));
     let names = cluster.send(0, 400, 1200);
     cluster.run(ms(200));
@@ -100,8 +98,7 @@ fn member_recovers_more_packets_than_fit_in_the_retransmission_list() {
 fn is_expelled_and_comes_back(mut cluster: Cluster, ill: usize) {
     let others: Vec<usize> = (0..3).filter(|node| *node != ill).collect();
     let names = cluster.send(others[0], 10, 1200);
-    cluster.run(cluster.timing.stuck + ms(100));
-    assert!(cluster.is_ring(&others), "{:?}", cluster.rings());
+    cluster.assert_rings_after(cluster.timing.stuck + ms(100), &[&others]);
     let has_said = |event: &(_, Event)| event.1 == Event::Expelled { node: id(ill) };
     assert!(cluster.events.iter().any(has_said));
     cluster.run(ms(50)); // until all is safe among the remaining members
@@ -111,8 +108,7 @@ fn is_expelled_and_comes_back(mut cluster: Cluster, ill: usize) {
     cluster.run(cluster.timing.quarantine / 2);
     assert_eq!(cluster.member(others[0]).figures().rings, rings, "it does not disturb them");
     (cluster.filter, cluster.disk_latency) = (None, Duration::ZERO);
-    cluster.run(cluster.timing.quarantine / 2 + ms(1000));
-    assert!(cluster.is_whole(), "{:?}", cluster.rings());
+    cluster.assert_whole_after(cluster.timing.quarantine / 2 + ms(1000));
     let rings = cluster.member(others[0]).figures().rings - rings;
     assert!(rings < 4, "{rings} rings were needed to let it in");
     cluster.send(ill, 10, 1200);
@@ -123,7 +119,7 @@ fn is_expelled_and_comes_back(mut cluster: Cluster, ill: usize) {
 #[test]
 fn member_that_receives_tokens_but_no_packets_is_expelled_temporarily() {
     for ill in 0..3 {
-        let mut cluster = Cluster::together(3, 1);
+        let mut cluster = Cluster::together(3);
         cluster.lose(usize::MAX, move |_, to, message| to == ill && is_packet(message));
         is_expelled_and_comes_back(cluster, ill);
     }
@@ -131,7 +127,7 @@ fn member_that_receives_tokens_but_no_packets_is_expelled_temporarily() {
 
 #[test]
 fn retransmissions_of_undeliverable_packets_stay_within_the_window() {
-    let mut cluster = Cluster::together(3, 1);
+    let mut cluster = Cluster::together(3);
     let is_large =
         |message: &Message| matches!(message, Message::Packet(packet) if packet.frame.len() > 1000);
     cluster.lose(usize::MAX, move |_, to, message| to == 2 && is_large(message));
@@ -147,7 +143,7 @@ fn retransmissions_of_undeliverable_packets_stay_within_the_window() {
 
 #[test]
 fn message_is_not_safe_while_one_member_may_lack_it() {
-    let mut cluster = Cluster::together(3, 1);
+    let mut cluster = Cluster::together(3);
     // Member 2 never receives the message, so the others deliver it but must not consider it safe.
     cluster.lose(usize::MAX, |_, to, message| to == 2 && is_packet(message));
     let names = cluster.send(0, 1, 10);
@@ -155,23 +151,21 @@ fn message_is_not_safe_while_one_member_may_lack_it() {
     assert!(cluster.checker.has(0, &names) && cluster.checker.has(1, &names));
     assert!(!cluster.checker.is_all_safe(0) && !cluster.checker.is_all_safe(1));
     cluster.split(&[2]);
-    cluster.run(ms(1000));
-    assert!(cluster.is_ring(&[0, 1]) && cluster.is_ring(&[2]), "{:?}", cluster.rings());
+    cluster.assert_rings_after(ms(1000), &[&[0, 1], &[2]]);
     assert_eq!(cluster.checker.count(2, &names), 0);
 }
 
 #[test]
 fn safe_message_is_delivered_by_all_members_despite_a_partition() {
     for node in 0..3 {
-        let mut cluster = Cluster::together(3, 1);
+        let mut cluster = Cluster::together(3);
         let names = cluster.send(1, 1, 10);
         let is_so = |cluster: &Cluster| {
             cluster.checker.has(node, &names) && cluster.checker.is_all_safe(node)
         };
         assert!(cluster.run_until(ms(10), is_so));
         cluster.split(&[node]);
-        cluster.run(ms(1000));
-        assert!(cluster.is_ring(&[node]), "{:?}", cluster.rings());
+        cluster.assert_rings_after(ms(1000), &[&[node]]);
         // The checker knows which member reported the message as safe, and verifies the other
         // members' deliveries.
         assert!((0..3).all(|other| cluster.checker.has(other, &names)));
@@ -182,7 +176,7 @@ fn safe_message_is_delivered_by_all_members_despite_a_partition() {
 fn senders_pause_while_a_member_lacks_many_packets() {
     let mut cluster = Cluster::new(3, 1);
     cluster.limits.unstable = 200;
-    (0..3).for_each(|node| cluster.start(node));
+    cluster.start_all();
     cluster.run(ms(100));
     cluster.lose(usize::MAX, |_, to, message| to == 2 && is_packet(message));
     let names = cluster.send(0, 1000, 1200);
@@ -202,7 +196,7 @@ fn slow_disk_delays_only_safe_delivery() {
         let mut cluster = Cluster::new(count, 1);
         cluster.stores = true;
         cluster.disk_latency = ms(20);
-        (0..count).for_each(|node| cluster.start(node));
+        cluster.start_all();
         cluster.run(ms(500));
         let names = cluster.send(0, 10, 3000);
         cluster.run(ms(10));
@@ -219,7 +213,7 @@ fn member_with_a_stalled_disk_is_expelled_even_on_a_busy_ring() {
     (cluster.stores, cluster.dead_disk) = (true, Some(2));
     // Some packets are always in flight when the token arrives.
     cluster.net.jitter = Duration::from_micros(200);
-    (0..3).for_each(|node| cluster.start(node));
+    cluster.start_all();
     cluster.run(ms(500));
     for _ in 0..250 {
         cluster.send(0, 10, 1200);
@@ -233,7 +227,7 @@ fn member_with_a_stalled_disk_is_expelled_even_on_a_busy_ring() {
 
 #[test]
 fn large_message_interrupted_by_a_ring_change_arrives_whole() {
-    let mut cluster = Cluster::together(3, 1);
+    let mut cluster = Cluster::together(3);
     let names = cluster.send(0, 1, 1_000_000);
     cluster.run_until(ms(10), |cluster| cluster.member(0).backlog() < 700_000);
     cluster.kill(2);
@@ -244,10 +238,10 @@ fn large_message_interrupted_by_a_ring_change_arrives_whole() {
 
 #[test]
 fn large_message_on_a_slow_ring_is_not_mistaken_for_a_stall() {
-    let mut cluster = Cluster::together(3, 1);
+    let mut cluster = Cluster::together(3);
     cluster.stores = true;
     (0..3).for_each(|node| cluster.kill(node));
-    (0..3).for_each(|node| cluster.start(node));
+    cluster.start_all();
     cluster.run(ms(500));
     let slow = |_: usize, _: usize, _: &Message| Fate::Late(ms(15));
     cluster.filter = Some(Box::new(slow));

@@ -33,10 +33,9 @@ fn share_together(cluster: &mut Cluster, nodes: &[usize], time: Duration) -> u32
 
 #[test]
 fn two_partitioned_nodes_form_two_stable_rings() {
-    let mut cluster = Cluster::together(2, 1);
+    let mut cluster = Cluster::together(2);
     cluster.split(&[0]);
-    cluster.run(ms(1000));
-    assert!(cluster.is_ring(&[0]) && cluster.is_ring(&[1]), "{:?}", cluster.rings());
+    cluster.assert_rings_after(ms(1000), &[&[0], &[1]]);
     let gatherings = cluster.gatherings();
     cluster.run(ms(5000));
     assert_eq!(cluster.gatherings(), gatherings);
@@ -44,16 +43,14 @@ fn two_partitioned_nodes_form_two_stable_rings() {
 
 #[test]
 fn both_partitions_continue_and_merge_again() {
-    let mut cluster = Cluster::together(5, 1);
+    let mut cluster = Cluster::together(5);
     cluster.split(&[3, 4]);
-    cluster.run(ms(700));
-    assert!(cluster.is_ring(&[0, 1, 2]) && cluster.is_ring(&[3, 4]), "{:?}", cluster.rings());
+    cluster.assert_rings_after(ms(700), &[&[0, 1, 2], &[3, 4]]);
     let (here, there) = (cluster.send(0, 20, 10), cluster.send(4, 20, 10));
     cluster.run(ms(20));
     assert!(cluster.checker.has(2, &here) && cluster.checker.has(3, &there));
     cluster.net.blocked.clear();
-    cluster.run(cluster.timing.merge * 2);
-    assert!(cluster.is_whole(), "{:?}", cluster.rings());
+    cluster.assert_whole_after(cluster.timing.merge * 2);
     assert_eq!(
         cluster.checker.count(2, &there) + cluster.checker.count(3, &here),
         0,
@@ -65,19 +62,15 @@ fn both_partitions_continue_and_merge_again() {
 
 #[test]
 fn three_partitions_merge_one_after_the_other() {
-    let mut cluster = Cluster::together(6, 1);
+    let mut cluster = Cluster::together(6);
     cluster.split(&[0, 1]);
     cluster.split(&[2, 3]);
-    cluster.run(ms(700));
-    let parts = [[0, 1], [2, 3], [4, 5]];
-    assert!(parts.iter().all(|part| cluster.is_ring(part)), "{:?}", cluster.rings());
+    cluster.assert_rings_after(ms(700), &[&[0, 1], &[2, 3], &[4, 5]]);
     cluster.net.blocked.clear();
     cluster.split(&[4, 5]);
-    cluster.run(cluster.timing.merge * 2);
-    assert!(cluster.is_ring(&[0, 1, 2, 3]) && cluster.is_ring(&[4, 5]), "{:?}", cluster.rings());
+    cluster.assert_rings_after(cluster.timing.merge * 2, &[&[0, 1, 2, 3], &[4, 5]]);
     cluster.net.blocked.clear();
-    cluster.run(cluster.timing.merge * 2);
-    assert!(cluster.is_whole(), "{:?}", cluster.rings());
+    cluster.assert_whole_after(cluster.timing.merge * 2);
     cluster.ends();
 }
 
@@ -85,7 +78,7 @@ fn three_partitions_merge_one_after_the_other() {
 fn node_that_can_send_but_not_receive_does_not_disturb_the_others() {
     // Datagrams from node 3 reach all other nodes, or only one.
     for heard in [vec![0, 1, 2], vec![1]] {
-        let mut cluster = Cluster::together(4, 1);
+        let mut cluster = Cluster::together(4);
         for node in 0..3 {
             cluster.net.blocked.insert((node, 3));
             if !heard.contains(&node) {
@@ -96,15 +89,14 @@ fn node_that_can_send_but_not_receive_does_not_disturb_the_others() {
         let share = share_together(&mut cluster, &[0, 1, 2], ms(20_000));
         assert!(share >= 95, "they are together for {share} % of the time");
         cluster.net.blocked.clear();
-        cluster.run(ms(25_000));
-        assert!(cluster.is_whole(), "{:?}", cluster.rings());
+        cluster.assert_whole_after(ms(25_000));
         cluster.ends();
     }
 }
 
 #[test]
 fn node_that_can_receive_but_not_send_does_not_disturb_the_others() {
-    let mut cluster = Cluster::together(4, 1);
+    let mut cluster = Cluster::together(4);
     (0..3).for_each(|node| _ = cluster.net.blocked.insert((3, node)));
     cluster.run(ms(2000));
     let gatherings = cluster.member(0).figures().rings;
@@ -114,7 +106,7 @@ fn node_that_can_receive_but_not_send_does_not_disturb_the_others() {
 
 #[test]
 fn flapping_link_causes_no_lasting_harm() {
-    let mut cluster = Cluster::together(3, 1);
+    let mut cluster = Cluster::together(3);
     for _ in 0..20 {
         cluster.split(&[2]);
         cluster.send(2, 5, 10);
@@ -124,14 +116,13 @@ fn flapping_link_causes_no_lasting_harm() {
         cluster.run(ms(450));
     }
     assert!(cluster.member(0).figures().rings <= 1 + 2 * 20);
-    cluster.run(ms(25_000));
-    assert!(cluster.is_whole(), "{:?}", cluster.rings());
+    cluster.assert_whole_after(ms(25_000));
     cluster.ends();
 }
 
 #[test]
 fn node_that_bridges_two_partitions_joins_one_of_them() {
-    let mut cluster = Cluster::together(5, 1);
+    let mut cluster = Cluster::together(5);
     for (one, other) in [(0, 3), (0, 4), (1, 3), (1, 4)] {
         cluster.net.blocked.extend([(one, other), (other, one)]);
     }
@@ -140,14 +131,13 @@ fn node_that_bridges_two_partitions_joins_one_of_them() {
     let second = share_together(&mut cluster, &[3, 4], ms(20_000));
     assert!(first >= 90 && second >= 90, "{first} % and {second} %");
     cluster.net.blocked.clear();
-    cluster.run(ms(25_000));
-    assert!(cluster.is_whole(), "{:?}", cluster.rings());
+    cluster.assert_whole_after(ms(25_000));
     cluster.ends();
 }
 
 #[test]
 fn one_bad_link_leaves_most_members_together() {
-    let mut cluster = Cluster::together(4, 1);
+    let mut cluster = Cluster::together(4);
     cluster.net.blocked.extend([(2, 3), (3, 2)]);
     cluster.run(ms(10_000));
     let share = share_together(&mut cluster, &[0, 1], ms(20_000));
@@ -155,14 +145,13 @@ fn one_bad_link_leaves_most_members_together() {
     let most = (0..4).map(|node| cluster.member(node).members().len()).max();
     assert_eq!(most, Some(3), "{:?}", cluster.rings());
     cluster.net.blocked.clear();
-    cluster.run(ms(25_000));
-    assert!(cluster.is_whole(), "{:?}", cluster.rings());
+    cluster.assert_whole_after(ms(25_000));
     cluster.ends();
 }
 
 #[test]
 fn node_with_seconds_of_latency_does_not_disturb_the_others() {
-    let mut cluster = Cluster::together(4, 1);
+    let mut cluster = Cluster::together(4);
     let slow = |from, to, _: &Message| {
         if from == 3 || to == 3 { Fate::Late(ms(1500)) } else { Fate::Arrives }
     };
@@ -171,21 +160,18 @@ fn node_with_seconds_of_latency_does_not_disturb_the_others() {
     let share = share_together(&mut cluster, &[0, 1, 2], ms(20_000));
     assert!(share >= 90, "they are together for {share} % of the time");
     cluster.filter = None;
-    cluster.run(ms(25_000));
-    assert!(cluster.is_whole(), "{:?}", cluster.rings());
+    cluster.assert_whole_after(ms(25_000));
     cluster.ends();
 }
 
 #[test]
 fn paused_process_costs_the_others_two_ring_changes() {
-    let mut cluster = Cluster::together(4, 1);
+    let mut cluster = Cluster::together(4);
     let names = cluster.send(0, 1, 10);
     cluster.pause(2, ms(1000));
-    cluster.run(ms(700));
-    assert!(cluster.is_ring(&[0, 1, 3]), "{:?}", cluster.rings());
+    cluster.assert_rings_after(ms(700), &[&[0, 1, 3]]);
     assert!(cluster.checker.has(1, &names));
-    cluster.run(ms(800));
-    assert!(cluster.is_whole(), "{:?}", cluster.rings());
+    cluster.assert_whole_after(ms(800));
     assert_eq!(cluster.member(0).figures().rings, 3, "{:?}", cluster.events);
     let pauses = cluster.events.iter().filter(|(_, event)| *event == Event::Paused).count();
     assert_eq!(pauses, 1);
@@ -195,7 +181,7 @@ fn paused_process_costs_the_others_two_ring_changes() {
 #[test]
 fn departure_is_detected_by_leave_message_or_else_by_token_timeout() {
     for (node, note_received_from) in [(0, true), (1, true), (0, false), (1, false)] {
-        let mut cluster = Cluster::together(3, 1);
+        let mut cluster = Cluster::together(3);
         if !note_received_from {
             cluster.lose(usize::MAX, |_, _, message| matches!(message, Message::Leave(_)));
         }
@@ -210,14 +196,12 @@ fn departure_is_detected_by_leave_message_or_else_by_token_timeout() {
 #[test]
 fn idle_rings_merge_even_if_the_first_announcements_are_lost() {
     for lost in [0, 3, 30] {
-        let mut cluster = Cluster::together(4, 1);
+        let mut cluster = Cluster::together(4);
         cluster.split(&[2, 3]);
-        cluster.run(ms(3000));
-        assert!(cluster.is_ring(&[0, 1]) && cluster.is_ring(&[2, 3]), "{:?}", cluster.rings());
+        cluster.assert_rings_after(ms(3000), &[&[0, 1], &[2, 3]]);
         cluster.net.blocked.clear();
         cluster.lose(lost, |_, _, message| matches!(message, Message::Presence(_)));
-        cluster.run(cluster.timing.merge * (2 + u32::try_from(lost).unwrap()));
-        assert!(cluster.is_whole(), "{:?}", cluster.rings());
+        cluster.assert_whole_after(cluster.timing.merge * (2 + u32::try_from(lost).unwrap()));
         assert_eq!(cluster.member(0).figures().rings, 3);
     }
 }
@@ -229,7 +213,7 @@ fn rings_that_have_banned_each_other_merge_although_their_clocks_drift() {
     for (fast, deaf) in (0..3).flat_map(|fast| (0..3).map(move |deaf| (fast, deaf))) {
         let mut cluster = Cluster::new(3, 1);
         cluster.hosts[fast].clock.set_rate(Time::ZERO, UNIT * 105 / 100);
-        (0..3).for_each(|node| cluster.start(node));
+        cluster.start_all();
         cluster.run(ms(1000));
         cluster.net.blocked.extend((0..3).filter(|node| *node != deaf).map(|node| (node, deaf)));
         cluster.run(cluster.timing.quarantine);

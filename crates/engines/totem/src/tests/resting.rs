@@ -1,6 +1,7 @@
 //! Token holding by a sole sender.
 
-use super::cluster::{Cluster, Fate};
+use super::checker::Name;
+use super::cluster::Cluster;
 use super::ms;
 use crate::message::Message;
 use std::time::Duration;
@@ -10,12 +11,16 @@ fn resting() -> Cluster {
     let mut cluster = Cluster::new(3, 1);
     cluster.stores = true;
     cluster.disk_latency = Duration::from_micros(100);
-    (0..3).for_each(|node| cluster.start(node));
+    cluster.start_all();
     cluster.run(ms(1000));
     cluster.send(1, 1, 10);
     cluster.run(ms(1));
     assert!(cluster.member(1).held.is_some(), "it rests with the last sender");
     cluster
+}
+
+fn is_safe_everywhere(cluster: &Cluster, names: &[Name]) -> bool {
+    (0..3).all(|node| cluster.checker.has(node, names) && cluster.checker.is_all_safe(node))
 }
 
 fn rotations(cluster: &Cluster) -> u64 {
@@ -31,10 +36,7 @@ fn sole_sender_need_not_pass_the_token_on() {
         // The time covers one hop to the other members, their disk writes, one hop back, and one
         // more hop for the safe mark.
         cluster.run(Duration::from_micros(400));
-        assert!(
-            (0..3)
-                .all(|node| cluster.checker.has(node, &names) && cluster.checker.is_all_safe(node))
-        );
+        assert!(is_safe_everywhere(&cluster, &names));
     }
     let since = rotations(&cluster) - before;
     assert!((1..5).contains(&since), "{since} rotations in 40 ms: only what keeps the ring alive");
@@ -66,9 +68,7 @@ fn token_carries_stored_marks_if_direct_reports_are_lost() {
     let is_mark = |message: &Message| matches!(message, Message::Stored(..) | Message::Safe(..));
     for lost_by in 0..3 {
         let mut cluster = resting();
-        cluster.filter = Some(Box::new(move |from, _, message| {
-            if from == lost_by && is_mark(message) { Fate::Lost } else { Fate::Arrives }
-        }));
+        cluster.lose(usize::MAX, move |from, _, message| from == lost_by && is_mark(message));
         let names = cluster.send(1, 1, 10);
         cluster.run(Duration::from_micros(400));
         assert!((0..3).all(|node| cluster.checker.has(node, &names)));
@@ -85,9 +85,7 @@ fn lost_lone_packet_is_retransmitted_after_the_hold_time() {
     let names = cluster.send(1, 1, 10);
     cluster.run(cluster.timing.hold + ms(2));
     assert_eq!(lost.get(), 1);
-    assert!(
-        (0..3).all(|node| cluster.checker.has(node, &names) && cluster.checker.is_all_safe(node))
-    );
+    assert!(is_safe_everywhere(&cluster, &names));
     cluster.ends();
 }
 

@@ -11,7 +11,7 @@ fn most(cluster: &Cluster, members: usize) -> usize {
 #[test]
 fn flooding_member_respects_the_window_and_does_not_starve_others() {
     for (flooding, other) in [(0, 1), (1, 0), (2, 1)] {
-        let mut cluster = Cluster::together(3, 1);
+        let mut cluster = Cluster::together(3);
         cluster.visits.clear();
         cluster.send(flooding, 30_000, 1000);
         cluster.run(ms(5));
@@ -29,7 +29,7 @@ fn flooding_member_respects_the_window_and_does_not_starve_others() {
 
 #[test]
 fn busy_members_share_the_whole_window_equally() {
-    let mut cluster = Cluster::together(3, 1);
+    let mut cluster = Cluster::together(3);
     cluster.visits.clear();
     let names: Vec<_> = [0, 2].map(|node| cluster.send(node, 20_000, 1000)).into();
     cluster.run(ms(20));

@@ -20,7 +20,7 @@ fn is_undisturbed(cluster: &Cluster) -> bool {
 #[test]
 fn lost_token_is_retransmitted_without_a_ring_change() {
     for node in 0..3 {
-        let mut cluster = Cluster::together(3, 1);
+        let mut cluster = Cluster::together(3);
         let lost = cluster.lose(1, move |from, _, message| from == node && is_token(0, 0, message));
         let names = cluster.send(0, 10, 10);
         cluster.run(ms(150));
@@ -36,7 +36,7 @@ fn lost_token_is_retransmitted_without_a_ring_change() {
 
 #[test]
 fn old_packet_does_not_cancel_token_retransmission() {
-    let mut cluster = Cluster::together(3, 1);
+    let mut cluster = Cluster::together(3);
     let mut lost = false;
     cluster.filter = Some(Box::new(move |from, _, message| {
         if let Message::Packet(_) = message {
@@ -55,20 +55,14 @@ fn old_packet_does_not_cancel_token_retransmission() {
 
 #[test]
 fn token_timeout_costs_one_new_ring_and_no_message() {
-    let mut cluster = Cluster::together(3, 1);
+    let mut cluster = Cluster::together(3);
     let names = cluster.send(1, 10, 10);
-    cluster.filter =
-        Some(Box::new(
-            |from, to, message| {
-                if is_token(from, to, message) { Fate::Lost } else { Fate::Arrives }
-            },
-        ));
+    cluster.lose(usize::MAX, is_token);
     cluster.run(ms(350));
     assert!(is_undisturbed(&cluster), "{:?}", cluster.rings());
     cluster.run_until(ms(100), |cluster| !cluster.member(0).is_operational());
     cluster.filter = None;
-    cluster.run(ms(50));
-    assert!(cluster.is_whole(), "{:?}", cluster.rings());
+    cluster.assert_whole_after(ms(50));
     for node in 0..3 {
         assert_eq!(cluster.member(node).figures().rings, 2);
         assert!(cluster.checker.has(node, &names));
@@ -80,7 +74,7 @@ fn token_timeout_costs_one_new_ring_and_no_message() {
 
 #[test]
 fn duplicate_tokens_have_no_effect() {
-    let mut cluster = Cluster::together(3, 1);
+    let mut cluster = Cluster::together(3);
     cluster.filter = Some(Box::new(|from, to, message| {
         if is_token(from, to, message) { Fate::Twice(ms(1)) } else { Fate::Arrives }
     }));
@@ -94,7 +88,7 @@ fn duplicate_tokens_have_no_effect() {
 
 #[test]
 fn token_that_arrives_after_its_retransmission_is_ignored() {
-    let mut cluster = Cluster::together(3, 1);
+    let mut cluster = Cluster::together(3);
     let mut left = 1;
     cluster.filter = Some(Box::new(move |from, to, message| {
         if left == 1 && from == 1 && is_token(from, to, message) {
@@ -111,7 +105,7 @@ fn token_that_arrives_after_its_retransmission_is_ignored() {
 
 #[test]
 fn token_holder_that_crashes_before_sending_loses_only_its_own_messages() {
-    let mut cluster = Cluster::together(3, 1);
+    let mut cluster = Cluster::together(3);
     cluster.lose(usize::MAX, |_, to, message| to == 0 && is_token(0, 0, message));
     cluster.run(ms(60)); // the idle token is on its way to node 0
     let gone = cluster.send(0, 5, 10);
@@ -119,33 +113,30 @@ fn token_holder_that_crashes_before_sending_loses_only_its_own_messages() {
     cluster.run(ms(10));
     cluster.filter = None;
     cluster.kill(0);
-    cluster.run(ms(5));
-    assert!(cluster.is_ring(&[1, 2]), "{:?}", cluster.rings());
+    cluster.assert_rings_after(ms(5), &[&[1, 2]]);
     assert!(cluster.checker.has(2, &names) && cluster.checker.count(2, &gone) == 0);
 }
 
 #[test]
 fn messages_sent_before_the_token_holder_crashes_are_delivered() {
-    let mut cluster = Cluster::together(3, 1);
+    let mut cluster = Cluster::together(3);
     cluster.lose(usize::MAX, |from, _, message| from == 0 && is_token(0, 0, message));
     let names = cluster.send(0, 5, 10);
     cluster.run(ms(10));
     cluster.kill(0);
-    cluster.run(ms(5));
-    assert!(cluster.is_ring(&[1, 2]), "{:?}", cluster.rings());
+    cluster.assert_rings_after(ms(5), &[&[1, 2]]);
     assert!(cluster.checker.has(1, &names) && cluster.checker.has(2, &names));
 }
 
 #[test]
 fn crash_of_a_representative_holding_the_idle_token_is_detected() {
     for detects_closed in [true, false] {
-        let mut cluster = Cluster::together(3, 1);
+        let mut cluster = Cluster::together(3);
         cluster.detects_closed = detects_closed;
         assert!(cluster.run_until(ms(100), |cluster| cluster.member(0).held.is_some()));
         cluster.kill(0);
         let names = cluster.send(1, 1, 10);
-        cluster.run(if detects_closed { ms(5) } else { ms(550) });
-        assert!(cluster.is_ring(&[1, 2]), "{:?}", cluster.rings());
+        cluster.assert_rings_after(if detects_closed { ms(5) } else { ms(550) }, &[&[1, 2]]);
         assert!(cluster.checker.has(2, &names));
     }
 }
@@ -153,7 +144,7 @@ fn crash_of_a_representative_holding_the_idle_token_is_detected() {
 #[test]
 fn idle_ring_rotates_slowly_but_sends_a_message_immediately() {
     for node in 0..3 {
-        let mut cluster = Cluster::together(3, 1);
+        let mut cluster = Cluster::together(3);
         let before = cluster.member(1).figures().rotations;
         cluster.run(ms(1000));
         let rotations = cluster.member(1).figures().rotations - before;
@@ -167,7 +158,7 @@ fn idle_ring_rotates_slowly_but_sends_a_message_immediately() {
 
 #[test]
 fn message_never_waits_for_the_hold_time() {
-    let mut cluster = Cluster::together(3, 1);
+    let mut cluster = Cluster::together(3);
     for number in 0..300 {
         // An idle token rotates occasionally. The test covers every moment of such a rotation.
         cluster.run(ms(100));
@@ -191,7 +182,7 @@ fn message_never_waits_for_the_hold_time() {
 #[test]
 fn confirmation_needs_a_full_rotation_after_the_request() {
     for from in 0..3 {
-        let mut cluster = Cluster::together(3, 1);
+        let mut cluster = Cluster::together(3);
         // While the token is on its way to the member that is asked to confirm the ring, that
         // member is partitioned from the others.
         let comes = |cluster: &Cluster| cluster.member(from).passed == cluster.now;
@@ -201,8 +192,7 @@ fn confirmation_needs_a_full_rotation_after_the_request() {
         let question = cluster.ask(from);
         cluster.run(ms(300));
         assert!(!cluster.confirmed.contains(&question), "{from} cannot know");
-        cluster.run(ms(700));
-        assert!(cluster.is_ring(&[from]), "{:?}", cluster.rings());
+        cluster.assert_rings_after(ms(700), &[&[from]]);
         let question = cluster.ask(from);
         cluster.run(ms(1));
         assert!(cluster.confirmed.contains(&question));
@@ -211,7 +201,7 @@ fn confirmation_needs_a_full_rotation_after_the_request() {
 
 #[test]
 fn idle_token_arrives_after_the_hold_time_if_the_request_is_lost() {
-    let mut cluster = Cluster::together(3, 1);
+    let mut cluster = Cluster::together(3);
     assert!(cluster.run_until(ms(100), |cluster| cluster.member(0).held.is_some()));
     let lost = cluster.lose(usize::MAX, |_, _, message| matches!(message, Message::Release(_)));
     let names = cluster.send(1, 1, 10);
@@ -222,7 +212,7 @@ fn idle_token_arrives_after_the_hold_time_if_the_request_is_lost() {
 
 #[test]
 fn member_that_adds_100_ms_per_rotation_does_not_break_the_ring() {
-    let mut cluster = Cluster::together(3, 1);
+    let mut cluster = Cluster::together(3);
     let slow =
         |from, _: usize, _: &Message| if from == 1 { Fate::Late(ms(100)) } else { Fate::Arrives };
     cluster.filter = Some(Box::new(slow));
@@ -236,7 +226,7 @@ fn member_that_adds_100_ms_per_rotation_does_not_break_the_ring() {
 
 #[test]
 fn token_of_an_older_ring_with_the_same_members_is_ignored() {
-    let mut cluster = Cluster::together(3, 1);
+    let mut cluster = Cluster::together(3);
     let mut count = 0;
     cluster.filter = Some(Box::new(move |from, to, message| {
         count += usize::from(is_token(from, to, message));
@@ -257,7 +247,7 @@ fn token_of_an_older_ring_with_the_same_members_is_ignored() {
 #[test]
 fn sequence_and_hop_numbers_pass_31_and_32_bits() {
     for bound in [1_u64 << 31, 1 << 32] {
-        let mut cluster = Cluster::together(3, 1);
+        let mut cluster = Cluster::together(3);
         assert!(cluster.run_until(ms(100), |cluster| cluster.member(0).held.is_some()));
         let old = bound - 5;
         for ring in cluster.hosts.iter_mut().filter_map(|host| host.ring.as_mut()) {
@@ -278,7 +268,7 @@ fn sequence_and_hop_numbers_pass_31_and_32_bits() {
 
 #[test]
 fn token_far_ahead_of_all_packets_costs_a_ring_but_no_member() {
-    let mut cluster = Cluster::together(3, 1);
+    let mut cluster = Cluster::together(3);
     assert!(cluster.run_until(ms(100), |cluster| cluster.member(0).held.is_some()));
     let token = cluster.hosts[0].ring.as_mut().and_then(|ring| ring.held.as_mut()).unwrap();
     token.seq += 2 * PACKETS_MAX as u64;

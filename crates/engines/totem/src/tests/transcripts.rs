@@ -9,58 +9,43 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::rc::Rc;
 
-/// Records every datagram sent from now on, one per line. `fate` decides whether each one arrives.
-fn record(
-    cluster: &mut Cluster,
-    mut fate: impl FnMut(usize, usize, &Message) -> Fate + 'static,
-) -> Rc<RefCell<String>> {
+/// Selects a datagram by its sender, its receiver and its content.
+type Lost = fn(usize, usize, &Message) -> bool;
+
+/// Records every datagram sent from now on, one per line. The first one that matches is lost.
+fn record(cluster: &mut Cluster, matches: Lost) -> Rc<RefCell<String>> {
     let text = Rc::new(RefCell::new(String::new()));
     let lines = Rc::clone(&text);
+    let mut has_lost = false;
     cluster.filter = Some(Box::new(move |from, to, message: &Message| {
-        let fate = fate(from, to, message);
+        let is_lost = matches(from, to, message) && !std::mem::replace(&mut has_lost, true);
         if from != to
             && let Some(said) = datagram_of_ring(message)
         {
-            let end = if fate == Fate::Lost { "  (lost)" } else { "" };
+            let end = if is_lost { "  (lost)" } else { "" };
             let _ = writeln!(lines.borrow_mut(), "{} -> {}  {said}{end}", from + 1, to + 1);
         }
-        fate
+        if is_lost { Fate::Lost } else { Fate::Arrives }
     }));
     text
 }
 
 fn play(command: &str) -> String {
-    let mut cluster = Cluster::together(3, 1);
-    let mut left = 1;
-    let text = match command {
-        "a rotation" => {
-            let text = record(&mut cluster, |_, _, _| Fate::Arrives);
-            cluster.send(1, 2, 0);
-            cluster.run(ms(1));
-            text
-        }
+    let mut cluster = Cluster::together(3);
+    let (lost, (sender, count), time): (Lost, _, _) = match command {
+        "a rotation" => (|_, _, _| false, (1, 2), ms(1)),
         "a lost message" => {
-            let text = record(&mut cluster, move |_, to, message| {
-                let is_it = to == 2 && left > 0 && matches!(message, Message::Packet(_));
-                left -= i32::from(is_it);
-                if is_it { Fate::Lost } else { Fate::Arrives }
-            });
-            cluster.send(0, 1, 0);
-            cluster.run(ms(1));
-            text
+            (|_, to, it| to == 2 && matches!(it, Message::Packet(_)), (0, 1), ms(1))
         }
         "a lost token" => {
-            let text = record(&mut cluster, move |from, _, message| {
-                let is_it = from == 1 && left > 0 && matches!(message, Message::Token(_));
-                left -= i32::from(is_it);
-                if is_it { Fate::Lost } else { Fate::Arrives }
-            });
-            cluster.send(0, 1, 0);
-            cluster.run(cluster.timing.retransmit + ms(2));
-            text
+            let time = cluster.timing.retransmit + ms(2);
+            (|from, _, it| from == 1 && matches!(it, Message::Token(_)), (0, 1), time)
         }
         _ => panic!("not a command: {command}"),
     };
+    let text = record(&mut cluster, lost);
+    cluster.send(sender, count, 0);
+    cluster.run(time);
     cluster.filter = None;
     text.take()
 }

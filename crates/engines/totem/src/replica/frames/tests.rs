@@ -5,7 +5,7 @@ use base::{NodeId, Rng, Zxid};
 use broadcast::Items;
 use bytes::Bytes;
 use replication::log::{Entry, Payload};
-use replication::{Configuration, Message};
+use replication::{Configuration, Greeting, Message};
 
 /// Encodes one message of each kind, with random fields, and asserts that each round-trips.
 fn bodies(rng: &mut Rng) -> Vec<Vec<u8>> {
@@ -37,15 +37,10 @@ fn bodies(rng: &mut Rng) -> Vec<Vec<u8>> {
         RingMessage::Members { epoch, configuration: members() },
     ];
     let told = Members { index, decided: members(), with_added: members() };
+    let greeting = |from| Greeting { version: 1, cluster: epoch, history, from: NodeId(from) };
     let letters = [
-        LinkMessage::Hello {
-            version: 1,
-            cluster: epoch,
-            history,
-            from: NodeId(1),
-            to: NodeId(index),
-        },
-        LinkMessage::Welcome { version: 1, cluster: epoch, history, from: NodeId(index) },
+        LinkMessage::Hello(greeting(1), NodeId(index)),
+        LinkMessage::Welcome(greeting(index)),
         LinkMessage::Alike { settings: vec![format!("ä={index}")], is_back: flag },
         LinkMessage::Datagram { datagram: item.clone(), is_back: flag },
         LinkMessage::Fetch { behind: flag.then_some((index, epoch)) },

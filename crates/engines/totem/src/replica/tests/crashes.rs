@@ -1,18 +1,13 @@
 //! Members crash at each step of a write, of the start of an epoch, and of a state transfer.
 
 use super::harness::{Cluster, Harness, ms};
-use super::steps::{at_each_step, decide, with_items};
+use super::steps::{at_each_step, decide, with_a_write_begun, with_items};
 
 #[test]
 fn after_a_power_loss_any_majority_has_all_applied_items() {
-    let write = || {
-        let mut cluster = with_items(3, &["a"]);
-        cluster.propose_only(2, &["b"]);
-        cluster
-    };
     for absent in 1..=3 {
         let mut lengths = Vec::new();
-        at_each_step(write, |mut cluster| {
+        at_each_step(with_a_write_begun, |mut cluster| {
             let applied = cluster.order().len();
             (1..=3).for_each(|id| cluster.crash(id));
             (1..=3).filter(|id| *id != absent).for_each(|id| cluster.start(id));

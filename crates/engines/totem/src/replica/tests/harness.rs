@@ -1,7 +1,7 @@
 //! Adapts Totem's replica to the cluster harness.
 
 use crate::replica::message::LinkMessage;
-use crate::replica::{Config, Durable, EPOCH, Evidence, HISTORY, RING, Replica, Role, Status};
+use crate::replica::{Config, Durable, EPOCH, Evidence, RING, Replica, Role, Status};
 use crate::{RingId, Timing};
 use base::{NodeId, Rng, Time, Zxid};
 use broadcast::{Item, Output, Record};
@@ -16,7 +16,7 @@ use std::time::Duration;
 pub(super) type Cluster = sim_kit::cluster::Cluster<Setup>;
 
 /// The settings with which all members start.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Setup {
     pub(super) initial: Configuration,
     pub(super) limits: Limits,
@@ -50,15 +50,7 @@ impl Protocol for Setup {
 
     fn new(voters: &[u64], learners: &[u64]) -> Setup {
         let limits = Limits { recent_entries: 1000, ..Limits::default() };
-        Setup {
-            initial: configuration(voters, learners),
-            limits,
-            timing: Timing::default(),
-            odd: None,
-            files: SortedMap::new(),
-            origins: SortedMap::new(),
-            stores_identity: false,
-        }
+        Setup { initial: configuration(voters, learners), limits, ..Setup::default() }
     }
 
     fn recover(
@@ -73,15 +65,7 @@ impl Protocol for Setup {
         config.listen = [address(node.0)].into();
         (config.limits, config.timing) = (self.limits, self.timing);
         config.alike = vec!["a=1".to_owned(), format!("b={}", self.odd == Some(node.0))];
-        let durable = Durable {
-            ring: disk.register(RING),
-            epoch: disk.register(EPOCH),
-            history: disk.register(HISTORY).cast_unsigned(),
-            bases: disk.bases(),
-            slots: disk.slots().to_vec(),
-            applied: disk.applied(),
-            is_lost: disk.is_lost(),
-        };
+        let durable = Durable { bases: disk.bases(), ..disk.log().into() };
         let replica = match self.stores_identity {
             true => Replica::open(config, disk.log(), BTreeMap::new(), rng, now, out),
             false => Replica::recover(config, durable, BTreeMap::new(), rng, now, out),

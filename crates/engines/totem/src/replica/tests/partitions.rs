@@ -1,7 +1,7 @@
 //! Network partitions and healing: only a quorum commits, and committed entries are never lost.
 
 use super::harness::{Cluster, Harness, ms};
-use super::steps::{at_each_step, decide, with_items};
+use super::steps::{at_each_step, decide, with_a_write_begun, with_items};
 use crate::replica::Role;
 use crate::replica::message::RingMessage;
 use broadcast::{Input, ReadLevel, View};
@@ -153,14 +153,9 @@ fn a_read_between_two_epochs_of_one_ring_sees_all_that_is_decided() {
 /// Like the service, the test proposes an item again if the new epoch has not delivered it.
 #[test]
 fn item_is_applied_once_at_whichever_step_the_ring_breaks() {
-    let write = || {
-        let mut cluster = with_items(3, &["a"]);
-        cluster.propose_only(2, &["b"]);
-        cluster
-    };
     let mut again = 0;
     for lost in [1, 3] {
-        at_each_step(write, |mut cluster| {
+        at_each_step(with_a_write_begun, |mut cluster| {
             cluster.isolate(lost);
             cluster.run(ms(1000));
             if cluster.members[&2].outcomes.is_empty() {

@@ -102,7 +102,7 @@ fn service_is_notified_when_a_stale_announcement_is_dropped_with_its_connection(
     engine.announced((NodeId(3), link), &stale, cluster.now, &mut Vec::new()).unwrap();
     assert!(engine.take_files_changed() && !engine.take_files_changed());
     assert_eq!(engine.file_settings().unwrap()[&NodeId(3)].unwrap(), ["q=old"]);
-    engine.link_down(link, String::new(), cluster.now, &mut Vec::new());
+    engine.link_down(link, cluster.now, &mut Vec::new());
     assert!(engine.take_files_changed());
     assert_eq!(engine.file_settings().unwrap()[&NodeId(3)].unwrap(), ["q=new"]);
 }

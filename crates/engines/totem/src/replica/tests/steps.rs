@@ -11,6 +11,13 @@ pub(super) fn with_items(size: u64, texts: &[&str]) -> Cluster {
     cluster
 }
 
+/// Three members that have applied "a". Member 2 has proposed "b", and no step has run since.
+pub(super) fn with_a_write_begun() -> Cluster {
+    let mut cluster = with_items(3, &["a"]);
+    cluster.propose_only(2, &["b"]);
+    cluster
+}
+
 /// Waits until all running members are in one epoch, proposes an item on member `id`, and asserts
 /// that all apply it.
 pub(super) fn decide(cluster: &mut Cluster, id: u64, text: &str) {
