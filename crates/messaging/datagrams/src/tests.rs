@@ -39,6 +39,12 @@ fn receive_until(port: &mut Port, is_wanted: impl Fn(&Event) -> bool) -> Vec<Eve
     events
 }
 
+/// Sends a message to all members, and flushes the port.
+fn say(port: &mut Port, text: &str) {
+    port.send_all(&[text.as_bytes()]).unwrap();
+    port.flush();
+}
+
 fn is(text: &str) -> impl Fn(&Event) -> bool {
     move |event| matches!(event, Event::Received { message, .. } if message == text.as_bytes())
 }
@@ -58,21 +64,28 @@ fn texts(events: &[Event]) -> Vec<String> {
     events.iter().filter_map(text).collect()
 }
 
+/// Member 1 sends `count` messages to all, and then the token to member 2. Asserts that they arrive
+/// in that order.
+fn send_messages_and_token(options: [Options; 3], count: usize) -> [Port; 3] {
+    let [mut one, mut two, mut three] = group(options);
+    let mut sent = Vec::new();
+    for number in 1..=count {
+        one.send_all(&[b"message ", format!("{number:03}").as_bytes()]).unwrap();
+        sent.push(format!("1: message {number:03}"));
+    }
+    one.send(NodeId(2), &[b"token"]).unwrap();
+    one.flush();
+    assert_eq!(texts(&receive_until(&mut three, is(&format!("message {count:03}")))), sent);
+    sent.push("1: token".to_owned());
+    assert_eq!(texts(&receive_until(&mut two, is("token"))), sent, "the token comes last");
+    [one, two, three]
+}
+
 #[test]
 fn messages_and_the_token_come_in_order() {
     for keys in [Keyring::default(), Keyring::new(&[[1; 32]])] {
         let member = |id| Options { keys: keys.clone(), ..options(id) };
-        let [mut one, mut two, mut three] = group([1, 2, 3].map(member));
-        let mut sent = Vec::new();
-        for number in 0..100 {
-            one.send_all(&[b"message ", format!("{number:03}").as_bytes()]).unwrap();
-            sent.push(format!("1: message {number:03}"));
-        }
-        one.send(NodeId(2), &[b"token"]).unwrap();
-        one.flush();
-        assert_eq!(texts(&receive_until(&mut three, is("message 099"))), sent);
-        sent.push("1: token".to_owned());
-        assert_eq!(texts(&receive_until(&mut two, is("token"))), sent);
+        let [one, ..] = send_messages_and_token([1, 2, 3].map(member), 100);
         assert_eq!((one.figures().sent, one.figures().unsent), (201, 0));
     }
 }
@@ -83,8 +96,7 @@ fn the_longest_message_comes_whole() {
     let text = "x".repeat(MESSAGE_MAX);
     assert_eq!(one.send_all(&[text.as_bytes(), b"x"]), Err(TooLong));
     for _ in 0..20 {
-        one.send_all(&[text.as_bytes()]).unwrap();
-        one.flush();
+        say(&mut one, &text);
         receive_until(&mut two, is(&text));
     }
 }
@@ -92,8 +104,7 @@ fn the_longest_message_comes_whole() {
 #[test]
 fn closed_port_is_detected_on_an_idle_link() {
     let [mut one, mut two] = group([1, 2].map(options));
-    two.send_all(&[b"last words"]).unwrap();
-    two.flush();
+    say(&mut two, "last words");
     let members = BTreeMap::from([(NodeId(1), one.address()), (NodeId(2), two.address())]);
     drop(two);
     let events = receive_until(&mut one, is_closed(2));
@@ -109,11 +120,9 @@ fn closed_port_is_detected_on_an_idle_link() {
     assert!(events.is_empty(), "{events:?}");
     let bind = members[&NodeId(2)];
     let mut two = Port::open(Options { bind, members, incarnation: 2, ..options(2) }).unwrap();
-    two.send_all(&[b"I am back"]).unwrap();
-    two.flush();
+    say(&mut two, "I am back");
     receive_until(&mut one, is("I am back"));
-    one.send_all(&[b"welcome"]).unwrap();
-    one.flush();
+    say(&mut one, "welcome");
     receive_until(&mut two, is("welcome"));
     drop(two);
     receive_until(&mut one, is_closed(2));
@@ -124,11 +133,9 @@ fn datagram_after_a_port_unreachable_error_is_not_lost() {
     let [mut one, two] = group([1, 2].map(options));
     let members = BTreeMap::from([(NodeId(2), two.address())]);
     drop(two);
-    one.send_all(&[b"to a closed port"]).unwrap();
-    one.flush();
+    say(&mut one, "to a closed port");
     let mut two = Port::open(Options { bind: members[&NodeId(2)], ..options(2) }).unwrap();
-    one.send_all(&[b"to an open port"]).unwrap();
-    one.flush();
+    say(&mut one, "to an open port");
     receive_until(&mut two, is("to an open port"));
 }
 
@@ -157,10 +164,8 @@ fn foreign_datagrams_are_counted_and_dropped() {
     let other = Options { keys: Keyring::new(&[[2; 32]]), ..options(3) };
     let members = BTreeMap::from([(NodeId(2), two.address())]);
     let mut other = Port::open(Options { members, ..other }).unwrap();
-    other.send_all(&[b"let me in"]).unwrap();
-    other.flush();
-    one.send_all(&[b"hello"]).unwrap();
-    one.flush();
+    say(&mut other, "let me in");
+    say(&mut one, "hello");
     assert_eq!(texts(&receive_until(&mut two, is("hello"))), ["1: hello"]);
     let refused = two.figures().refused;
     assert_eq!((refused.foreign, refused.strangers), (3, 1));
@@ -168,17 +173,7 @@ fn foreign_datagrams_are_counted_and_dropped() {
 
 fn check_shared(reach: &Reach) {
     let member = |id| Options { reach: reach.clone(), ..options(id) };
-    let [mut one, mut two, mut three] = group([1, 2, 3].map(member));
-    let mut sent = Vec::new();
-    for number in 0..50 {
-        one.send_all(&[format!("message {number:02}").as_bytes()]).unwrap();
-        sent.push(format!("1: message {number:02}"));
-    }
-    one.send(NodeId(2), &[b"token"]).unwrap();
-    one.flush();
-    assert_eq!(texts(&receive_until(&mut three, is("message 49"))), sent);
-    sent.push("1: token".to_owned());
-    assert_eq!(texts(&receive_until(&mut two, is("token"))), sent, "the token comes last");
+    let [mut one, _two, three] = send_messages_and_token([1, 2, 3].map(member), 50);
     assert_eq!(one.figures().sent, 51, "one copy for all");
     let mut own = Vec::new();
     one.receive(&mut own);

@@ -1,6 +1,6 @@
 //! Tests with a failing network or a small MTU, each in its own network namespace.
 
-use super::{group, is, options, receive_until};
+use super::{group, is, options, receive_until, say};
 use crate::Event;
 use base::NodeId;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
@@ -47,8 +47,7 @@ fn datagrams_that_exceed_a_packet_arrive_as_well() {
         for length in [8_000, 1_300, 8_000, 1_300] {
             let text = "x".repeat(length);
             (0..5).for_each(|_| one.send_all(&[text.as_bytes()]).unwrap());
-            one.send_all(&[b"end"]).unwrap();
-            one.flush();
+            say(&mut one, "end");
             let events = receive_until(&mut two, is("end"));
             assert_eq!(events.len(), 6, "{length}");
             assert!(events[..5].iter().all(is(&text)), "{length}");
@@ -62,8 +61,7 @@ fn datagrams_that_exceed_a_packet_arrive_as_well() {
 fn a_port_outlives_its_network() {
     run("fails", || {
         let [mut one, mut two] = group([1, 2].map(options));
-        one.send_all(&[b"before"]).unwrap();
-        one.flush();
+        say(&mut one, "before");
         receive_until(&mut two, is("before"));
         ip(&["address", "del", "127.0.0.1/8", "dev", "lo"]).unwrap();
         one.send_all(&[b"lost"]).unwrap();
@@ -74,8 +72,7 @@ fn a_port_outlives_its_network() {
         one.send_all(&[b"lost, too"]).unwrap();
         assert_eq!(receive_until(&mut one, is_away).len(), 1, "and once more on demand");
         ip(&["address", "add", "127.0.0.1/8", "dev", "lo"]).unwrap();
-        one.send_all(&[b"after"]).unwrap();
-        one.flush();
+        say(&mut one, "after");
         receive_until(&mut two, is("after"));
     });
 }
