@@ -136,7 +136,7 @@ impl Bench {
         let recorder = self.recorder();
         let members = &recorder.recording.members;
         let tone = |at: &usize| recorder.state(*at).map_or(Tone::Down, |state| state.tone);
-        let servers = || (0..members.len()).filter(|at| members[*at].kind == ActorKind::Server);
+        let servers = || recorder.recording.servers();
         let running = || servers().filter(|at| tone(at) != Tone::Down);
         // A replaced leader may still consider itself the leader, and its state then stops
         // changing. So among several leaders, pick the one whose state changed last.
@@ -164,12 +164,8 @@ impl Bench {
     }
 
     fn violate(&mut self, violation: Violation) {
-        self.recorder.borrow_mut().note(
-            self.system.now(),
-            None,
-            NoteKind::Violation,
-            violation.to_string(),
-        );
+        let (now, text) = (self.system.now(), violation.to_string());
+        self.recorder.borrow_mut().note(now, None, NoteKind::Violation, text);
         self.violation = Some((self.now, violation));
     }
 

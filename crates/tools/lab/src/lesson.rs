@@ -26,6 +26,9 @@ use sorted::SortedMap;
 
 pub(crate) static FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/lessons.rs"));
 
+/// The keys of a lesson's header.
+const KEYS: [&str; 6] = ["title", "topic", "about", "system", "versus", "seed"];
+
 /// How long a lesson's `until` line waits for its fact, in microseconds.
 const PATIENCE: u64 = 60_000_000;
 
@@ -50,15 +53,12 @@ impl Lesson {
     pub(crate) fn parse(name: &'static str, text: &'static str) -> Result<Lesson, String> {
         let id = name.split_once('-').and_then(|(_, rest)| rest.strip_suffix(".txt"));
         let (header, body) = text.split_once("\n\n").ok_or("an empty line must end the header")?;
+        let is_known = |(key, _): &(&str, _)| KEYS.contains(key);
         let mut fields = SortedMap::new();
         for line in header.lines() {
-            let is_known = |(key, _): &(&str, _)| {
-                ["title", "topic", "about", "system", "versus", "seed"].contains(key)
-            };
-            fields.extend([line
-                .split_once(": ")
-                .filter(is_known)
-                .ok_or_else(|| format!("unknown line {line:?}"))?]);
+            let field = line.split_once(": ").filter(is_known);
+            let (key, value) = field.ok_or_else(|| format!("unknown line {line:?}"))?;
+            fields.insert(key, value);
         }
         let field =
             |key| fields.get(key).copied().ok_or_else(|| format!("the header has no {key}"));
@@ -71,24 +71,14 @@ impl Lesson {
             is_model: systems::parse(systems[0])?.0.summary.is_model,
         };
         let seed = field("seed").unwrap_or("1").parse().map_err(|_| "the seed is not a number")?;
-        Ok(Lesson {
-            summary,
-            systems: systems.into_iter().map(str::to_owned).collect(),
-            seed,
-            body,
-        })
+        let systems = systems.into_iter().map(str::to_owned).collect();
+        Ok(Lesson { summary, systems, seed, body })
     }
 
     pub(crate) fn run(&self) -> Result<Playback, String> {
         let benches = self.systems.iter().map(|system| Bench::new(system, self.seed));
         let benches = benches.collect::<Result<Vec<_>, _>>()?;
-        let mut run = LessonRun {
-            benches,
-            now: 0,
-            names: SortedMap::new(),
-            commands: Vec::new(),
-            chapters: Vec::new(),
-        };
+        let mut run = LessonRun { benches, ..LessonRun::default() };
         let mut continues = false;
         for line in self.body.lines().filter(|line| !line.is_empty()) {
             let failed = |why| format!("The lesson {} fails at “{line}”: {why}.", self.summary.id);
@@ -98,11 +88,10 @@ impl Lesson {
             }
         }
         let LessonRun { benches, now, names, commands, mut chapters } = run;
-        for (chapter, (name, id)) in
-            (0..chapters.len()).flat_map(|at| names.iter().map(move |it| (at, it)))
-        {
-            chapters[chapter].caption =
-                chapters[chapter].caption.replace(&format!("{{{name}}}"), id);
+        for chapter in &mut chapters {
+            for (name, id) in &names {
+                chapter.caption = chapter.caption.replace(&format!("{{{name}}}"), id);
+            }
         }
         let (systems, seed) = (self.systems.clone(), self.seed.to_string());
         let script =
@@ -113,6 +102,7 @@ impl Lesson {
 }
 
 /// A lesson in progress.
+#[derive(Default)]
 struct LessonRun {
     benches: Vec<Bench>,
     now: u64,

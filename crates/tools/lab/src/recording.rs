@@ -52,6 +52,11 @@ pub(crate) struct Recording {
 }
 
 impl Recording {
+    /// The indexes of the members that are servers.
+    pub(crate) fn servers(&self) -> impl Iterator<Item = usize> {
+        (0..self.members.len()).filter(|at| self.members[*at].kind == ActorKind::Server)
+    }
+
     /// Mixes the events of a recording into a hash. The result is the same on every platform, and
     /// does not depend on the wording of explanations.
     pub(crate) fn add_to_hash(hash: u64, recording: &Recording) -> u64 {

@@ -140,6 +140,15 @@ const fn control(
 const CLIENT: (&str, Argument) = ("Client", Argument::Client);
 const SERVER: (&str, Argument) = ("Server", Argument::Server);
 
+/// The names of the clients, in systems that have a fixed number of them.
+const CLIENTS: [&str; 3] = ["A", "B", "C"];
+
+const WRITE: Control = control(
+    (REQUESTS, "write", "Write"),
+    &[CLIENT, SERVER],
+    "The client writes the next number to x, through this server.",
+);
+
 /// The heading under which the page lists the commands of clients and applications.
 const REQUESTS: &str = "Requests";
 

@@ -24,6 +24,10 @@ fn run(system: &str, until_ms: u64, commands: &[(u64, &str)]) -> Playback {
     script::run(script(system, until_ms, commands)).unwrap()
 }
 
+fn record(system: &str, until_ms: u64, commands: &[(u64, &str)]) -> recording::Recording {
+    run(system, until_ms, commands).recordings.remove(0)
+}
+
 /// `UPDATE_EXPECT=1` rewrites the file.
 #[test]
 fn the_page_has_the_types_of_the_json() {

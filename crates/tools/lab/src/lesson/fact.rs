@@ -19,7 +19,7 @@
 
 use crate::bench::Bench;
 use crate::recorder::Recorder;
-use crate::recording::{ActorKind, Argument, Outcome, State, Tone};
+use crate::recording::{Argument, Outcome, State, Tone};
 use sorted::SortedMap;
 
 /// What the words of a fact refer to.
@@ -58,10 +58,8 @@ impl Scope<'_> {
                 verdict.ok_or("no such property")?.violation.is_none() == (first == "holds")
             }
             "all" => {
-                let servers = (0..recording.members.len())
-                    .filter(|at| recording.members[*at].kind == ActorKind::Server);
-                let mut running =
-                    servers.filter_map(|at| recorder.state(at)).filter(|it| it.tone != Tone::Down);
+                let states = recording.servers().filter_map(|at| recorder.state(at));
+                let mut running = states.filter(|it| it.tone != Tone::Down);
                 running.try_fold(true, |all, state| has_state(state, rest).map(|it| all && it))?
             }
             _ => has_state(

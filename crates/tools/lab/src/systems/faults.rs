@@ -3,7 +3,7 @@
 use super::{SERVER, Stop, System, control};
 use crate::command::Order;
 use crate::recorder::Shared;
-use crate::recording::{ActorKind, Argument, Control, Tone};
+use crate::recording::{Argument, Control, Tone};
 use sim_kit::Command;
 use sorted::SortedSet;
 
@@ -114,9 +114,7 @@ pub(crate) fn perform(
 fn links_to_block(recorder: &Shared, groups: &[Vec<usize>]) -> Result<Vec<(usize, usize)>, Stop> {
     let recorder = recorder.borrow();
     let blocked: SortedSet<_> = recorder.blocked().collect();
-    let members = recorder.recording.members.iter().enumerate();
-    let servers: Vec<usize> =
-        members.filter(|(_, it)| it.kind == ActorKind::Server).map(|(at, _)| at).collect();
+    let servers: Vec<usize> = recorder.recording.servers().collect();
     let is_in = |group: usize, member: usize| groups[group].binary_search(&member).is_ok();
     let is_cut = |&(from, to): &(usize, usize)| match groups.len() {
         1 => is_in(0, from) != is_in(0, to),

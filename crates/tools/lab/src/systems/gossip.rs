@@ -11,7 +11,6 @@ use crate::recording::Control;
 use base::Time;
 use protocol_sim::gossip::Swarm;
 use protocol_sim::gossip::host::Gossiper;
-use sim_kit::packets::PacketNet;
 use sim_kit::{Command, Simulation};
 
 pub(super) const GOSSIP: Definition = Definition {
@@ -48,7 +47,7 @@ pub(super) fn swarm<G: Gossiper>(size: u64, seed: u64) -> Swarm<G> {
 
 fn start(settings: &Settings, seed: u64, recorder: &Shared) -> Result<Box<dyn System>, String> {
     let mut swarm: Swarm = swarm(settings["size"], seed);
-    swarm.net = PacketNet { loss: settings["loss"] * 10, ..swarm.net };
+    swarm.net.loss = settings["loss"] * 10;
     swarm.start_settled();
     *swarm.trace() = recorder::trace(recorder);
     swarm.show_members();

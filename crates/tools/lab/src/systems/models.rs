@@ -11,7 +11,7 @@ pub(super) use first_vote::FIRST_VOTE;
 pub(super) use primary_backup::PRIMARY_BACKUP;
 pub(super) use quorums::QUORUMS;
 
-use super::{CLIENT, REQUESTS, SERVER, Stop, System, control, faults, packet_net};
+use super::{CLIENT, CLIENTS, REQUESTS, SERVER, Stop, System, WRITE, control, faults, packet_net};
 use crate::command::Order;
 use crate::recorder::{self, Shared};
 use crate::recording::{Control, Outcome};
@@ -69,14 +69,8 @@ struct Host {
     down: SortedSet<usize>,
 }
 
-const CLIENTS: [&str; 3] = ["A", "B", "C"];
 const TIMEOUT: Duration = Duration::from_millis(500);
 
-const WRITE: Control = control(
-    (REQUESTS, "write", "Write"),
-    &[CLIENT, SERVER],
-    "The client writes the next number to x, through this server.",
-);
 const READ: Control = control(
     (REQUESTS, "read", "Read"),
     &[CLIENT, SERVER],
@@ -111,17 +105,11 @@ impl Host {
         let (mut recorder, at) = (self.recorder.borrow_mut(), format!(" at {}", server + 1));
         let (operation, view, values) = if order.verb == "write" {
             let (operation, value) = recorder.invoke_write(self.now, client, &at);
-            (
-                operation,
-                MessageView::new("write", "A client's write.").with(&[("x", &value)]),
-                vec![value],
-            )
+            let view = MessageView::new("write", "A client's write.").with(&[("x", &value)]);
+            (operation, view, vec![value])
         } else {
-            (
-                recorder.invoke(self.now, client, format!("read{at}")),
-                MessageView::new("read", "A client's read."),
-                Vec::new(),
-            )
+            let operation = recorder.invoke(self.now, client, format!("read{at}"));
+            (operation, MessageView::new("read", "A client's read."), Vec::new())
         };
         drop(recorder);
         let cause = self.begin(client, operation);

@@ -1,8 +1,8 @@
 //! The service registry: whole agents, with clients that call their local agent.
 
 use super::{
-    CLIENT, Definition, REQUESTS, ROUND_TRIP, SERVER, Settings, Stop, System, control, faults,
-    gossip, setting, simulated_by,
+    CLIENT, CLIENTS, Definition, REQUESTS, ROUND_TRIP, SERVER, Settings, Stop, System, control,
+    faults, gossip, setting, simulated_by,
 };
 use crate::api::SystemSummary;
 use crate::command::Order;
@@ -56,8 +56,6 @@ pub(super) const DISCOVERY: [Control; 3] = [
         "The client's service stops working, but its process keeps running.",
     ),
 ];
-
-const CLIENTS: [&str; 3] = ["A", "B", "C"];
 
 struct Agents {
     swarm: Swarm<AgentProcess>,

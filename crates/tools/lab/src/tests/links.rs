@@ -1,7 +1,7 @@
 //! Tests that a malformed link gets a clear message, and that the link to a seed shows that seed's
 //! run.
 
-use super::{run, script};
+use super::{record, run, script};
 use crate::api::Script;
 use crate::limits::{COMMANDS_MAX, MESSAGES_MAX, UNTIL_MAX};
 use crate::recording::NoteKind;
@@ -62,8 +62,7 @@ fn a_link_whose_run_has_changed_gets_a_warning() {
 
 #[test]
 fn an_impossible_command_leaves_a_note_and_the_run_continues() {
-    let playback = run("2pc", 200, &[(1, "crash 9"), (2, "commit"), (3, "commit")]);
-    let recording = &playback.recordings[0];
+    let recording = record("2pc", 200, &[(1, "crash 9"), (2, "commit"), (3, "commit")]);
     assert_eq!(recording.notes.iter().filter(|note| note.kind == NoteKind::Refused).count(), 2);
     assert_eq!(recording.operations[0].result, "committed");
 }
@@ -94,7 +93,7 @@ fn seeds_of_every_simulator_can_be_shown() {
         let system = format!("sim {words}");
         let link = replay_link(&replay).replace('+', " ").replace("%3D", "=");
         assert_eq!(link, format!("#v=1&system={system}&seed=1&until=0"));
-        let recording = run(&system, 0, &[]).recordings.remove(0);
+        let recording = record(&system, 0, &[]);
         super::sandboxes::check_shape(&recording);
         let is_decoded =
             |content: usize| recording.kinds[recording.contents[content].kind].name != "Data";

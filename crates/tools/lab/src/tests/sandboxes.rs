@@ -1,7 +1,8 @@
 //! Tests that each control has its effect, and that random commands cause no false report of a
 //! violation.
 
-use super::run;
+use super::record;
+use crate::api::{Script, SystemSummary};
 use crate::recording::{ActorKind, Argument, Control, NoteKind, Outcome, Recording};
 use crate::systems;
 use base::Rng;
@@ -11,31 +12,19 @@ const ENGINES: [&str; 4] = ["zab", "raft", "multi-paxos", "totem"];
 /// Checks what the page relies on: lists in order of time, and valid indexes.
 pub(super) fn check_shape(recording: &Recording) {
     let (members, end) = (recording.members.len(), recording.end);
-    assert!(
-        recording.messages.is_sorted_by_key(|it| it.sent)
-            && recording.notes.is_sorted_by_key(|it| it.at)
-    );
-    for message in &recording.messages {
-        assert!(
-            message.from.max(message.to) < members && message.content < recording.contents.len()
-        );
-        assert!(
-            message.ended.is_none_or(|ended| (message.sent..=end).contains(&ended)),
-            "{message:?}"
-        );
+    assert!(recording.messages.is_sorted_by_key(|it| it.sent));
+    assert!(recording.notes.is_sorted_by_key(|it| it.at));
+    for it in &recording.messages {
+        assert!(it.from.max(it.to) < members && it.content < recording.contents.len());
+        assert!(it.ended.is_none_or(|ended| (it.sent..=end).contains(&ended)), "{it:?}");
     }
     for member in &recording.members {
-        assert!(
-            member.states.is_sorted_by(|a, b| a.0 < b.0)
-                && member.timers.is_sorted_by(|a, b| a.0 < b.0)
-        );
+        assert!(member.states.is_sorted_by(|a, b| a.0 < b.0));
+        assert!(member.timers.is_sorted_by(|a, b| a.0 < b.0));
     }
-    assert!(
-        recording
-            .notes
-            .iter()
-            .all(|note| note.at <= end && note.member.is_none_or(|it| it < members))
-    );
+    for note in &recording.notes {
+        assert!(note.at <= end && note.member.is_none_or(|it| it < members));
+    }
 }
 
 fn results(recording: &Recording) -> Vec<&str> {
@@ -53,26 +42,15 @@ fn roles(recording: &Recording, ms: u64) -> Vec<&str> {
 #[test]
 fn every_sandbox_opens_with_commands_that_work() {
     for definition in &systems::ALL {
-        let summary = &definition.summary;
-        let commands = summary.commands.iter().map(|it| (*it).to_owned()).collect();
-        let script = crate::api::Script {
-            commands,
-            ..super::script(summary.id, summary.until / 1_000, &[])
-        };
+        let SystemSummary { id, commands, until, .. } = definition.summary;
+        let commands = commands.iter().map(|it| (*it).to_owned()).collect();
+        let script = Script { commands, ..super::script(id, until / 1_000, &[]) };
         let recording = crate::script::run(script).unwrap().recordings.remove(0);
         check_shape(&recording);
-        assert!(
-            recording.notes.iter().all(|note| note.kind != NoteKind::Refused),
-            "{}",
-            summary.id
-        );
-        assert!(
-            recording.operations.iter().all(|it| it.outcome == Outcome::Succeeded),
-            "{}",
-            summary.id
-        );
-        assert!(recording.kinds.iter().all(|kind| kind.name != "Data"), "{}", summary.id);
-        assert!(recording.kinds.iter().any(|kind| !kind.is_routine), "{}", summary.id);
+        assert!(recording.notes.iter().all(|note| note.kind != NoteKind::Refused), "{id}");
+        assert!(recording.operations.iter().all(|it| it.outcome == Outcome::Succeeded), "{id}");
+        assert!(recording.kinds.iter().all(|kind| kind.name != "Data"), "{id}");
+        assert!(recording.kinds.iter().any(|kind| !kind.is_routine), "{id}");
     }
 }
 
@@ -80,8 +58,7 @@ fn every_sandbox_opens_with_commands_that_work() {
 fn every_engine_is_ready_in_time_and_has_one_outage_when_its_leader_crashes() {
     for (engine, size) in ENGINES.into_iter().flat_map(|engine| [3, 7].map(|size| (engine, size))) {
         let commands = [(3_000, "write A 1"), (4_000, "crash leader"), (6_500, "write B follower")];
-        let recording =
-            run(&format!("{engine} size={size}"), 8_000, &commands).recordings.remove(0);
+        let recording = record(&format!("{engine} size={size}"), 8_000, &commands);
         assert_eq!(results(&recording), ["version 1", "version 2"], "{engine} {size}");
         let outages = recording.outages.unwrap();
         let [_, (start, end)] = outages[..] else { panic!("{engine} {size}: {outages:?}") };
@@ -97,7 +74,7 @@ fn a_wiped_server_gets_the_data_back() {
     for engine in ENGINES {
         let commands =
             [(3_000, "write A 1"), (3_500, "wipe 2"), (4_000, "restart 2"), (12_000, "read B 2")];
-        let recording = run(engine, 14_000, &commands).recordings.remove(0);
+        let recording = record(engine, 14_000, &commands);
         assert_eq!(results(&recording), ["version 1", "x=1"], "{engine}");
     }
 }
@@ -115,7 +92,7 @@ fn the_membership_grows_and_shrinks() {
             (11_000, "crash 3"),
             (14_000, "write A 4"),
         ];
-        let recording = run(&format!("{engine} spares=1"), 16_000, &commands).recordings.remove(0);
+        let recording = record(&format!("{engine} spares=1"), 16_000, &commands);
         assert_eq!(results(&recording), ["ok", "ok", "version 1"], "{engine}");
     }
 }
@@ -126,7 +103,7 @@ fn held_broken_and_paused_links_delay_or_lose_messages() {
         [("2pc", "commit", ["C", "1"]), ("basic-paxos", "propose 1", ["1", "2"])]
     {
         let first = |fault: String| {
-            let recording = run(system, 900, &[(1, request), (2, &fault)]).recordings.remove(0);
+            let recording = record(system, 900, &[(1, request), (2, &fault)]);
             let message = recording
                 .messages
                 .iter()
@@ -143,7 +120,7 @@ fn held_broken_and_paused_links_delay_or_lose_messages() {
 
 #[test]
 fn a_fired_timer_acts_at_once() {
-    let recording = run("2pc", 20, &[(1, "timer 1")]).recordings.remove(0);
+    let recording = record("2pc", 20, &[(1, "timer 1")]);
     assert_eq!(roles(&recording, 1), ["idle", "aborted", "working"]);
 }
 
@@ -178,7 +155,7 @@ fn random_commands_violate_no_invariant() {
         let (id, ready) = (definition.summary.id, definition.ready / 1_000);
         let system =
             if ENGINES.contains(&id) { format!("{id} spares=1 storage=1") } else { id.to_owned() };
-        let empty = run(&system, 0, &[]).recordings.remove(0);
+        let empty = record(&system, 0, &[]);
         for seed in sim_kit::seeds::from_env("LAB", 20) {
             let (mut rng, mut at, mut commands) = (Rng::new(seed), ready, Vec::new());
             let mut controls = empty.controls.clone();
@@ -196,7 +173,7 @@ fn random_commands_violate_no_invariant() {
                 commands.push((at, command));
             }
             let commands: Vec<_> = commands.iter().map(|(at, text)| (*at, text.as_str())).collect();
-            let recording = run(&system, at + 6_000, &commands).recordings.remove(0);
+            let recording = record(&system, at + 6_000, &commands);
             check_shape(&recording);
             let ordered = recording
                 .consistency

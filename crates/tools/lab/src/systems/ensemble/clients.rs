@@ -64,12 +64,7 @@ impl Ensemble {
                     .lock
                     .take()
                     .ok_or("the client has not asked for the lock")?;
-                self.recorder.borrow_mut().complete(
-                    self.now,
-                    operation,
-                    Outcome::Failed,
-                    "given up",
-                );
+                self.end(operation, Outcome::Failed, "given up");
                 self.sandbox.stop(client, recipe)?;
             }
             ("store" | "store-fenced", _) => {
@@ -94,7 +89,7 @@ impl Ensemble {
 
     fn request(&mut self, client: usize, server: Option<usize>, order: &Order) -> Result<(), Stop> {
         server.into_iter().for_each(|server| self.sandbox.connect(client, server));
-        let (verb, path, x) = (order.verb, order.path.clone(), || REGISTER.to_owned());
+        let (verb, path) = (order.verb, order.path.clone());
         if path == REGISTER && !matches!(verb, "watch" | "list") {
             return Err("x must exist for the whole run".into());
         }
@@ -106,14 +101,8 @@ impl Ensemble {
             };
             let (operation, value) =
                 self.recorder.borrow_mut().invoke_write(self.now, self.servers + client, &suffix);
-            (
-                operation,
-                Request::Write(Op::SetData {
-                    path: x(),
-                    data: Some(value.to_string().into()),
-                    version,
-                }),
-            )
+            let data = Some(value.to_string().into());
+            (operation, Request::Write(Op::SetData { path: REGISTER.to_owned(), data, version }))
         } else {
             let text = match verb {
                 "read" => format!("read{at}"),
@@ -182,20 +171,20 @@ impl Ensemble {
         self.recorder.borrow_mut().invoke(self.now, self.servers + client, request)
     }
 
+    fn end(&self, operation: usize, outcome: Outcome, result: &str) {
+        self.recorder.borrow_mut().complete(self.now, operation, outcome, result);
+    }
+
     fn report(&self, client: usize, text: String) {
-        self.recorder.borrow_mut().note(
-            self.now,
-            Some(self.servers + client),
-            NoteKind::Report,
-            text,
-        );
+        let member = Some(self.servers + client);
+        self.recorder.borrow_mut().note(self.now, member, NoteKind::Report, text);
     }
 
     /// Ends the operations that a client can no longer get results for.
     fn forget_session(&mut self, client: usize, why: &str) {
         let Client { open, lock, .. } = &mut self.clients[client];
         for operation in std::mem::take(open).into_values().chain(lock.take().map(|(_, it)| it)) {
-            self.recorder.borrow_mut().complete(self.now, operation, Outcome::Unknown, why);
+            self.end(operation, Outcome::Unknown, why);
         }
     }
 
@@ -242,7 +231,7 @@ impl Ensemble {
             }
             _ => return,
         };
-        self.recorder.borrow_mut().complete(self.now, operation, outcome, &text);
+        self.end(operation, outcome, &text);
     }
 
     fn complete(&self, operation: usize, result: Result<Reply, Error>) {

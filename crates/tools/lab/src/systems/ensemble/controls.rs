@@ -1,7 +1,7 @@
 //! The commands of an ensemble's clients.
 
 use crate::recording::{Argument, Control};
-use crate::systems::{CLIENT, REQUESTS, SERVER, control, faults, registry};
+use crate::systems::{CLIENT, REQUESTS, SERVER, WRITE, control, faults, registry};
 
 const ZNODES: &str = "Znodes";
 const LOCKS: &str = "Locks";
@@ -9,11 +9,7 @@ const MEMBERSHIP: &str = "Membership";
 const PATH: (&str, Argument) = ("Path", Argument::Path);
 
 const OWN: [Control; 16] = [
-    control(
-        (REQUESTS, "write", "Write"),
-        &[CLIENT, SERVER],
-        "The client writes the next number to x, through this server.",
-    ),
+    WRITE,
     control((REQUESTS, "read", "Read"), &[CLIENT, SERVER], "The client reads x at this server."),
     control(
         (REQUESTS, "sync-read", "Sync and read"),

@@ -64,27 +64,19 @@ impl Storage {
         self.recorder.borrow_mut().take(now, Event::Delivered { id });
         let (from, to, view, next) = match write.next {
             Hop::Leaves => {
-                let view =
-                    MessageView::new("store", "A write to a service that knows nothing of locks.");
-                (
-                    client,
-                    self.member,
-                    view.with(&[("token", &list(write.token.map(shown)))]),
-                    Hop::Arrives,
-                )
+                let about = "A write to a service that knows nothing of locks.";
+                let token = list(write.token.map(shown));
+                let view = MessageView::new("store", about).with(&[("token", &token)]);
+                (client, self.member, view, Hop::Arrives)
             }
             Hop::Arrives => {
                 let is_accepted = write.token.is_none() || write.token >= self.highest;
                 self.highest = self.highest.max(write.token);
                 self.accepted.extend(is_accepted.then_some(client));
                 self.show(now);
-                let view = MessageView::new("stored", "Accepts a write, or rejects an old token.");
-                (
-                    self.member,
-                    client,
-                    view.with(&[("accepted", &is_accepted)]),
-                    Hop::Returns { is_accepted },
-                )
+                let about = "Accepts a write, or rejects an old token.";
+                let view = MessageView::new("stored", about).with(&[("accepted", &is_accepted)]);
+                (self.member, client, view, Hop::Returns { is_accepted })
             }
             Hop::Returns { is_accepted } => {
                 let (outcome, text) = if is_accepted {

@@ -31,17 +31,12 @@ pub(crate) const PRIMARY_BACKUP: Definition = Definition {
     start: |settings, seed, recorder| {
         let (size, is_synchronous) = (settings["size"], settings["synchronous"] == 1);
         let logs = vec![Vec::new(); size as usize];
-        let model = PrimaryBackup {
-            is_synchronous,
-            primary: 0,
-            retired: SortedSet::new(),
-            logs,
-            waiting: SortedMap::new(),
-        };
+        let model = PrimaryBackup { is_synchronous, logs, ..PrimaryBackup::default() };
         Ok(super::start(model, size, seed, recorder))
     },
 };
 
+#[derive(Default)]
 struct PrimaryBackup {
     is_synchronous: bool,
     primary: usize,

@@ -7,7 +7,7 @@ use super::{Host, Model, Packet, READ, WRITE};
 use crate::api::SystemSummary;
 use crate::command::Order;
 use crate::recording::Control;
-use crate::systems::{Definition, ROUND_TRIP, setting};
+use crate::systems::{Definition, setting};
 use sim_kit::view::LogEntry;
 use sorted::SortedMap;
 use trace::view::{MessageView, RoleClass, RoleView};
@@ -24,7 +24,6 @@ pub(crate) const QUORUMS: Definition = Definition {
         ],
         ..super::PRIMARY_BACKUP.summary
     },
-    round_trip: ROUND_TRIP,
     start: |settings, seed, recorder| {
         let [size, read, write] = ["size", "r", "w"].map(|name| settings[name] as usize);
         if read.max(write) > size {
