@@ -1,25 +1,9 @@
 //! Runs many seeds on several threads, and collects the reports of the seeds that fail.
 
+use crate::{Counts, Report, Violation};
 use sorted::StableSort;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
-
-/// The report of one seed's run.
-pub trait SeedReport: Send {
-    /// The totals of the counters of many runs.
-    type Sum: Default + Send;
-    /// The seed.
-    fn seed(&self) -> u64;
-    /// A hash of all inputs and outputs. Two runs of one seed must have the same hash.
-    fn hash(&self) -> u64;
-    /// Whether the run violated an invariant.
-    fn has_failed(&self) -> bool;
-    /// Adds the run's counters to the totals.
-    fn add_to(&self, sum: &mut Self::Sum);
-    /// Marks the report as failed because two runs of the seed differ.
-    #[must_use]
-    fn differing(self) -> Self;
-}
 
 /// A long campaign reports its progress each time it has run this many seeds.
 const PROGRESS: u64 = 5_000;
@@ -47,9 +31,9 @@ impl Campaign {
     /// A long campaign writes its progress to stderr, and reports each failing seed there
     /// immediately.
     #[must_use]
-    pub fn run<R: SeedReport>(&self, run: impl Fn(u64) -> R + Sync) -> (R::Sum, Vec<R>) {
+    pub fn run<C: Counts>(&self, run: impl Fn(u64) -> Report<C> + Sync) -> (C, Vec<Report<C>>) {
         let next = AtomicU64::new(self.from);
-        let found = Mutex::new((R::Sum::default(), Vec::new(), 0_u64));
+        let found = Mutex::new((C::default(), Vec::new(), 0_u64));
         let work = || {
             loop {
                 let seed = next.fetch_add(1, Ordering::Relaxed);
@@ -57,13 +41,14 @@ impl Campaign {
                     break;
                 }
                 let mut report = run(seed);
-                if seed.is_multiple_of(self.twice.max(1)) && run(seed).hash() != report.hash() {
-                    report = report.differing();
+                if seed.is_multiple_of(self.twice.max(1)) && run(seed).hash != report.hash {
+                    report.violation =
+                        Some(Violation::new("determinism", "two runs of the seed differ"));
                 }
                 let mut found = found.lock().unwrap_or_else(PoisonError::into_inner);
                 let (sum, failed, done) = &mut *found;
-                report.add_to(sum);
-                if report.has_failed() {
+                sum.add(&report.counts);
+                if report.violation.is_some() {
                     if self.seeds > PROGRESS {
                         eprintln!("sim: seed {seed} failed");
                     }
@@ -85,7 +70,7 @@ impl Campaign {
             work();
         });
         let (sum, mut failed, _) = found.into_inner().unwrap_or_else(PoisonError::into_inner);
-        failed.stable_sort_by_key(SeedReport::seed);
+        failed.stable_sort_by_key(|report| report.seed);
         (sum, failed)
     }
 }

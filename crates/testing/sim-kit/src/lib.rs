@@ -44,7 +44,7 @@ mod simulation;
 pub mod strikes;
 pub mod view;
 
-pub use campaign::{Campaign, SeedReport};
+pub use campaign::Campaign;
 pub use checker::Violation;
 pub use command::Command;
 pub use events::{Event, Trace};

@@ -106,7 +106,7 @@ pub enum LinkEvent {
 }
 
 /// The settings that apply to all connections.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct NetConfig {
     /// The mean one-way latency between members.
     pub latency: Duration,
@@ -117,7 +117,7 @@ pub struct NetConfig {
 }
 
 /// All connections, the listeners at each address, and the links that are blocked or slow.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Net {
     members: usize,
     manners: NetConfig,
@@ -164,21 +164,10 @@ impl Net {
             manners,
             blocked: vec![0; squared],
             slow: vec![1; squared],
-            listening: SortedMap::new(),
-            conns: SortedMap::new(),
-            next: 0,
             accepted: vec![0; members],
             links: vec![SortedMap::new(); members],
             peers: vec![SortedMap::new(); members],
-            due: Vec::new(),
-            dials: 0,
-            udp: Udp::default(),
-            datagram_faults: DatagramFaults::default(),
-            datagrams: 0,
-            messages: 0,
-            log: Vec::new(),
-            payloads: Vec::new(),
-            is_steady: false,
+            ..Net::default()
         }
     }
 

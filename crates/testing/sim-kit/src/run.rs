@@ -2,7 +2,7 @@
 //! makes a run fail.
 
 use crate::strikes::Strike;
-use crate::{Fault, SeedReport, Trace, Violation};
+use crate::{Fault, Trace, Violation};
 use base::Time;
 use std::fmt;
 
@@ -117,31 +117,6 @@ impl<C: Counts> fmt::Display for Report<C> {
             writeln!(f, "fault {number} at {} ms: {fault:?}", at.as_millis())?;
         }
         write!(f, "{}\n{}", self.counts, self.verdict())
-    }
-}
-
-impl<C: Counts> SeedReport for Report<C> {
-    type Sum = C;
-
-    fn seed(&self) -> u64 {
-        self.seed
-    }
-
-    fn hash(&self) -> u64 {
-        self.hash
-    }
-
-    fn has_failed(&self) -> bool {
-        self.violation.is_some()
-    }
-
-    fn add_to(&self, sum: &mut C) {
-        sum.add(&self.counts);
-    }
-
-    fn differing(self) -> Report<C> {
-        let violation = Violation::new("determinism", "two runs of the seed differ");
-        Report { violation: Some(violation), ..self }
     }
 }
 

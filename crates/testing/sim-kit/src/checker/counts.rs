@@ -35,25 +35,9 @@ pub struct Counts {
 impl Counts {
     /// Adds the counts of another history.
     pub fn add(&mut self, other: &Counts) {
-        let Counts { events, .. } = other;
-        self.commits += other.commits;
-        self.refused_writes += other.refused_writes;
-        self.write_replies += other.write_replies;
-        self.reads += other.reads;
-        self.multis += other.multis;
-        self.failed_multis += other.failed_multis;
-        self.sequential += other.sequential;
-        self.events.iter_mut().zip(events).for_each(|(sum, more)| *sum += more);
-        self.missed_events += other.missed_events;
-        self.set_watches += other.set_watches;
-        self.expired += other.expired;
-        self.closed += other.closed;
-        self.reaped += other.reaped;
-        self.unknown_done += other.unknown_done;
-        self.trees += other.trees;
-        self.reconfigured += other.reconfigured;
-        self.not_reconfigured += other.not_reconfigured;
-        self.local_writes += other.local_writes;
-        self.answered_outside += other.answered_outside;
+        self.events.iter_mut().zip(other.events).for_each(|(sum, more)| *sum += more);
+        crate::add_fields!(self, other: commits refused_writes write_replies reads multis
+            failed_multis sequential missed_events set_watches expired closed reaped unknown_done
+            trees reconfigured not_reconfigured local_writes answered_outside);
     }
 }

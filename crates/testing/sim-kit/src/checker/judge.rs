@@ -27,9 +27,10 @@ use sorted::SortedMap;
 /// The first violation in zxid order.
 pub fn judge(history: &History, config: ModelConfig) -> Result<Counts, Violation> {
     let mut judge = HistoryChecker::new(history, config)?;
-    judge.step(0, None)?;
+    judge.step(0, &Effect::default())?;
     for commit in &history.commits {
-        judge.step(commit.zxid, Some(commit))?;
+        let effect = judge.take(commit)?;
+        judge.step(commit.zxid, &effect)?;
     }
     judge.end()?;
     Ok(judge.counts)
@@ -67,6 +68,7 @@ struct Lane<'a> {
 }
 
 /// The effect of one transaction that clients can observe.
+#[derive(Default)]
 struct Effect {
     changes: Vec<Change>,
     /// If a client requested the transaction: the lane, the index of the request in it, and the
@@ -112,16 +114,11 @@ impl<'a> HistoryChecker<'a> {
         })
     }
 
-    /// Replays one transaction, and checks what was observed at its zxid. `commit` is `None` at the
-    /// start of the history.
-    fn step(&mut self, zxid: i64, commit: Option<&Commit>) -> Result<(), Violation> {
-        let effect = match commit {
-            Some(commit) => self.take(commit)?,
-            None => Effect { changes: Vec::new(), answer: None },
-        };
+    /// Checks what was observed at this zxid, after the model has applied its transaction.
+    fn step(&mut self, zxid: i64, effect: &Effect) -> Result<(), Violation> {
         let HistoryChecker { lanes, model, counts, .. } = self;
         for lane in lanes.iter_mut().filter(|lane| !lane.over) {
-            lane.step(zxid, &effect, model, counts)?;
+            lane.step(zxid, effect, model, counts)?;
         }
         if let Some((lane, request, _)) = effect.answer {
             // The write took effect although its client never got the reply.

@@ -74,7 +74,7 @@ pub struct Change {
 }
 
 /// The state that all servers share: the tree, the sessions, and the ensemble's configuration.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Model {
     pub(crate) config: ModelConfig,
     pub(crate) nodes: SortedMap<String, Node>,
@@ -92,43 +92,22 @@ impl Model {
     /// The tree of a server that starts for the first time.
     #[must_use]
     pub fn new(config: ModelConfig) -> Model {
-        let mut model = Model {
-            config,
-            nodes: SortedMap::new(),
-            sessions: SortedMap::new(),
-            configuration: None,
-            edits: Vec::new(),
-            opened: SortedSet::new(),
-        };
-        for path in ["/", "/zookeeper", CONFIG_PATH, "/zookeeper/quota"] {
-            let mut node = Node {
-                data: Some(Vec::new()),
-                acl: Acl::open(),
-                kind: Kind::Plain,
-                czxid: 0,
-                mzxid: 0,
-                pzxid: 0,
-                ctime: 0,
-                mtime: 0,
-                version: 0,
-                aversion: 0,
-                created: 0,
-                children: SortedSet::new(),
-            };
+        let mut nodes = SortedMap::new();
+        for (path, children) in [
+            ("/", &["zookeeper"][..]),
+            ("/zookeeper", &["config", "quota"]),
+            (CONFIG_PATH, &[]),
+            ("/zookeeper/quota", &[]),
+        ] {
+            let mut node = Node::new(Some(&[]), Acl::open(), Kind::Plain, 0, 0);
+            node.children.extend(children.iter().map(|name| (*name).to_owned()));
             if path == CONFIG_PATH {
                 node.acl[0].perms = perms::READ;
                 node.aversion = -1;
             }
-            model.nodes.insert(path.into(), node);
+            nodes.insert(path.into(), node);
         }
-        for (parent, child) in
-            [("/", "zookeeper"), ("/zookeeper", "config"), ("/zookeeper", "quota")]
-        {
-            if let Some(node) = model.nodes.get_mut(parent) {
-                node.children.insert(child.into());
-            }
-        }
-        model
+        Model { config, nodes, ..Model::default() }
     }
 
     /// The node at a path, if there is one.
@@ -198,6 +177,30 @@ impl Model {
 }
 
 impl Node {
+    /// The znode that a transaction with this zxid and time creates.
+    pub(crate) fn new(
+        data: Option<&[u8]>,
+        acl: Vec<Acl>,
+        kind: Kind,
+        zxid: i64,
+        time: i64,
+    ) -> Node {
+        Node {
+            data: data.map(<[u8]>::to_vec),
+            acl,
+            kind,
+            czxid: zxid,
+            mzxid: zxid,
+            pzxid: zxid,
+            ctime: time,
+            mtime: time,
+            version: 0,
+            aversion: 0,
+            created: 0,
+            children: SortedSet::new(),
+        }
+    }
+
     /// The stat that clients get. As in ZooKeeper, `cversion` is the number of creations and
     /// deletions of children.
     #[must_use]

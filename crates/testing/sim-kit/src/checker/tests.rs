@@ -38,6 +38,25 @@ fn stat(zxid: i64) -> Stat {
     }
 }
 
+fn failure(xid: i32, zxid: i64, err: i32) -> Frame {
+    Frame::Reply { xid, zxid, err, body: Body::Empty }
+}
+
+/// A history with one connection, whose requests have the xids 1, 2 and so on.
+fn history_of(ops: &[Op], told: i64, frames: Vec<Frame>, fate: Fate) -> History {
+    let connection = Connection {
+        session: S,
+        began: 0,
+        ids: Vec::new(),
+        requests: (1..).zip(ops).map(|(xid, op)| Request { xid, op: op.clone(), told }).collect(),
+        frames,
+        fate,
+        disk_failed: false,
+        read_only: false,
+    };
+    History { connections: vec![connection], ..History::default() }
+}
+
 /// A session that watches a path, creates an ephemeral node there, reads it, and expires.
 fn history() -> History {
     let ephemeral = Mode { ephemeral: true, ..Mode::default() };
@@ -47,25 +66,15 @@ fn history() -> History {
         Op::GetData { path: "/e".into(), watch: true },
         create("/e", ephemeral),
     ];
-    let request = |(i, op)| Request { xid: i as i32 + 1, op, told: 1 };
-    let mut history = History::default();
-    history.connections.push(Connection {
-        session: S,
-        began: 0,
-        ids: Vec::new(),
-        requests: ops.into_iter().enumerate().map(request).collect(),
-        frames: vec![
-            Frame::Reply { xid: 1, zxid: 1, err: -101, body: Body::Empty },
-            event(2, 1, "/e"),
-            reply(2, 2, Body::Path("/e".into())),
-            reply(3, 2, Body::Data(Some(vec![1]), stat(2))),
-            Frame::Reply { xid: 4, zxid: 3, err: -110, body: Body::Empty },
-            event(4, 2, "/e"),
-        ],
-        fate: Fate::Broken,
-        disk_failed: false,
-        read_only: false,
-    });
+    let frames = vec![
+        failure(1, 1, -101),
+        event(2, 1, "/e"),
+        reply(2, 2, Body::Path("/e".into())),
+        reply(3, 2, Body::Data(Some(vec![1]), stat(2))),
+        failure(4, 3, -110),
+        event(4, 2, "/e"),
+    ];
+    let mut history = history_of(&ops, 1, frames, Fate::Broken);
     history.commits = vec![
         commit(1, 0, Work::Open { timeout_ms: 100 }),
         commit(2, 2, Work::Asked { err: 0 }),
@@ -78,10 +87,7 @@ fn history() -> History {
 fn rule(change: impl FnOnce(&mut History)) -> &'static str {
     let mut history = history();
     change(&mut history);
-    match judge(&history, ModelConfig::default()) {
-        Ok(_) => "right",
-        Err(violation) => violation.rule,
-    }
+    judge(&history, ModelConfig::default()).err().map_or("right", |violation| violation.rule)
 }
 
 #[test]
@@ -140,8 +146,7 @@ fn moved(began: i64) -> impl FnOnce(&mut History) {
             ..history.connections[0].clone()
         };
         history.connections.push(later);
-        history.connections[0].frames[4] =
-            Frame::Reply { xid: 4, zxid: 3, err: -118, body: Body::Empty };
+        history.connections[0].frames[4] = failure(4, 3, -118);
         history.commits[2].work = Work::Asked { err: -118 };
     }
 }
@@ -157,23 +162,10 @@ fn session_moved_error_requires_a_newer_connection() {
 /// the name of the violated rule, or "right" if there is none.
 fn local(change: impl FnOnce(&mut History)) -> &'static str {
     let ephemeral = Mode { ephemeral: true, ..Mode::default() };
-    let mut history = History::default();
     let ops = [create("/a", Mode::default()), create("/e", ephemeral), Op::Close];
-    let request = |(i, op)| Request { xid: i as i32 + 1, op, told: 0 };
-    history.connections.push(Connection {
-        session: S,
-        began: 0,
-        ids: Vec::new(),
-        requests: ops.into_iter().enumerate().map(request).collect(),
-        frames: vec![
-            reply(1, 1, Body::Path("/a".into())),
-            Frame::Reply { xid: 2, zxid: 1, err: -120, body: Body::Empty },
-            reply(3, 1, Body::Empty),
-        ],
-        fate: Fate::Whole,
-        disk_failed: false,
-        read_only: false,
-    });
+    let frames =
+        vec![reply(1, 1, Body::Path("/a".into())), failure(2, 1, -120), reply(3, 1, Body::Empty)];
+    let mut history = history_of(&ops, 0, frames, Fate::Whole);
     history.commits = vec![commit(1, 1, Work::Asked { err: 0 })];
     change(&mut history);
     let config = ModelConfig { local_sessions: true, ..ModelConfig::default() };
@@ -205,7 +197,7 @@ fn local_session_opens_and_closes_without_a_transaction() {
     let denied = |h: &mut History| {
         h.commits.clear();
         h.connections[0].frames.truncate(1);
-        h.connections[0].frames[0] = Frame::Reply { xid: 1, zxid: 0, err: -119, body: Body::Empty };
+        h.connections[0].frames[0] = failure(1, 0, -119);
         h.connections[0].fate = Fate::Broken;
     };
     assert_eq!(

@@ -5,7 +5,6 @@
 use crate::checker::errors::*;
 use crate::checker::model::{Change, EventKind, Kind, Model, Node, split};
 use crate::checker::record::{Acl, Body, Mode, Op, Part, perms};
-use sorted::SortedSet;
 
 /// The transaction that a write belongs to, and the client that requested it.
 #[derive(Clone, Copy, Debug)]
@@ -171,45 +170,19 @@ impl Model {
             Mode { ephemeral: true, .. } => Kind::Ephemeral(at.session),
             Mode { .. } => Kind::Plain,
         };
-        self.add(&full, data, acl, kind, at, changes);
+        self.add(&full, Node::new(data, acl, kind, at.zxid, at.time), changes);
         Ok(full)
     }
 
-    fn add(
-        &mut self,
-        path: &str,
-        data: Option<&[u8]>,
-        acl: Vec<Acl>,
-        kind: Kind,
-        at: Context<'_>,
-        changes: &mut Vec<Change>,
-    ) {
+    fn add(&mut self, path: &str, node: Node, changes: &mut Vec<Change>) {
         let Some((parent_path, name)) = split(path) else { return };
         let Some(parent) = self.nodes.get_mut(parent_path) else { return };
         parent.created += 1;
-        parent.pzxid = at.zxid;
+        parent.pzxid = node.czxid;
         parent.children.insert(name.into());
-        let parent_acl = parent.acl.clone();
-        changes.push(Change { kind: EventKind::Created, path: path.into(), acl: acl.clone() });
-        changes.push(Change {
-            kind: EventKind::Children,
-            path: parent_path.into(),
-            acl: parent_acl,
-        });
-        let node = Node {
-            data: data.map(<[u8]>::to_vec),
-            acl,
-            kind,
-            czxid: at.zxid,
-            mzxid: at.zxid,
-            pzxid: at.zxid,
-            ctime: at.time,
-            mtime: at.time,
-            version: 0,
-            aversion: 0,
-            created: 0,
-            children: SortedSet::new(),
-        };
+        changes.push(Change { kind: EventKind::Created, path: path.into(), acl: node.acl.clone() });
+        let acl = parent.acl.clone();
+        changes.push(Change { kind: EventKind::Children, path: parent_path.into(), acl });
         self.nodes.insert(path.into(), node);
     }
 

@@ -76,25 +76,22 @@ impl<P: Protocol> Cluster<P> {
     /// Takes the messages that a fake peer has received on the connections that the member `from`
     /// has dialled.
     pub fn requests_from(&mut self, id: u64, from: u64) -> Vec<P::Message> {
-        let links = self
-            .net
-            .conns
-            .values()
-            .filter(|sides| sides[1].node == id && sides[0].node == from && !sides[0].gone);
-        let links: Vec<LinkId> = links.map(|sides| sides[1].link).collect();
+        let links: Vec<LinkId> = self.dialled_links(from, id).collect();
         let received = links.into_iter().filter_map(|link| self.received(id, link));
         received.collect::<Vec<_>>().concat()
     }
 
     /// Sends a message from a fake peer on the connection that the member `to` has dialled.
     pub fn answer_as(&mut self, id: u64, to: u64, message: &P::Message) {
-        let found = self
-            .net
-            .conns
-            .values()
-            .find(|sides| sides[1].node == id && sides[0].node == to && !sides[0].gone);
-        let link = found.expect("the member has dialled")[1].link;
+        let link = self.dialled_links(to, id).next().expect("the member has dialled");
         self.send(id, link, message);
+    }
+
+    /// The accepting ends of the connections that `from` has dialled to `to`, and has not closed.
+    fn dialled_links(&self, from: u64, to: u64) -> impl Iterator<Item = LinkId> {
+        self.net.conns.values().filter_map(move |[dialler, acceptor]| {
+            (dialler.node == from && acceptor.node == to && !dialler.gone).then_some(acceptor.link)
+        })
     }
 
     /// Sends a snapshot from a fake peer, after its earlier messages on the link.

@@ -231,10 +231,6 @@ impl<P: Protocol> Cluster<P> {
         };
         let at = self.disks.get_mut(&id).expect("the member is running").checkpoint(&member.state);
         self.give(id, Input::Checkpointed { at });
-        self.flow_disk(id);
-    }
-
-    fn flow_disk(&mut self, id: u64) {
         if !self.disks[&id].held {
             self.sync(id, usize::MAX);
         }
@@ -242,19 +238,13 @@ impl<P: Protocol> Cluster<P> {
 }
 
 fn show<P: Protocol>(output: &Output) -> String {
-    match output {
+    let mut text = match output {
         Output::Send { link, frame, after } => {
-            format!("Send {link:?} after {:?} {}", after, P::show(frame))
+            return format!("Send {link:?} after {after:?} {}", P::show(frame));
         }
-        Output::Persist { lsn: Lsn(lsn), record } => {
-            let mut text = format!("Persist {lsn} {record:?}");
-            text.truncate(text.floor_char_boundary(120));
-            text
-        }
-        other => {
-            let mut text = format!("{other:?}");
-            text.truncate(text.floor_char_boundary(120));
-            text
-        }
-    }
+        Output::Persist { lsn: Lsn(lsn), record } => format!("Persist {lsn} {record:?}"),
+        other => format!("{other:?}"),
+    };
+    text.truncate(text.floor_char_boundary(120));
+    text
 }

@@ -206,11 +206,10 @@ impl<P: Protocol> Harness for Cluster<P> {
         }
         let mut out = Vec::new();
         if !matches!(input, Input::Received { .. }) {
-            let line = format!("{id} <- {input:?}");
-            self.note(line);
+            self.note(format!("{id} <- {input:?}"));
         }
-        let member_engine = &mut self.members.get_mut(&id).expect("the member is running").engine;
-        member_engine.handle(self.now, input, &mut out);
+        let now = self.now;
+        self.node_mut(id).engine.handle(now, input, &mut out);
         self.perform(id, out);
         self.check(id);
     }

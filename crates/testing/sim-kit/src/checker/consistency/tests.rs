@@ -79,13 +79,8 @@ fn verdicts_agree_with_a_search_and_weaker_models_follow_from_stronger_ones() {
             let (is_write, invoked) = (number <= writes, rng.below(40));
             let value = if is_write { number } else { rng.below(writes + 1) };
             let returned = (!is_write || !rng.one_in(5)).then(|| invoked + rng.below(6));
-            calls.push(RegisterCall {
-                client: rng.below(3) as usize,
-                is_write,
-                value,
-                invoked,
-                returned,
-            });
+            let client = rng.below(3) as usize;
+            calls.push(RegisterCall { client, is_write, value, invoked, returned });
         }
         let holds = ALL.map(|model| violation(model, &calls).is_none());
         assert_eq!(holds[0], has_order(&calls, INITIAL, is_earlier), "{calls:?}");

@@ -108,6 +108,12 @@ pub struct Registers {
     pub sessions: Vec<Session>,
 }
 
+impl Registers {
+    fn operations(&self) -> impl Iterator<Item = &Operation> {
+        self.sessions.iter().flat_map(|session| &session.operations)
+    }
+}
+
 /// Coverage counters, which show what a history has exercised. For example, a history without lost
 /// writes proves nothing about lost writes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -158,7 +164,8 @@ pub fn judge_registers(registers: &Registers, reads: Reads) -> Result<Held, Viol
     }
     let seen = first_reads(registers);
     for group in 0..registers.groups.len() {
-        let calls = calls(registers, group, reads, &seen, &mut held);
+        let of_group = registers.operations().filter(|operation| operation.group == group);
+        let calls: Vec<_> = of_group.filter_map(|it| call(it, reads, &seen, &mut held)).collect();
         let start = vec![Shown { version: 0, value: 0 }; registers.groups[group]];
         match linearize(&Group, start, &calls, CONFIGURATIONS_MAX) {
             Verdict::Linearizable => {}
@@ -181,7 +188,7 @@ type FirstReads = SortedMap<u64, (i32, u64)>;
 
 fn first_reads(registers: &Registers) -> FirstReads {
     let mut first = FirstReads::new();
-    for operation in registers.sessions.iter().flat_map(|session| &session.operations) {
+    for operation in registers.operations() {
         if let Answer::Read(shown, _) = operation.answer {
             let entry = first.entry(shown.value).or_insert((shown.version, operation.returned));
             entry.1 = entry.1.min(operation.returned);
@@ -190,19 +197,7 @@ fn first_reads(registers: &Registers) -> FirstReads {
     first
 }
 
-/// The operations of a group, in the form that the search takes.
-fn calls(
-    registers: &Registers,
-    group: usize,
-    reads: Reads,
-    seen: &FirstReads,
-    held: &mut Held,
-) -> Vec<Call<Action>> {
-    let operations = registers.sessions.iter().flat_map(|session| &session.operations);
-    let of_group = operations.filter(|operation| operation.group == group);
-    of_group.filter_map(|operation| call(operation, reads, seen, held)).collect()
-}
-
+/// An operation in the form that the search takes; `None` if it does not constrain the order.
 fn call(
     operation: &Operation,
     reads: Reads,

@@ -28,8 +28,7 @@ impl Writes {
         let mut writes = Writes::default();
         // For each value: its register, when it was sent, and whether the write was refused.
         let mut sent = SortedMap::new();
-        let operations = || registers.sessions.iter().flat_map(|session| &session.operations);
-        for operation in operations() {
+        for operation in registers.operations() {
             writes.answer(operation)?;
             let Asked::Write(parts) = &operation.asked else { continue };
             let is_refused = matches!(operation.answer, Answer::BadVersion(_));
@@ -41,7 +40,7 @@ impl Writes {
                 }
             }
         }
-        for operation in operations() {
+        for operation in registers.operations() {
             let (Asked::Read { register, .. }, Answer::Read(shown, zxid)) =
                 (&operation.asked, &operation.answer)
             else {

@@ -8,8 +8,7 @@ use sorted::SortedMap;
 
 /// Checks a session's replies and events in order of arrival. Returns the number of events.
 pub(super) fn check(number: usize, session: &Session, writes: &Writes) -> Result<usize, Violation> {
-    let mut seen =
-        Seen { last: 0, next: 0, armed: SortedMap::new(), notified: SortedMap::new(), events: 0 };
+    let mut seen = Seen::default();
     for heard in &session.heard {
         let outcome = match heard {
             Heard::Reply(index) => seen.reply(*index, &session.operations[*index], writes),
@@ -24,6 +23,7 @@ pub(super) fn check(number: usize, session: &Session, writes: &Writes) -> Result
 }
 
 /// What a session has seen so far.
+#[derive(Default)]
 struct Seen {
     /// The highest zxid of a reply so far.
     last: i64,
@@ -116,15 +116,11 @@ impl Seen {
 
     fn event(&mut self, register: Register) -> Result<(), Violation> {
         self.events += 1;
-        match self.armed.remove(&register) {
-            Some(since) => {
-                self.notified.insert(register, since);
-                Ok(())
-            }
-            None => {
-                let what = format!("an event fired for {register:?}, which has no watch");
-                Err(Violation::new("watch.unasked", what))
-            }
-        }
+        let Some(since) = self.armed.remove(&register) else {
+            let what = format!("an event fired for {register:?}, which has no watch");
+            return Err(Violation::new("watch.unasked", what));
+        };
+        self.notified.insert(register, since);
+        Ok(())
     }
 }

@@ -277,7 +277,6 @@ fn read_of_an_unwritten_value_is_a_violation() {
 fn a_lost_write_that_was_read_must_fit_into_the_order() {
     let mut lost = write(1, 0, (0, 0), 0);
     lost.answer = Answer::Unknown;
-    let next = [write(2, 2, (4, 5), 12)];
     let reader = [read(1, 1, 10, (2, 3), 10)];
     // The client of the lost write gets no reply.
     let history = |version| Registers {
@@ -286,10 +285,7 @@ fn a_lost_write_that_was_read_must_fit_into_the_order() {
             Session { operations: vec![lost.clone()], heard: Vec::new() },
             Session { operations: reader.to_vec(), heard: vec![Heard::Reply(0)] },
             Session {
-                operations: vec![Operation {
-                    answer: Answer::Written(vec![version]),
-                    ..next[0].clone()
-                }],
+                operations: vec![write(2, version, (4, 5), 12)],
                 heard: vec![Heard::Reply(0)],
             },
         ],
