@@ -12,8 +12,9 @@ use wire::{ConnectRequest, ConnectResponse, ReplyHeader, xid};
 
 /// Whether the client has a connection, and whether a session is open on that connection. A
 /// connection is identified by its link.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Phase {
+    #[default]
     Away,
     Connecting(u32),
     Open(u32),
@@ -39,6 +40,7 @@ pub(crate) enum Seen {
 }
 
 /// A client, and the record of its connections.
+#[derive(Default)]
 pub(crate) struct Client {
     pub(crate) phase: Phase,
     pub(crate) session: i64,
@@ -82,32 +84,7 @@ impl Client {
         workload: Workload,
         user: Option<(String, String)>,
     ) -> Client {
-        Client {
-            phase: Phase::Away,
-            session: 0,
-            password: [0; wire::PASSWORD_SIZE],
-            timeout: Duration::ZERO,
-            timeout_asked: timeout_ms,
-            last_xid: 0,
-            last_zxid: 0,
-            outstanding: VecDeque::new(),
-            input: Vec::new(),
-            record: None,
-            last_sent: Time::ZERO,
-            was_silent: Duration::ZERO,
-            last_heard: Time::ZERO,
-            silent_until: Time::ZERO,
-            workload,
-            user,
-            script: VecDeque::new(),
-            history: Vec::new(),
-            closed: false,
-            retired: false,
-            operates: false,
-            linearizable: false,
-            takes_read_only: false,
-            gone: false,
-        }
+        Client { timeout_asked: timeout_ms, workload, user, ..Client::default() }
     }
 
     pub(crate) fn link(&self) -> Option<u32> {

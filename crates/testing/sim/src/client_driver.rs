@@ -98,7 +98,7 @@ impl World {
                 client_up: true,
                 to_server: VecDeque::new(),
                 to_client: VecDeque::new(),
-                to_server_at: now,
+                to_server_at: now + Duration::from_micros(31), // after the accept
                 to_client_at: now,
                 in_flight: 0,
                 held_until: Time::ZERO,
@@ -107,9 +107,6 @@ impl World {
             },
         );
         self.schedule(Duration::from_micros(30), Event::Accept { link: id });
-        if let Some(link) = self.links.get_mut(&id) {
-            link.to_server_at = now + Duration::from_micros(31);
-        }
         id
     }
 

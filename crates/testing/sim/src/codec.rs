@@ -91,10 +91,9 @@ fn put_op(op: &Op, out: &mut Vec<u8>) {
         }
         Op::Reconfig(change) => put_change(change, out),
         Op::Close | Op::Ping => {}
-        Op::Exists { path, watch } | Op::GetData { path, watch } => {
-            Writer::new(out).string(path).bool(*watch);
-        }
-        Op::GetChildren { path, watch, .. } => {
+        Op::Exists { path, watch }
+        | Op::GetData { path, watch }
+        | Op::GetChildren { path, watch, .. } => {
             Writer::new(out).string(path).bool(*watch);
         }
         Op::GetAcl { path } | Op::CountDescendants { path } | Op::Sync { path } => {

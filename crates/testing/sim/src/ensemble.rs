@@ -2,6 +2,7 @@
 
 mod engine;
 
+use crate::faults;
 use crate::options::Options;
 use crate::reconfigure::operator_id;
 use base::{NodeId, Rng, Time};
@@ -133,22 +134,16 @@ impl Ensemble {
     fn draw(rng: &mut Rng) -> (Ensemble, Duration) {
         let voters = *rng.pick(&[3, 3, 3, 4, 5, 5]);
         let observers = *rng.pick(&[0, 0, 0, 1, 2]);
-        let nodes = |from: u64, count: u64| (from..from + count).map(NodeId).collect();
-        let setup = Setup {
-            voters: nodes(1, voters),
-            observers: nodes(voters + 1, observers),
-            groups: Vec::new(),
-            spares: Vec::new(),
-            changes: false,
-        };
+        let first = voters + observers + 1;
+        let observers = (voters + 1..first).map(NodeId).collect();
+        let setup = Setup { observers, ..Setup::voters(voters) };
         let tick = Duration::from_millis(*rng.pick(&[40, 100, 100, 400]));
         let limits = draw_limits(tick, rng);
         let unit = limits.sync_time().as_nanos() as u64;
         let duration = unit * rng.between(8, 25);
-        let strikes = strikes::draw(rng, &crate::faults::ENSEMBLE, unit, duration);
+        let strikes = strikes::draw(rng, &faults::ENSEMBLE, unit, duration);
         let changes = strikes.iter().any(|strike| strike.fault == Fault::Reconfigure);
         let others = if changes { rng.between(0, 2) } else { 0 };
-        let first = voters + observers + 1;
         let joiners = (first..first + others).map(|id| (NodeId(id), rng.one_in(2))).collect();
         let ensemble = Ensemble {
             local_sessions: LocalSessions::Off,
@@ -171,20 +166,16 @@ impl Ensemble {
         (ensemble, Duration::from_nanos(duration))
     }
 
-    /// Adds faults that corrupt or wipe disks.
-    fn draw_damage(&mut self, rng: &mut Rng, duration: Duration) {
-        let unit = self.limits.sync_time().as_nanos() as u64;
-        let duration = duration.as_nanos() as u64;
-        self.strikes.extend(strikes::draw(rng, &crate::faults::DISKS, unit, duration));
-        self.strikes.stable_sort_by_key(|strike| strike.at);
-    }
-
-    /// Adds the faults of [`crate::faults::OPERATIONS`]. They are long-lasting, so they are drawn
-    /// less often than the others.
-    fn draw_operations(&mut self, rng: &Rng, duration: Duration) {
-        let unit = self.limits.sync_time().as_nanos() as u64 * 3;
-        let (rng, duration) = (&mut rng.clone().fork(), duration.as_nanos() as u64);
-        self.strikes.extend(strikes::draw(rng, &crate::faults::OPERATIONS, unit, duration));
+    /// Plans these faults too, for a run of this duration. Each recurs at a mean interval that is
+    /// proportional to `unit`, in ns.
+    pub(crate) fn add_strikes(
+        &mut self,
+        rng: &mut Rng,
+        faults: &[Fault],
+        unit: u64,
+        duration: Duration,
+    ) {
+        self.strikes.extend(strikes::draw(rng, faults, unit, duration.as_nanos() as u64));
         self.strikes.stable_sort_by_key(|strike| strike.at);
     }
 
@@ -259,65 +250,41 @@ impl Options {
         self.ensemble.as_ref().map_or(&[], |ensemble| &ensemble.strikes)
     }
 
-    /// Draws the options of an ensemble over ZAB.
-    #[must_use]
-    pub fn draw_ensemble(rng: &mut Rng) -> Options {
-        let mut options = Options::draw_members(rng);
-        if let Some(ensemble) = &mut options.ensemble {
-            ensemble.draw_more(rng);
-        }
-        options
-    }
-
     /// Draws the options of a ZAB ensemble whose disks are wiped and corrupted, while a quorum
     /// stays intact.
-    #[must_use]
-    pub fn draw_damaged(rng: &mut Rng) -> Options {
-        let mut options = Options::draw_ensemble(rng);
+    pub(crate) fn draw_damaged(rng: &mut Rng) -> Options {
+        let mut options = Options::draw_over(EngineKind::Zab, rng);
         if let Some(ensemble) = &mut options.ensemble {
-            ensemble.draw_damage(rng, options.duration);
+            let unit = ensemble.limits.sync_time().as_nanos() as u64;
+            ensemble.add_strikes(rng, &faults::DISKS, unit, options.duration);
         }
         options
-    }
-
-    /// Draws the options that do not depend on the engine.
-    fn draw_members(rng: &mut Rng) -> Options {
-        let (mut ensemble, duration) = Ensemble::draw(rng);
-        ensemble.draw_operations(rng, duration);
-        ensemble.draw_scaling(rng, duration);
-        let alone = Options::draw(rng);
-        let unit = ensemble.limits.sync_time().as_nanos() as u64;
-        Options {
-            faults: Vec::new(),
-            duration,
-            clients: rng.between(2, 6) as u32,
-            think: Duration::from_nanos(log_uniform(rng, unit / 50, unit / 4)),
-            window: log_uniform(rng, 1, 8) as u32,
-            tick: ensemble.limits.tick,
-            ensemble: Some(ensemble),
-            ..alone
-        }
     }
 
     /// Draws the options of an ensemble over this engine.
-    #[must_use]
-    pub fn draw_over(engine: EngineKind, rng: &mut Rng) -> Options {
-        let choose = match engine {
-            EngineKind::Zab => return Options::draw_ensemble(rng),
-            EngineKind::Raft => Engine::Raft,
-            EngineKind::Paxos => Engine::Paxos,
-            EngineKind::Totem => Engine::Totem,
+    pub(crate) fn draw_over(engine: EngineKind, rng: &mut Rng) -> Options {
+        let (mut ensemble, duration) = Ensemble::draw(rng);
+        let (tick, unit) = (ensemble.limits.tick, ensemble.limits.sync_time().as_nanos() as u64);
+        // These faults are long-lasting, so they are drawn less often than the others.
+        ensemble.add_strikes(&mut rng.clone().fork(), &faults::OPERATIONS, unit * 3, duration);
+        ensemble.draw_scaling(rng, duration);
+        let alone = Options::draw(rng);
+        let clients = rng.between(2, 6) as u32;
+        let think = Duration::from_nanos(log_uniform(rng, unit / 50, unit / 4));
+        let window = log_uniform(rng, 1, 8) as u32;
+        ensemble.engine = match engine {
+            EngineKind::Zab => Engine::Zab,
+            EngineKind::Raft => Engine::Raft(draw_limits_of_elected(tick, rng)),
+            EngineKind::Paxos => Engine::Paxos(draw_limits_of_elected(tick, rng)),
+            EngineKind::Totem => Engine::Totem(draw_limits_of_elected(tick, rng)),
         };
-        let mut options = Options::draw_members(rng);
-        if let Some(ensemble) = &mut options.ensemble {
-            ensemble.engine = choose(draw_limits_of_elected(ensemble.limits.tick, rng));
-            let has_udp = engine.capabilities().has_datagrams && rng.one_in(2);
-            ensemble.udp = has_udp.then(|| Udp::draw(rng));
-            if engine.capabilities().order == Order::Requests {
-                ensemble.draw_more(rng);
-            }
+        let has_udp = engine.capabilities().has_datagrams && rng.one_in(2);
+        ensemble.udp = has_udp.then(|| Udp::draw(rng));
+        if engine == EngineKind::Zab || engine.capabilities().order == Order::Requests {
+            ensemble.draw_more(rng);
         }
-        options
+        let ensemble = Some(ensemble);
+        Options { faults: Vec::new(), duration, clients, think, window, tick, ensemble, ..alone }
     }
 
     /// Whether the engine stores its entries in a journal, which identifies each by period and
@@ -398,11 +365,9 @@ impl Options {
 
     /// The network's latency, timeout and fragmentation settings.
     pub(crate) fn net_config(&self) -> NetConfig {
-        let (latency, patience, cuts) = match &self.ensemble {
-            None => (Duration::ZERO, Duration::ZERO, 0),
-            Some(ensemble) => (ensemble.latency, ensemble.limits.sync_time(), ensemble.cuts),
-        };
-        NetConfig { latency, patience, cuts }
+        let Some(ensemble) = &self.ensemble else { return NetConfig::default() };
+        let (latency, cuts) = (ensemble.latency, ensemble.cuts);
+        NetConfig { latency, patience: ensemble.limits.sync_time(), cuts }
     }
 
     /// Creates the network for this number of members.

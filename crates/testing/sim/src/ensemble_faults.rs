@@ -22,7 +22,7 @@ impl World {
     /// Injects a planned fault. All details are drawn from the fault's own seed, so the fault stays
     /// the same when other faults are left out.
     pub(crate) fn strike_planned(&mut self, index: usize) -> Step {
-        let planned = self.options.ensemble.as_ref().and_then(|e| e.strikes.get(index).copied());
+        let planned = self.options.strikes().get(index).copied();
         let Some(strike) = planned.filter(|_| !self.healed) else { return Ok(()) };
         let outer = std::mem::replace(&mut self.rng, Rng::new(strike.seed));
         let member = self.rng.below(self.sites.len() as u64) as usize;

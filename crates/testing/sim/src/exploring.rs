@@ -39,30 +39,21 @@ pub(crate) struct ExploreArgs {
 
 impl ExploreArgs {
     fn bounds(&self, gate: &[Bounds]) -> Vec<Bounds> {
-        let ExploreArgs {
-            voters,
-            proposals,
-            crashes,
-            restarts,
-            breaks,
-            timeouts,
-            stalls,
-            limit,
-            cold,
-        } = self;
-        let numbers = [*proposals, *crashes, *restarts, *breaks, *timeouts, *stalls];
-        if !cold && voters.or(*limit).is_none() && numbers.iter().all(Option::is_none) {
+        let ExploreArgs { proposals, crashes, restarts, breaks, timeouts, stalls, cold, .. } =
+            *self;
+        let numbers = [proposals, crashes, restarts, breaks, timeouts, stalls];
+        if !cold && self.voters.or(self.limit).is_none() && numbers.iter().all(Option::is_none) {
             return gate.to_vec();
         }
-        let mut bounds = Bounds { cold: *cold, ..Bounds::default() };
-        bounds.members = voters.unwrap_or(bounds.members);
+        let mut bounds = Bounds { cold, ..Bounds::default() };
+        bounds.members = self.voters.unwrap_or(bounds.members);
         bounds.proposals = proposals.unwrap_or(bounds.proposals);
         bounds.crashes = crashes.unwrap_or(bounds.crashes);
         bounds.restarts = restarts.unwrap_or(bounds.restarts);
         bounds.breaks = breaks.unwrap_or(bounds.breaks);
         bounds.timeouts = timeouts.unwrap_or(bounds.timeouts);
         bounds.stalls = stalls.unwrap_or(bounds.stalls);
-        bounds.limit = limit.unwrap_or(bounds.limit);
+        bounds.limit = self.limit.unwrap_or(bounds.limit);
         vec![bounds]
     }
 

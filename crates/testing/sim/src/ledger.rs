@@ -97,19 +97,9 @@ impl Ledger {
         self.epochs.len()
     }
 
-    /// Records the entry that a member logs after `tip`, the end of its log. Returns the
-    /// transaction if no member had logged it before.
+    /// Records the entry that a member logs after `tip`, the end of its log. The entry belongs to
+    /// `term`. Returns the transaction if no member had logged it before.
     pub fn append(
-        &mut self,
-        tip: i64,
-        at: Zxid,
-        record: &[u8],
-    ) -> Result<Option<&Commit>, Violation> {
-        self.append_in(0, tip, at, record)
-    }
-
-    /// Like [`Ledger::append`], but for an entry that belongs to `term`.
-    pub(crate) fn append_in(
         &mut self,
         term: u64,
         tip: i64,

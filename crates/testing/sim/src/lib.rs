@@ -84,7 +84,7 @@ pub fn options(seed: u64) -> Options {
 /// Draws the options for an ensemble from a seed.
 #[must_use]
 pub fn members(seed: u64) -> Options {
-    Options::draw_ensemble(&mut Rng::new(seed))
+    members_over(EngineKind::Zab, seed)
 }
 
 /// Draws the options for an ensemble that also suffers disk loss and corruption.
@@ -117,18 +117,14 @@ pub fn simulate(run: Run, options: Options) -> Report {
     let mut world = World::new(run, options);
     add_clients(&mut world);
     world.add_apps();
-    let strikes: Vec<Time> = { world.options.ensemble.iter() }
-        .flat_map(|ensemble| ensemble.strikes.iter().map(|strike| strike.at))
-        .collect();
+    let strikes: Vec<Time> = world.options.strikes().iter().map(|strike| strike.at).collect();
     if world.options.ensemble.is_none() {
-        let first = world.options.fault_every;
-        world.schedule(first, Event::Fault);
+        world.schedule(world.options.fault_every, Event::Fault);
     }
     for (index, at) in strikes.into_iter().enumerate() {
         world.schedule(at.since(Time::ZERO), Event::Strike { index });
     }
-    let duration = world.options.duration;
-    world.schedule(duration, Event::Heal);
+    world.schedule(world.options.duration, Event::Heal);
     world.run()
 }
 

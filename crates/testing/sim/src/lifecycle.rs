@@ -47,9 +47,9 @@ impl World {
         if fuse.is_some() {
             site.disk.set_fuse(fuse);
         }
-        if self.options.forgets(self.sites[member].node) {
+        if self.options.forgets(site.node) {
             self.reached.begun_in_memory += 1;
-            self.sites[member].forget();
+            site.forget();
         }
         let recovered = self.recover(member);
         let site = &mut self.sites[member];
@@ -87,12 +87,8 @@ impl World {
             let found =
                 node::recover_slots(disk, dirs, options, tree, snapshot, journal, &mut || {})?;
             let node::RecoveredSlots { tree, restored, journal, log, .. } = found;
-            return Ok(RecoveredState {
-                tree,
-                restored,
-                durable: None,
-                slots: Some((journal, log)),
-            });
+            let slots = Some((journal, log));
+            return Ok(RecoveredState { tree, restored, durable: None, slots });
         }
         let recent = self.options.recent();
         let node::RecoveredMember { tree, restored, durable } = if self.options.forgets(site.node) {
@@ -130,14 +126,14 @@ impl World {
     }
 
     fn started(&mut self, member: usize, found: RecoveredState) -> Step {
-        let RecoveredState { tree, restored, durable, slots } = found;
+        let RecoveredState { tree, restored, durable, slots } = &found;
         self.reached.replayed += restored.replayed;
         self.reached.skipped_snapshots += restored.skipped_snapshots.len() as u64;
         let torn =
             |finding: &&storage::Finding| matches!(finding, storage::Finding::TornTail { .. });
         self.reached.torn_tails += restored.findings.iter().filter(torn).count() as u64;
         let last = tree.last_zxid().0;
-        match &slots {
+        match slots {
             Some((_, log)) if self.options.orders_requests() => {
                 self.check_recovered_requests(member, log)?;
             }
@@ -146,12 +142,10 @@ impl World {
         }
         if self.options.ensemble.is_some() {
             self.undo_the_flip(member);
+        } else {
+            self.trees.push(observe::tree(tree)?);
         }
-        if self.options.ensemble.is_none() {
-            self.trees.push(observe::tree(&tree)?);
-        }
-        let replayed = restored.replayed > 0;
-        self.begin(member, RecoveredState { tree, restored, durable, slots }, replayed)
+        self.begin(member, found)
     }
 
     /// Checks the recovered transaction log: no durable entry may be lost, and every entry must be
@@ -220,8 +214,9 @@ impl World {
         Ok(())
     }
 
-    fn begin(&mut self, member: usize, found: RecoveredState, replayed: bool) -> Step {
-        let RecoveredState { tree, durable, slots, .. } = found;
+    fn begin(&mut self, member: usize, found: RecoveredState) -> Step {
+        let RecoveredState { tree, restored, durable, slots } = found;
+        let replayed = restored.replayed > 0;
         let contacts = self.contacts(member, &tree);
         let shared = Shared::new(tree);
         let site = &self.sites[member];
@@ -333,22 +328,15 @@ impl World {
 
     /// Marks the boundary between two steps of the member, and crashes the member if a fault was
     /// planned for this boundary. Returns whether it crashed.
-    pub(crate) fn boundary(&mut self, member: usize) -> Result<bool, Violation> {
+    pub(crate) fn boundary(&mut self, member: usize) -> bool {
         let boundary = &mut self.sites[member].boundary;
-        let dies = match boundary {
-            Some(0) => true,
-            Some(left) => {
-                *left -= 1;
-                false
-            }
-            None => false,
-        };
+        let dies = *boundary == Some(0);
+        *boundary = boundary.and_then(|left| left.checked_sub(1));
         if dies {
-            *boundary = None;
             self.reached.crashes_at_boundaries += 1;
             self.crash(member, true);
         }
-        Ok(dies)
+        dies
     }
 
     /// Ends the member's process. If `power` is set, the machine also loses power, so unsynced data

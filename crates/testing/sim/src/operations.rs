@@ -98,10 +98,8 @@ impl World {
     }
 
     pub(crate) fn stutter(&mut self, member: usize, pause: Duration) {
-        let site = &mut self.sites[member];
-        if self.now >= site.paused_until {
-            site.paused_until = self.now + pause;
-            site.stalled_at = site.paused_until;
+        if self.now >= self.sites[member].paused_until {
+            self.pause(member, pause);
         }
         self.schedule(pause + pause / 4, Event::FaultStep(FaultStep::Stutter(member, pause)));
     }

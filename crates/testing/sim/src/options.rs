@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// The parameters of a run. They are printed before the run starts, and a replay uses the same
 /// parameters.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Options {
     /// The faults enabled for a standalone server. An ensemble has planned faults instead.
     pub faults: Vec<Fault>,

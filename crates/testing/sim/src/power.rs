@@ -196,18 +196,15 @@ impl DiskFile for PoweredFile {
     }
 
     fn write_at(&mut self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        let PoweredFile { file, disk } = self;
-        disk.run(Operation::Write, || file.write_at(offset, bytes))
+        self.disk.run(Operation::Write, || self.file.write_at(offset, bytes))
     }
 
     fn allocate(&mut self, len: u64) -> io::Result<()> {
-        let PoweredFile { file, disk } = self;
-        disk.run(Operation::Write, || file.allocate(len))
+        self.disk.run(Operation::Write, || self.file.allocate(len))
     }
 
     fn grow(&mut self, from: u64, to: u64) -> io::Result<()> {
-        let PoweredFile { file, disk } = self;
-        disk.run(Operation::Write, || file.grow(from, to))
+        self.disk.run(Operation::Write, || self.file.grow(from, to))
     }
 
     fn sync_data(&mut self) -> io::Result<()> {
@@ -235,8 +232,7 @@ impl DiskFile for PoweredFile {
     }
 
     fn set_len(&mut self, len: u64) -> io::Result<()> {
-        let PoweredFile { file, disk } = self;
-        disk.run(Operation::Write, || file.set_len(len))
+        self.disk.run(Operation::Write, || self.file.set_len(len))
     }
 
     fn len(&self) -> io::Result<u64> {

@@ -83,60 +83,38 @@ impl fmt::Display for Reached {
         let hours = self.simulated.as_secs_f64() / 3600.0;
         let Reached { runs, events, judged, .. } = self;
         writeln!(f, "{runs} seeds, {events} events, {hours:.2} simulated hours")?;
+        let Reached { elections, leaders, epochs, joined, dials, .. } = self;
+        let Reached { diffs, truncs, snaps, reloads, log_reads, datagrams, .. } = self;
         writeln!(
             f,
-            "elections {}, leaders {}, epochs {}, followers and observers {}, dials {}; DIFF {}, \
-             TRUNC {}, SNAP {}, reloads {}, logs read {}; datagrams {}",
-            self.elections,
-            self.leaders,
-            self.epochs,
-            self.joined,
-            self.dials,
-            self.diffs,
-            self.truncs,
-            self.snaps,
-            self.reloads,
-            self.log_reads,
-            self.datagrams
+            "elections {elections}, leaders {leaders}, epochs {epochs}, followers and observers \
+             {joined}, dials {dials}; DIFF {diffs}, TRUNC {truncs}, SNAP {snaps}, reloads \
+             {reloads}, logs read {log_reads}; datagrams {datagrams}"
         )?;
+        let Reached { starts, power_losses, kills, crashes_at_boundaries, torn_tails, .. } = self;
+        let Reached { disk_failures, ended, replaced_disks, replayed, begun_in_memory, .. } = self;
         writeln!(
             f,
-            "starts {}, power losses {}, kills {}, crashes at boundaries {}, torn tails {}, \
-             disk failures {}, exits after a failed snapshot install {}, disks replaced {}, \
-             replayed {}, observers started in memory {}",
-            self.starts,
-            self.power_losses,
-            self.kills,
-            self.crashes_at_boundaries,
-            self.torn_tails,
-            self.disk_failures,
-            self.ended,
-            self.replaced_disks,
-            self.replayed,
-            self.begun_in_memory
+            "starts {starts}, power losses {power_losses}, kills {kills}, crashes at boundaries \
+             {crashes_at_boundaries}, torn tails {torn_tails}, disk failures {disk_failures}, \
+             exits after a failed snapshot install {ended}, disks replaced {replaced_disks}, \
+             replayed {replayed}, observers started in memory {begun_in_memory}"
         )?;
+        let Reached { snapshots, snapshots_failed, skipped_snapshots, .. } = self;
+        let Reached { snapshot_steps_with_writes, purged, .. } = self;
         writeln!(
             f,
-            "snapshots {} (failed {}, skipped {}, steps beside writes {}), files purged {}",
-            self.snapshots,
-            self.snapshots_failed,
-            self.skipped_snapshots,
-            self.snapshot_steps_with_writes,
-            self.purged
+            "snapshots {snapshots} (failed {snapshots_failed}, skipped {skipped_snapshots}, steps \
+             beside writes {snapshot_steps_with_writes}), files purged {purged}"
         )?;
+        let Reached { sessions, renewals, refusals, reconnects, upgrades, abandoned, .. } = self;
+        let Reached { linearizable_reads, read_only_sessions, void_reads, .. } = self;
         writeln!(
             f,
-            "sessions {}, renewals {}, refusals {}, reconnects {}, upgrades {}, left behind \
-             {}; linearizable reads {}, read-only sessions {}, of which unchecked {}",
-            self.sessions,
-            self.renewals,
-            self.refusals,
-            self.reconnects,
-            self.upgrades,
-            self.abandoned,
-            self.linearizable_reads,
-            self.read_only_sessions,
-            self.void_reads
+            "sessions {sessions}, renewals {renewals}, refusals {refusals}, reconnects \
+             {reconnects}, upgrades {upgrades}, left behind {abandoned}; linearizable reads \
+             {linearizable_reads}, read-only sessions {read_only_sessions}, of which unchecked \
+             {void_reads}"
         )?;
         let Reached { settings_changed, withdrawals, .. } = self;
         writeln!(f, "settings changed {settings_changed}, slow members withdrawn {withdrawals}")?;

@@ -2,19 +2,18 @@
 //! members must compute the same ones.
 
 use crate::events::{Step, World};
-use crate::server::wire_op;
 use base::Zxid;
 use broadcast::{Item, Log};
+use jute::{Decode, Reader};
 use sim_kit::checker::Violation;
+use wire::{OpCode, TxnHeader};
 
 impl World {
     /// Records the transactions that the member has computed from requests and applied. The
     /// requests were already durable on this member.
     pub(crate) fn executed(&mut self, member: usize, transactions: &[(Zxid, Item)]) -> Step {
         for (at, record) in transactions {
-            if wire_op(record) == wire::OpCode::CloseSession.number() {
-                self.ended.insert(session_of(record));
-            }
+            self.ended.extend(closed_session(record));
             self.append(member, PERIOD, *at, record)?;
             let site = &mut self.sites[member];
             site.durable = site.tip;
@@ -39,9 +38,10 @@ impl World {
     }
 }
 
-/// The session in the header of a transaction.
-pub(crate) fn session_of(record: &[u8]) -> i64 {
-    record.get(..8).and_then(|b| b.try_into().ok()).map_or(0, i64::from_be_bytes)
+/// The session that a logged transaction closes, according to its header.
+pub(crate) fn closed_session(record: &[u8]) -> Option<i64> {
+    let header = TxnHeader::decode(&mut Reader::new(record)).ok()?;
+    (header.op == OpCode::CloseSession.number()).then_some(header.client_id)
 }
 
 /// The period (term) that all transactions get when the engine orders requests. One constant

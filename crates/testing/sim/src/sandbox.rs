@@ -8,7 +8,7 @@ use crate::ensemble::{Engine, Ensemble};
 use crate::events::{Step, World};
 use crate::manual::ServerState;
 use crate::options::Options;
-use crate::programs::{Order, Program, ProgramContext};
+use crate::programs::{Program, ProgramContext};
 use crate::reconfigure::{OPERATOR, server};
 use base::{NodeId, Time};
 use broadcast::EngineKind;
@@ -153,7 +153,7 @@ impl Sandbox {
 
     /// Breaks a client's connection, and loses the replies in flight.
     pub fn disconnect(&mut self, client: usize) {
-        let Some(link) = self.world.apps[client].socket.as_ref().map(|it| it.link) else { return };
+        let Some(link) = self.world.apps[client].link() else { return };
         self.world.links.entry(link).and_modify(|link| link.is_deaf = true);
         self.world.close_client_end(link);
         // The client must notice the disconnection before it gets its next command. Otherwise that
@@ -164,8 +164,8 @@ impl Sandbox {
     /// Delays one direction of a client's connection. If `is_to_client` is set, the data from the
     /// server is delayed. Otherwise the data that the client sends from now on is delayed.
     pub fn hold(&mut self, client: usize, is_to_client: bool, lasts: Duration) {
-        let (link, until) = (self.world.apps[client].socket.as_ref(), self.world.now + lasts);
-        match link.and_then(|socket| self.world.links.get_mut(&socket.link)) {
+        let (link, until) = (self.world.apps[client].link(), self.world.now + lasts);
+        match link.and_then(|link| self.world.links.get_mut(&link)) {
             Some(link) if is_to_client => link.held_until = until,
             Some(link) => link.walled_until = until,
             None => {}
@@ -188,7 +188,7 @@ impl Sandbox {
 
     /// Makes a client stop a recipe.
     pub fn stop(&mut self, client: usize, recipe: RecipeId) -> Step {
-        self.order(client, |cx| cx.orders.push(Order::Stop(recipe)))
+        self.order(client, |cx| cx.stop(recipe))
     }
 
     /// Makes a client log in as the super user and change one server's membership. `votes` is `None`
@@ -308,26 +308,15 @@ impl Layout {
             preferred: None,
         };
         Options {
-            faults: Vec::new(),
             fault_every: Duration::MAX,
             duration: Duration::MAX,
-            clients: 0,
             window: 1,
             think: TICK / 4,
             tick: TICK,
             snap_count: 10_000,
-            preallocation: 0,
-            log_size: None,
-            purge: false,
-            bulk: false,
             overlap: true,
-            ttl_nodes: false,
-            auth: false,
-            data_max: 0,
-            strict_names: false,
-            compression: 0,
             ensemble: Some(ensemble),
-            apps: None,
+            ..Options::default()
         }
     }
 }

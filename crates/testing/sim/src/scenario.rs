@@ -8,7 +8,6 @@ use crate::{Options, Report};
 use base::Rng;
 use sim_kit::Run;
 use sim_kit::checker::Op;
-use std::time::Duration;
 use storage::simulated::Operation;
 
 /// The fault, and the position at which it happens.
@@ -35,10 +34,8 @@ pub fn play(options: Options, script: Vec<Op>, blow: ScriptedFault) -> Report {
     (workload.writes, workload.watches) = (70, true);
     let mut client = Client::new(800, workload, None);
     client.script.extend(script);
-    world.clients.push(client);
-    world.schedule(Duration::ZERO, Event::Client { client: 0 });
-    let duration = world.options.duration;
-    world.schedule(duration, Event::Heal);
+    crate::add_client(&mut world, client);
+    world.schedule(world.options.duration, Event::Heal);
     let site = &mut world.sites[0];
     match blow {
         ScriptedFault::Crash(position) => site.boundary = Some(position),

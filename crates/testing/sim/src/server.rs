@@ -10,7 +10,7 @@ pub(crate) use host::Host;
 
 use crate::events::{Action, Event, Step, World};
 use crate::observe;
-use crate::requests::{PERIOD, session_of};
+use crate::requests::{PERIOD, closed_session};
 use crate::session_expiry::Contact;
 use crate::site::Done;
 use crate::snapshots::Snapshot;
@@ -73,7 +73,7 @@ impl World {
         let submissions = std::mem::take(&mut host.inbox);
         let wall = self.wall(member);
         if !submissions.is_empty() {
-            if self.boundary(member)? {
+            if self.boundary(member) {
                 return Ok(());
             }
             self.handle(member, Input::Submitted { submissions, wall })?;
@@ -127,7 +127,7 @@ impl World {
     pub(crate) fn commit(&mut self, member: usize) -> Step {
         let Some(host) = &mut self.sites[member].host else { return Ok(()) };
         host.committing = false;
-        if self.boundary(member)? {
+        if self.boundary(member) {
             return Ok(());
         }
         let site = &mut self.sites[member];
@@ -145,7 +145,7 @@ impl World {
                 self.show_sync(member);
                 self.do_chores(member)?;
                 self.note("durable", member as u64, upto.0, &[]);
-                if self.boundary(member)? {
+                if self.boundary(member) {
                     return Ok(());
                 }
                 let wall = self.wall(member);
@@ -193,7 +193,7 @@ impl World {
         self.check_applied(member)?;
         self.note_changes(member);
         self.take_notices(member);
-        if self.boundary(member)? {
+        if self.boundary(member) {
             return Ok(());
         }
         self.note_ends(member, &out);
@@ -274,11 +274,7 @@ impl World {
             return; // a request that closes a session may be refused
         }
         for output in out {
-            host.member.each_item(output, |_, record| {
-                if wire_op(record) == wire::OpCode::CloseSession.number() {
-                    self.ended.insert(session_of(record));
-                }
-            });
+            host.member.each_item(output, |_, record| self.ended.extend(closed_session(record)));
         }
     }
 
@@ -354,7 +350,7 @@ impl World {
                 }
                 Err(error) => return self.disk_failed(member, &error),
             }
-            if self.boundary(member)? {
+            if self.boundary(member) {
                 return Ok(());
             }
         }
@@ -383,7 +379,7 @@ impl World {
     pub(crate) fn append(&mut self, member: usize, term: u64, at: Zxid, record: &[u8]) -> Step {
         self.note("append", at.0 as u64, member as u64, record);
         let site = &mut self.sites[member];
-        let new = self.ledger.append_in(term, site.tip, at, record)?.cloned();
+        let new = self.ledger.append(term, site.tip, at, record)?.cloned();
         site.tip = self.ledger.key(term, at);
         if let Some(votes) = site.slots.as_mut().and_then(|slots| slots.votes.as_mut()) {
             votes.push(site.tip);
@@ -407,7 +403,7 @@ impl World {
                 self.check_expiry(member, commit.session)?;
                 true
             }
-            Work::Asked { .. } => wire_op(record) == wire::OpCode::CloseSession.number(),
+            Work::Asked { .. } => closed_session(record).is_some(),
             Work::Open { .. }
             | Work::Renew { .. }
             | Work::Reap { .. }
@@ -427,7 +423,7 @@ impl World {
                 let site = &mut self.sites[member];
                 let Some(host) = &mut site.host else { return Ok(()) };
                 let walk = host.shared.0.borrow().tree.begin_walk();
-                host.snapshot = Some(Snapshot::Begun(walk, site.tip));
+                host.snapshot = Some((Snapshot::Begun(walk), site.tip));
                 self.snapshot_soon(member);
                 Ok(())
             }
@@ -455,9 +451,4 @@ impl World {
             output => self.perform_peer_output(member, output),
         }
     }
-}
-
-/// The opcode in the header of a logged transaction.
-pub(crate) fn wire_op(record: &[u8]) -> i32 {
-    record.get(28..32).and_then(|b| b.try_into().ok()).map_or(0, i32::from_be_bytes)
 }

@@ -8,12 +8,11 @@ use node::{Input, SnapshotTask};
 use std::time::Duration;
 use tree::Walk;
 
-/// A snapshot in progress. Each variant also records where the log ended at the snapshot's previous
-/// step.
+/// A snapshot in progress.
 pub(crate) enum Snapshot {
-    Begun(Walk, i64),
-    Walking(SnapshotTask<PoweredDisk>, i64),
-    Walked(SnapshotTask<PoweredDisk>, i64),
+    Begun(Walk),
+    Walking(SnapshotTask<PoweredDisk>),
+    Walked(SnapshotTask<PoweredDisk>),
 }
 
 impl World {
@@ -24,39 +23,29 @@ impl World {
     }
 
     pub(crate) fn snapshot_step(&mut self, member: usize) -> Step {
-        if self.boundary(member)? {
+        if self.boundary(member) {
             return Ok(());
         }
         let options = self.snapshot_options();
         let site = &mut self.sites[member];
         let (disk, dir) = (site.disk.clone(), site.dirs.snapshots());
-        let appended = site.tip;
         let forgets = self.options.forgets(site.node);
         let Some(host) = &mut site.host else { return Ok(()) };
-        let (zxid, step) = match host.snapshot.take() {
-            None => return Ok(()),
-            Some(Snapshot::Begun(walk, _)) if forgets => (walk.start, Ok(None)),
-            Some(Snapshot::Begun(walk, before)) => {
-                self.reached.snapshot_steps_with_writes += u64::from(before != appended);
+        let Some((snapshot, before)) = host.snapshot.take() else { return Ok(()) };
+        self.reached.snapshot_steps_with_writes += u64::from(!forgets && before != site.tip);
+        let (zxid, step) = match snapshot {
+            Snapshot::Begun(walk) if forgets => (walk.start, Ok(None)),
+            Snapshot::Begun(walk) => {
                 let zxid = walk.start;
                 let task = SnapshotTask::start(disk, &dir, walk, options);
-                (zxid, task.map(|task| Some(Snapshot::Walking(task, appended))))
+                (zxid, task.map(|task| Some(Snapshot::Walking(task))))
             }
-            Some(Snapshot::Walking(mut task, before)) => {
-                self.reached.snapshot_steps_with_writes += u64::from(before != appended);
+            Snapshot::Walking(mut task) => {
                 let more = task.look(&host.shared.0.borrow().tree);
-                let zxid = task.zxid();
-                let next = task.write().map(|()| {
-                    Some(if more {
-                        Snapshot::Walking(task, appended)
-                    } else {
-                        Snapshot::Walked(task, appended)
-                    })
-                });
-                (zxid, next)
+                let next = if more { Snapshot::Walking } else { Snapshot::Walked };
+                (task.zxid(), task.write().map(|()| Some(next(task))))
             }
-            Some(Snapshot::Walked(task, before)) => {
-                self.reached.snapshot_steps_with_writes += u64::from(before != appended);
+            Snapshot::Walked(task) => {
                 let end = SnapshotTask::<PoweredDisk>::end(&host.shared.0.borrow().tree);
                 (task.zxid(), task.finish(end).map(|_| None))
             }
@@ -79,8 +68,9 @@ impl World {
     ) -> Step {
         match step {
             Ok(Some(next)) => {
-                if let Some(host) = &mut self.sites[member].host {
-                    host.snapshot = Some(next);
+                let site = &mut self.sites[member];
+                if let Some(host) = &mut site.host {
+                    host.snapshot = Some((next, site.tip));
                 }
                 self.snapshot_soon(member);
                 Ok(())

@@ -5,7 +5,7 @@ use base::Rng;
 use sim_kit::checker::{Acl, Mode, Op, WatchLists, perms};
 
 /// Which kinds of requests a client sends, and how often.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Workload {
     /// The percentage of writes among the requests.
     pub(crate) writes: u64,

@@ -14,7 +14,7 @@ fn record(zxid: i64, session: i64) -> Vec<u8> {
 fn ledger(entries: &[(i64, i64)]) -> Ledger {
     let mut ledger = Ledger::default();
     for (before, at) in entries {
-        ledger.append(*before, Zxid(*at), &record(*at, *at)).unwrap();
+        ledger.append(0, *before, Zxid(*at), &record(*at, *at)).unwrap();
     }
     ledger
 }
@@ -26,10 +26,10 @@ fn rule<T: std::fmt::Debug>(result: Result<T, sim_kit::checker::Violation>) -> &
 #[test]
 fn a_zxid_names_one_transaction_with_one_predecessor() {
     let mut ledger = ledger(&[(0, 1), (1, 2)]);
-    assert!(ledger.append(1, Zxid(2), &record(2, 2)).unwrap().is_none());
-    assert_eq!(rule(ledger.append(1, Zxid(2), &record(2, 3))), "order.conflict");
-    assert_eq!(rule(ledger.append(0, Zxid(2), &record(2, 2))), "order.conflict");
-    assert_eq!(rule(ledger.append(4, Zxid(3), &record(3, 3))), "order.back");
+    assert!(ledger.append(0, 1, Zxid(2), &record(2, 2)).unwrap().is_none());
+    assert_eq!(rule(ledger.append(0, 1, Zxid(2), &record(2, 3))), "order.conflict");
+    assert_eq!(rule(ledger.append(0, 0, Zxid(2), &record(2, 2))), "order.conflict");
+    assert_eq!(rule(ledger.append(0, 4, Zxid(3), &record(3, 3))), "order.back");
 }
 
 #[test]

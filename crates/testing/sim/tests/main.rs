@@ -12,6 +12,18 @@ mod ledger;
 mod members;
 mod operations;
 mod recipes;
-mod rounds;
 mod scenarios;
 mod standalone;
+
+use sim::{Options, Reached};
+use sim_kit::Campaign;
+use std::ops::Range;
+
+/// Runs seeds, none of which may fail. Each multiple of `twice` runs twice.
+fn campaign(seeds: Range<u64>, twice: u64, options: impl Fn(u64) -> Options + Sync) -> Reached {
+    let (from, seeds) = (seeds.start, seeds.end - seeds.start);
+    let campaign = Campaign { from, seeds, threads: 2, twice, failures_max: 1 };
+    let (reached, failed) = campaign.run(|seed| sim::run(seed, options(seed)));
+    assert!(failed.is_empty(), "{}", failed[0]);
+    reached
+}

@@ -3,24 +3,32 @@
 mod ring;
 mod sequencer;
 
-use broadcast::EngineKind;
-use sim::{Fault, Options, Reached, Report, members, members_over, run};
-use sim_kit::{Campaign, Command, Process, Run, Simulation, Trace, Violation};
+use crate::campaign;
+use broadcast::{EngineKind, Store};
+use sim::{Fault, Options, OtherEngine, Reached, Report, members, members_over, run};
+use sim_kit::{Command, Process, Run, Simulation, Trace, Violation};
 use std::time::Duration;
 
-fn seeds(from: u64, seeds: u64) -> Reached {
-    let campaign = Campaign { from, seeds, threads: 2, twice: 20, failures_max: 1 };
-    let (reached, failed) = campaign.run(|seed| run(seed, members(seed)));
-    assert!(failed.is_empty(), "{}", failed[0]);
-    reached
+/// The options of an ensemble over a test engine, limited to the faults that the engine handles.
+fn over_test_engine(engine: OtherEngine, seed: u64) -> Options {
+    let mut options = members(seed);
+    if let Some(ensemble) = &mut options.ensemble {
+        ensemble.engine = sim::Engine::Other(engine);
+        // The first voter assigns all positions, so it must be healed.
+        (ensemble.reconfig, ensemble.core_only) = (false, false);
+        ensemble.observers_forget &= engine.store == Store::TxnLog;
+        ensemble.joiners.clear();
+        // The engines also cannot recover from disk errors.
+        let beyond = [Fault::Reconfigure, Fault::SyncError, Fault::WriteError, Fault::DiskFull];
+        ensemble.strikes.retain(|strike| !beyond.contains(&strike.fault));
+    }
+    options
 }
 
 #[test]
 #[ignore = "long"]
 fn raft_ensembles_converge_and_cover_rare_cases() {
-    let campaign = Campaign { from: 0, seeds: 60, threads: 2, twice: 20, failures_max: 1 };
-    let (reached, failed) = campaign.run(|seed| run(seed, members_over(EngineKind::Raft, seed)));
-    assert!(failed.is_empty(), "{}", failed[0]);
+    let reached = campaign(0..60, 20, |seed| members_over(EngineKind::Raft, seed));
     let judged = &reached.judged;
     for (count, least) in [
         (reached.elections, 150),
@@ -41,39 +49,8 @@ fn raft_ensembles_converge_and_cover_rare_cases() {
 #[test]
 #[ignore = "long"]
 fn service_runs_on_a_custom_engine() {
-    let campaign = Campaign { from: 0, seeds: 60, threads: 2, twice: 10, failures_max: 1 };
-    let (reached, failed) = campaign.run(|seed| {
-        let mut options = members(seed);
-        if let Some(ensemble) = &mut options.ensemble {
-            ensemble.engine = sim::Engine::Other(sequencer::SEQUENCER);
-            // This engine decides nothing without its sequencer, so the sequencer must be healed.
-            (ensemble.reconfig, ensemble.core_only) = (false, false);
-            ensemble.joiners.clear();
-            // The engine also cannot recover from disk errors.
-            let beyond = [Fault::Reconfigure, Fault::SyncError, Fault::WriteError, Fault::DiskFull];
-            ensemble.strikes.retain(|strike| !beyond.contains(&strike.fault));
-        }
-        run(seed, options)
-    });
-    assert!(failed.is_empty(), "{}", failed[0]);
+    let reached = campaign(0..60, 10, |seed| over_test_engine(sequencer::SEQUENCER, seed));
     assert!(reached.judged.commits > 1000, "{reached}");
-}
-
-/// The options of an ensemble whose engine orders requests, limited to the faults that the engine
-/// handles.
-fn without_a_primary(seed: u64) -> Options {
-    let mut options = members(seed);
-    if let Some(ensemble) = &mut options.ensemble {
-        ensemble.engine = sim::Engine::Other(ring::RING);
-        // The first voter assigns all positions, so it must be healed.
-        (ensemble.reconfig, ensemble.core_only) = (false, false);
-        ensemble.observers_forget = false;
-        ensemble.joiners.clear();
-        // The engine also cannot recover from disk errors.
-        let beyond = [Fault::Reconfigure, Fault::SyncError, Fault::WriteError, Fault::DiskFull];
-        ensemble.strikes.retain(|strike| !beyond.contains(&strike.fault));
-    }
-    options
 }
 
 /// Every member proposes the requests of its own clients, and all must compute the same
@@ -81,9 +58,7 @@ fn without_a_primary(seed: u64) -> Options {
 #[test]
 #[ignore = "long"]
 fn members_without_a_primary_compute_the_same_transactions() {
-    let campaign = Campaign { from: 0, seeds: 60, threads: 2, twice: 10, failures_max: 1 };
-    let (reached, failed) = campaign.run(|seed| run(seed, without_a_primary(seed)));
-    assert!(failed.is_empty(), "{}", failed[0]);
+    let reached = campaign(0..60, 10, |seed| over_test_engine(ring::RING, seed));
     for (count, least) in [
         (reached.judged.commits, 5_000),
         (reached.judged.expired, 10),
@@ -98,22 +73,20 @@ fn members_without_a_primary_compute_the_same_transactions() {
 
 #[test]
 fn some_ensembles_converge() {
-    seeds(130, 20);
+    campaign(130..150, 20, members);
 }
 
 #[test]
 fn some_ensembles_of_the_other_engines_converge() {
-    let campaign = Campaign { from: 0, seeds: 6, threads: 2, twice: 20, failures_max: 1 };
     for engine in [EngineKind::Raft, EngineKind::Paxos, EngineKind::Totem] {
-        let (_, failed) = campaign.run(|seed| run(seed, members_over(engine, seed)));
-        assert!(failed.is_empty(), "{}", failed[0]);
+        campaign(0..6, 20, |seed| members_over(engine, seed));
     }
 }
 
 #[test]
 #[ignore = "long"]
 fn more_ensembles_converge_and_cover_rare_cases() {
-    let reached = seeds(0, 130);
+    let reached = campaign(0..130, 20, members);
     for fault in sim::faults::ENSEMBLE {
         let is_met = reached.faults.get(&fault).is_some_and(|times| *times >= 5);
         assert!(is_met, "{fault:?} hardly happened: {reached}");
@@ -213,9 +186,7 @@ fn a_caller_can_kill_the_leader_and_start_it_again() -> Result<(), Violation> {
 #[test]
 #[ignore = "long"]
 fn paxos_ensembles_converge_and_cover_rare_cases() {
-    let campaign = Campaign { from: 0, seeds: 60, threads: 2, twice: 20, failures_max: 1 };
-    let (reached, failed) = campaign.run(|seed| run(seed, members_over(EngineKind::Paxos, seed)));
-    assert!(failed.is_empty(), "{}", failed[0]);
+    let reached = campaign(0..60, 20, |seed| members_over(EngineKind::Paxos, seed));
     let judged = &reached.judged;
     for (count, least) in [
         (reached.leaders, 150),
@@ -233,9 +204,7 @@ fn paxos_ensembles_converge_and_cover_rare_cases() {
 #[test]
 #[ignore = "long"]
 fn totem_ensembles_converge_and_cover_rare_cases() {
-    let campaign = Campaign { from: 0, seeds: 60, threads: 2, twice: 20, failures_max: 1 };
-    let (reached, failed) = campaign.run(|seed| run(seed, members_over(EngineKind::Totem, seed)));
-    assert!(failed.is_empty(), "{}", failed[0]);
+    let reached = campaign(0..60, 20, |seed| members_over(EngineKind::Totem, seed));
     let judged = &reached.judged;
     for (count, least) in [
         (reached.datagrams, 10_000),

@@ -1,10 +1,10 @@
 //! Ensembles whose only fault is an operator action. In runs with all kinds of faults, the other
 //! faults often mask the bugs that these actions would expose.
 
+use crate::campaign;
 use base::{NodeId, Rng, Time};
 use broadcast::EngineKind;
 use sim::{Engine, Fault, Options, Reached, members_over, run};
-use sim_kit::Campaign;
 use sim_kit::strikes::Strike;
 use std::time::Duration;
 
@@ -34,11 +34,7 @@ fn with_only(
     times: u64,
     change: impl Fn(&mut Options) + Sync,
 ) -> Reached {
-    let campaign = Campaign { from: 0, seeds, threads: 2, twice: 10, failures_max: 1 };
-    let (reached, failed) =
-        campaign.run(|seed| run(seed, with_strikes(engine, seed, (fault, times), &change)));
-    assert!(failed.is_empty(), "{}", failed[0]);
-    reached
+    campaign(0..seeds, 10, |seed| with_strikes(engine, seed, (fault, times), &change))
 }
 
 #[test]
@@ -116,8 +112,7 @@ fn a_member_that_is_cut_off_is_not_synced() {
 #[test]
 #[ignore = "long"]
 fn sessions_live_while_the_ring_works_and_one_link_is_blocked() {
-    let campaign = Campaign { from: 0, seeds: 40, threads: 2, twice: 0, failures_max: 1 };
-    let (_, failed) = campaign.run(|seed| {
+    campaign(0..40, 0, |seed| {
         let mut options = sim::recipes(seed, EngineKind::Totem, Some("locks"));
         let step = options.duration / 12;
         if let Some(ensemble) = &mut options.ensemble {
@@ -126,9 +121,8 @@ fn sessions_live_while_the_ring_works_and_one_link_is_blocked() {
                 |n| Strike { at: Time::ZERO + step * n as u32, fault, seed: seed * 16 + n };
             ensemble.strikes = (1..12).map(strike).collect();
         }
-        run(seed, options)
+        options
     });
-    assert!(failed.is_empty(), "{}", failed[0]);
 }
 
 #[test]

@@ -1,15 +1,11 @@
 //! Tests of clients that run recipes.
 
+use crate::campaign;
 use broadcast::EngineKind;
-use sim::{Reached, recipe_names, recipes, run};
-use sim_kit::Campaign;
+use sim::{Reached, recipe_names, recipes};
 
-fn seeds(from: u64, seeds: u64, engine: EngineKind, recipe: &str) -> Reached {
-    let campaign = Campaign { from, seeds, threads: 2, twice: 20, failures_max: 1 };
-    let options = |seed| recipes(seed, engine, Some(recipe));
-    let (reached, failed) = campaign.run(|seed| run(seed, options(seed)));
-    assert!(failed.is_empty(), "{}", failed[0]);
-    reached
+fn seeds(count: u64, engine: EngineKind, recipe: &str) -> Reached {
+    campaign(0..count, 20, |seed| recipes(seed, engine, Some(recipe)))
 }
 
 /// Asserts that each of the program's counters reached its minimum.
@@ -23,14 +19,14 @@ fn assert_marks(reached: &Reached, marks: &[(&str, u64)]) {
 #[test]
 fn every_recipe_survives_some_seeds() {
     for recipe in recipe_names() {
-        seeds(0, 4, EngineKind::Zab, recipe);
+        seeds(4, EngineKind::Zab, recipe);
     }
 }
 
 #[test]
 #[ignore = "long"]
 fn locks_are_exclusive_and_no_client_starves() {
-    let reached = seeds(0, 80, EngineKind::Zab, "locks");
+    let reached = seeds(80, EngineKind::Zab, "locks");
     for fault in sim::faults::RECIPES {
         let is_met = reached.faults.get(&fault).is_some_and(|times| *times >= 20);
         assert!(is_met, "{fault:?} hardly happened: {reached}");
@@ -51,33 +47,57 @@ fn locks_are_exclusive_and_no_client_starves() {
 #[test]
 #[ignore = "long"]
 fn locks_hold_over_raft() {
-    seeds(0, 30, EngineKind::Raft, "locks");
+    seeds(30, EngineKind::Raft, "locks");
 }
 
 #[test]
 #[ignore = "long"]
 fn locks_hold_over_paxos() {
-    seeds(0, 15, EngineKind::Paxos, "locks");
+    seeds(15, EngineKind::Paxos, "locks");
 }
 
 #[test]
 #[ignore = "long"]
 fn there_are_never_too_many_leases() {
-    let reached = seeds(0, 30, EngineKind::Zab, "semaphores");
+    let reached = seeds(30, EngineKind::Zab, "semaphores");
     assert_marks(&reached, &[("held", 200), ("lost", 10), ("waiting", 200)]);
 }
 
 #[test]
 #[ignore = "long"]
 fn caches_never_regress_and_converge_to_the_tree() {
-    let reached = seeds(0, 30, EngineKind::Zab, "caches");
+    let reached = seeds(30, EngineKind::Zab, "caches");
     assert_marks(&reached, &[("copied", 200), ("followed", 5000), ("caught up", 50)]);
 }
 
 #[test]
 #[ignore = "long"]
 fn tasks_have_one_owner_and_members_find_each_other() {
-    let reached = seeds(0, 100, EngineKind::Zab, "tasks");
+    let reached = seeds(100, EngineKind::Zab, "tasks");
     let marks = [("task begun", 1000), ("waiting", 100), ("lost", 200), ("seen by all", 200)];
     assert_marks(&reached, &marks);
+}
+
+#[test]
+#[ignore = "long"]
+fn members_pass_a_barrier_together() {
+    assert!(seeds(60, EngineKind::Zab, "barriers").marks["held"] > 1000);
+}
+
+#[test]
+#[ignore = "long"]
+fn items_are_confirmed_once_and_none_is_lost() {
+    assert!(seeds(60, EngineKind::Zab, "queues").marks["confirmed"] > 1000);
+}
+
+#[test]
+#[ignore = "long"]
+fn increments_count_once() {
+    assert!(seeds(40, EngineKind::Zab, "counters").marks["done"] > 4000);
+}
+
+#[test]
+#[ignore = "long"]
+fn a_value_is_decided_once() {
+    assert!(seeds(40, EngineKind::Zab, "decisions").marks["second"] > 2000);
 }

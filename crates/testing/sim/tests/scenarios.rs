@@ -10,26 +10,17 @@ use storage::simulated::Operation;
 /// ones.
 fn calm() -> Options {
     Options {
-        faults: Vec::new(),
         fault_every: Duration::from_secs(1),
         duration: Duration::from_millis(700),
-        clients: 0,
         window: 4,
         think: Duration::from_millis(8),
         tick: Duration::from_millis(100),
         snap_count: 8,
         preallocation: 4096,
-        log_size: None,
         purge: true,
-        bulk: false,
-        overlap: false,
-        ttl_nodes: false,
-        auth: false,
         data_max: 600,
         strict_names: true,
-        compression: 0,
-        ensemble: None,
-        apps: None,
+        ..Options::default()
     }
 }
 

@@ -19,6 +19,7 @@ impl World {
         let app = self.victim();
         let session = self.app_timeout(app);
         let lasts = self.between(session / 8, session * 5 / 2);
+        let link = self.apps[app].link();
         match fault {
             Fault::ProgramPause if self.rng.percent(70) => self.apps[app].dozes = Some(lasts),
             Fault::ProgramPause | Fault::SilentClient => self.pause_app(app, lasts),
@@ -34,12 +35,10 @@ impl World {
             Fault::LostResponse => self.apps[app].loses = Some(Lost::Answer),
             Fault::ClientDisconnect => {
                 let deaf = self.rng.one_in(2);
-                let link = self.apps[app].socket.as_ref().map(|socket| socket.link);
                 let Some(link) = link else { return Some(false) };
                 self.cut_app(link, deaf);
             }
             Fault::ClientPartition | Fault::SlowClient => {
-                let link = self.apps[app].socket.as_ref().map(|socket| socket.link);
                 let both = fault == Fault::ClientPartition;
                 let until = self.now + lasts;
                 let Some(link) = link.and_then(|link| self.links.get_mut(&link)) else {
@@ -49,7 +48,6 @@ impl World {
                 link.walled_until = if both { until } else { link.walled_until };
             }
             Fault::IsolateClientsServer => {
-                let link = self.apps[app].socket.as_ref().map(|socket| socket.link);
                 let Some(link) = link.and_then(|link| self.links.get(&link)) else {
                     return Some(false);
                 };

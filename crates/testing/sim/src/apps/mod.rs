@@ -18,8 +18,6 @@ use broadcast::EngineKind;
 use keeper::LocalSessions;
 use sim_kit::Fault;
 use sim_kit::clock::UNIT;
-use sim_kit::strikes;
-use sorted::StableSort;
 use std::time::Duration;
 
 /// The parameters of the clients that run a program.
@@ -48,20 +46,13 @@ impl Options {
         let any = rng.pick(programs::ALL).0;
         let named = programs::ALL.iter().find(|(name, _)| Some(*name) == program);
         let even_clocks = rng.percent(80);
-        let duration = options.duration.as_nanos() as u64;
         if let Some(ensemble) = &mut options.ensemble {
-            let unit = ensemble.limits.sync_time().as_nanos() as u64;
             // Client faults are more frequent than member faults, which affect few clients at a
             // time.
-            ensemble.strikes.extend(strikes::draw(
-                rng,
-                &crate::faults::RECIPES,
-                unit / 3,
-                duration,
-            ));
+            let unit = ensemble.limits.sync_time().as_nanos() as u64 / 3;
+            ensemble.add_strikes(rng, &crate::faults::RECIPES, unit, options.duration);
             let is_even = |fault| !matches!(fault, Fault::ClockRate | Fault::ClockJump);
             ensemble.strikes.retain(|strike| !even_clocks || is_even(strike.fault));
-            ensemble.strikes.stable_sort_by_key(|strike| strike.at);
             if ensemble.local_sessions == LocalSessions::Fixed {
                 ensemble.local_sessions = LocalSessions::Upgradable;
             }

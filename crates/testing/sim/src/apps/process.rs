@@ -67,6 +67,11 @@ impl Process {
         })
     }
 
+    /// The simulator's id for the current connection.
+    pub(crate) fn link(&self) -> Option<u32> {
+        self.socket.as_ref().map(|socket| socket.link)
+    }
+
     /// The id of the session; 0 if there is none.
     pub(crate) fn session(&self) -> i64 {
         self.recipes.as_ref().map_or(0, |recipes| recipes.session().identity().session_id)

@@ -1,7 +1,7 @@
 //! Double barriers: no client passes before enough members have entered.
 
-use super::rounds::{Kind, Rounds, random};
-use super::{Change, Changed, Program, ProgramContext, ROOT, Step};
+use super::rounds::{Kind, Rounds};
+use super::{Change, Changed, Program, ProgramContext, ROOT, Step, random};
 use base::Rng;
 use bytes::Bytes;
 use client_core::{DoubleBarrier, Layout, News, RecipeId};

@@ -12,18 +12,14 @@
 //!   merged into one report, which may take the position of any of those changes.
 //! - At the end each copy equals the tree.
 
-use super::{Change, Changed, Program, ProgramContext, ROOT, Step};
+use super::{Change, Changed, Program, ProgramContext, ROOT, Step, create};
 use base::Rng;
-use bytes::Bytes;
 use client_core::{
-    ANY_VERSION, Cache, Depth, Error, Loss, Mode, News, Nodes, Op, RecipeId, Reply, Request,
-    Watching,
+    ANY_VERSION, Cache, Depth, Error, Loss, News, Nodes, Op, RecipeId, Reply, Request, Watching,
 };
 use sim_kit::checker::Violation;
 use sorted::{SortedMap, SortedSet};
-use wire::Acl;
 
-/// Creates the program for this number of clients.
 pub(super) fn program(rng: &mut Rng, clients: usize) -> Box<dyn Program> {
     let watching = *rng.pick(&[Watching::Together, Watching::Together, Watching::Apart]);
     let clients = (0..clients).map(|_| Client::default()).collect();
@@ -77,7 +73,7 @@ fn last(at: usize) -> String {
 impl Caches {
     fn write(&mut self, at: usize, cx: &mut ProgramContext<'_>) {
         let client = &mut self.clients[at];
-        if cx.is_calm() {
+        if cx.is_calm {
             // All earlier writes complete before the final one.
             if !client.has_last && client.last.is_none() && client.writes.is_empty() {
                 // Create the parents again, in case faults made every earlier attempt fail.
@@ -107,7 +103,7 @@ impl Caches {
     fn finish(&mut self, at: usize, cx: &mut ProgramContext<'_>) {
         let count = self.clients.len();
         let Some(copy) = &self.clients[at].copy else { return };
-        let Some(nodes) = copy.nodes.as_ref().filter(|_| copy.is_current && cx.is_calm()) else {
+        let Some(nodes) = copy.nodes.as_ref().filter(|_| copy.is_current && cx.is_calm) else {
             return;
         };
         if (0..count).all(|at| nodes.get(&last(at)).is_some()) {
@@ -116,11 +112,6 @@ impl Caches {
             cx.stop(id);
         }
     }
-}
-
-fn create(path: String, data: &str) -> Request {
-    let data = Some(Bytes::from(data.to_owned()));
-    Request::Write(Op::Create { path, data, acl: Acl::open(), mode: Mode::Persistent })
 }
 
 impl Copy {
@@ -223,7 +214,7 @@ impl Program for Caches {
                 client.copy = Some(Copy { id, nodes: None, is_current: false, zxid: 0 });
                 cx.alarm(cx.pace * 20, alarm::LEAVE);
             }
-            (alarm::LEAVE, Some(copy)) if !cx.is_calm() && cx.rng.one_in(2) => {
+            (alarm::LEAVE, Some(copy)) if !cx.is_calm && cx.rng.one_in(2) => {
                 cx.stop(copy.id);
             }
             (alarm::WRITE, _) => self.write(at, cx),

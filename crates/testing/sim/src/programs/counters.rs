@@ -1,7 +1,7 @@
 //! Counters: the value equals the number of increments, each counted once.
 
-use super::rounds::{Kind, Rounds, random};
-use super::{Change, Changed, Program, ProgramContext, ROOT, Step};
+use super::rounds::{Kind, Rounds};
+use super::{Change, Changed, Program, ProgramContext, ROOT, Step, random};
 use base::Rng;
 use bytes::Bytes;
 use client_core::{News, RecipeId, Value};

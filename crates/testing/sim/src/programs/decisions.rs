@@ -1,7 +1,7 @@
 //! Decisions: all clients get the same value for a path, and that value was proposed by a client.
 
-use super::rounds::{Kind, Rounds, random};
-use super::{Change, Changed, Program, ProgramContext, ROOT, Step};
+use super::rounds::{Kind, Rounds};
+use super::{Change, Changed, Program, ProgramContext, ROOT, Step, random};
 use base::Rng;
 use bytes::Bytes;
 use client_core::{Decision, News, RecipeId};

@@ -14,18 +14,16 @@
 //!   deletions.
 
 use super::turns::{Due, Turn, Turns};
-use super::{Change, Changed, Program, ProgramContext, ROOT, Step};
+use super::{Change, Changed, Program, ProgramContext, ROOT, Step, create, random};
 use base::Rng;
 use bytes::Bytes;
 use client_core::{
-    ANY_VERSION, Error, Layout, Line, LockAttempt, Loss, Mode, News, Op, RecipeId, Reply, Request,
-    Role,
+    ANY_VERSION, Error, Layout, Line, LockAttempt, Loss, News, Op, RecipeId, Reply, Request, Role,
 };
 use sim_kit::checker::Violation;
 use sorted::{SortedMap, SortedSet, StableSort};
 use wire::Acl;
 
-/// Creates the program for this number of clients.
 pub(super) fn program(rng: &mut Rng, clients: usize) -> Box<dyn Program> {
     let roles = *rng.pick(ROLES);
     // Elections use only one layout (naming scheme of znodes), because candidates with different
@@ -96,8 +94,7 @@ impl Locks {
     fn enqueue(&mut self, at: usize, cx: &mut ProgramContext<'_>) {
         let (role, layout) = (*cx.rng.pick(self.roles), *cx.rng.pick(self.layouts));
         let lock = cx.rng.below(self.locks);
-        let random = u128::from(cx.rng.next_u64()) << 64 | u128::from(cx.rng.next_u64());
-        let line = Line::new(&parent_path(lock), layout, role, random);
+        let line = Line::new(&parent_path(lock), layout, role, random(cx.rng));
         let place = LockAttempt::new(line, Bytes::from(format!("client {at}")), Acl::open());
         let is_guarded = cx.rng.one_in(2);
         self.turns.take(at, place, LockRequest { lock, role, is_guarded, held: None }, cx);
@@ -141,8 +138,7 @@ impl Locks {
 impl Program for Locks {
     fn begin(&mut self, at: usize, cx: &mut ProgramContext<'_>) -> Step {
         for path in [ROOT.to_owned(), notes(0), notes(1)] {
-            let (data, acl, mode) = (Some(Bytes::new()), Acl::open(), Mode::Persistent);
-            cx.ask(Request::Write(Op::Create { path, data, acl, mode }));
+            cx.ask(create(path, ""));
         }
         self.turns.begin(at, cx);
         Ok(())
@@ -183,7 +179,7 @@ impl Program for Locks {
         cx: &mut ProgramContext<'_>,
     ) -> Step {
         match (self.looks.remove(&ask), outcome) {
-            (Some(parent_path), Ok(Reply::Children(names))) if !cx.is_calm() => {
+            (Some(parent_path), Ok(Reply::Children(names))) if !cx.is_calm => {
                 let mut names: Vec<String> = names.iter().map(|name| name.to_string()).collect();
                 names.stable_sort();
                 let one = (!names.is_empty()).then(|| cx.rng.pick(&names));

@@ -63,9 +63,11 @@ mod tasks;
 mod turns;
 
 use base::Rng;
-use client_core::{Error, Loss, News, Recipe, RecipeId, Reply, Request};
+use bytes::Bytes;
+use client_core::{Error, Loss, Mode, News, Op, Recipe, RecipeId, Reply, Request};
 use sim_kit::checker::Violation;
 use std::time::Duration;
+use wire::Acl;
 
 /// Creates a program for a given number of clients.
 pub(crate) type Make = fn(&mut Rng, usize) -> Box<dyn Program>;
@@ -178,7 +180,9 @@ pub(crate) struct ProgramContext<'a> {
     pub(crate) rng: &'a mut Rng,
     /// The mean time between two actions of a client.
     pub(crate) pace: Duration,
+    /// Whether all faults have ended, so that every client must be served within a bounded time.
     pub(crate) is_calm: bool,
+    /// Whether the clocks of clients and members differ no more than the documentation allows.
     pub(crate) has_even_clocks: bool,
     /// For each client, whether it can be sure that its session is alive.
     pub(crate) certain: Vec<bool>,
@@ -215,16 +219,6 @@ impl ProgramContext<'_> {
         self.orders.push(Order::Alarm(after, name));
     }
 
-    /// Whether all faults have ended, so that every client must be served within a bounded time.
-    pub(crate) fn is_calm(&self) -> bool {
-        self.is_calm
-    }
-
-    /// Whether the clocks of clients and members differ no more than the documentation allows.
-    pub(crate) fn has_even_clocks(&self) -> bool {
-        self.has_even_clocks
-    }
-
     /// Whether a client can be sure, by its own clock, that its session is alive at this moment.
     pub(crate) fn is_certain(&self, at: usize) -> bool {
         self.certain.get(at).is_some_and(|certain| *certain)
@@ -244,4 +238,15 @@ impl ProgramContext<'_> {
 /// Whether the simulated faults can legitimately make a recipe fail for this reason.
 fn may_fail(loss: &Loss) -> bool {
     matches!(loss, Loss::Doubtful | Loss::Deleted | Loss::Error(Error::SessionExpired))
+}
+
+/// The request that creates a persistent znode.
+fn create(path: String, data: &str) -> Request {
+    let data = Some(Bytes::from(data.to_owned()));
+    Request::Write(Op::Create { path, data, acl: Acl::open(), mode: Mode::Persistent })
+}
+
+/// Draws a unique id.
+fn random(rng: &mut Rng) -> u128 {
+    u128::from(rng.next_u64()) << 64 | u128::from(rng.next_u64())
 }

@@ -3,8 +3,8 @@
 //! Each client alternates between putting an item and taking one. Some items are returned to the
 //! queue.
 
-use super::rounds::{Kind, Rounds, random};
-use super::{Change, Changed, Program, ProgramContext, ROOT, Step};
+use super::rounds::{Kind, Rounds};
+use super::{Change, Changed, Program, ProgramContext, ROOT, Step, random};
 use base::Rng;
 use bytes::Bytes;
 use client_core::{Confirmation, Layout, News, Queue, RecipeId, decode_items};

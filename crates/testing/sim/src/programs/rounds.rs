@@ -4,8 +4,7 @@
 //! A [`Kind`] supplies the recipe and its invariants.
 
 use super::{Change, Program, ProgramContext, Step};
-use base::Rng;
-use client_core::{Error, Loss, News, RecipeId};
+use client_core::{News, RecipeId};
 use sim_kit::checker::Violation;
 use std::fmt::Debug;
 
@@ -97,7 +96,7 @@ impl<K: Kind> Rounds<K> {
         let Some(id) = id else { return };
         let (turn, is_cleaning) = (Some(id), is_served);
         *client = Client { turn, is_cleaning, is_served: client.is_served, ..Client::default() };
-        let gives_up = !cx.is_calm() && cx.rng.one_in(3);
+        let gives_up = !cx.is_calm && cx.rng.one_in(3);
         if !is_served && (gives_up || K::TOGETHER) {
             let patience = cx.pace * *cx.rng.pick(&[1, 4, 20]);
             cx.alarm(patience, LEAVE | u64::from(id.0));
@@ -108,7 +107,7 @@ impl<K: Kind> Rounds<K> {
         let Some(id) = self.clients[at].turn.filter(|_| !self.clients[at].is_stopped) else {
             return;
         };
-        if K::TOGETHER && cx.is_calm() && !self.clients[at].has_held && !self.is_served(at) {
+        if K::TOGETHER && cx.is_calm && !self.clients[at].has_held && !self.is_served(at) {
             // The other clients cannot be served without this client, so it postpones leaving.
             return cx.alarm(cx.pace, LEAVE | u64::from(id.0));
         }
@@ -146,9 +145,7 @@ impl<K: Kind> Program for Rounds<K> {
                 self.clients[at].is_held = false;
             }
             News::Left => {}
-            News::Failed(Loss::Doubtful | Loss::Deleted | Loss::Error(Error::SessionExpired)) => {
-                cx.mark("failed");
-            }
+            News::Failed(loss) if super::may_fail(&loss) => cx.mark("failed"),
             News::Failed(_) | News::Stuck(_) => {
                 return Err(Violation::new("turn.failed", format!("client {at}: {news:?}")));
             }
@@ -157,13 +154,13 @@ impl<K: Kind> Program for Rounds<K> {
                 let is_over = matches!(news, News::Done | News::Updated { .. } | News::Decided(_));
                 let client = &mut self.clients[at];
                 client.is_known = is_over;
-                client.is_served |= cx.is_calm();
+                client.is_served |= cx.is_calm;
                 client.is_held = !is_over && !client.is_stopped;
                 client.has_held = true;
                 cx.mark(if is_over { "done" } else { "held" });
                 if !is_over {
                     let work = cx.pace * *cx.rng.pick(&[0, 1, 1, 4, 20]);
-                    let work = if cx.is_calm() { cx.pace } else { work };
+                    let work = if cx.is_calm { cx.pace } else { work };
                     cx.alarm(work, LEAVE | u64::from(id.0));
                 }
             }
@@ -191,7 +188,7 @@ impl<K: Kind> Program for Rounds<K> {
     }
 
     fn check(&self, cx: &ProgramContext<'_>) -> Step {
-        if !cx.has_even_clocks() {
+        if !cx.has_even_clocks {
             return Ok(());
         }
         let clients = self.clients.iter().enumerate();
@@ -210,9 +207,4 @@ impl<K: Kind> Program for Rounds<K> {
     fn describe(&self, at: usize) -> String {
         format!("{:?}", self.clients[at])
     }
-}
-
-/// Draws a unique id.
-pub(super) fn random(rng: &mut Rng) -> u128 {
-    u128::from(rng.next_u64()) << 64 | u128::from(rng.next_u64())
 }

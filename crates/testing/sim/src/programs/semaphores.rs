@@ -7,7 +7,7 @@
 //!   deleted manually.
 
 use super::turns::{Due, Turns};
-use super::{Change, Changed, Program, ProgramContext, ROOT, Step};
+use super::{Change, Changed, Program, ProgramContext, ROOT, Step, random};
 use base::Rng;
 use bytes::Bytes;
 use client_core::{Layout, News, RecipeId, Semaphore};
@@ -15,7 +15,6 @@ use sim_kit::checker::Violation;
 use sorted::SortedSet;
 use wire::Acl;
 
-/// Creates the program for this number of clients.
 pub(super) fn program(rng: &mut Rng, clients: usize) -> Box<dyn Program> {
     let layout = *rng.pick(&[Layout::Curator, Layout::Kazoo]);
     let size = rng.between(1, 4) as u32;
@@ -39,7 +38,7 @@ impl Semaphores {
             count: rng.between(1, self.size.into()) as u32,
             data: Bytes::new(),
             acl: Acl::open(),
-            random: u128::from(rng.next_u64()) << 64 | u128::from(rng.next_u64()),
+            random: random(rng),
         }
     }
 }

@@ -9,18 +9,17 @@
 //! - After all faults have ended, every client sees the same group and owns all tasks assigned to
 //!   it.
 
-use super::{Program, ProgramContext, ROOT, Step};
+use super::{Program, ProgramContext, ROOT, Step, create};
 use base::Rng;
 use bytes::Bytes;
 use client_core::{
-    ANY_VERSION, Cache, Depth, Error, Loss, Mode, News, Nodes, Op, Presence, RecipeId, Reply,
-    Request, Watching, share,
+    ANY_VERSION, Cache, Depth, Error, News, Nodes, Op, Presence, RecipeId, Reply, Request,
+    Watching, share,
 };
 use sim_kit::checker::Violation;
 use sorted::SortedMap;
 use wire::Acl;
 
-/// Creates the program for this number of clients.
 pub(super) fn program(_: &mut Rng, clients: usize) -> Box<dyn Program> {
     let clients = (0..clients).map(|_| Client::default()).collect();
     Box::new(Tasks { clients, store: [0; TASKS.len()], deletions: SortedMap::new() })
@@ -117,12 +116,10 @@ impl Tasks {
         let client = &mut self.clients[at];
         let held = client.tasks.values().filter(|turn| turn.is_held && !turn.is_stopped).count();
         let has_all = is_member && members.len() == count && held == own.len();
-        if cx.is_calm() && has_all && client.mark.is_none() {
-            let (data, acl, mode) = (Some(Bytes::new()), Acl::open(), Mode::Persistent);
-            let op = Op::Create { path: mark(at), data, acl, mode };
-            client.mark = Some(cx.ask(Request::Write(op)));
+        if cx.is_calm && has_all && client.mark.is_none() {
+            client.mark = Some(cx.ask(create(mark(at), "")));
         }
-        if cx.is_calm() && (0..count).all(|at| nodes.get(&mark(at)).is_some()) {
+        if cx.is_calm && (0..count).all(|at| nodes.get(&mark(at)).is_some()) {
             client.is_done = true;
             cx.mark("seen by all");
             let turns = client.tasks.values_mut().chain(&mut client.member);
@@ -155,7 +152,7 @@ impl Turn {
             && !self.is_stopped
             && !self.is_meddled
             && cx.is_certain(at)
-            && cx.has_even_clocks()
+            && cx.has_even_clocks
     }
 }
 
@@ -165,8 +162,7 @@ impl Program for Tasks {
         ended.iter().for_each(|(_, path)| self.meddled(path));
         let is_done = self.clients[at].is_done;
         self.clients[at] = Client { is_done, ..Client::default() };
-        let (data, acl, mode) = (Some(Bytes::new()), Acl::open(), Mode::Persistent);
-        cx.ask(Request::Write(Op::Create { path: ROOT.to_owned(), data, acl, mode }));
+        cx.ask(create(ROOT.to_owned(), ""));
         cx.alarm(cx.pace, alarm::LOOK);
         Ok(())
     }
@@ -203,8 +199,8 @@ impl Program for Tasks {
                 self.reconcile_tasks(at, cx);
             }
             News::Waiting { .. } => cx.mark("waiting"),
-            News::Left | News::Failed(Loss::Deleted | Loss::Doubtful) => {}
-            News::Failed(Loss::Error(Error::SessionExpired)) => {}
+            News::Left => {}
+            News::Failed(loss) if super::may_fail(&loss) => {}
             other => return Err(Violation::new("task.failed", format!("client {at}: {other:?}"))),
         }
         Ok(())

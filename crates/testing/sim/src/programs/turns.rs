@@ -72,7 +72,7 @@ impl<T> Turns<T> {
     ) {
         let id = cx.begin(recipe);
         self.clients[at].turn = Some(Turn { id, what, is_held: false, is_stopped: false });
-        if !cx.is_calm() && cx.rng.one_in(3) {
+        if !cx.is_calm && cx.rng.one_in(3) {
             let patience = cx.pace * *cx.rng.pick(&[0, 1, 4, 20]);
             cx.alarm(patience, LEAVE | u64::from(id.0));
         }
@@ -96,11 +96,11 @@ impl<T> Turns<T> {
         };
         let number = u64::from(turn.id.0);
         turn.is_held = true;
-        client.is_served |= cx.is_calm();
+        client.is_served |= cx.is_calm;
         cx.mark("held");
         cx.alarm(cx.pace / 4, WORK | number);
         let lasts = cx.pace * *cx.rng.pick(&[0, 1, 1, 4, 20, 100]);
-        cx.alarm(if cx.is_calm() { cx.pace } else { lasts }, LEAVE | number);
+        cx.alarm(if cx.is_calm { cx.pace } else { lasts }, LEAVE | number);
         Ok(Some(&mut turn.what))
     }
 
@@ -158,7 +158,7 @@ impl<T> Turns<T> {
         let turns = self.clients.iter().enumerate();
         turns.filter_map(|(at, client)| {
             let turn = client.turn.as_ref().filter(|turn| turn.is_held && !turn.is_stopped)?;
-            (cx.has_even_clocks() && cx.is_certain(at)).then_some((at, &turn.what))
+            (cx.has_even_clocks && cx.is_certain(at)).then_some((at, &turn.what))
         })
     }
 }

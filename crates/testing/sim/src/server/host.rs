@@ -22,7 +22,8 @@ pub(crate) struct Host {
     pub(crate) inbox: Submissions,
     /// Link events that have not been delivered to the member yet.
     pub(crate) news: VecDeque<sim_kit::net::LinkNotice>,
-    pub(crate) snapshot: Option<Snapshot>,
+    /// The snapshot in progress, and where the log ended at its previous step.
+    pub(crate) snapshot: Option<(Snapshot, i64)>,
     /// State transfers in progress to other members.
     pub(crate) sources: SortedMap<LinkId, StateTransfer>,
     /// Disk reads that the member has requested.

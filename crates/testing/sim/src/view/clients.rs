@@ -38,8 +38,7 @@ impl World {
             Some(app) => {
                 let it = &self.apps[app];
                 let state = it.recipes.as_ref().map(|recipes| recipes.session().state());
-                let link = it.socket.as_ref().map(|socket| socket.link);
-                (state, link, it.session(), self.now < it.paused_until)
+                (state, it.link(), it.session(), self.now < it.paused_until)
             }
         };
         let app = index.checked_sub(self.clients.len()).zip(self.program.as_ref());

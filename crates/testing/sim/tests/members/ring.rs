@@ -57,19 +57,8 @@ impl StartEngine for Config {
             last,
             durable_at: last,
             delivered: log.applied.0.min(last),
-            decided: 0,
-            lsn: Lsn::ZERO,
-            view: 0,
-            next_view: None,
-            is_serving: false,
-            mine: VecDeque::new(),
-            peers: SortedMap::new(),
-            buffers: SortedMap::new(),
-            uplink: None,
-            links: 0,
             timer: Some(now),
-            installs: false,
-            has_failed: false,
+            ..Ring::default()
         };
         if ring.is_first() {
             let addresses = [Setup::address(ring.first, PORT)].into();
@@ -123,7 +112,7 @@ struct Peer {
     fetches: bool,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Ring {
     me: NodeId,
     first: NodeId,

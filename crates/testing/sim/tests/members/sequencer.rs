@@ -34,13 +34,9 @@ impl StartEngine for Config {
         let nodes = |ids: &mut dyn Iterator<Item = i64>| -> Vec<NodeId> {
             ids.map(|id| NodeId(id.cast_unsigned())).collect()
         };
-        let setup = Setup {
-            voters: nodes(&mut self.members.voters()),
-            observers: nodes(&mut self.members.observers()),
-            groups: Vec::new(),
-            spares: Vec::new(),
-            changes: false,
-        };
+        let voters = nodes(&mut self.members.voters());
+        let observers = nodes(&mut self.members.observers());
+        let setup = Setup { voters, observers, ..Setup::voters(0) };
         let Beginning { tree, current_epoch, recent, now, out, .. } = beginning;
         let durable = Durable {
             last_change: None,
