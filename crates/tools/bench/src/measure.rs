@@ -48,29 +48,18 @@ fn run(name: &str, load: &Load, target: &Target, root: &str) -> Result<Outcome> 
             let numbers = (thread as u64..load.connections as u64).step_by(threads);
             let (start, timing) = mpsc::channel();
             let tell = tell.clone();
-            scope.spawn(move || work(load, target, root, numbers, origin, &tell, &timing));
+            scope.spawn(move || {
+                let worker = Worker::new(load, target, root, numbers, origin);
+                if let Err(error) = worker.and_then(|worker| worker.run(&tell, &timing)) {
+                    // The receiver has been dropped if the measurement was aborted.
+                    let _ = tell.send(WorkerMessage::Failed(error));
+                }
+            });
             starters.push(start);
         }
         drop(tell);
         gathering.live(&news, starters)
     })
-}
-
-/// The body of a worker thread.
-fn work(
-    load: &Load,
-    target: &Target,
-    root: &str,
-    numbers: impl Iterator<Item = u64>,
-    origin: Instant,
-    tell: &Sender<WorkerMessage>,
-    timing: &Receiver<Timing>,
-) {
-    match Worker::new(load, target, root, numbers, origin) {
-        Ok(worker) => worker.run(tell, timing),
-        // The receiver has been dropped if the measurement was aborted.
-        Err(error) => drop(tell.send(WorkerMessage::Failed(error.into()))),
-    }
 }
 
 /// Collects the results of a running measurement.

@@ -9,7 +9,7 @@ use crate::load::plan::{Kind, Load};
 use crate::load::template::{Template, value};
 use crate::target::Target;
 use anyhow::{Context, Result, bail, ensure};
-use jute::{Encode, Reader};
+use jute::{Decode, Encode, Reader};
 use sasl::Initiator;
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -152,7 +152,7 @@ impl Preparation {
         self.send()?;
         let frame = self.frame()?;
         let mut reader = Reader::new(&frame);
-        let header = ReplyHeader { xid: reader.int()?, zxid: reader.long()?, err: reader.int()? };
+        let header = ReplyHeader::decode(&mut reader)?;
         if header.err == ErrorCode::NoNode.number() {
             return Ok(None);
         }

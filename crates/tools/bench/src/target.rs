@@ -5,7 +5,6 @@
 //! directory.
 
 use crate::access::Access;
-use crate::load::channel::name_of;
 use anyhow::{Context, Result, bail};
 use rustix::process::{Pid, Signal};
 use std::fs::{self, File};
@@ -107,7 +106,7 @@ impl Target {
 
     /// The name of a server, or its address if it has none.
     pub(crate) fn name(&self, at: usize) -> String {
-        self.names.get(at).cloned().unwrap_or_else(|| name_of(self.hosts[at]))
+        self.names.get(at).cloned().unwrap_or_else(|| self.hosts[at].ip().to_string())
     }
 
     fn wait_until_serving(&mut self) -> Result<()> {

@@ -7,7 +7,6 @@ use rustix::fd::OwnedFd;
 use rustix::io::Errno;
 use rustix::net::{RecvFlags, SendFlags};
 use std::io::{self, Read, Write};
-use std::net::SocketAddr;
 use std::sync::Arc;
 use tls::rustls::pki_types::ServerName;
 use tls::rustls::{ClientConfig, ClientConnection};
@@ -85,11 +84,6 @@ impl Channel {
 pub(crate) fn server_name(name: &str) -> io::Result<ServerName<'static>> {
     let name = name.trim_matches(['[', ']']).to_owned();
     ServerName::try_from(name).map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))
-}
-
-/// The TLS server name for a server of which only the IP address is known.
-pub(crate) fn name_of(address: SocketAddr) -> String {
-    address.ip().to_string()
 }
 
 fn push(tls: &mut ClientConnection, socket: &OwnedFd) -> io::Result<()> {

@@ -16,8 +16,9 @@ use std::time::Duration;
 use wire::ConnectRequest;
 
 /// The state of a connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum State {
+    #[default]
     Closed,
     /// The connection requests a session as soon as the socket is connected.
     Opening,
@@ -47,7 +48,7 @@ pub(crate) struct Pending {
     pub(crate) slot: u8,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Connection {
     pub(crate) state: State,
     pub(crate) lane: Lane,
@@ -82,26 +83,10 @@ pub(crate) struct Connection {
 
 impl Connection {
     pub(crate) fn new(number: u64) -> Connection {
-        Connection {
-            state: State::Closed,
-            // Each lane starts at a different key, so that connections with sequential keys do not
-            // use the same key at the same time.
-            lane: Lane { number, created: 0, cursor: number.wrapping_mul(7919) },
-            pending: VecDeque::new(),
-            out: Vec::new(),
-            written: 0,
-            scanner: Scanner::default(),
-            channel: None,
-            login: None,
-            xid: 0,
-            generation: 0,
-            opened_at: 0,
-            sent_at: 0,
-            pinged_at: None,
-            asked: 0,
-            armed: 0,
-            heard: 0,
-        }
+        // Each lane starts at a different key, so that connections with sequential keys do not use
+        // the same key at the same time.
+        let lane = Lane { number, created: 0, cursor: number.wrapping_mul(7919) };
+        Connection { lane, ..Connection::default() }
     }
 
     /// Starts connecting, and queues the session request. The socket can be polled afterwards.

@@ -62,22 +62,7 @@ impl Kind {
     /// The number of leading slots whose requests count as operations.
     #[must_use]
     pub fn counted(self) -> usize {
-        match self {
-            Kind::Watch => 1,
-            Kind::Mixed => 2,
-            Kind::Get
-            | Kind::Exists
-            | Kind::Set
-            | Kind::Create
-            | Kind::Sequential
-            | Kind::Sync
-            | Kind::Multi
-            | Kind::Children
-            | Kind::Ping
-            | Kind::Churn
-            | Kind::Storm
-            | Kind::Idle => self.slots().len(),
-        }
+        if self == Kind::Watch { 1 } else { self.slots().len() }
     }
 
     /// Whether connections send a continuous stream of requests, limited by the window or the rate.
@@ -112,7 +97,7 @@ impl Kind {
 }
 
 /// The parameters of one measurement.
-#[derive(Clone, Debug, PartialEq, Args)]
+#[derive(Clone, Debug, PartialEq, Args, Serialize)]
 #[command(next_help_heading = "Load")]
 pub struct Load {
     /// Type of workload
@@ -149,18 +134,22 @@ pub struct Load {
     pub children: u64,
     /// Number of sessions that are opened concurrently
     #[arg(long, default_value_t = DEFAULT.at_once)]
+    #[serde(skip)]
     pub at_once: usize,
     /// Number of load generator threads
     #[arg(long, default_value_t = DEFAULT.threads)]
     pub threads: usize,
     /// Session timeout to request, in ms
     #[arg(long, default_value_t = DEFAULT.session_timeout_ms)]
+    #[serde(skip)]
     pub session_timeout_ms: u32,
     /// Seconds of warm-up before the measurement starts
     #[arg(long, default_value_t = DEFAULT.warm_up)]
+    #[serde(rename = "warm_up_s")]
     pub warm_up: f64,
     /// Seconds to measure
     #[arg(long, short = 's', default_value_t = DEFAULT.seconds)]
+    #[serde(skip)]
     pub seconds: f64,
 }
 

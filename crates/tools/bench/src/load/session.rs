@@ -17,7 +17,7 @@ use wire::{ErrorCode, xid};
 impl Worker<'_> {
     /// Starts the load on all ready connections. From then on, incoming replies trigger the next
     /// requests.
-    pub(crate) fn begin(&mut self) -> Result<()> {
+    pub(crate) fn begin(&mut self) {
         let now = self.now();
         for index in 0..self.connections.len() {
             if self.connections[index].state == State::Ready {
@@ -25,7 +25,6 @@ impl Worker<'_> {
                 self.refill(index, now);
             }
         }
-        Ok(())
     }
 
     /// Whether a finite workload has completed.
@@ -139,25 +138,11 @@ impl Worker<'_> {
     /// Performs the workload's first step on a connection that has just got a session. Workloads
     /// that only send requests have no such step.
     fn start_workload(&mut self, index: usize, now: u64) {
-        match self.load.kind {
-            Kind::Watch if index != SETTER => {
-                self.connections[index].heard = self.fired;
-                self.arm(index, now);
-            }
-            Kind::Churn => self.close_session(index, self.connections[index].opened_at),
-            Kind::Watch
-            | Kind::Get
-            | Kind::Exists
-            | Kind::Set
-            | Kind::Create
-            | Kind::Sequential
-            | Kind::Mixed
-            | Kind::Sync
-            | Kind::Multi
-            | Kind::Children
-            | Kind::Ping
-            | Kind::Storm
-            | Kind::Idle => {}
+        if self.load.kind == Kind::Watch && index != SETTER {
+            self.connections[index].heard = self.fired;
+            self.arm(index, now);
+        } else if self.load.kind == Kind::Churn {
+            self.close_session(index, self.connections[index].opened_at);
         }
     }
 

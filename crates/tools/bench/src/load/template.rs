@@ -43,11 +43,8 @@ impl Template {
     /// `exists` without a watch.
     #[must_use]
     pub fn exists(path: &str) -> Template {
-        Template::new(
-            OpCode::Exists,
-            &bytes(&PathWatchRequest { path: path.into(), watch: false }),
-            path,
-        )
+        let request = PathWatchRequest { path: path.into(), watch: false };
+        Template::new(OpCode::Exists, &bytes(&request), path)
     }
 
     /// `getChildren` without a watch.

@@ -12,7 +12,7 @@ use crate::load::template::{Template, value};
 use wire::xid;
 
 /// The part of a connection's state on which its next request depends.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Lane {
     /// The connection's number, unique across all threads.
     pub(crate) number: u64,

@@ -17,9 +17,9 @@ use crate::load::traffic::Traffic;
 use crate::target::Target;
 use anyhow::{Context, Result, bail};
 use std::collections::VecDeque;
+use std::mem;
 use std::sync::mpsc::{Receiver, Sender};
 use std::time::Instant;
-use std::{io, mem};
 
 /// The phase of the worker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,7 +75,7 @@ impl<'a> Worker<'a> {
         root: &str,
         numbers: impl Iterator<Item = u64>,
         origin: Instant,
-    ) -> io::Result<Worker<'a>> {
+    ) -> Result<Worker<'a>> {
         let connections: Vec<_> = numbers.map(Connection::new).collect();
         let seed = connections.first().map_or(0, |c| c.lane.number) + 1;
         Ok(Worker {
@@ -102,15 +102,12 @@ impl<'a> Worker<'a> {
         })
     }
 
-    /// Runs the load from start to finish. A failure is also reported as a message.
-    pub(crate) fn run(mut self, tell: &Sender<WorkerMessage>, timing: &Receiver<Timing>) {
-        if let Err(error) = self.live(tell, timing) {
-            // The receiver has been dropped if the measurement was aborted.
-            let _ = tell.send(WorkerMessage::Failed(error));
-        }
-    }
-
-    fn live(&mut self, tell: &Sender<WorkerMessage>, timing: &Receiver<Timing>) -> Result<()> {
+    /// Runs the load from start to finish.
+    pub(crate) fn run(
+        mut self,
+        tell: &Sender<WorkerMessage>,
+        timing: &Receiver<Timing>,
+    ) -> Result<()> {
         if !self.load.kind.opens_under_load() {
             self.open_all()?;
         }
@@ -143,7 +140,7 @@ impl<'a> Worker<'a> {
         self.phase = Phase::Running;
         let threads = self.load.threads_in_use() as f64;
         self.schedule = self.load.rate.map(|rate| Schedule::new(self.now(), rate / threads));
-        self.begin()?;
+        self.begin();
         // Without a warm-up everything is counted from the beginning.
         let mut number = (timing.from <= self.now()).then_some(0);
         let mut interval_end = timing.from + number.map_or(0, |_| timing.interval);

@@ -1,8 +1,7 @@
 //! The result of one measurement; its serialized form is the JSON that README.md documents.
 
 use crate::histogram::Histogram;
-use crate::load::keys::Distribution;
-use crate::load::plan::{Kind, Load};
+use crate::load::plan::Load;
 use crate::load::tally::Tally;
 use crate::prepare::error_name;
 use crate::target::Target;
@@ -16,8 +15,8 @@ pub struct Outcome {
     pub workload: String,
     /// The name of the server.
     pub target: String,
-    /// The settings of the load.
-    pub load: Settings,
+    /// The settings of the load, with the number of threads that were actually used.
+    pub load: Load,
     /// The duration of the measurement, excluding the warm-up.
     pub seconds: f64,
     /// The number of successful operations.
@@ -45,35 +44,6 @@ pub struct Outcome {
     pub resident_bytes_per_session: Option<f64>,
     /// The results of each interval.
     pub series: Vec<Point>,
-}
-
-/// The settings that a result depends on.
-#[derive(Clone, Debug, Serialize)]
-pub struct Settings {
-    /// The workload.
-    pub kind: Kind,
-    /// The number of connections.
-    pub connections: usize,
-    /// The maximum number of requests in flight per connection.
-    pub window: usize,
-    /// The requests per second of an open-loop load; `None` for a closed loop.
-    pub rate: Option<f64>,
-    /// Bytes of data per node.
-    pub value_size: usize,
-    /// The number of nodes that requests are spread over.
-    pub keys: u64,
-    /// How requests are distributed over the nodes.
-    pub distribution: Distribution,
-    /// The percentage of reads in `mixed`.
-    pub read_percent: u64,
-    /// Nodes in one `multi`.
-    pub multi_size: usize,
-    /// The number of children of the listed node.
-    pub children: u64,
-    /// Threads of the load generator.
-    pub threads: usize,
-    /// Seconds of warm-up before the measurement.
-    pub warm_up_s: f64,
 }
 
 /// Latencies of one kind of request, in us.
@@ -152,7 +122,7 @@ impl Outcome {
         Outcome {
             workload: name.to_owned(),
             target: target.label.clone(),
-            load: Settings::of(load),
+            load: Load { threads: load.threads_in_use(), ..load.clone() },
             seconds,
             operations,
             operations_per_s: operations as f64 / seconds,
@@ -180,25 +150,6 @@ impl Outcome {
     pub fn resident_bytes(&self) -> Option<u64> {
         let sum = self.servers.iter().map(|cost| cost.resident_bytes).sum();
         (!self.servers.is_empty()).then_some(sum)
-    }
-}
-
-impl Settings {
-    fn of(load: &Load) -> Settings {
-        Settings {
-            kind: load.kind,
-            connections: load.connections,
-            window: load.window,
-            rate: load.rate,
-            value_size: load.value_size,
-            keys: load.keys,
-            distribution: load.distribution,
-            read_percent: load.read_percent,
-            multi_size: load.multi_size,
-            children: load.children,
-            threads: load.threads_in_use(),
-            warm_up_s: load.warm_up,
-        }
     }
 }
 
