@@ -9,14 +9,10 @@ use tree::Tree;
 use wire::TxnRecord;
 
 pub(crate) const BENCHMARKS: &[Benchmark] = &[
-    Benchmark { name: "apply-create", operations: COUNT, set_up: || batch(Request::Create, COUNT) },
-    Benchmark { name: "apply-set", operations: COUNT, set_up: || batch(Request::Set, COUNT) },
-    Benchmark { name: "apply-delete", operations: COUNT, set_up: || batch(Request::Delete, COUNT) },
-    Benchmark {
-        name: "apply-multi10",
-        operations: MULTIS,
-        set_up: || batch(Request::Multi, MULTIS),
-    },
+    Benchmark::new("apply-create", COUNT, || batch(Request::Create, COUNT)),
+    Benchmark::new("apply-set", COUNT, || batch(Request::Set, COUNT)),
+    Benchmark::new("apply-delete", COUNT, || batch(Request::Delete, COUNT)),
+    Benchmark::new("apply-multi10", MULTIS, || batch(Request::Multi, MULTIS)),
 ];
 
 const COUNT: usize = 1000;

@@ -11,6 +11,8 @@ pub(crate) trait Batch {
     fn check(&mut self);
 }
 
+type SetUp = fn() -> Box<dyn Batch>;
+
 /// A batch and its name.
 pub(crate) struct Benchmark {
     /// The name in the baseline.
@@ -18,5 +20,11 @@ pub(crate) struct Benchmark {
     /// The number of operations. The instruction count is divided by this number.
     pub(crate) operations: usize,
     /// Prepares the batch. Its instructions are not counted.
-    pub(crate) set_up: fn() -> Box<dyn Batch>,
+    pub(crate) set_up: SetUp,
+}
+
+impl Benchmark {
+    pub(crate) const fn new(name: &'static str, operations: usize, set_up: SetUp) -> Benchmark {
+        Benchmark { name, operations, set_up }
+    }
 }

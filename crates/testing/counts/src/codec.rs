@@ -12,12 +12,12 @@ use wire::{
 };
 
 pub(crate) const BENCHMARKS: &[Benchmark] = &[
-    Benchmark { name: "decode-get", operations: COUNT, set_up: || decode(Request::Get) },
-    Benchmark { name: "decode-set", operations: COUNT, set_up: || decode(Request::Set) },
-    Benchmark { name: "decode-create", operations: COUNT, set_up: || decode(Request::Create) },
-    Benchmark { name: "decode-multi10", operations: COUNT, set_up: || decode(Request::Multi) },
-    Benchmark { name: "encode-data", operations: COUNT, set_up: || encode(put_data) },
-    Benchmark { name: "encode-event", operations: COUNT, set_up: || encode(put_event) },
+    Benchmark::new("decode-get", COUNT, || decode(Request::Get)),
+    Benchmark::new("decode-set", COUNT, || decode(Request::Set)),
+    Benchmark::new("decode-create", COUNT, || decode(Request::Create)),
+    Benchmark::new("decode-multi10", COUNT, || decode(Request::Multi)),
+    Benchmark::new("encode-data", COUNT, || encode(put_data)),
+    Benchmark::new("encode-event", COUNT, || encode(put_event)),
 ];
 
 const COUNT: usize = 1000;

@@ -17,11 +17,11 @@ use wire::quorum::{Membership, Rules};
 use zab::Zab;
 
 pub(crate) const BENCHMARKS: &[Benchmark] = &[
-    Benchmark { name: "zab-broadcast", operations: COUNT, set_up: || broadcasting(zab, ROUND) },
-    Benchmark { name: "raft-broadcast", operations: COUNT, set_up: || broadcasting(raft, ROUND) },
-    Benchmark { name: "raft-single", operations: COUNT, set_up: || broadcasting(raft, 1) },
-    Benchmark { name: "totem-broadcast", operations: COUNT, set_up: || broadcasting(totem, ROUND) },
-    Benchmark { name: "totem-single", operations: COUNT, set_up: || broadcasting(totem, 1) },
+    Benchmark::new("zab-broadcast", COUNT, || broadcasting(zab, ROUND)),
+    Benchmark::new("raft-broadcast", COUNT, || broadcasting(raft, ROUND)),
+    Benchmark::new("raft-single", COUNT, || broadcasting(raft, 1)),
+    Benchmark::new("totem-broadcast", COUNT, || broadcasting(totem, ROUND)),
+    Benchmark::new("totem-single", COUNT, || broadcasting(totem, 1)),
 ];
 
 const COUNT: usize = 1000;

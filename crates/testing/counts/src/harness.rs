@@ -5,37 +5,26 @@ use crate::requests::{self, DATA, PARENT, Request};
 use crate::sink::Sink;
 use base::{ConnectionId, Machine, Rng, Time, WallTime, Zxid};
 use jute::{Decode, Reader};
-use keeper::{Clients, Connection, Desk, Frame, Frames, Submissions, Watches};
+use keeper::{Clients, Connection, Desk, Frame, Frames, Submissions};
 use node::{
-    CheckpointConfig, EngineConfig, Input, Member, Output, Progress, Recorder, Shared, Start,
+    CheckpointConfig, EngineConfig, Input, Member, OneThread, Output, Progress, Recorder, Served,
+    Start,
 };
 use std::borrow::Cow;
-use std::cell::RefCell;
-use std::rc::Rc;
 use std::sync::Arc;
 use storage::{LogOptions, TxnLog};
 use tree::Tree;
 use wire::{Acls, CreateKind, CreateTxn, ReplyHeader, Txn, TxnHeader, TxnRecord};
 
-/// The state that the member shares with its connections.
-struct Served {
-    tree: Tree,
-    watches: Watches,
-    table: Table,
-}
-
 /// The connections by slot, each with its frames.
 #[derive(Default)]
 struct Table(Vec<(Connection, Frames)>);
 
-#[derive(Clone)]
-struct SharedHandle(Rc<RefCell<Served>>);
-
 /// A member with its journal and its connections.
 pub(crate) struct Harness {
     config: Arc<keeper::Config>,
-    hall: SharedHandle,
-    member: Member<SharedHandle>,
+    hall: OneThread<Table>,
+    member: Member<OneThread<Table>>,
     journal: Recorder<Sink>,
     inbox: Submissions,
     outputs: Vec<Output>,
@@ -47,9 +36,7 @@ impl Harness {
     /// Creates a member with `nodes` znodes and no session.
     pub(crate) fn new(nodes: usize) -> Harness {
         let config = Arc::new(keeper::Config::standalone());
-        let (watches, table) = (Watches::default(), Table::default());
-        let hall =
-            SharedHandle(Rc::new(RefCell::new(Served { tree: tree(nodes), watches, table })));
+        let hall = OneThread::new(tree(nodes));
         let checkpoint = CheckpointConfig { txns: u64::from(u32::MAX), log_bytes: None };
         let member_config = node::Config {
             keeper: Arc::clone(&config),
@@ -162,22 +149,6 @@ impl Harness {
         for output in self.outputs.drain(..) {
             self.journal.perform(output).expect("a sink takes everything");
         }
-    }
-}
-
-impl Shared for SharedHandle {
-    fn read<R>(&self, act: impl FnOnce(&Tree) -> R) -> R {
-        act(&self.0.borrow().tree)
-    }
-
-    fn with_clients<R>(&self, act: impl FnOnce(&Tree, &mut dyn Clients) -> R) -> R {
-        let Served { tree, table, .. } = &mut *self.0.borrow_mut();
-        act(tree, table)
-    }
-
-    fn write<R>(&self, act: impl FnOnce(&mut Tree, &mut Watches, &mut dyn Clients) -> R) -> R {
-        let Served { tree, watches, table } = &mut *self.0.borrow_mut();
-        act(tree, watches, table)
     }
 }
 

@@ -8,8 +8,7 @@ use crate::sink::Sink;
 use keeper::Proposal;
 use storage::{LogOptions, TxnLog};
 
-pub(crate) const BENCHMARKS: &[Benchmark] =
-    &[Benchmark { name: "journal-append", operations: COUNT, set_up }];
+pub(crate) const BENCHMARKS: &[Benchmark] = &[Benchmark::new("journal-append", COUNT, set_up)];
 
 const COUNT: usize = 1000;
 

@@ -11,17 +11,9 @@ use tree::Tree;
 use wire::{Txn, TxnHeader, TxnRecord};
 
 pub(crate) const BENCHMARKS: &[Benchmark] = &[
-    Benchmark {
-        name: "prepare-create",
-        operations: COUNT,
-        set_up: || batch(Request::Create, COUNT),
-    },
-    Benchmark { name: "prepare-set", operations: COUNT, set_up: || batch(Request::Set, COUNT) },
-    Benchmark {
-        name: "prepare-multi10",
-        operations: MULTIS,
-        set_up: || batch(Request::Multi, MULTIS),
-    },
+    Benchmark::new("prepare-create", COUNT, || batch(Request::Create, COUNT)),
+    Benchmark::new("prepare-set", COUNT, || batch(Request::Set, COUNT)),
+    Benchmark::new("prepare-multi10", MULTIS, || batch(Request::Multi, MULTIS)),
 ];
 
 const COUNT: usize = 1000;

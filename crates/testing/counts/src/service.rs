@@ -6,14 +6,10 @@ use crate::harness::Harness;
 use crate::requests::{self, Request};
 
 pub(crate) const BENCHMARKS: &[Benchmark] = &[
-    Benchmark { name: "get", operations: GETS, set_up: || reading(Request::Get, NODES, GETS) },
-    Benchmark {
-        name: "list-10000",
-        operations: LISTS,
-        set_up: || reading(Request::Children, NODES, LISTS),
-    },
-    Benchmark { name: "watch-fan-out", operations: WATCHERS, set_up: fan_out },
-    Benchmark { name: "session", operations: SESSIONS, set_up: sessions },
+    Benchmark::new("get", GETS, || reading(Request::Get, NODES, GETS)),
+    Benchmark::new("list-10000", LISTS, || reading(Request::Children, NODES, LISTS)),
+    Benchmark::new("watch-fan-out", WATCHERS, fan_out),
+    Benchmark::new("session", SESSIONS, sessions),
 ];
 
 const NODES: usize = 10_000;

@@ -6,15 +6,11 @@ use crate::harness::Harness;
 use crate::requests::{PARTS, Request};
 
 pub(crate) const BENCHMARKS: &[Benchmark] = &[
-    Benchmark { name: "set", operations: COUNT, set_up: || writing(Request::Set, COUNT) },
-    Benchmark { name: "create", operations: COUNT, set_up: || writing(Request::Create, COUNT) },
-    Benchmark { name: "delete", operations: COUNT, set_up: || writing(Request::Delete, COUNT) },
-    Benchmark { name: "multi10", operations: MULTIS, set_up: || writing(Request::Multi, MULTIS) },
-    Benchmark {
-        name: "multi10-set",
-        operations: MULTIS,
-        set_up: || writing(Request::MultiSet, MULTIS),
-    },
+    Benchmark::new("set", COUNT, || writing(Request::Set, COUNT)),
+    Benchmark::new("create", COUNT, || writing(Request::Create, COUNT)),
+    Benchmark::new("delete", COUNT, || writing(Request::Delete, COUNT)),
+    Benchmark::new("multi10", MULTIS, || writing(Request::Multi, MULTIS)),
+    Benchmark::new("multi10-set", MULTIS, || writing(Request::MultiSet, MULTIS)),
 ];
 
 const COUNT: usize = 1000;
