@@ -57,15 +57,19 @@ impl Server {
     /// # Errors
     /// If the database is not installed.
     pub fn new(kind: Kind, settings: &[&str]) -> Result<Server> {
-        let (template, directory) = (template(kind)?, directory()?);
+        let (template, server) = (template(kind)?, Server::without_data(kind, settings)?);
         let copy = Command::new("cp")
             .args(["-a", "--reflink=auto"])
             .arg(&template)
-            .arg(directory.path().join("data"))
+            .arg(server.data())
             .status()?;
         ensure!(copy.success(), "cp: {copy}");
+        Ok(server)
+    }
+
+    fn without_data(kind: Kind, settings: &[&str]) -> Result<Server> {
         let settings = settings.iter().map(|setting| (*setting).to_owned()).collect();
-        Ok(Server { kind, directory, process: None, settings, port: POSTGRES_PORT })
+        Ok(Server { kind, directory: directory()?, process: None, settings, port: POSTGRES_PORT })
     }
 
     /// Makes the server also listen on this loopback port, from its next start on.
@@ -113,27 +117,14 @@ impl Server {
                 // The lock file of a killed server holds a pid that may have been reused.
                 let _ = fs::remove_file(data.join("postmaster.pid"));
                 let mut command = as_its_user(&postgres_programs()?.join("postgres"));
-                command.args([
-                    "-F",
-                    "-c",
-                    "listen_addresses=",
-                    "-c",
-                    "max_prepared_transactions=200",
-                ]);
-                command
-                    .args(["-c", "max_connections=400"])
-                    .arg("-k")
-                    .arg(&data)
-                    .arg("-D")
-                    .arg(&data);
+                command.args(["-F", "-c", "listen_addresses="]);
+                command.args(["-c", "max_prepared_transactions=200", "-c", "max_connections=400"]);
+                command.arg("-k").arg(&data).arg("-D").arg(&data);
                 command
             }
             Kind::MariaDb | Kind::MySql => {
                 let mut command = as_its_user(&mysqld(self.kind)?);
-                command.arg("--no-defaults").args(MARIADB_SETTINGS);
-                if geteuid().is_root() {
-                    command.arg("--user=root");
-                }
+                command.arg("--no-defaults").args(MARIADB_SETTINGS).args(mysql_user());
                 command.arg(format!("--datadir={}", data.display()));
                 command.arg(format!("--socket={}", socket.display()));
                 command
@@ -300,19 +291,13 @@ fn template(kind: Kind) -> Result<PathBuf> {
             let mut command = Command::new("mariadb-install-db");
             command.args(["--no-defaults", "--auth-root-authentication-method=normal"]);
             command.args(["--skip-test-db", "--skip-name-resolve", "--innodb-log-file-size=16M"]);
-            command.arg(format!("--datadir={}", data.display()));
-            if geteuid().is_root() {
-                command.arg("--user=root");
-            }
+            command.arg(format!("--datadir={}", data.display())).args(mysql_user());
             command
         }
         Kind::MySql => {
             let mut command = Command::new(mysqld(kind)?);
             command.args(["--no-defaults", "--initialize-insecure", "--innodb-log-file-size=16M"]);
-            command.arg(format!("--datadir={}", data.display()));
-            if geteuid().is_root() {
-                command.arg("--user=root");
-            }
+            command.arg(format!("--datadir={}", data.display())).args(mysql_user());
             command
         }
     };
@@ -337,6 +322,11 @@ fn mysqld(kind: Kind) -> Result<PathBuf> {
     } else {
         MARIADB.into()
     })
+}
+
+/// MariaDB and MySQL run as root only with this argument.
+fn mysql_user() -> Option<&'static str> {
+    geteuid().is_root().then_some("--user=root")
 }
 
 /// The directory in which Debian installs the programs of the newest PostgreSQL release.

@@ -1,7 +1,6 @@
 //! PostgreSQL standbys, and their promotion.
 
-use crate::{Kind, POSTGRES_PORT, POSTGRES_USER, Server, as_its_user, directory};
-use crate::{postgres_programs, postgres_user};
+use crate::{Kind, POSTGRES_USER, Server, as_its_user, postgres_programs, postgres_user};
 use anyhow::{Result, ensure};
 use std::os::unix::fs::chown;
 
@@ -11,18 +10,10 @@ impl Server {
     /// # Errors
     /// If the base backup fails, or the standby does not start.
     pub fn standby(&self, port: u16, settings: &[&str]) -> Result<Server> {
-        let directory = directory()?;
+        let mut standby = Server::without_data(Kind::Postgres, settings)?;
         if let Some((user, group)) = postgres_user()? {
-            chown(directory.path(), Some(user), Some(group))?;
+            chown(standby.directory.path(), Some(user), Some(group))?;
         }
-        let settings = settings.iter().map(|setting| (*setting).to_owned()).collect();
-        let mut standby = Server {
-            kind: Kind::Postgres,
-            directory,
-            process: None,
-            settings,
-            port: POSTGRES_PORT,
-        };
         let output = as_its_user(&postgres_programs()?.join("pg_basebackup"))
             .args(["--write-recovery-conf", "--no-sync", "--checkpoint=fast", "-U", POSTGRES_USER])
             .args(["-p", &self.port.to_string(), "-h"])

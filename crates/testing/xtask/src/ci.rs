@@ -48,6 +48,7 @@ pub(crate) fn run(flags: &[&str]) -> Result<()> {
     Ok(())
 }
 
+#[derive(Default)]
 struct Options<'a> {
     tier: Tier,
     only: Option<&'a str>,
@@ -60,15 +61,7 @@ struct Options<'a> {
 
 impl<'a> Options<'a> {
     fn parse(flags: &[&'a str]) -> Result<Options<'a>> {
-        let mut options = Options {
-            tier: Tier::Gate,
-            only: None,
-            from: None,
-            list: false,
-            release: false,
-            keep_going: false,
-            install: true,
-        };
+        let mut options = Options { install: true, ..Options::default() };
         let mut flags = flags.iter().copied();
         while let Some(flag) = flags.next() {
             let mut step = || flags.next().with_context(|| format!("{flag} needs a step"));

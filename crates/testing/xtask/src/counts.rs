@@ -7,7 +7,7 @@
 //! because a baseline that is too high would hide the next regression.
 
 use crate::tree;
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -123,9 +123,7 @@ impl Counter {
         let status = tree::command("cargo")
             .args(["build", "--quiet", "--release", "--package", "counts"])
             .status()?;
-        if !status.success() {
-            bail!("crates/testing/counts does not build");
-        }
+        ensure!(status.success(), "crates/testing/counts does not build");
         let target = std::path::absolute(tree::target())?;
         let folder = target.join("counts");
         std::fs::create_dir_all(&folder)?;
@@ -173,9 +171,7 @@ fn total(text: &str) -> Result<f64> {
 fn output(command: &mut Command) -> Result<String> {
     let name = command.get_program().to_string_lossy().into_owned();
     let run = command.output().with_context(|| format!("{name}: install it with .ci/install"))?;
-    if !run.status.success() {
-        bail!("{name} failed: {}", String::from_utf8_lossy(&run.stderr).trim());
-    }
+    ensure!(run.status.success(), "{name} failed: {}", String::from_utf8_lossy(&run.stderr).trim());
     Ok(String::from_utf8(run.stdout)?)
 }
 

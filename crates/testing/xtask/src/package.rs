@@ -8,7 +8,7 @@
 pub(crate) mod notices;
 
 use crate::tree;
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -46,9 +46,7 @@ fn build(epoch: &str) -> Result<PathBuf> {
     // Packages must also run on a glibc that is older than this machine's.
     command.env("QUORATE_PORTABLE", "1");
     output(command.env("SOURCE_DATE_EPOCH", epoch))?;
-    let target =
-        std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| "target".into(), PathBuf::from);
-    Ok(target.join("release/quorate"))
+    Ok(tree::target().join("release/quorate"))
 }
 
 /// A staging directory that becomes the root of the package.
@@ -188,9 +186,7 @@ fn glibc_of(binary: &[u8]) -> String {
 fn output(command: &mut Command) -> Result<String> {
     let name = command.get_program().to_string_lossy().into_owned();
     let output = command.stderr(std::process::Stdio::inherit()).output().context(name.clone())?;
-    if !output.status.success() {
-        bail!("{name}: {}", output.status);
-    }
+    ensure!(output.status.success(), "{name}: {}", output.status);
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 

@@ -9,7 +9,7 @@
 //! the same test compares the running time of two readers with that of a single reader.
 
 use crate::tree;
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
@@ -36,9 +36,7 @@ fn scale() -> Result<()> {
         .args(["--", "--nocapture"])
         .env("QUORATE_READERS", "scale")
         .status()?;
-    if !status.success() {
-        bail!("two readers were not clearly faster than one");
-    }
+    ensure!(status.success(), "two readers were not clearly faster than one");
     Ok(())
 }
 
@@ -89,9 +87,7 @@ fn server_tests() -> Result<String> {
         .args(["test", "--quiet", "--workspace", "--lib", "--no-run", "--message-format=json"])
         .stderr(Stdio::inherit())
         .output()?;
-    if !output.status.success() {
-        bail!("the tests do not build");
-    }
+    ensure!(output.status.success(), "the tests do not build");
     let messages = String::from_utf8_lossy(&output.stdout).into_owned();
     let programs = messages.split("\"executable\":\"").skip(1);
     let mut programs = programs.filter_map(|rest| rest.split('"').next());

@@ -6,7 +6,7 @@
 
 use super::steps::{Binary, Step};
 use crate::tree;
-use anyhow::{Error, Result, bail, ensure};
+use anyhow::{Error, Result, ensure};
 use std::io::Write;
 use std::process::Command;
 use std::sync::Mutex;
@@ -88,9 +88,7 @@ pub(super) fn perform(step: &Step) -> Result<()> {
     let start = Instant::now();
     let status = command(step, 0)?.status()?;
     println!("ci: {} took {} s", step.name, start.elapsed().as_secs());
-    if !status.success() {
-        bail!("{} failed: {}", step.name, step.line);
-    }
+    ensure!(status.success(), "{} failed: {}", step.name, step.line);
     Ok(())
 }
 
@@ -104,9 +102,7 @@ fn perform_quietly(step: &Step, niceness: u8) -> Result<()> {
     out.write_all(&output.stdout)?;
     out.write_all(&output.stderr)?;
     writeln!(out, "ci: {} took {seconds} s in parallel with other steps", step.name)?;
-    if !output.status.success() {
-        bail!("{} failed: {}", step.name, step.line);
-    }
+    ensure!(output.status.success(), "{} failed: {}", step.name, step.line);
     Ok(())
 }
 

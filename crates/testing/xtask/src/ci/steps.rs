@@ -25,9 +25,10 @@ pub(super) struct Step {
     pub(super) in_background: bool,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Tier {
     /// Runs for every change.
+    #[default]
     Gate,
     /// Runs with `--full`, after the gate.
     Full,
