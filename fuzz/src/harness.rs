@@ -160,15 +160,8 @@ impl Harness {
     /// A client sends a connect request on a newly accepted connection.
     fn connect(&mut self, slot: u8, session: SessionId, password: [u8; PASSWORD_SIZE]) {
         let mut frame = Vec::new();
-        ConnectRequest {
-            protocol_version: 0,
-            last_zxid_seen: 0,
-            timeout_ms: 10_000,
-            session_id: session.0,
-            password: &password,
-            read_only: Some(false),
-        }
-        .encode(&mut frame);
+        let new = ConnectRequest::new_session(10_000);
+        ConnectRequest { session_id: session.0, password: &password, ..new }.encode(&mut frame);
         self.send(slot, &frame);
     }
 

@@ -28,36 +28,37 @@ pub(crate) enum Request {
     MultiRead(Vec<(Op, Part)>),
 }
 
-/// The operation of a request.
+/// The operation of a request, with its number on the wire.
 #[derive(Arbitrary, Clone, Copy, Debug)]
+#[repr(i32)]
 pub(crate) enum Op {
-    Create,
-    Create2,
-    CreateContainer,
-    CreateTtl,
-    Delete,
-    SetData,
-    SetAcl,
-    Check,
-    Reconfig,
-    CloseSession,
-    Exists,
-    GetData,
-    GetAcl,
-    GetChildren,
-    GetChildren2,
-    GetAllChildrenNumber,
-    GetEphemerals,
-    Sync,
-    Ping,
-    WhoAmI,
-    AddWatch,
-    CheckWatches,
-    RemoveWatches,
-    SetWatches,
-    SetWatches2,
-    Auth,
-    Sasl,
+    Create = OpCode::Create.number(),
+    Create2 = OpCode::Create2.number(),
+    CreateContainer = OpCode::CreateContainer.number(),
+    CreateTtl = OpCode::CreateTtl.number(),
+    Delete = OpCode::Delete.number(),
+    SetData = OpCode::SetData.number(),
+    SetAcl = OpCode::SetAcl.number(),
+    Check = OpCode::Check.number(),
+    Reconfig = OpCode::Reconfig.number(),
+    CloseSession = OpCode::CloseSession.number(),
+    Exists = OpCode::Exists.number(),
+    GetData = OpCode::GetData.number(),
+    GetAcl = OpCode::GetAcl.number(),
+    GetChildren = OpCode::GetChildren.number(),
+    GetChildren2 = OpCode::GetChildren2.number(),
+    GetAllChildrenNumber = OpCode::GetAllChildrenNumber.number(),
+    GetEphemerals = OpCode::GetEphemerals.number(),
+    Sync = OpCode::Sync.number(),
+    Ping = OpCode::Ping.number(),
+    WhoAmI = OpCode::WhoAmI.number(),
+    AddWatch = OpCode::AddWatch.number(),
+    CheckWatches = OpCode::CheckWatches.number(),
+    RemoveWatches = OpCode::RemoveWatches.number(),
+    SetWatches = OpCode::SetWatches.number(),
+    SetWatches2 = OpCode::SetWatches2.number(),
+    Auth = OpCode::Auth.number(),
+    Sasl = OpCode::Sasl.number(),
 }
 
 /// The arguments of an operation. Each operation uses the fields that it needs.
@@ -75,7 +76,7 @@ impl Request {
         let mut out = Vec::new();
         match self {
             Request::One(op, part) => {
-                Writer::new(&mut out).int(xid).int(op.code().number());
+                Writer::new(&mut out).int(xid).int(*op as i32);
                 op.put(*part, &mut out);
             }
             Request::Multi(parts) => put_parts(xid, OpCode::Multi, parts, &mut out),
@@ -88,45 +89,13 @@ impl Request {
 fn put_parts(xid: i32, op: OpCode, parts: &[(Op, Part)], out: &mut Vec<u8>) {
     Writer::new(out).int(xid).int(op.number());
     for (op, part) in parts {
-        MultiHeader { op: op.code().number(), done: false, err: -1 }.encode(out);
+        MultiHeader { op: *op as i32, done: false, err: -1 }.encode(out);
         op.put(*part, out);
     }
     MULTI_END.encode(out);
 }
 
 impl Op {
-    fn code(self) -> OpCode {
-        match self {
-            Op::Create => OpCode::Create,
-            Op::Create2 => OpCode::Create2,
-            Op::CreateContainer => OpCode::CreateContainer,
-            Op::CreateTtl => OpCode::CreateTtl,
-            Op::Delete => OpCode::Delete,
-            Op::SetData => OpCode::SetData,
-            Op::SetAcl => OpCode::SetAcl,
-            Op::Check => OpCode::Check,
-            Op::Reconfig => OpCode::Reconfig,
-            Op::CloseSession => OpCode::CloseSession,
-            Op::Exists => OpCode::Exists,
-            Op::GetData => OpCode::GetData,
-            Op::GetAcl => OpCode::GetAcl,
-            Op::GetChildren => OpCode::GetChildren,
-            Op::GetChildren2 => OpCode::GetChildren2,
-            Op::GetAllChildrenNumber => OpCode::GetAllChildrenNumber,
-            Op::GetEphemerals => OpCode::GetEphemerals,
-            Op::Sync => OpCode::Sync,
-            Op::Ping => OpCode::Ping,
-            Op::WhoAmI => OpCode::WhoAmI,
-            Op::AddWatch => OpCode::AddWatch,
-            Op::CheckWatches => OpCode::CheckWatches,
-            Op::RemoveWatches => OpCode::RemoveWatches,
-            Op::SetWatches => OpCode::SetWatches,
-            Op::SetWatches2 => OpCode::SetWatches2,
-            Op::Auth => OpCode::Auth,
-            Op::Sasl => OpCode::Sasl,
-        }
-    }
-
     fn put(self, part: Part, out: &mut Vec<u8>) {
         let number = i32::from(part.number);
         match self {

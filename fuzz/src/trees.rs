@@ -1,6 +1,6 @@
 //! Initial trees, snapshots of them, and the invariants of any tree.
 
-use base::{SessionId, WallTime, Zxid};
+use base::{SessionId, WallTime};
 use tree::{ReapRules, RestoreError, Tree, TreeBuilder, Walk};
 use wire::{Acl, Acls, CreateKind, CreateTxn, NodeRecord, OwnerRules, Txn, TxnHeader, TxnRecord};
 
@@ -87,16 +87,10 @@ impl Fuzzy {
         })
     }
 
-    /// The last zxid that was fully applied when the snapshot began.
-    pub(crate) fn start(&self) -> Zxid {
-        self.walk.start
-    }
-
     /// Adds the remaining nodes, and builds the tree.
     pub(crate) fn finish(mut self, tree: &Tree) -> Tree {
         while self.step(tree, 64) {}
-        let start = self.start();
-        self.builder.finish(start).expect("a walk lists the root")
+        self.builder.finish(self.walk.start).expect("a walk lists the root")
     }
 }
 
