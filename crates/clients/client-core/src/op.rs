@@ -1,10 +1,10 @@
 //! Single writes and reads, standalone or within a multi, and the create modes of znodes.
 
 use crate::reply::Expect;
-use crate::request::{put_acl, usable, valid};
+use crate::request::{usable, valid};
 use crate::{Chroot, Error};
 use bytes::Bytes;
-use jute::{Encode, put_bool, put_buffer, put_int, put_long, put_string};
+use jute::{Encode, Writer, put_bool, put_string};
 use std::borrow::Cow;
 use std::time::Duration;
 use wire::{Acl, MULTI_END, MultiHeader, OpCode, TTL_MAX_MS};
@@ -126,6 +126,10 @@ pub enum ReadOp {
 }
 
 impl Op {
+    pub(crate) fn create(path: String, data: &Bytes, acl: &[Acl], mode: Mode) -> Op {
+        Op::Create { path, data: Some(data.clone()), acl: acl.to_vec(), mode }
+    }
+
     pub(crate) fn validate(&self) -> Result<(), Error> {
         match self {
             Op::Create { path, acl, mode, .. } => {
@@ -162,24 +166,20 @@ impl Op {
 
     /// Appends the encoded operation to `out`.
     pub(crate) fn encode(&self, chroot: &Chroot, out: &mut Vec<u8>) {
+        let to = Writer::new(out);
         match self {
             Op::Create { path, data, acl, mode } => {
-                put_string(out, &chroot.add(path));
-                put_buffer(out, data.as_deref());
-                put_acl(out, acl);
-                put_int(out, mode.flags());
+                let to = to.string(&chroot.add(path)).buffer(data.as_deref()).vector(acl);
+                let to = to.int(mode.flags());
                 if let Some(ttl) = mode.ttl() {
-                    put_long(out, i64::try_from(ttl.as_millis()).unwrap_or(i64::MAX));
+                    to.long(i64::try_from(ttl.as_millis()).unwrap_or(i64::MAX));
                 }
             }
             Op::SetData { path, data, version } => {
-                put_string(out, &chroot.add(path));
-                put_buffer(out, data.as_deref());
-                put_int(out, *version);
+                to.string(&chroot.add(path)).buffer(data.as_deref()).int(*version);
             }
             Op::Delete { path, version } | Op::Check { path, version } => {
-                put_string(out, &chroot.add(path));
-                put_int(out, *version);
+                to.string(&chroot.add(path)).int(*version);
             }
         }
     }

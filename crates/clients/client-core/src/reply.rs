@@ -106,10 +106,7 @@ impl Expect {
             return Err(Error::of_code(err));
         }
         let mut body = Body { frame, chroot, r: Reader::new(&frame[at..]) };
-        match self.read(&mut body) {
-            Ok(outcome) => outcome,
-            Err(_) => Err(Error::BadReply),
-        }
+        self.read(&mut body).unwrap_or(Err(Error::BadReply))
     }
 
     fn read(self, body: &mut Body<'_>) -> Result<Result<Reply, Error>, jute::Error> {

@@ -8,7 +8,7 @@ use crate::reply::Expect;
 use crate::watches::{Kind, Registration, WatcherId};
 use crate::{Chroot, Error};
 use bytes::Bytes;
-use jute::{Encode, put_bool, put_buffer, put_int, put_long, put_string};
+use jute::{Writer, put_buffer, put_long, put_string};
 use wire::{Acl, AddWatchMode, Excerpt, OpCode, WatcherType};
 
 /// The version that matches every version.
@@ -296,30 +296,23 @@ impl Request {
             | Request::GetData { path, watch }
             | Request::Children { path, watch }
             | Request::ChildrenWithStat { path, watch } => {
-                put_string(out, &chroot.add(path));
-                put_bool(out, watch.is_some());
+                Writer::new(out).string(&chroot.add(path)).bool(watch.is_some());
             }
             Request::Excerpt { path, excerpt } => {
-                put_string(out, &chroot.add(path));
-                put_bool(out, false);
-                excerpt.encode(out);
+                Writer::new(out).string(&chroot.add(path)).bool(false).record(excerpt);
             }
             Request::GetConfig { watch } => {
-                put_string(out, CONFIG_PATH);
-                put_bool(out, watch.is_some());
+                Writer::new(out).string(CONFIG_PATH).bool(watch.is_some());
             }
             Request::GetAcl { path }
             | Request::Sync { path }
             | Request::Ephemerals { prefix: path }
             | Request::DescendantCount { path } => put_string(out, &chroot.add(path)),
             Request::SetAcl { path, acl, version } => {
-                put_string(out, &chroot.add(path));
-                put_acl(out, acl);
-                put_int(out, *version);
+                Writer::new(out).string(&chroot.add(path)).vector(acl).int(*version);
             }
             Request::AddWatch { path, mode, .. } => {
-                put_string(out, &chroot.add(path));
-                put_int(out, *mode as i32);
+                Writer::new(out).string(&chroot.add(path)).int(*mode as i32);
             }
             Request::Reconfig { joining, leaving, members, config_id } => {
                 for text in [joining, leaving, members] {
@@ -333,11 +326,6 @@ impl Request {
             | Request::Auth { .. } => {}
         }
     }
-}
-
-pub(crate) fn put_acl(out: &mut Vec<u8>, acl: &[Acl]) {
-    put_int(out, i32::try_from(acl.len()).expect("an ACL is bounded by its frame"));
-    acl.iter().for_each(|entry| entry.encode(out));
 }
 
 pub(crate) fn valid(path: &str) -> Result<(), Error> {

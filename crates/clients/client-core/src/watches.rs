@@ -171,20 +171,16 @@ impl Watches {
         types.into_iter().any(|t| self.pending.contains_key(&(path.to_owned(), t as i32)))
     }
 
+    /// Whether a watcher or an outstanding request needs a watch of type `which` on this path.
+    pub(crate) fn is_needed(&self, path: &str, which: WatcherType) -> bool {
+        !self.on(path, which).is_empty() || self.is_pending(path, which)
+    }
+
     /// Whether a removal of type `which` would leave any watch on this path in place. Pending
     /// watches count too.
     pub(crate) fn has_others(&self, path: &str, which: WatcherType) -> bool {
-        let others = [
-            WatcherType::Data,
-            WatcherType::Children,
-            WatcherType::Persistent,
-            WatcherType::PersistentRecursive,
-        ];
-        which != WatcherType::Any
-            && others
-                .into_iter()
-                .filter(|other| *other != which)
-                .any(|other| !self.on(path, other).is_empty() || self.is_pending(path, other))
+        let mut others = Kind::ALL.into_iter().filter(|kind| !kind.is_in(which));
+        others.any(|kind| self.is_needed(path, kind.watcher_type()))
     }
 
     /// The watchers that get this event. One-time watches are removed.

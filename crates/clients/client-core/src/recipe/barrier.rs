@@ -23,13 +23,8 @@ impl Barrier {
     #[must_use]
     pub fn set(self) -> impl Recipe + 'static {
         Flow::new(|link| async move {
-            let create = Op::Create {
-                path: self.path.clone(),
-                data: Some(Bytes::new()),
-                acl: self.acl.clone(),
-                mode: Mode::Persistent,
-            };
-            link.create(create, &self.acl).await.map_or_else(fail, |_| News::Done)
+            let created = link.create(&self.path, &Bytes::new(), &self.acl, Mode::Persistent).await;
+            created.map_or_else(fail, |()| News::Done)
         })
     }
 
@@ -91,13 +86,14 @@ fn fail(error: Error) -> News {
 #[cfg(test)]
 mod tests {
     use super::Barrier;
-    use crate::recipe::harness::{Harness, Scenario, open, run};
+    use crate::recipe::harness::{Harness, Scenario, run};
     use crate::recipe::{News, Recipe};
+    use wire::Acl;
 
     struct Closed;
 
     fn barrier() -> Barrier {
-        Barrier { path: "/a/b".to_owned(), acl: open() }
+        Barrier { path: "/a/b".to_owned(), acl: Acl::open() }
     }
 
     /// The first client sets the barrier, the second removes it, and the others wait.
@@ -120,8 +116,6 @@ mod tests {
                 assert!(since.any(is_wanted), "client {at} is done too early");
             }
         }
-
-        fn check(_: &Harness<Closed>) {}
 
         fn is_done(_: &Harness<Closed>, at: usize) -> bool {
             at > 1

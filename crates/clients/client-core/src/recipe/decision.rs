@@ -47,8 +47,8 @@ impl Decision {
                 Err(Error::ConnectionLost) => continue,
                 Err(error) => return Err(error.into()),
             }
-            let (path, data, acl) = (self.path.clone(), self.value.clone(), Acl::read_only());
-            let create = Op::Create { path, data: Some(data), acl, mode: Mode::Persistent };
+            let create =
+                Op::create(self.path.clone(), &self.value, &Acl::read_only(), Mode::Persistent);
             match link.write(create).await {
                 Ok(_) => return Ok(News::Decided(self.value.clone())),
                 Err(Error::Refused(ErrorCode::NodeExists)) => {}
@@ -141,8 +141,6 @@ mod tests {
                 _ => {}
             }
         }
-
-        fn check(_: &Harness<Once>) {}
 
         fn meddle(harness: &mut Harness<Once>) {
             harness.delete(PATH);

@@ -13,7 +13,7 @@
 //! - A leaving member waits only for the members that entered with it, not for members that have
 //!   already re-entered. Otherwise the leaving and the re-entered member would wait for each other.
 
-use super::flow::{Flow, Link};
+use super::flow::{Flow, Link, fail};
 use super::{Layout, Line, Loss, News, Recipe, Role};
 use crate::{ANY_VERSION, Error, Mode, Op, Request};
 use bytes::Bytes;
@@ -68,15 +68,10 @@ impl DoubleBarrier {
 
     /// Waits until there are enough members. Returns their names and the zxid of `ready`.
     async fn enter(&self, link: &Link) -> Result<(Vec<String>, i64), News> {
-        let create = Op::Create {
-            path: self.child(&self.name()),
-            data: Some(self.data.clone()),
-            acl: self.acl.clone(),
-            mode: Mode::Ephemeral,
-        };
-        link.create(create, &self.acl).await.or_else(fail)?;
+        let path = self.child(&self.name());
+        link.create(&path, &self.data, &self.acl, Mode::Ephemeral).await.or_else(fail)?;
         loop {
-            let own = link.exists(OWN, self.child(&self.name()));
+            let own = link.exists(OWN, path.clone());
             let ready = link.exists(READY, self.child("ready"));
             let names = link.names(&self.path);
             let Some(own) = own.await.or_else(fail)? else {
@@ -106,8 +101,7 @@ impl DoubleBarrier {
         let check = |name: &String| Op::Check { path: self.child(name), version: ANY_VERSION };
         let path = self.child("ready");
         let delete = Op::Delete { path: path.clone(), version: ANY_VERSION };
-        let (data, acl, mode) = (Some(Bytes::new()), self.acl.clone(), Mode::Persistent);
-        let create = Op::Create { path, data, acl, mode };
+        let create = Op::create(path, &Bytes::new(), &self.acl, Mode::Persistent);
         let checks = members.iter().take(self.size as usize).map(check);
         let ops = checks.chain(is_old.then_some(delete)).chain([create]).collect();
         let is_passing = |code| {
@@ -175,16 +169,13 @@ fn is_member(name: &str) -> bool {
     matches!(name.len(), 32 | 36) && name.bytes().all(|b| b.is_ascii_hexdigit() || b == b'-')
 }
 
-fn fail<T>(error: Error) -> Result<T, News> {
-    Err(News::Failed(error.into()))
-}
-
 #[cfg(test)]
 mod tests {
     use super::{DoubleBarrier, is_member};
-    use crate::recipe::harness::{Harness, Scenario, children, open, run};
+    use crate::recipe::harness::{Harness, Scenario, children, run};
     use crate::recipe::{Layout, News, Recipe};
     use bytes::Bytes;
+    use wire::Acl;
 
     const SIZE: u32 = 3;
 
@@ -199,7 +190,7 @@ mod tests {
                 layout: harness.scenario.0,
                 size: SIZE,
                 data: Bytes::new(),
-                acl: open(),
+                acl: Acl::open(),
                 random: harness.random(),
             };
             Box::new(barrier.recipe())
@@ -211,8 +202,6 @@ mod tests {
                 assert!(since.any(are_enough), "client {at} is early");
             }
         }
-
-        fn check(_: &Harness<Together>) {}
 
         /// Leaves a stale `ready` znode, as dead members would.
         fn meddle(harness: &mut Harness<Together>) {

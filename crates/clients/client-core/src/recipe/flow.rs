@@ -12,15 +12,17 @@
 //! - A flow can wait in a lock queue: a [`LockAttempt`] runs inside it, with its own range of
 //!   request ids.
 
-use super::{Fact, LockAttempt, Loss, News, Recipe, Step};
+use super::{Fact, Layout, Line, LockAttempt, Loss, News, Recipe, Role, Step};
 use crate::{Error, Op, Reply, Request, WatcherId};
 use base::Boxed;
+use bytes::Bytes;
 use sorted::SortedMap;
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
+use wire::Acl;
 
 /// A recipe that is implemented by an async function.
 pub(super) struct Flow {
@@ -306,6 +308,12 @@ impl Link {
         Turn(n)
     }
 
+    /// Joins the lock queue in which the clients that contend for the znode at `path` take turns.
+    pub(super) fn line_up(&self, path: &str, acl: &[Acl], random: u128) -> Turn {
+        let line = Line::new(&format!("{path}-line"), Layout::Curator, Role::Lock, random);
+        self.enter(LockAttempt::new(line, Bytes::new(), acl.to_vec()))
+    }
+
     /// Waits until this entry reaches the front of the queue, and meanwhile reports the contenders
     /// ahead of it to the caller. Returns the path of the entry's znode.
     ///
@@ -342,4 +350,9 @@ impl Link {
         })
         .await
     }
+}
+
+/// Ends a flow because a request has failed.
+pub(super) fn fail<T>(error: Error) -> Result<T, News> {
+    Err(News::Failed(error.into()))
 }

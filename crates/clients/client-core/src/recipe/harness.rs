@@ -15,7 +15,6 @@ use client::{Client, Sent};
 use std::rc::Rc;
 pub(super) use tree::{Node, children};
 use tree::{Tree, apply};
-use wire::{Acl, Id, perms};
 
 /// A test scenario: the recipes to run, and the checks on them.
 pub(super) trait Scenario: Sized {
@@ -37,10 +36,10 @@ pub(super) trait Scenario: Sized {
 
     /// Checks an update that a recipe reports to its client. `client.held` does not reflect the
     /// update yet.
-    fn told(harness: &mut Harness<Self>, at: usize, news: &News);
+    fn told(_harness: &mut Harness<Self>, _at: usize, _news: &News) {}
 
     /// Checks the invariants after each step.
-    fn check(harness: &Harness<Self>);
+    fn check(_: &Harness<Self>) {}
 
     /// Makes external changes to the znodes, as an operator would.
     fn meddle(_: &mut Harness<Self>) {}
@@ -80,12 +79,6 @@ pub(super) struct Marks {
 /// ephemeral znodes of its previous session are deleted.
 fn session_id(at: usize) -> i64 {
     i64::try_from(at + 1).unwrap()
-}
-
-/// An ACL that grants all permissions to every client.
-pub(super) fn open() -> Vec<Acl> {
-    let id = Id { scheme: "world".into(), id: "anyone".into() };
-    vec![Acl { perms: perms::ALL, id }]
 }
 
 /// Runs one simulation for each seed, and returns the summed coverage counters.

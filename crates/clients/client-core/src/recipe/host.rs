@@ -82,7 +82,7 @@ impl Recipes {
     #[must_use]
     pub fn new(session: Session) -> Recipes {
         let (running, facts) = (SortedMap::new(), VecDeque::new());
-        Recipes { session, running, is_doubtful: false, proof: Proof::new(), facts }
+        Recipes { session, running, is_doubtful: false, proof: Proof::default(), facts }
     }
 
     /// The session.

@@ -23,10 +23,7 @@ impl Link {
                 news
             }
         };
-        match self.delete(&paths).await {
-            Ok(()) => last,
-            Err(error) => News::Stuck(error),
-        }
+        self.delete(&paths).await.map_or_else(News::Stuck, |()| last)
     }
 
     /// Reports these znodes as held, and watches them. Returns `Ok` when the caller releases them,
@@ -102,16 +99,32 @@ impl Link {
         }
     }
 
-    /// Creates a znode and any missing parents. Returns its stat, or `None` if it already existed.
-    pub(super) async fn create(&self, create: Op, acl: &[Acl]) -> Result<Option<Stat>, Error> {
-        let Op::Create { path, .. } = &create else { return Err(Error::BadReply) };
+    /// Reads a znode's data and stat; `None` if it does not exist.
+    pub(super) async fn data(&self, path: &str) -> Result<Option<(Bytes, Stat)>, Error> {
+        match self.read(Request::GetData { path: path.to_owned(), watch: None }).await {
+            Ok(Reply::Data(data, stat)) => Ok(Some((data.unwrap_or_default(), stat))),
+            Err(Error::Refused(ErrorCode::NoNode)) => Ok(None),
+            Ok(_) => Err(Error::BadReply),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Creates a znode and any missing parents, unless it exists.
+    pub(super) async fn create(
+        &self,
+        path: &str,
+        data: &Bytes,
+        acl: &[Acl],
+        mode: Mode,
+    ) -> Result<(), Error> {
         let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
         let mut folders = 0;
         loop {
-            match self.write(create.clone()).await {
-                Ok(Reply::Created(_, stat)) => return Ok(Some(stat)),
+            match self.write(Op::create(path.to_owned(), data, acl, mode)).await {
+                Ok(Reply::Created(..)) | Err(Error::Refused(ErrorCode::NodeExists)) => {
+                    return Ok(());
+                }
                 Ok(_) => return Err(Error::BadReply),
-                Err(Error::Refused(ErrorCode::NodeExists)) => return Ok(None),
                 Err(Error::Unknown) => {}
                 Err(Error::Refused(ErrorCode::NoNode)) if folders < PATH_RETRIES_MAX => {
                     folders += 1;
@@ -155,8 +168,7 @@ impl Link {
             let ends = folder.match_indices('/').skip(1).map(|(at, _)| at).chain([folder.len()]);
             let create = |end| {
                 let data = if end == folder.len() { data.clone() } else { Bytes::new() };
-                let path = folder[..end].to_owned();
-                self.write(Op::Create { path, data: Some(data), acl: acl.to_vec(), mode })
+                self.write(Op::create(folder[..end].to_owned(), &data, acl, mode))
             };
             let answers: Vec<_> = ends.map(create).collect();
             // Errors on ancestors matter only if the znode itself cannot be created.

@@ -9,11 +9,12 @@
 //! The cost is one more operation in the multi, and no extra round trip. Marks are reused, so a
 //! client has one mark per concurrent write.
 
-use super::flow::Link;
+use super::News;
+use super::flow::{Flow, Link};
 use super::keep::PATH_RETRIES_MAX;
 use crate::{Error, Mode, Op, OpResult, Reply, Request};
 use bytes::Bytes;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use wire::{Acl, ErrorCode};
 
 /// The pool of one session's marks under a parent znode. Clones share the pool.
@@ -36,26 +37,33 @@ impl Marks {
         Marks { folder: folder.to_owned(), free: Arc::default() }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.free.lock().unwrap_or_else(PoisonError::into_inner).is_empty()
+    fn free(&self) -> MutexGuard<'_, Vec<Mark>> {
+        self.free.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Deletes the marks that no write is using. Otherwise they remain until the session ends.
-    pub(super) async fn clean(&self, link: &Link) -> Result<(), Error> {
-        let free = std::mem::take(&mut *self.free.lock().unwrap_or_else(PoisonError::into_inner));
-        link.delete(&free.into_iter().map(|mark| mark.path).collect::<Vec<_>>()).await
+    pub(super) fn is_empty(&self) -> bool {
+        self.free().is_empty()
+    }
+
+    /// The recipe that deletes the marks that no write is using. Otherwise they remain until the
+    /// session ends.
+    pub(super) fn clean(self) -> Flow {
+        Flow::new(|link| async move {
+            let paths: Vec<String> = self.free().drain(..).map(|mark| mark.path).collect();
+            link.delete(&paths).await.map_or_else(News::Stuck, |()| News::Done)
+        })
     }
 
     /// Takes a free mark, or makes a new one whose name contains `random`.
     fn take(&self, random: u128) -> Mark {
-        let free = self.free.lock().unwrap_or_else(PoisonError::into_inner).pop();
+        let free = self.free().pop();
         let path = || format!("{}/mark-{random:032x}", self.folder);
         free.unwrap_or_else(|| Mark { path: path(), version: None })
     }
 
     fn put_back(&self, mark: Mark) {
         if mark.version.is_some() {
-            self.free.lock().unwrap_or_else(PoisonError::into_inner).push(mark);
+            self.free().push(mark);
         }
     }
 }

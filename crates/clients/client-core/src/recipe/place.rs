@@ -125,12 +125,7 @@ impl LockAttempt {
     /// further round trip.
     fn enter(&mut self, out: &mut Vec<Step>) {
         self.stage = Stage::Entering;
-        let op = Op::Create {
-            path: self.line.path(),
-            data: Some(self.data.clone()),
-            acl: self.acl.clone(),
-            mode: Mode::EphemeralSequential,
-        };
+        let op = Op::create(self.line.path(), &self.data, &self.acl, Mode::EphemeralSequential);
         out.push(Step::Ask(ask::CREATE, Request::Write(op)));
         self.look(out);
     }
@@ -163,17 +158,7 @@ impl LockAttempt {
 
     fn created(&mut self, outcome: Result<Reply, Error>, out: &mut Vec<Step>) {
         match outcome {
-            Ok(Reply::Created(path, stat)) => {
-                let number = self.line.own_number(&path);
-                let name = path.rsplit('/').next().unwrap_or_default().to_owned();
-                self.own = Some(Node { name, number: number.unwrap_or(0), token: stat.czxid });
-                self.stage = Stage::Waiting;
-                if number.is_none() {
-                    self.fail(Loss::Exhausted, out);
-                } else if self.is_stopped {
-                    self.leave(out);
-                }
-            }
+            Ok(Reply::Created(path, stat)) => self.adopt(&path, stat.czxid, out),
             Err(Error::Refused(ErrorCode::NoNode)) if self.folders < PATH_RETRIES_MAX => {
                 match self.folder_error.take() {
                     Some(error) => self.fail(error.into(), out),
@@ -186,6 +171,19 @@ impl LockAttempt {
         }
     }
 
+    /// Starts to wait with the znode at `path`, unless the attempt must end.
+    fn adopt(&mut self, path: &str, token: i64, out: &mut Vec<Step>) {
+        let number = self.line.own_number(path);
+        let name = path.rsplit('/').next().unwrap_or_default().to_owned();
+        self.own = Some(Node { name, number: number.unwrap_or(0), token });
+        self.stage = Stage::Waiting;
+        if number.is_none() {
+            self.fail(Loss::Exhausted, out);
+        } else if self.is_stopped {
+            self.leave(out);
+        }
+    }
+
     /// Creates the parent znode and its ancestors. Existing znodes are left unchanged.
     fn ensure_path(&mut self, out: &mut Vec<Step>) {
         if self.is_stopped {
@@ -195,16 +193,12 @@ impl LockAttempt {
         let folder = self.line.folder();
         let ends = folder.match_indices('/').skip(1).map(|(at, _)| at).chain([folder.len()]);
         for (n, end) in (ask::FOLDER..).zip(ends) {
-            let op = Op::Create {
-                path: folder[..end].to_owned(),
-                data: Some(Bytes::new()),
-                acl: self.acl.clone(),
-                mode: match self.line.layout() {
-                    Layout::Curator if self.folders == 1 => Mode::Container,
-                    // A persistent znode is also the fallback for servers that have no containers.
-                    Layout::Curator | Layout::Kazoo => Mode::Persistent,
-                },
+            let mode = match self.line.layout() {
+                Layout::Curator if self.folders == 1 => Mode::Container,
+                // A persistent znode is also the fallback for servers that have no containers.
+                Layout::Curator | Layout::Kazoo => Mode::Persistent,
             };
+            let op = Op::create(folder[..end].to_owned(), &Bytes::new(), &self.acl, mode);
             out.push(Step::Ask(n, Request::Write(op)));
         }
         self.enter(out);
@@ -262,15 +256,8 @@ impl LockAttempt {
             }
             return self.enter(out);
         };
-        let number = self.line.own_number(&self.line.child(&name));
-        let name = name.into_owned();
-        self.own = Some(Node { name, number: number.unwrap_or(0), token: 0 });
-        self.stage = Stage::Waiting;
-        if number.is_none() {
-            self.fail(Loss::Exhausted, out);
-        } else if self.is_stopped {
-            self.leave(out);
-        } else {
+        self.adopt(&self.line.child(&name), 0, out);
+        if self.stage == Stage::Waiting {
             self.watch_own(out);
             self.look(out);
         }

@@ -61,12 +61,7 @@ impl Presence {
         // Whether a create whose response was lost may have created the znode.
         let mut is_unknown = false;
         loop {
-            let op = Op::Create {
-                path: self.path.clone(),
-                data: Some(self.data.clone()),
-                acl: self.acl.clone(),
-                mode: Mode::Ephemeral,
-            };
+            let op = Op::create(self.path.clone(), &self.data, &self.acl, Mode::Ephemeral);
             match link.write(op).await {
                 Ok(_) => return Ok(()),
                 Err(Error::Refused(ErrorCode::NodeExists)) => {}
@@ -128,9 +123,10 @@ fn is_own(stat: &Stat, link: &Link) -> bool {
 #[cfg(test)]
 mod tests {
     use super::Presence;
-    use crate::recipe::harness::{Harness, Scenario, open, run};
+    use crate::recipe::harness::{Harness, Scenario, run};
     use crate::recipe::{News, Recipe};
     use bytes::Bytes;
+    use wire::Acl;
 
     const NAMES: [&str; 2] = ["/g/a", "/g/b"];
 
@@ -148,7 +144,7 @@ mod tests {
 
         fn begin(harness: &mut Harness<Names>, _: usize) -> Box<dyn Recipe> {
             let path = NAMES[usize::from(harness.rng.one_in(2))].to_owned();
-            Box::new(Presence { path, data: Bytes::new(), acl: open() }.recipe())
+            Box::new(Presence { path, data: Bytes::new(), acl: Acl::open() }.recipe())
         }
 
         fn told(harness: &mut Harness<Names>, _: usize, news: &News) {

@@ -16,7 +16,7 @@ use crate::session::Session;
 use base::Time;
 
 /// What the client knows about when the leader last saw its activity.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Proof {
     until: Time,
     /// The `sync` request in flight: when it was sent, and whether its response will prove that the
@@ -26,10 +26,6 @@ pub(super) struct Proof {
 }
 
 impl Proof {
-    pub(super) fn new() -> Proof {
-        Proof { until: Time::ZERO, asked: None, next: Time::ZERO }
-    }
-
     /// The time until which the session is certainly alive.
     pub(super) fn until(&self) -> Time {
         self.until
@@ -76,7 +72,7 @@ mod tests {
         let mut config = Config::new("a".parse::<ConnectString>().unwrap());
         config.session_timeout = Duration::from_secs(4);
         let session = super::Session::new(config, at(0));
-        let mut proof = Proof::new();
+        let mut proof = Proof::default();
         proof.connected(&session);
         assert_eq!(proof.until(), at(3920));
         proof.asks(at(1000), &session);

@@ -12,7 +12,7 @@
 //! - The leases are created only if the internal lock is still held. The servers check this in the
 //!   same multi.
 
-use super::flow::{Flow, Link, WATCHES};
+use super::flow::{Flow, Link, WATCHES, fail};
 use super::keep::PATH_RETRIES_MAX;
 use super::{Layout, Line, LockAttempt, Loss, News, Recipe, Role};
 use crate::{ANY_VERSION, Error, Mode, Op, OpResult, Reply, Request};
@@ -129,23 +129,15 @@ impl Semaphore {
         if self.layout == Layout::Curator {
             return Ok(());
         }
-        let path = self.path.clone();
-        match link.read(Request::GetData { path: path.clone(), watch: None }).await {
-            Ok(Reply::Data(data, _)) => {
-                let text = data.as_deref().and_then(|data| std::str::from_utf8(data).ok());
-                match text.and_then(|text| text.trim().parse::<u64>().ok()) {
-                    Some(size) if size != u64::from(self.size) => {
-                        let why = format!("the semaphore has {size} leases, not {}", self.size);
-                        Err(News::Failed(Loss::Unfit { path, why }))
-                    }
-                    // Data that is not a number is ignored, because the application may use it for
-                    // something else.
-                    Some(_) | None => Ok(()),
-                }
+        let Some((data, _)) = link.data(&self.path).await.or_else(fail)? else { return Ok(()) };
+        match std::str::from_utf8(&data).ok().and_then(|text| text.trim().parse::<u64>().ok()) {
+            Some(size) if size != u64::from(self.size) => {
+                let why = format!("the semaphore has {size} leases, not {}", self.size);
+                Err(News::Failed(Loss::Unfit { path: self.path.clone(), why }))
             }
-            Ok(_) => fail(Error::BadReply),
-            Err(Error::Refused(ErrorCode::NoNode)) => Ok(()),
-            Err(error) => fail(error),
+            // Data that is not a number is ignored, because the application may use it for
+            // something else.
+            Some(_) | None => Ok(()),
         }
     }
 
@@ -160,8 +152,7 @@ impl Semaphore {
                 (Layout::Kazoo, 0) => (line.tag().to_owned(), Mode::Ephemeral),
                 (Layout::Kazoo, n) => (format!("{}-{n}", line.tag()), Mode::Ephemeral),
             };
-            let path = format!("{}/{name}", self.leases());
-            Op::Create { path, data: Some(self.data.clone()), acl: self.acl.clone(), mode }
+            Op::create(format!("{}/{name}", self.leases()), &self.data, &self.acl, mode)
         };
         let mut ops = vec![Op::Check { path: lock.to_owned(), version: ANY_VERSION }];
         ops.extend((0..self.count).map(create));
@@ -187,16 +178,13 @@ impl Semaphore {
     }
 }
 
-fn fail<T>(error: Error) -> Result<T, News> {
-    Err(News::Failed(error.into()))
-}
-
 #[cfg(test)]
 mod tests {
     use super::Semaphore;
-    use crate::recipe::harness::{Harness, Scenario, open, run};
+    use crate::recipe::harness::{Harness, Scenario, run};
     use crate::recipe::{Layout, News, Recipe};
     use bytes::Bytes;
+    use wire::Acl;
 
     const SIZE: u32 = 3;
 
@@ -209,8 +197,6 @@ mod tests {
         fn begin(harness: &mut Harness<Shared>, _: usize) -> Box<dyn Recipe> {
             Box::new(semaphore(harness).recipe())
         }
-
-        fn told(_: &mut Harness<Shared>, _: usize, _: &News) {}
 
         fn check(harness: &Harness<Shared>) {
             let leases = |at| match harness.holds(at) {
@@ -242,7 +228,7 @@ mod tests {
             size: SIZE,
             count: u32::try_from(harness.rng.between(1, 3)).unwrap(),
             data: Bytes::new(),
-            acl: open(),
+            acl: Acl::open(),
             random: harness.random(),
         }
     }

@@ -1,12 +1,12 @@
 //! Contenders in one lock queue: at most one holds the lock, and no waiter starves.
 
 use super::harness::server::select;
-use super::harness::{Harness, Scenario, open, run};
+use super::harness::{Harness, Scenario, run};
 use super::{Fact, Layout, Line, LockAttempt, Loss, News, Recipe, Role, Step};
 use crate::{Error, Op, Reply, Request};
 use bytes::Bytes;
 use proptest::prelude::*;
-use wire::Stat;
+use wire::{Acl, Stat};
 
 const FOLDER: &str = "/a/line";
 
@@ -17,7 +17,7 @@ struct Alone(i64);
 impl Scenario for Alone {
     fn begin(harness: &mut Harness<Alone>, _: usize) -> Box<dyn Recipe> {
         let line = Line::new(FOLDER, Layout::Curator, Role::Lock, harness.random());
-        Box::new(LockAttempt::new(line, Bytes::new(), open()))
+        Box::new(LockAttempt::new(line, Bytes::new(), Acl::open()))
     }
 
     fn told(harness: &mut Harness<Alone>, _: usize, news: &News) {
@@ -49,7 +49,7 @@ impl Scenario for Alone {
 /// A lock attempt, and its first requests.
 fn begun() -> (LockAttempt, Vec<Step>) {
     let line = Line::new("/l", Layout::Curator, Role::Lock, 7);
-    let mut place = LockAttempt::new(line, Bytes::new(), open());
+    let mut place = LockAttempt::new(line, Bytes::new(), Acl::open());
     let mut steps = Vec::new();
     place.handle(Fact::Begun, &mut steps);
     (place, steps)

@@ -7,13 +7,13 @@
 //!
 //! Guarantee: each update is applied exactly once, even if the reply is lost (see `once`).
 
-use super::flow::{Flow, Link, Turn};
+use super::flow::{Flow, Link, Turn, fail};
 use super::keep::PATH_RETRIES_MAX;
 use super::once::{Marks, alone};
-use super::{Layout, Line, LockAttempt, Loss, News, Recipe, Role};
-use crate::{Error, Mode, Op, Reply, Request};
+use super::{Loss, News, Recipe};
+use crate::{Error, Mode, Op};
 use bytes::Bytes;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use wire::{Acl, ErrorCode};
 
 /// One session's view of a value. Clones share their cached state.
@@ -52,9 +52,7 @@ impl Value {
     /// value.
     #[must_use]
     pub fn clean(self) -> impl Recipe + 'static {
-        Flow::new(|link| async move {
-            self.marks.clean(&link).await.map_or_else(News::Stuck, |()| News::Done)
-        })
+        self.marks.clean()
     }
 
     /// The recipe that updates the value. `change` computes the new data from the current data; its
@@ -83,7 +81,7 @@ impl Value {
         turn: &mut Option<Turn>,
         random: u128,
     ) -> Result<News, News> {
-        let mut known = self.known();
+        let mut known = self.known().clone();
         for tries in 1.. {
             let (before, is_old) = match known.take() {
                 Some(known) => (known, true),
@@ -98,7 +96,7 @@ impl Value {
                 }
             };
             if let Some(version) = self.write(link, &before, &after, random).await.or_else(fail)? {
-                self.know(Some(Some((after.clone(), version))));
+                *self.known() = Some(Some((after.clone(), version)));
                 let before = before.map(|(data, _)| data);
                 return Ok(News::Updated { before, after, version });
             }
@@ -106,10 +104,7 @@ impl Value {
                 return Err(News::Left);
             }
             if tries == TRIES_MAX {
-                let line = format!("{}-line", self.path);
-                let line = Line::new(&line, Layout::Curator, Role::Lock, random);
-                let place = LockAttempt::new(line, Bytes::new(), self.acl.clone());
-                link.front(*turn.insert(link.enter(place))).await?;
+                link.front(*turn.insert(link.line_up(&self.path, &self.acl, random))).await?;
             }
         }
         Err(News::Left)
@@ -149,35 +144,23 @@ impl Value {
     }
 
     async fn read(&self, link: &Link) -> Result<Known, Error> {
-        match link.read(Request::GetData { path: self.path.clone(), watch: None }).await {
-            Ok(Reply::Data(data, stat)) => Ok(Some((data.unwrap_or_default(), stat.version))),
-            Err(Error::Refused(ErrorCode::NoNode)) => Ok(None),
-            Ok(_) => Err(Error::BadReply),
-            Err(error) => Err(error),
-        }
+        Ok(link.data(&self.path).await?.map(|(data, stat)| (data, stat.version)))
     }
 
-    fn known(&self) -> Option<Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    fn known(&self) -> MutexGuard<'_, Option<Known>> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
-
-    fn know(&self, known: Option<Known>) {
-        *self.known.lock().unwrap_or_else(PoisonError::into_inner) = known;
-    }
-}
-
-fn fail<T>(error: Error) -> Result<T, News> {
-    Err(News::Failed(error.into()))
 }
 
 #[cfg(test)]
 mod tests {
     use super::Value;
     use crate::Error;
-    use crate::recipe::harness::{Harness, Scenario, open, run};
+    use crate::recipe::harness::{Harness, Scenario, run};
     use crate::recipe::{Loss, News, Recipe};
     use bytes::Bytes;
     use sorted::SortedMap;
+    use wire::Acl;
 
     /// Every client increments the counter.
     #[derive(Default)]
@@ -199,7 +182,7 @@ mod tests {
         fn begin(harness: &mut Harness<Count>, at: usize) -> Box<dyn Recipe> {
             let random = harness.random();
             if harness.clients[at].is_new_session {
-                harness.scenario.values.insert(at, Value::new("/a/count", open()));
+                harness.scenario.values.insert(at, Value::new("/a/count", Acl::open()));
             }
             let add_one = |data: Option<&Bytes>| Ok((number(data) + 1).to_string().into());
             Box::new(harness.scenario.values[&at].clone().update(add_one, random))

@@ -191,13 +191,8 @@ impl Session {
     fn take_reply(&mut self, now: Time, header: ReplyHeader, frame: &Bytes, out: &mut Vec<Output>) {
         // Responses arrive in request order. After an unexpected xid, they can no longer be matched
         // to their requests.
-        let sent = match self.in_flight.pop_front() {
-            Some(sent) if sent.xid == header.xid => sent,
-            Some(sent) => {
-                self.in_flight.push_front(sent);
-                return self.drop_link(now, out);
-            }
-            None => return self.drop_link(now, out),
+        let Some(sent) = self.in_flight.pop_front_if(|sent| sent.xid == header.xid) else {
+            return self.drop_link(now, out);
         };
         if header.zxid > 0 {
             self.last_zxid = self.last_zxid.max(header.zxid);

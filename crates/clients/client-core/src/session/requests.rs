@@ -198,7 +198,7 @@ impl Session {
 
     /// Sends all queued requests.
     pub(super) fn flush(&mut self, now: Time, out: &mut Vec<Output>) {
-        while let Some(pending) = self.queue.pop_front() {
+        while let Some(mut pending) = self.queue.pop_front() {
             if let Work::Remove(removal) = &pending.work {
                 // The watch to be removed may have fired in the meantime.
                 let Some(frame) = self.removal_frame(removal) else {
@@ -206,10 +206,9 @@ impl Session {
                     self.settle(&pending, outcome, out);
                     continue;
                 };
-                self.send_pending(now, Pending { frame, ..pending }, out);
-            } else {
-                self.send_pending(now, pending, out);
+                pending.frame = frame;
             }
+            self.send_pending(now, pending, out);
         }
     }
 

@@ -137,7 +137,7 @@ impl Harness {
                 28..40 => self.other_client(),
                 40..44 => self.cut(),
                 44..46 => self.now += Duration::from_millis(self.rng.below(4000)),
-                _ => self.progress(),
+                _ => _ = self.progress(),
             }
             self.timers();
         }
@@ -158,7 +158,7 @@ impl Harness {
             match step % 5 {
                 0 | 1 => self.submit(),
                 2 if step % 3 == 0 => self.other_client(),
-                _ => self.progress(),
+                _ => _ = self.progress(),
             }
             self.timers();
         }
@@ -180,7 +180,7 @@ impl Harness {
             if idle {
                 return;
             }
-            if !self.progress_one() {
+            if !self.progress() {
                 self.now = self.now.max(self.session.deadline().unwrap());
             }
             self.timers();
@@ -371,12 +371,8 @@ impl Harness {
         self.give(Input::Disconnected { link: id });
     }
 
-    fn progress(&mut self) {
-        self.progress_one();
-    }
-
     /// Completes one pending dial or delivers one frame. Returns whether it did.
-    fn progress_one(&mut self) -> bool {
+    fn progress(&mut self) -> bool {
         if let Some(link) = self.dials.pop() {
             let (to_server, to_client) = (VecDeque::new(), VecDeque::new());
             self.link =
@@ -444,9 +440,9 @@ fn a_seed_gives_the_same_commands_twice() {
             harness.step += 1;
             harness.now += Duration::from_millis(harness.rng.below(8));
             if harness.rng.one_in(3) {
-                harness.submit()
+                harness.submit();
             } else {
-                harness.progress()
+                harness.progress();
             }
             harness.timers();
             trace += &format!("{:?}", harness.session);

@@ -7,11 +7,12 @@ use crate::{
 };
 use base::{Machine, Time};
 use bytes::Bytes;
-use jute::{Decode, Encode, Reader, put_bool, put_int, put_string};
+use jute::{Decode, Encode, Reader, put_int, put_string};
 use std::time::Duration;
 use wire::{
-    Acl, AddWatchMode, ConnectRequest, ConnectResponse, ErrorCode, EventType, OpCode, ReplyHeader,
-    RequestHeader, SetWatchesRequest, Stat, WatcherType, encode_event, xid,
+    Acl, AddWatchMode, ConnectRequest, ConnectResponse, ErrorCode, EventType, MULTI_END,
+    MultiHeader, OpCode, ReplyHeader, RequestHeader, SetWatchesRequest, Stat, WatcherType,
+    encode_event, xid,
 };
 
 mod logins;
@@ -35,6 +36,12 @@ struct Sent {
 impl World {
     fn new(servers: &str) -> World {
         World::with(servers, |_| ())
+    }
+
+    fn connected(servers: &str) -> (World, LinkId) {
+        let mut world = World::new(servers);
+        let link = world.connect();
+        (world, link)
     }
 
     fn with(servers: &str, change: impl FnOnce(&mut Config)) -> World {
@@ -61,26 +68,34 @@ impl World {
         std::mem::take(&mut self.out)
     }
 
+    /// Takes the outputs, and returns those that `select` maps to a value.
+    fn take_some<T>(&mut self, select: impl Fn(Output) -> Option<T>) -> Vec<T> {
+        self.take().into_iter().filter_map(select).collect()
+    }
+
     /// The single dial that the session requested.
     fn dialed(&mut self) -> (LinkId, Host) {
-        let dials: Vec<_> = self
-            .take()
-            .into_iter()
-            .filter_map(
-                |o| if let Output::Dial { link, host } = o { Some((link, host)) } else { None },
-            )
-            .collect();
+        let mut dials = self.take_some(|output| {
+            let Output::Dial { link, host } = output else { return None };
+            Some((link, host))
+        });
         assert_eq!(dials.len(), 1);
-        dials.into_iter().next().unwrap()
+        dials.remove(0)
+    }
+
+    /// Waits up to `ms` for the next dial, and opens the connection.
+    fn open(&mut self, ms: u64) -> (LinkId, Host) {
+        let (link, host) = self.wait(ms).dialed();
+        self.give(Input::Connected { link });
+        (link, host)
     }
 
     fn sent(&mut self) -> Vec<Sent> {
-        let bytes: Vec<u8> = self
-            .take()
-            .into_iter()
-            .filter_map(|o| if let Output::Send { bytes, .. } = o { Some(bytes) } else { None })
-            .flatten()
-            .collect();
+        let bytes = self.take_some(|output| {
+            let Output::Send { bytes, .. } = output else { return None };
+            Some(bytes)
+        });
+        let bytes = bytes.concat();
         let mut r = Reader::new(&bytes);
         let mut frames = Vec::new();
         while !r.is_empty() {
@@ -95,6 +110,10 @@ impl World {
         frames
     }
 
+    fn ops(&mut self) -> Vec<OpCode> {
+        self.sent().iter().map(|sent| sent.op).collect()
+    }
+
     fn answer(&mut self, link: LinkId, response: &ConnectResponse) {
         let mut frame = Vec::new();
         response.encode(&mut frame);
@@ -103,9 +122,7 @@ impl World {
 
     /// Dials and completes the handshake. Later outputs stay in `out`.
     fn connect(&mut self) -> LinkId {
-        self.wait(2000);
-        let (link, _) = self.dialed();
-        self.give(Input::Connected { link });
+        let (link, _) = self.open(2000);
         self.take();
         self.answer(link, &welcome());
         link
@@ -129,29 +146,17 @@ impl World {
     }
 
     fn completed(&mut self) -> Vec<(u64, Result<Reply, Error>)> {
-        self.take()
-            .into_iter()
-            .filter_map(|o| {
-                if let Output::Completed { ctx, outcome } = o {
-                    Some((ctx.0, outcome))
-                } else {
-                    None
-                }
-            })
-            .collect()
+        self.take_some(|output| {
+            let Output::Completed { ctx, outcome } = output else { return None };
+            Some((ctx.0, outcome))
+        })
     }
 
     fn events(&mut self) -> Vec<(u64, EventKind, String)> {
-        self.take()
-            .into_iter()
-            .filter_map(|o| {
-                if let Output::Event { watcher, event } = o {
-                    Some((watcher.0, event.kind, event.path))
-                } else {
-                    None
-                }
-            })
-            .collect()
+        self.take_some(|output| {
+            let Output::Event { watcher, event } = output else { return None };
+            Some((watcher.0, event.kind, event.path))
+        })
     }
 }
 
@@ -197,9 +202,7 @@ fn data_bytes(data: &[u8]) -> Vec<u8> {
 #[test]
 fn a_session_is_resumed_with_its_id_password_and_zxid() {
     let mut world = World::new("a,b");
-    world.wait(0);
-    let (link, _) = world.dialed();
-    world.give(Input::Connected { link });
+    let (link, _) = world.open(0);
     let Output::Send { bytes, .. } = &world.take()[0] else { panic!("no handshake") };
     let request = ConnectRequest::decode(&mut Reader::new(&bytes[4..])).unwrap();
     assert_eq!((request.session_id, request.last_zxid_seen, request.timeout_ms), (0, 0, T as i32));
@@ -213,9 +216,7 @@ fn a_session_is_resumed_with_its_id_password_and_zxid() {
 
     world.give(Input::Disconnected { link });
     assert_eq!(world.take(), [Output::State(State::Suspended)]);
-    world.wait(2000);
-    let (link, _) = world.dialed();
-    world.give(Input::Connected { link });
+    world.open(2000);
     let Output::Send { bytes, .. } = &world.take()[0] else { panic!("no handshake") };
     let request = ConnectRequest::decode(&mut Reader::new(&bytes[4..])).unwrap();
     assert_eq!((request.session_id, request.last_zxid_seen), (77, 0x50));
@@ -226,9 +227,7 @@ fn a_session_is_resumed_with_its_id_password_and_zxid() {
 fn nothing_is_sent_before_the_handshake_is_answered_and_a_refusal_fails_all() {
     let mut world = World::new("a");
     world.submit(1, set("/a"));
-    world.wait(0);
-    let (link, _) = world.dialed();
-    world.give(Input::Connected { link });
+    let (link, _) = world.open(0);
     assert_eq!(world.take().len(), 1);
     world.answer(link, &ConnectResponse::refused(Some(false)));
     let out = world.take();
@@ -241,8 +240,7 @@ fn nothing_is_sent_before_the_handshake_is_answered_and_a_refusal_fails_all() {
 
 #[test]
 fn connection_loss_leaves_writes_unknown_and_retries_reads_first() {
-    let mut world = World::new("a");
-    let link = world.connect();
+    let (mut world, link) = World::connected("a");
     world.submit(1, get("/1", None));
     world.submit(2, set("/2"));
     world.submit(3, get("/3", None));
@@ -276,8 +274,7 @@ fn read_retries_are_limited() {
 
 #[test]
 fn an_unexpected_xid_closes_the_connection() {
-    let mut world = World::new("a");
-    let link = world.connect();
+    let (mut world, link) = World::connected("a");
     world.submit(1, set("/1"));
     world.take();
     world.reply(link, 9, 1, 0, &stat_bytes());
@@ -291,8 +288,7 @@ fn an_unexpected_xid_closes_the_connection() {
 
 #[test]
 fn an_answer_that_cannot_be_read_fails_its_request_and_the_link() {
-    let mut world = World::new("a");
-    let link = world.connect();
+    let (mut world, link) = World::connected("a");
     world.submit(1, get("/1", None));
     world.take();
     world.reply(link, 1, 1, 0, &[0, 0]);
@@ -316,8 +312,7 @@ fn xids_wrap_to_one_and_skip_reserved_values() {
 
 #[test]
 fn an_idle_client_pings_and_disconnects_from_a_silent_server() {
-    let mut world = World::new("a");
-    let link = world.connect();
+    let (mut world, link) = World::connected("a");
     world.take();
     world.wait(2000);
     assert_eq!(world.now, Time::from_millis(2000));
@@ -353,8 +348,7 @@ fn hosts_share_the_time_to_connect_and_are_tried_in_turn() {
 
 #[test]
 fn watches_are_restored_before_queued_requests_and_report_missed_changes() {
-    let mut world = World::new("a/app");
-    let link = world.connect();
+    let (mut world, link) = World::connected("a/app");
     world.submit(1, get("/d", Some(1)));
     world.submit(2, exists("/e", 2));
     let children =
@@ -395,8 +389,7 @@ fn watches_are_restored_before_queued_requests_and_report_missed_changes() {
 
 #[test]
 fn watches_are_restored_from_a_zxid_that_misses_no_event() {
-    let mut world = World::new("a");
-    let link = world.connect();
+    let (mut world, link) = World::connected("a");
     world.submit(1, get("/a", Some(1)));
     world.submit(2, get("/b", Some(2)));
     world.take();
@@ -422,8 +415,7 @@ fn watches_are_restored_from_a_zxid_that_misses_no_event() {
 
 #[test]
 fn a_shared_server_watch_is_removed_with_its_last_watcher() {
-    let mut world = World::new("a");
-    let link = world.connect();
+    let (mut world, link) = World::connected("a");
     for (ctx, watcher) in [(1, 1), (2, 2), (3, 3)] {
         world.submit(ctx, get("/a", Some(watcher)));
     }
@@ -447,8 +439,7 @@ fn a_shared_server_watch_is_removed_with_its_last_watcher() {
 
 #[test]
 fn a_watch_that_a_request_is_about_to_share_is_not_taken_off() {
-    let mut world = World::new("a");
-    let link = world.connect();
+    let (mut world, link) = World::connected("a");
     world.submit(1, get("/a", Some(1)));
     world.take();
     world.reply(link, 1, 10, 0, &data_bytes(b""));
@@ -465,8 +456,7 @@ fn a_watch_that_a_request_is_about_to_share_is_not_taken_off() {
 
 #[test]
 fn a_removal_keeps_its_type_only_if_the_path_is_watched_otherwise() {
-    let mut world = World::new("a");
-    let link = world.connect();
+    let (mut world, link) = World::connected("a");
     world.submit(1, get("/a", Some(1)));
     world.submit(2, lasting("/a", 2));
     world.take();
@@ -490,8 +480,7 @@ fn a_removal_keeps_its_type_only_if_the_path_is_watched_otherwise() {
 
 #[test]
 fn a_cancelled_watch_is_taken_off_the_server() {
-    let mut world = World::new("a");
-    let link = world.connect();
+    let (mut world, link) = World::connected("a");
     world.submit(1, lasting("/a", 1));
     world.give(Input::Cancelled { ctx: Ctx(1) });
     world.take();
@@ -509,8 +498,7 @@ fn credentials_go_first_on_every_link_and_a_refusal_is_final() {
     world.submit(1, auth());
     world.submit(2, get("/a", Some(1)));
     let link = world.connect();
-    let ops = |world: &mut World| world.sent().iter().map(|s| s.op).collect::<Vec<_>>();
-    assert_eq!(ops(&mut world), [OpCode::Auth, OpCode::GetData]);
+    assert_eq!(world.ops(), [OpCode::Auth, OpCode::GetData]);
     world.reply(link, xid::AUTH, 0, 0, &[]);
     world.reply(link, 1, 5, 0, &data_bytes(b""));
     assert_eq!(world.completed()[0], (1, Ok(Reply::Done)));
@@ -518,7 +506,7 @@ fn credentials_go_first_on_every_link_and_a_refusal_is_final() {
     assert_eq!(world.completed(), [(3, Ok(Reply::Done))]);
     world.give(Input::Disconnected { link });
     let link = world.connect();
-    assert_eq!(ops(&mut world), [OpCode::Auth, OpCode::SetWatches]);
+    assert_eq!(world.ops(), [OpCode::Auth, OpCode::SetWatches]);
     world.submit(4, set("/a"));
     world.take();
     world.reply(link, xid::AUTH, 0, ErrorCode::AuthFailed.number(), &[]);
@@ -533,8 +521,7 @@ fn missing_linearizable_reads_are_not_reported_as_bad_credentials() {
     world.submit(1, Request::Auth { scheme: READS_SCHEME.into(), credentials });
     world.submit(2, get("/a", None));
     let link = world.connect();
-    let ops: Vec<_> = world.sent().iter().map(|sent| sent.op).collect();
-    assert_eq!(ops, [OpCode::Auth, OpCode::GetData], "it goes before what it is for");
+    assert_eq!(world.ops(), [OpCode::Auth, OpCode::GetData], "it goes before what it is for");
     world.reply(link, xid::AUTH, 0, ErrorCode::AuthFailed.number(), &[]);
     assert!(world.out.contains(&Output::State(State::AuthFailed)));
     let refused = || Err(Error::LinearizableReadsRefused);
@@ -576,12 +563,10 @@ fn deadlines_tell_whether_a_write_may_have_been_done() {
 
 #[test]
 fn close_completes_sent_requests_and_rejects_new_ones() {
-    let mut world = World::new("a");
-    let link = world.connect();
+    let (mut world, link) = World::connected("a");
     world.submit(1, set("/1"));
     world.give(Input::CloseRequested);
-    let ops: Vec<_> = world.sent().iter().map(|s| s.op).collect();
-    assert_eq!(ops, [OpCode::SetData, OpCode::CloseSession]);
+    assert_eq!(world.ops(), [OpCode::SetData, OpCode::CloseSession]);
     world.submit(2, set("/2"));
     assert_eq!(world.completed(), [(2, Err(Error::Closed))]);
     world.reply(link, 1, 1, 0, &stat_bytes());
@@ -594,16 +579,14 @@ fn close_completes_sent_requests_and_rejects_new_ones() {
 fn a_read_only_server_serves_until_a_probe_finds_a_better_one() {
     let read_only = ConnectResponse { read_only: Some(true), ..welcome() };
     let mut world = World::new("a,b");
-    world.wait(0);
-    let (link, _) = world.dialed();
-    world.give(Input::Connected { link }).take();
+    let (link, _) = world.open(0);
+    world.take();
     world.answer(link, &read_only);
     assert_eq!(world.take(), [Output::Hangup { link }], "it was not asked for");
 
     let mut world = World::with("a,b", |config| config.read_only = true);
-    world.wait(0);
-    let (link, host) = world.dialed();
-    world.give(Input::Connected { link }).take();
+    let (link, host) = world.open(0);
+    world.take();
     world.answer(link, &read_only);
     assert_eq!(world.take(), [Output::State(State::ReadOnly)]);
     world.wait(100);
@@ -614,10 +597,7 @@ fn a_read_only_server_serves_until_a_probe_finds_a_better_one() {
     assert_eq!(world.take(), []);
     world.give(Input::Probed { host: other.clone(), read_write: true });
     assert!(world.take().contains(&Output::Hangup { link }));
-    world.wait(0);
-    let (link, dialed) = world.dialed();
-    assert_eq!(dialed, *other);
-    world.give(Input::Connected { link });
+    assert_eq!(world.open(0).1, *other);
     let Output::Send { bytes, .. } = &world.take()[0] else { panic!("no handshake") };
     let request = ConnectRequest::decode(&mut Reader::new(&bytes[4..])).unwrap();
     assert_eq!(request.session_id, 0, "a session of read-only servers is not renewed");
@@ -678,8 +658,7 @@ fn bad_arguments_and_overload_are_refused_and_nothing_is_sent() {
 
 #[test]
 fn a_multi_returns_all_results_or_the_failed_operation() {
-    let mut world = World::new("a/app");
-    let link = world.connect();
+    let (mut world, link) = World::connected("a/app");
     let ops = || {
         let create =
             Op::Create { path: "/a".into(), data: None, acl: Acl::open(), mode: Mode::Container };
@@ -697,24 +676,19 @@ fn a_multi_returns_all_results_or_the_failed_operation() {
     assert_eq!((&*check.path, check.version), ("/app", 3));
     assert_eq!(multi.next_op().unwrap(), None);
 
-    let header = |out: &mut Vec<u8>, op, done, err| {
-        put_int(out, op);
-        put_bool(out, done);
-        put_int(out, err);
-    };
     let mut body = Vec::new();
-    header(&mut body, 15, false, 0);
+    MultiHeader { op: 15, done: false, err: 0 }.encode(&mut body);
     put_string(&mut body, "/app/a");
     Stat::default().encode(&mut body);
-    header(&mut body, 13, false, 0);
-    header(&mut body, -1, true, -1);
+    MultiHeader { op: 13, done: false, err: 0 }.encode(&mut body);
+    MULTI_END.encode(&mut body);
     world.reply(link, 1, 1, 0, &body);
     let mut body = Vec::new();
     for code in [0, -103] {
-        header(&mut body, -1, false, code);
+        MultiHeader { op: -1, done: false, err: code }.encode(&mut body);
         put_int(&mut body, code);
     }
-    header(&mut body, -1, true, -1);
+    MULTI_END.encode(&mut body);
     world.reply(link, 2, 2, 0, &body);
     let created = OpResult::Created("/a".into(), Stat::default());
     assert_eq!(

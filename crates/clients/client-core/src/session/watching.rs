@@ -33,10 +33,7 @@ impl Session {
         let which = kind.watcher_type();
         let is_live = matches!(&self.phase, Phase::Live(live) if !live.closing);
         // Without a connection the server has no watch: it ended with the connection.
-        if !is_live
-            || !self.watches.on(&path, which).is_empty()
-            || self.watches.is_pending(&path, which)
-        {
+        if !is_live || self.watches.is_needed(&path, which) {
             return;
         }
         let removal = Removal::All(path, which);
@@ -50,9 +47,7 @@ impl Session {
     pub(super) fn is_watched(&self, removal: &Removal) -> bool {
         match removal {
             Removal::One(watcher) => self.watches.get(*watcher).is_some(),
-            Removal::All(path, which) => {
-                !self.watches.on(path, *which).is_empty() || self.watches.is_pending(path, *which)
-            }
+            Removal::All(path, which) => self.watches.is_needed(path, *which),
         }
     }
 

@@ -65,8 +65,7 @@ const ROOT: &str = "/r";
 /// A write that would succeed if it were applied immediately.
 fn op(harness: &mut Harness<Copies>) -> Op {
     let paths = ["", "/a", "/b", "/a/a", "/a/b", "/a/a/a"].map(|path| format!("{ROOT}{path}"));
-    let at = usize::try_from(harness.rng.below(paths.len() as u64)).unwrap();
-    let path = paths[at].clone();
+    let path = harness.rng.pick(&paths).clone();
     let data = Some(harness.rng.below(1000).to_string().into());
     if !harness.now().contains_key(&path) {
         let missing = |path: &&String| !harness.now().contains_key(*path);
@@ -170,8 +169,6 @@ impl Scenario for Copies {
             assert!(before[&path].is_same(&node.stat), "{path} changes in silence");
         }
     }
-
-    fn check(_: &Harness<Copies>) {}
 
     /// Whether the copy equals the newest tree.
     fn is_done(harness: &Harness<Copies>, at: usize) -> bool {

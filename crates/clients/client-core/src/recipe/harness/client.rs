@@ -5,6 +5,7 @@ use crate::recipe::{Fact, News, Recipe};
 use crate::{Event, EventKind, Request};
 use std::collections::VecDeque;
 
+#[derive(Default)]
 pub(in crate::recipe) struct Client {
     pub(in crate::recipe) recipe: Option<Box<dyn Recipe>>,
     /// The requests in flight. The flag is true if the session was in doubt when the request was
@@ -65,25 +66,7 @@ pub(super) enum Kind {
 
 impl Client {
     pub(super) fn new() -> Client {
-        Client {
-            recipe: None,
-            asked: VecDeque::new(),
-            socket: VecDeque::new(),
-            view: 0,
-            seen: 0,
-            begun: 0,
-            proven: 0,
-            connected: 0,
-            wakes: 0,
-            watches: Vec::new(),
-            is_overdue: false,
-            was_told: false,
-            has_session: true,
-            held: None,
-            is_stopped: false,
-            has_lost: false,
-            is_new_session: true,
-        }
+        Client { has_session: true, is_new_session: true, ..Client::default() }
     }
 
     /// Fires the persistent watches for every change of one transaction.

@@ -2,10 +2,10 @@
 
 use super::client::{Kind, Watch};
 use super::tree::{Tree, apply, children, stat};
-use super::{Harness, Scenario, open};
+use super::{Harness, Scenario};
 use crate::{ANY_VERSION, Error, Op, OpResult, Reply, Request};
 use std::rc::Rc;
-use wire::{ErrorCode, Excerpt, split_sequential};
+use wire::{Acl, ErrorCode, Excerpt, split_sequential};
 
 /// A server's response to a request for an excerpt of these children.
 pub(in crate::recipe) fn select(mut names: Vec<String>, excerpt: Excerpt) -> Reply {
@@ -119,20 +119,19 @@ impl<S: Scenario> Harness<S> {
 
     /// Deletes a znode, as an external client would.
     pub(in crate::recipe) fn delete(&mut self, path: &str) {
-        let mut tree = self.now().clone();
-        let zxid = i64::try_from(self.history.len()).unwrap();
-        let op = Op::Delete { path: path.to_owned(), version: ANY_VERSION };
-        if apply(&mut tree, 0, zxid, &op).is_ok() {
-            self.commit(tree);
-        }
+        self.write_externally(&Op::Delete { path: path.to_owned(), version: ANY_VERSION });
     }
 
     /// Creates a znode if its parent exists, as an external client would.
     pub(in crate::recipe) fn create(&mut self, path: &str) {
+        let (path, mode) = (path.to_owned(), crate::Mode::Persistent);
+        self.write_externally(&Op::Create { path, data: None, acl: Acl::open(), mode });
+    }
+
+    fn write_externally(&mut self, op: &Op) {
         let mut tree = self.now().clone();
         let zxid = i64::try_from(self.history.len()).unwrap();
-        let (path, mode) = (path.to_owned(), crate::Mode::Persistent);
-        if apply(&mut tree, 0, zxid, &Op::Create { path, data: None, acl: open(), mode }).is_ok() {
+        if apply(&mut tree, 0, zxid, op).is_ok() {
             self.commit(tree);
         }
     }

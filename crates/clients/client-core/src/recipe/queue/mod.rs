@@ -17,10 +17,10 @@ mod backlog;
 mod item;
 
 use self::backlog::Backlog;
-use super::flow::{Flow, Link, Turn};
+use super::flow::{Flow, Link, Turn, fail};
 use super::keep::PATH_RETRIES_MAX;
 use super::once::{Marks, alone};
-use super::{Layout, Line, LockAttempt, Loss, News, Recipe, Role};
+use super::{Layout, Loss, News, Recipe};
 use crate::{ANY_VERSION, Error, Mode, Op, Reply, Request};
 use base::Rng;
 use bytes::Bytes;
@@ -88,12 +88,9 @@ impl Queue {
     #[must_use]
     pub fn put(self, data: Bytes, priority: Option<i32>, random: u128) -> impl Recipe + 'static {
         Flow::new(|link| async move {
-            let create = Op::Create {
-                path: format!("{}/{}", self.items, item::prefix(self.layout, priority)),
-                data: Some(item::encode(self.layout, &data)),
-                acl: self.acl.clone(),
-                mode: Mode::PersistentSequential,
-            };
+            let path = format!("{}/{}", self.items, item::prefix(self.layout, priority));
+            let data = item::encode(self.layout, &data);
+            let create = Op::create(path, &data, &self.acl, Mode::PersistentSequential);
             for _ in 0..PATH_RETRIES_MAX {
                 match link.once(vec![create.clone()], &self.marks, &self.acl, random).await {
                     Ok(_) => return News::Done,
@@ -120,9 +117,7 @@ impl Queue {
     /// each put is applied exactly once. Run the recipe when this session no longer uses the queue.
     #[must_use]
     pub fn clean(self) -> impl Recipe + 'static {
-        Flow::new(|link| async move {
-            self.marks.clean(&link).await.map_or_else(News::Stuck, |()| News::Done)
-        })
+        self.marks.clean()
     }
 
     /// The recipe that takes an item, and holds it until the recipe is stopped.
@@ -175,10 +170,7 @@ impl Queue {
                 // The event does not say what changed, so list again.
                 self.backlog().replace(Vec::new());
             } else {
-                let line = format!("{}-line", self.taken);
-                let line = Line::new(&line, Layout::Curator, Role::Lock, random);
-                let place = LockAttempt::new(line, Bytes::new(), self.acl.clone());
-                link.front(*turn.insert(link.enter(place))).await?;
+                link.front(*turn.insert(link.line_up(&self.taken, &self.acl, random))).await?;
             }
         }
     }
@@ -229,12 +221,7 @@ impl Queue {
         let own = Bytes::from(format!("{random:032x}"));
         let ops = vec![
             Op::Check { path: item.clone(), version: ANY_VERSION },
-            Op::Create {
-                path: lock.clone(),
-                data: Some(own.clone()),
-                acl: self.acl.clone(),
-                mode: Mode::Ephemeral,
-            },
+            Op::create(lock.clone(), &own, &self.acl, Mode::Ephemeral),
         ];
         let created = link.ask(Request::Multi(ops));
         let read = link.ask(Request::GetData { path: item.clone(), watch: None });
@@ -286,12 +273,7 @@ impl Queue {
     /// The data of a lock znode, which identifies its owner.
     async fn owner(&self, link: &Link, lock: &str) -> Result<Option<Bytes>, Error> {
         link.read(Request::Sync { path: lock.to_owned() }).await?;
-        match link.read(Request::GetData { path: lock.to_owned(), watch: None }).await {
-            Ok(Reply::Data(data, _)) => Ok(Some(data.unwrap_or_default())),
-            Err(Error::Refused(ErrorCode::NoNode)) => Ok(None),
-            Ok(_) => Err(Error::BadReply),
-            Err(error) => Err(error),
-        }
+        Ok(link.data(lock).await?.map(|(data, _)| data))
     }
 
     /// Holds an item until the caller is done with it.
@@ -372,10 +354,6 @@ impl Queue {
 
 fn is_refused(error: &Error, at: usize, why: ErrorCode) -> bool {
     *error == Error::MultiRefused { index: at, code: why.number() }
-}
-
-fn fail<T>(error: Error) -> Result<T, News> {
-    Err(News::Failed(error.into()))
 }
 
 #[cfg(test)]

@@ -3,10 +3,11 @@
 
 use super::{Confirmation, Queue};
 use crate::Error;
-use crate::recipe::harness::{Harness, Scenario, open, run};
+use crate::recipe::harness::{Harness, Scenario, run};
 use crate::recipe::{Layout, Loss, News, Recipe};
 use bytes::Bytes;
 use sorted::SortedMap;
+use wire::Acl;
 
 /// How many clients only put items into the queue.
 const PUTTERS: usize = 1;
@@ -38,7 +39,7 @@ impl Scenario for Work {
     fn begin(harness: &mut Harness<Work>, at: usize) -> Box<dyn Recipe> {
         let random = harness.random();
         let layout = harness.scenario.layout;
-        let new = || Queue::new("/q", "/q-taken", layout, open());
+        let new = || Queue::new("/q", "/q-taken", layout, Acl::open());
         if harness.clients[at].is_new_session {
             harness.scenario.queues.insert(at, new());
         }

@@ -29,8 +29,8 @@ impl Harness {
     }
 
     fn check_watcher(&self, id: u64, watcher: &Watcher) {
-        let node =
-            self.tree.nodes.get(self.session.config.servers.chroot.add(&watcher.path).as_str());
+        let path = self.session.config.servers.chroot.add(&watcher.path);
+        let node = self.tree.nodes.get(&path);
         if watcher.told.iter().any(|(_, kind)| *kind == EventKind::Removed) {
             return;
         }
@@ -49,7 +49,6 @@ impl Harness {
             }
             Waits::Persistent | Waits::Recursive => {
                 let recursive = watcher.kind == Waits::Recursive;
-                let path = self.session.config.servers.chroot.add(&watcher.path);
                 let last = self.tree.last_change(&path, recursive);
                 let told = watcher.told.last().map(|(step, _)| *step).unwrap_or(watcher.since);
                 assert!(last <= told, "{id} missed the change of step {last}: {watcher:?}");

@@ -56,8 +56,7 @@ fn requests_wait_for_the_login_of_each_connection() {
     world.submit(1, get("/a", None));
     let link = connect(&mut world, "hush");
     log_in(&mut world, link, 1);
-    let sent = world.sent();
-    assert_eq!(sent.iter().map(|sent| sent.op).collect::<Vec<_>>(), [OpCode::GetData]);
+    assert_eq!(world.ops(), [OpCode::GetData]);
     world.give(Input::Disconnected { link });
     let link = connect(&mut world, "hush");
     log_in(&mut world, link, 2);
