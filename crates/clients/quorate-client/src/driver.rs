@@ -9,7 +9,7 @@ use crate::handle::{Command, Shared, Trouble};
 use crate::login;
 use crate::recipe::Listener;
 use crate::secure::{Stream, refusal};
-use crate::socket::{self, Link, Probed, Tls, Used};
+use crate::socket::{self, Incoming, Link, Outgoing, Probed, Tls, Used};
 use crate::status::Status;
 use crate::watch::Notifier;
 use base::{Boxed, Time};
@@ -171,36 +171,11 @@ impl Driver {
             taken = queue.recv_many(batch, BATCH_MAX), if !is_closing && !is_full => {
                 Happened::Commands(taken)
             }
-            outcome = async {
-                match dial {
-                    Some((_, dial)) => dial.await,
-                    None => pending().await,
-                }
-            } => Happened::Dialed(outcome),
-            outcome = async {
-                match incoming {
-                    Some(incoming) => incoming.read().await,
-                    None => pending().await,
-                }
-            } => Happened::Read(outcome),
-            outcome = async {
-                match outgoing {
-                    Some(outgoing) => outgoing.write().await,
-                    None => pending().await,
-                }
-            } => Happened::Wrote(outcome),
-            probed = async {
-                match probe {
-                    Some(probe) => probe.await,
-                    None => pending().await,
-                }
-            } => Happened::Probed(probed),
-            () = async {
-                match deadline {
-                    Some(at) => tokio::time::sleep_until(at).await,
-                    None => pending().await,
-                }
-            } => Happened::Expired,
+            outcome = if_any(dial.as_mut().map(|(_, dial)| dial)) => Happened::Dialed(outcome),
+            outcome = if_any(incoming.map(Incoming::read)) => Happened::Read(outcome),
+            outcome = if_any(outgoing.map(Outgoing::write)) => Happened::Wrote(outcome),
+            probed = if_any(probe.as_mut()) => Happened::Probed(probed),
+            () = if_any(deadline.map(tokio::time::sleep_until)) => Happened::Expired,
         }
     }
 
@@ -387,5 +362,13 @@ impl Driver {
         {
             self.lose_link();
         }
+    }
+}
+
+/// Awaits the future. Never completes if there is none.
+async fn if_any<F: Future>(future: Option<F>) -> F::Output {
+    match future {
+        Some(future) => future.await,
+        None => pending().await,
     }
 }

@@ -126,13 +126,8 @@ impl Handle {
         let ctx = Ctx(self.shared.take_number());
         let deadline = self.request_timeout.map(|timeout| Instant::now() + timeout);
         let (reply, answer) = oneshot::channel();
-        let (watch, watcher) = match watch {
-            Some((watch, notifier)) => {
-                let id = watch.id();
-                (Some(watch), Some((id, notifier)))
-            }
-            None => (None, None),
-        };
+        let (watch, notifier) = watch.unzip();
+        let watcher = watch.as_ref().map(Watch::id).zip(notifier);
         let command = Command::Submit { ctx, request, deadline, reply, watcher };
         if self.commands.send(command).is_err() {
             return Call::failed(self.shared.final_error(), convert);

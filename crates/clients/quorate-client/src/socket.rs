@@ -8,7 +8,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpStream, lookup_host};
@@ -104,23 +104,14 @@ impl Outgoing {
     fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Writer::Tls(stream) = &mut self.socket else { return Poll::Ready(Ok(())) };
         while !self.buffer.is_empty() {
-            match Pin::new(&mut *stream).poll_write(cx, &self.buffer) {
-                Poll::Ready(Ok(written)) => {
-                    self.buffer.advance(written);
-                    self.is_flushing = true;
-                }
-                Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
-                Poll::Pending => return Poll::Pending,
-            }
+            let written = ready!(Pin::new(&mut *stream).poll_write(cx, &self.buffer))?;
+            self.buffer.advance(written);
+            self.is_flushing = true;
         }
         if self.is_flushing {
-            match Pin::new(stream).poll_flush(cx) {
-                Poll::Ready(outcome) => {
-                    self.is_flushing = false;
-                    return Poll::Ready(outcome);
-                }
-                Poll::Pending => return Poll::Pending,
-            }
+            let outcome = ready!(Pin::new(stream).poll_flush(cx));
+            self.is_flushing = false;
+            return Poll::Ready(outcome);
         }
         Poll::Ready(Ok(()))
     }

@@ -5,6 +5,7 @@ use quorate_client::{Error, Layout};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
+use tokio::task::JoinSet;
 
 const MOMENT: Duration = Duration::from_millis(50);
 
@@ -21,18 +22,16 @@ pub async fn a_barrier_blocks_all_waiters(place: Fixture) {
     });
     passed.unwrap();
     barrier.remove().await.unwrap();
-    one.close().await;
-    two.close().await;
 }
 
 /// Several rounds: a member that re-enters does not disturb the members that are still leaving.
 pub async fn members_begin_and_end_together(place: Fixture) {
     const SIZE: usize = 3;
     let (entered, left) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
-    let mut tasks = Vec::new();
+    let mut tasks = JoinSet::new();
     for _ in 0..SIZE {
         let (entered, left, client) = (entered.clone(), left.clone(), place.client().await);
-        tasks.push(tokio::spawn(async move {
+        tasks.spawn(async move {
             for round in 0..5 {
                 assert!(left.load(Ordering::SeqCst) >= round * SIZE, "it is early");
                 entered.fetch_add(1, Ordering::SeqCst);
@@ -43,11 +42,9 @@ pub async fn members_begin_and_end_together(place: Fixture) {
                 inside.leave().await.unwrap();
             }
             client.close().await;
-        }));
+        });
     }
-    for task in tasks {
-        task.await.unwrap();
-    }
+    tasks.join_all().await;
     let client = place.client().await;
     assert_eq!(client.children("/a/double").await.unwrap(), Vec::<String>::new());
 
@@ -60,5 +57,4 @@ pub async fn members_begin_and_end_together(place: Fixture) {
     one.guard().lost().await;
     assert_eq!(one.leave().await, Err(Error::LockDeleted));
     two.leave().await.unwrap();
-    client.close().await;
 }

@@ -1,8 +1,7 @@
 //! Caches: their contents, the changes that they report, and their behaviour without a connection.
 
 use crate::Fixture;
-use crate::proxy::Proxy;
-use quorate_client::{Acl, Cache, Changes, Client, Error, Mode, Nodes, Transaction};
+use quorate_client::{Acl, Cache, Changes, Error, Id, Mode, Nodes, Transaction, perms};
 use std::time::Duration;
 
 /// The paths and data of all znodes.
@@ -69,13 +68,10 @@ pub async fn a_cache_follows_the_tree(place: Fixture) {
     client.close().await;
     assert_eq!(cache.ended().await, Error::Closed);
     assert!(!cache.is_current());
-    other.close().await;
 }
 
 pub async fn a_cache_catches_up_after_a_lost_connection(place: Fixture) {
-    let proxy = Proxy::start(&place.hosts).await;
-    let client = place.builder_at(&proxy.address()).connect().await.unwrap();
-    let other = place.client().await;
+    let (proxy, client, other) = place.behind_proxy().await;
     for path in ["/a", "/a/gone", "/a/gone/too", "/a/kept"] {
         other.create(path, "1").await.unwrap();
     }
@@ -83,8 +79,7 @@ pub async fn a_cache_catches_up_after_a_lost_connection(place: Fixture) {
     let apart = client.cache("/a").single_watches().await.unwrap();
     let before = together.nodes();
     let mut changes = [together.changes(), apart.changes()];
-    proxy.set_open(false);
-    proxy.cut();
+    proxy.isolate();
     while together.is_current() || apart.is_current() {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
@@ -108,16 +103,12 @@ pub async fn a_cache_catches_up_after_a_lost_connection(place: Fixture) {
         assert_eq!(next(changes).await, "/a/kept: 1 5");
     }
     client.close().await;
-    other.close().await;
 }
 
 pub async fn a_cache_omits_unreadable_znodes(place: Fixture) {
     let (client, other) = (place.client().await, place.client().await);
     other.add_auth("digest", "bob:secret").await.unwrap();
-    let mine = vec![Acl {
-        id: quorate_client::Id { scheme: "auth".into(), id: "".into() },
-        ..Acl::open()[0].clone()
-    }];
+    let mine = vec![Acl { perms: perms::ALL, id: Id::new("auth", "") }];
     other.create("/a", "1").await.unwrap();
     other.create("/a/secret", "2").acl(mine).await.unwrap();
     for open in [client.cache("/a"), client.cache("/a").single_watches()] {
@@ -126,12 +117,10 @@ pub async fn a_cache_omits_unreadable_znodes(place: Fixture) {
         let secret = client.cache("/a/secret").single_watches().await;
         assert_eq!(secret.unwrap_err(), Error::NoAuth);
     }
-    client.close().await;
-    other.close().await;
 }
 
 pub async fn a_slow_consumer_gets_the_difference(place: Fixture) {
-    let (client, other): (Client, Client) = (place.client().await, place.client().await);
+    let (client, other) = (place.client().await, place.client().await);
     other.create("/a", "").await.unwrap();
     let creates =
         |of: u32| (0..of).map(|n| other.create(&format!("/a/{n:04}"), n.to_string()).send());
@@ -157,14 +146,8 @@ pub async fn a_slow_consumer_gets_the_difference(place: Fixture) {
         };
     }
     let nodes = cache.nodes();
-    assert!(
-        nodes
-            .iter()
-            .map(|(path, node)| (path, &node.data))
-            .eq(known.iter().map(|(p, d)| (&**p, d)))
-    );
-    client.close().await;
-    other.close().await;
+    let cached = nodes.iter().map(|(path, node)| (path, &node.data));
+    assert!(cached.eq(known.iter().map(|(path, data)| (&**path, data))));
 }
 
 pub async fn an_oversized_znode_fails_with_reply_too_large(place: Fixture) {

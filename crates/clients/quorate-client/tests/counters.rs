@@ -1,15 +1,15 @@
 //! Counters and values: each update is applied exactly once, even under contention.
 
 use crate::Fixture;
-use crate::proxy::Proxy;
 use quorate_client::{Error, Layout};
+use tokio::task::JoinSet;
 
 pub async fn each_increment_is_applied_once(place: Fixture) {
     const EACH: i64 = 25;
-    let mut tasks = Vec::new();
+    let mut tasks = JoinSet::new();
     for _ in 0..6 {
         let client = place.client().await;
-        tasks.push(tokio::spawn(async move {
+        tasks.spawn(async move {
             let counter = client.counter("/a/count");
             let mut last = 0;
             for _ in 0..EACH {
@@ -19,30 +19,23 @@ pub async fn each_increment_is_applied_once(place: Fixture) {
             }
             drop(counter);
             client.close().await;
-        }));
+        });
     }
-    for task in tasks {
-        task.await.unwrap();
-    }
+    tasks.join_all().await;
     let client = place.client().await;
     let counter = client.counter("/a/count");
     assert_eq!(counter.get().await.unwrap(), 6 * EACH);
     // Many tasks in one process increment the same counter concurrently.
-    let adds: Vec<_> = (0..100)
-        .map(|_| {
-            let counter = counter.clone();
-            tokio::spawn(async move { counter.add(2).await.unwrap() })
-        })
-        .collect();
-    let mut sums = Vec::new();
-    for add in adds {
-        sums.push(add.await.unwrap());
+    let mut adds = JoinSet::new();
+    for _ in 0..100 {
+        let counter = counter.clone();
+        adds.spawn(async move { counter.add(2).await.unwrap() });
     }
+    let mut sums = adds.join_all().await;
     sums.sort_unstable();
     assert!(sums.into_iter().eq((1..=100).map(|n| 6 * EACH + 2 * n)));
     drop(counter);
     while !client.children("/a/count-changes").await.unwrap_or_default().is_empty() {}
-    client.close().await;
 }
 
 pub async fn compare_and_set_and_counter_formats_work(place: Fixture) {
@@ -66,14 +59,10 @@ pub async fn compare_and_set_and_counter_formats_work(place: Fixture) {
     assert!(matches!(too_large, Err(Error::Unfit { .. })));
     assert_eq!((fits, also), (Ok(1), Ok(3)));
     assert_eq!(one.get("/small").await.unwrap().0, &[0, 0, 0, 3][..]);
-    one.close().await;
-    two.close().await;
 }
 
 pub async fn an_increment_survives_a_lost_reply(place: Fixture) {
-    let proxy = Proxy::start(&place.hosts).await;
-    let client = place.builder_at(&proxy.address()).connect().await.unwrap();
-    let other = place.client().await;
+    let (proxy, client, other) = place.behind_proxy().await;
     let (counter, same) = (client.counter("/count"), other.counter("/count"));
     // After this call the counter has cached the value, so it can send its next write without first
     // waiting for a response.
@@ -89,5 +78,4 @@ pub async fn an_increment_survives_a_lost_reply(place: Fixture) {
     }
     assert_eq!(same.get().await.unwrap(), 5);
     client.close().await;
-    other.close().await;
 }

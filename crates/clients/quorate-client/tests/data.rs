@@ -37,7 +37,6 @@ pub async fn nodes_are_created_read_changed_and_deleted(place: Fixture) {
     }
     assert_eq!(if_there(client.children("/a/b/c").await), Ok(Some(vec!["d".to_owned()])));
     assert_eq!(if_there(client.children("/a/c").await), Ok(None));
-    client.close().await;
 }
 
 pub async fn create_modes_behave_as_documented(place: Fixture) {
@@ -75,7 +74,6 @@ pub async fn create_modes_behave_as_documented(place: Fixture) {
     let other = place.client().await;
     assert_eq!(other.exists("/e").await, Ok(None));
     assert!(other.exists("/c").await.unwrap().is_some());
-    other.close().await;
 }
 
 pub async fn sizes_are_kept_within_bounds(place: Fixture) {
@@ -87,7 +85,6 @@ pub async fn sizes_are_kept_within_bounds(place: Fixture) {
     assert!(matches!(too_large, Err(Error::TooLarge { .. })), "{too_large:?}");
     client.set("/large", "", None).await.unwrap();
     assert_eq!(client.get("/large").await.unwrap().0, "");
-    client.close().await;
 }
 
 pub async fn acls_are_enforced_and_credentials_grant_access(place: Fixture) {
@@ -144,7 +141,6 @@ pub async fn transactions_are_all_or_nothing(place: Fixture) {
     assert!(matches!(&results[0], Ok(ReadResult::Data(Some(data), _)) if data == "1"));
     assert_eq!(results[1], Ok(ReadResult::Children(vec!["s-0000000000".to_owned()])));
     assert_eq!(results[2], Err(Error::NoNode));
-    client.close().await;
 }
 
 pub async fn other_operations_answer(place: Fixture) {
@@ -160,7 +156,6 @@ pub async fn other_operations_answer(place: Fixture) {
     let change = quorate_client::Reconfig { leaving: Some("9".into()), ..Default::default() };
     let refused = client.reconfig(change).await.unwrap_err();
     assert!(matches!(refused, Error::Refused(_) | Error::NoAuth), "{refused:?}");
-    client.close().await;
 }
 
 pub async fn a_thousand_calls_are_answered_in_order(place: Fixture) {
@@ -180,7 +175,6 @@ pub async fn a_thousand_calls_are_answered_in_order(place: Fixture) {
         assert!(stat.mzxid > last);
         last = stat.mzxid;
     }
-    client.close().await;
 }
 
 pub async fn a_chroot_hides_what_is_above(place: Fixture) {
@@ -199,8 +193,6 @@ pub async fn a_chroot_hides_what_is_above(place: Fixture) {
     );
     assert_eq!(inner.ephemerals("/").await.unwrap(), ["/x-0000000000"]);
     assert_eq!(outer.children("/in").await.unwrap(), ["x-0000000000"]);
-    inner.close().await;
-    outer.close().await;
 }
 
 /// Servers before ZooKeeper 3.9 do not report the zxid of an event.

@@ -1,7 +1,6 @@
 //! Decisions: the first value is final, for every client and despite faults.
 
 use crate::Fixture;
-use crate::proxy::Proxy;
 use quorate_client::{Acl, Client, Error, Id, perms};
 
 pub async fn the_first_value_holds(place: Fixture) {
@@ -44,13 +43,10 @@ pub async fn only_the_owner_of_the_parent_undoes_a_decision(place: Fixture) {
     assert_eq!(client.set_acl("/kept", Acl::open(), None).await, Err(Error::NoAuth));
     owner.delete("/kept/a", None).await.unwrap();
     owner.close().await;
-    client.close().await;
 }
 
 pub async fn callers_agree_though_connections_break(place: Fixture) {
-    let proxy = Proxy::start(&place.hosts).await;
-    let one = place.builder_at(&proxy.address()).connect().await.unwrap();
-    let two = place.client().await;
+    let (proxy, one, two) = place.behind_proxy().await;
     for round in 0..10 {
         let path = format!("/decided/{round}");
         let (first, ()) = tokio::join!(one.decide(&path, "one"), async {
@@ -66,5 +62,4 @@ pub async fn callers_agree_though_connections_break(place: Fixture) {
         assert_eq!(two.decide(&path, "three").await.unwrap(), first);
     }
     one.close().await;
-    two.close().await;
 }

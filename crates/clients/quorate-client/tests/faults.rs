@@ -2,7 +2,7 @@
 
 use crate::Fixture;
 use crate::proxy::Proxy;
-use crate::watches::next;
+use crate::watches::{next, told};
 use quorate_client::{Acl, Bytes, Client, Error, EventKind, Id, Mode, State, perms};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,15 +11,8 @@ async fn until(client: &Client, state: State) {
     client.subscribe().wait_for(|status| status.state == state).await.unwrap();
 }
 
-/// A proxy, a client that connects through it, and a client that connects directly.
-async fn behind_proxy(place: &Fixture) -> (Proxy, Client, Client) {
-    let proxy = Proxy::start(&place.hosts).await;
-    let client = place.builder_at(&proxy.address()).connect().await.unwrap();
-    (proxy, client, place.client().await)
-}
-
 pub async fn watches_report_changes_missed_while_disconnected(place: Fixture) {
-    let (proxy, client, other) = behind_proxy(&place).await;
+    let (proxy, client, other) = place.behind_proxy().await;
     other.create("/d", "").await.unwrap();
     other.create("/gone", "").await.unwrap();
     other.create("/quiet", "").await.unwrap();
@@ -30,15 +23,13 @@ pub async fn watches_report_changes_missed_while_disconnected(place: Fixture) {
     let (_, mut children) = client.children_watched("/d").await.unwrap();
     let mut lasting = client.watch("/l").await.unwrap();
     let mut tree = client.watch_recursive("/").await.unwrap();
-    proxy.set_open(false);
-    proxy.cut();
+    proxy.isolate();
     until(&client, State::Suspended).await;
     other.set("/d", "1", None).await.unwrap();
     other.delete("/gone", None).await.unwrap();
     other.create("/new", "").await.unwrap();
     other.create("/d/c", "").await.unwrap();
     proxy.set_open(true);
-    let told = |kind, path: &str| Some((kind, path.to_owned()));
     assert_eq!(next(&mut data).await, told(EventKind::DataChanged, "/d"));
     assert_eq!(next(&mut gone).await, told(EventKind::Deleted, "/gone"));
     assert_eq!(next(&mut created).await, told(EventKind::Created, "/new"));
@@ -50,7 +41,6 @@ pub async fn watches_report_changes_missed_while_disconnected(place: Fixture) {
     assert_eq!(next(&mut quiet).await, told(EventKind::DataChanged, "/quiet"));
     assert_eq!(next(&mut tree).await, told(EventKind::DataChanged, "/quiet"));
     client.close().await;
-    other.close().await;
 }
 
 pub async fn a_session_goes_on_at_another_address(place: Fixture) {
@@ -60,8 +50,7 @@ pub async fn a_session_goes_on_at_another_address(place: Fixture) {
     client.create("/mine", "").mode(Mode::Ephemeral).await.unwrap();
     let identity = client.identity();
     for proxy in [&first, &second, &first] {
-        proxy.set_open(false);
-        proxy.cut();
+        proxy.isolate();
         client.get("/mine").await.unwrap();
         client.set("/mine", "x", None).await.unwrap();
         proxy.set_open(true);
@@ -72,7 +61,7 @@ pub async fn a_session_goes_on_at_another_address(place: Fixture) {
 }
 
 pub async fn a_lost_answer_is_of_unknown_outcome(place: Fixture) {
-    let (proxy, client, other) = behind_proxy(&place).await;
+    let (proxy, client, other) = place.behind_proxy().await;
     other.create("/a", "0").await.unwrap();
     let (_, _, mut done) = other.get_watched("/a").await.unwrap();
     proxy.set_answers(false);
@@ -91,11 +80,10 @@ pub async fn a_lost_answer_is_of_unknown_outcome(place: Fixture) {
     // A write that was still queued is sent once.
     assert_eq!(queued_write.await.unwrap().version, 2);
     client.close().await;
-    other.close().await;
 }
 
 pub async fn calls_can_be_dropped_at_any_time(place: Fixture) {
-    let (proxy, client, other) = behind_proxy(&place).await;
+    let (proxy, client, other) = place.behind_proxy().await;
     client.create("/a", "").await.unwrap();
     for round in 0..50 {
         let dropped = client.set("/a", "dropped", None);
@@ -117,8 +105,7 @@ pub async fn calls_can_be_dropped_at_any_time(place: Fixture) {
     }
     // A call that is dropped before it could be sent is never sent.
     let before = other.get("/a").await.unwrap().1.version;
-    proxy.set_open(false);
-    proxy.cut();
+    proxy.isolate();
     until(&client, State::Suspended).await;
     drop(client.set("/a", "never", None));
     let kept = client.set("/a", "kept", None);
@@ -126,11 +113,10 @@ pub async fn calls_can_be_dropped_at_any_time(place: Fixture) {
     let after = kept.await.unwrap().version;
     assert_eq!(after, before + 1);
     client.close().await;
-    other.close().await;
 }
 
 pub async fn calls_time_out(place: Fixture) {
-    let (proxy, client, other) = behind_proxy(&place).await;
+    let (proxy, client, _) = place.behind_proxy().await;
     client.create("/a", "").await.unwrap();
     // The timeout is long enough for a busy machine to send the request.
     let hasty = client.with_timeout(Duration::from_millis(500));
@@ -141,8 +127,7 @@ pub async fn calls_time_out(place: Fixture) {
     assert!(read.await.unwrap_err().is_retryable());
     proxy.set_answers(true);
     assert_eq!(client.get("/a").await.unwrap().0, "1");
-    proxy.set_open(false);
-    proxy.cut();
+    proxy.isolate();
     until(&client, State::Suspended).await;
     let error = hasty.set("/a", "2", None).await.unwrap_err();
     assert_eq!(error, Error::TimedOut { outcome_unknown: false });
@@ -150,19 +135,14 @@ pub async fn calls_time_out(place: Fixture) {
     client.connected().await.unwrap();
     assert_eq!(client.get("/a").await.unwrap().0, "1");
     client.close().await;
-    other.close().await;
 }
 
 pub async fn an_expired_session_fails_everything(place: Fixture) {
-    let proxy = Proxy::start(&place.hosts).await;
-    let connect = place.builder_at(&proxy.address()).session_timeout(Duration::from_millis(1500));
-    let client = connect.connect().await.unwrap();
-    let other = place.client().await;
+    let (proxy, client, other) = place.behind_proxy_with(Duration::from_millis(1500)).await;
     client.create("/mine", "").mode(Mode::Ephemeral).await.unwrap();
     let mut watch = client.watch("/mine").await.unwrap();
     let (_, mut gone) = other.exists_watched("/mine").await.unwrap();
-    proxy.set_open(false);
-    proxy.cut();
+    proxy.isolate();
     until(&client, State::Suspended).await;
     let queued = client.set("/mine", "", None);
     assert_eq!(gone.next().await.unwrap().kind, EventKind::Deleted);
@@ -172,11 +152,10 @@ pub async fn an_expired_session_fails_everything(place: Fixture) {
     until(&client, State::Expired).await;
     assert!(client.get("/").await.unwrap_err().is_final());
     assert_eq!(watch.next().await, None);
-    other.close().await;
 }
 
 pub async fn credentials_are_sent_again(place: Fixture) {
-    let (proxy, client, other) = behind_proxy(&place).await;
+    let (proxy, client, other) = place.behind_proxy().await;
     client.add_auth("digest", "anna:secret").await.unwrap();
     let mine = vec![Acl { perms: perms::ALL, id: Id::new("auth", "") }];
     client.create("/mine", "").acl(mine).await.unwrap();
@@ -187,11 +166,10 @@ pub async fn credentials_are_sent_again(place: Fixture) {
     }
     assert_eq!(other.get("/mine").await, Err(Error::NoAuth));
     client.close().await;
-    other.close().await;
 }
 
 pub async fn a_session_can_be_taken_over(place: Fixture) {
-    let (proxy, client, _other) = behind_proxy(&place).await;
+    let (proxy, client, _) = place.behind_proxy().await;
     client.create("/mine", "").mode(Mode::Ephemeral).await.unwrap();
     // The first client must not reconnect and take the session back.
     proxy.set_open(false);
@@ -208,7 +186,8 @@ pub async fn a_session_can_be_taken_over(place: Fixture) {
 
 pub async fn a_dropped_client_closes_its_session(place: Fixture) {
     let other = place.client().await;
-    let client = place.client().await;
+    // The fixture keeps a handle to each of its clients, so this one is not from `place.client()`.
+    let client = place.builder().connect().await.unwrap();
     client.create("/mine", "").mode(Mode::Ephemeral).await.unwrap();
     let (stat, mut gone) = other.exists_watched("/mine").await.unwrap();
     assert!(stat.is_some());
@@ -217,11 +196,10 @@ pub async fn a_dropped_client_closes_its_session(place: Fixture) {
     assert_eq!(gone.next().await.unwrap().kind, EventKind::Deleted);
     // Drain the remaining events until the stream ends.
     while watch.next().await.is_some() {}
-    other.close().await;
 }
 
 pub async fn cuts_neither_lose_nor_duplicate_writes(place: Fixture) {
-    let (proxy, client, other) = behind_proxy(&place).await;
+    let (proxy, client, other) = place.behind_proxy().await;
     let mut outcomes = BTreeMap::new();
     for round in 0..20 {
         let calls: Vec<_> = (0..50)
@@ -258,5 +236,4 @@ pub async fn cuts_neither_lose_nor_duplicate_writes(place: Fixture) {
         }
     }
     client.close().await;
-    other.close().await;
 }

@@ -1,7 +1,6 @@
 //! Groups: membership, and the ownership of names.
 
 use crate::Fixture;
-use crate::proxy::Proxy;
 use quorate_client::{Error, GroupLayout, GroupMember, Move, Transaction};
 use std::time::Duration;
 
@@ -40,19 +39,14 @@ pub async fn members_see_each_other_come_and_go(place: Fixture) {
     one.create("/g/stone", "").await.unwrap();
     let stone = one.group("/g").join("stone", "").await.unwrap_err();
     assert!(stone.to_string().contains("/g/stone"), "{stone}");
-    one.close().await;
-    two.close().await;
 }
 
 pub async fn a_name_waits_for_its_former_session(place: Fixture) {
-    let proxy = Proxy::start(&place.hosts).await;
-    let builder = place.builder_at(&proxy.address()).session_timeout(Duration::from_secs(2));
-    let (former, next) = (builder.connect().await.unwrap(), place.client().await);
+    let (proxy, former, next) = place.behind_proxy_with(Duration::from_secs(2)).await;
     let first = former.group("/g").join("a", "").await.unwrap();
     let group = next.group("/g");
     assert!(tokio::time::timeout(Duration::from_millis(50), group.join("a", "")).await.is_err());
-    proxy.set_open(false);
-    proxy.cut();
+    proxy.isolate();
     let second = group.join("a", "").await.unwrap();
     assert!(!first.is_held() && second.token() > first.token());
     assert_eq!(first.lost().await, Error::LockDoubtful);
@@ -61,5 +55,4 @@ pub async fn a_name_waits_for_its_former_session(place: Fixture) {
     assert_eq!(stale.unwrap_err(), Error::SessionExpired);
     drop(first);
     assert!(second.is_held());
-    next.close().await;
 }

@@ -1,9 +1,9 @@
 //! Locks: the order of acquisition, the detection of loss, and cleanup.
 
 use crate::Fixture;
-use crate::proxy::Proxy;
 use quorate_client::{Acl, Client, Error, Id, Layout, Locks, Mode, Transaction, perms};
 use std::time::Duration;
+use tokio::task::JoinSet;
 
 pub async fn locks_are_held_in_turn(place: Fixture) {
     let (one, two) = (place.client().await, place.client().await);
@@ -34,8 +34,6 @@ pub async fn locks_are_held_in_turn(place: Fixture) {
     assert!(third.path().contains("__lock__"));
     third.release().await.unwrap();
     assert_eq!(one.children("/a/b").await.unwrap(), Vec::<String>::new());
-    one.close().await;
-    two.close().await;
 }
 
 pub async fn readers_share_and_writers_do_not(place: Fixture) {
@@ -51,7 +49,6 @@ pub async fn readers_share_and_writers_do_not(place: Fixture) {
     assert!(reads.try_take().await.unwrap().is_none());
     drop(writer.unwrap());
     assert!(reads.try_take().await.unwrap().is_some());
-    client.close().await;
 }
 
 pub async fn guarded_writes_need_the_lock(place: Fixture) {
@@ -76,19 +73,13 @@ pub async fn guarded_writes_need_the_lock(place: Fixture) {
         std::future::pending::<()>().await;
     });
     assert_eq!(ended.await, Err(Error::LockDeleted));
-    client.close().await;
-    other.close().await;
 }
 
 /// A disconnected client learns that its lock is lost before any other client can acquire it.
 pub async fn a_lock_is_doubtful_before_it_is_lost(place: Fixture) {
-    let proxy = Proxy::start(&place.hosts).await;
-    let builder = place.builder_at(&proxy.address()).session_timeout(Duration::from_secs(2));
-    let client = builder.connect().await.unwrap();
-    let other = place.client().await;
+    let (proxy, client, other) = place.behind_proxy_with(Duration::from_secs(2)).await;
     let first = client.lock("/l").take().await.unwrap();
-    proxy.set_open(false);
-    proxy.cut();
+    proxy.isolate();
     let lock = other.lock("/l");
     let (loss, second) = tokio::join!(first.lost(), async {
         let second = lock.take().await.unwrap();
@@ -100,16 +91,13 @@ pub async fn a_lock_is_doubtful_before_it_is_lost(place: Fixture) {
     proxy.set_open(true);
     assert_eq!(first.write(Transaction::new()).await.unwrap_err(), Error::SessionExpired);
     first.release().await.unwrap();
-    other.close().await;
 }
 
 /// The lock znode is created, but the response is lost. The caller then either keeps waiting or
 /// cancels. The test cancels only once the znode exists, because on a busy machine the create can
 /// take longer than any fixed delay.
 pub async fn a_lost_reply_leaves_no_second_lock_znode(place: Fixture) {
-    let proxy = Proxy::start(&place.hosts).await;
-    let client = place.builder_at(&proxy.address()).connect().await.unwrap();
-    let other = place.client().await;
+    let (proxy, client, other) = place.behind_proxy().await;
     other.create("/l", "").await.unwrap();
     for goes_on in [true, false] {
         proxy.set_answers(false);
@@ -130,7 +118,6 @@ pub async fn a_lost_reply_leaves_no_second_lock_znode(place: Fixture) {
         while !other.children("/l").await.unwrap().is_empty() {}
     }
     client.close().await;
-    other.close().await;
 }
 
 pub async fn deleted_lock_znodes_are_reported_and_foreign_znodes_ignored(place: Fixture) {
@@ -154,8 +141,6 @@ pub async fn deleted_lock_znodes_are_reported_and_foreign_znodes_ignored(place: 
     });
     assert_eq!((waited.unwrap_err(), loss), (Error::LockDeleted, Error::LockDeleted));
     assert!(lock.try_take().await.unwrap().is_some());
-    client.close().await;
-    other.close().await;
 }
 
 pub async fn missing_permissions_are_reported(place: Fixture) {
@@ -185,22 +170,19 @@ pub async fn a_contended_lock_prevents_lost_updates(place: Fixture) {
     const EACH: usize = 20;
     let base = place.client().await;
     base.create("/counter", "0").await.unwrap();
-    let mut tasks = Vec::new();
+    let mut tasks = JoinSet::new();
     for _ in 0..5 {
         let client = place.client().await;
-        tasks.push(tokio::spawn(async move {
+        tasks.spawn(async move {
             for _ in 0..EACH {
                 add_one(&client).await.unwrap();
             }
             client.close().await;
-        }));
+        });
     }
-    for task in tasks {
-        task.await.unwrap();
-    }
+    tasks.join_all().await;
     assert_eq!(base.get("/counter").await.unwrap().0, (5 * EACH).to_string());
     assert_eq!(base.children("/crowd").await.unwrap(), Vec::<String>::new());
-    base.close().await;
 }
 
 async fn add_one(client: &Client) -> Result<(), Error> {
@@ -221,10 +203,10 @@ pub async fn several_locks_are_taken_without_deadlock(place: Fixture) {
     const EACH: usize = 10;
     let base = place.client().await;
     base.create("/turns", "").await.unwrap();
-    let mut tasks = Vec::new();
+    let mut tasks = JoinSet::new();
     for first in 0..3 {
         let client = place.client().await;
-        tasks.push(tokio::spawn(async move {
+        tasks.spawn(async move {
             let path = |n: usize| format!("/locks/{}", (first + n) % 3);
             let locks = Locks::new([client.lock(&path(0)), client.lock(&path(1))]).unwrap();
             for _ in 0..EACH {
@@ -234,11 +216,9 @@ pub async fn several_locks_are_taken_without_deadlock(place: Fixture) {
                 guards.release().await.unwrap();
             }
             client.close().await;
-        }));
+        });
     }
-    for task in tasks {
-        task.await.unwrap();
-    }
+    tasks.join_all().await;
     assert_eq!(base.get("/turns").await.unwrap().1.version, 3 * EACH as i32);
 
     let locks = Locks::new(["/locks/1", "/locks/0"].map(|path| base.lock(path))).unwrap();
@@ -255,5 +235,4 @@ pub async fn several_locks_are_taken_without_deadlock(place: Fixture) {
     assert_eq!(base.children("/locks/0").await.unwrap(), Vec::<String>::new());
     let twice = Locks::new([base.lock("/a"), base.read_lock("/a")]);
     assert!(matches!(twice, Err(Error::InvalidArgument(_))));
-    base.close().await;
 }

@@ -24,14 +24,17 @@ mod servers;
 mod tasks;
 mod watches;
 
+use proxy::Proxy;
 use quorate_client::tls::Options;
 use quorate_client::{Client, Error, Mode};
 use servers::Server;
 use std::pin::Pin;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// The time limit of a scenario, allowing for a busy machine.
 const SCENARIO_TIME_MAX: Duration = Duration::from_secs(60);
+const SESSION_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// The environment of a scenario: the servers, and its own root znode.
 #[derive(Clone)]
@@ -42,9 +45,15 @@ struct Fixture {
     /// Whether the suite started the servers, and so knows their configuration.
     is_ours: bool,
     tls: Option<Options>,
+    /// The clients to close when the scenario ends.
+    clients: Arc<Mutex<Vec<Client>>>,
 }
 
 impl Fixture {
+    fn new(hosts: String, is_ours: bool, tls: Option<Options>) -> Fixture {
+        Fixture { hosts, root: String::new(), is_ours, tls, clients: Arc::default() }
+    }
+
     fn builder(&self) -> quorate_client::Builder {
         self.builder_at(&self.hosts)
     }
@@ -52,15 +61,38 @@ impl Fixture {
     /// A builder with the same root, but different server addresses.
     fn builder_at(&self, hosts: &str) -> quorate_client::Builder {
         let builder = Client::builder(&format!("{hosts}{}", self.root));
-        let builder = builder.session_timeout(Duration::from_secs(8));
+        let builder = builder.session_timeout(SESSION_TIMEOUT);
         match &self.tls {
             Some(tls) => builder.tls(tls.clone()),
             None => builder,
         }
     }
 
+    /// A client that is closed when the scenario ends.
     async fn client(&self) -> Client {
-        self.builder().connect().await.unwrap()
+        let client = self.builder().connect().await.unwrap();
+        self.clients.lock().unwrap().push(client.clone());
+        client
+    }
+
+    /// A proxy, a client that connects through it, and a client that connects directly.
+    async fn behind_proxy(&self) -> (Proxy, Client, Client) {
+        self.behind_proxy_with(SESSION_TIMEOUT).await
+    }
+
+    async fn behind_proxy_with(&self, session_timeout: Duration) -> (Proxy, Client, Client) {
+        let proxy = Proxy::start(&self.hosts).await;
+        let builder = self.builder_at(&proxy.address()).session_timeout(session_timeout);
+        (proxy, builder.connect().await.unwrap(), self.client().await)
+    }
+
+    /// Runs a scenario, and closes its clients.
+    async fn run(self, scenario: Scenario) {
+        scenario(self.clone()).await;
+        let clients = std::mem::take(&mut *self.clients.lock().unwrap());
+        for client in clients {
+            client.close().await;
+        }
     }
 }
 
@@ -141,8 +173,7 @@ const OF_TRANSPORT: [&str; 5] = [
 const PARALLEL_SERVERS: usize = 4;
 
 async fn conform(server: Server, scenarios: &[(&str, Scenario)]) {
-    let (hosts, is_ours) = (server.hosts.clone(), server.is_ours());
-    conform_with(&Fixture { hosts, root: String::new(), is_ours, tls: None }, scenarios).await;
+    conform_with(&Fixture::new(server.hosts.clone(), server.is_ours(), None), scenarios).await;
 }
 
 /// Runs each scenario under its own root. `QUORATE_TEST_SCENARIO` selects the scenarios whose names
@@ -155,10 +186,10 @@ async fn conform_with(place: &Fixture, scenarios: &[(&str, Scenario)]) {
         }
         eprintln!("{name} starts");
         let root = format!("/conformance-{name}-{}", std::process::id());
-        let client = place.client().await;
+        let client = place.builder().connect().await.unwrap();
         client.create(&root, "").await.unwrap();
         let place = Fixture { root: root.clone(), ..place.clone() };
-        if tokio::time::timeout(SCENARIO_TIME_MAX, scenario(place)).await.is_err() {
+        if tokio::time::timeout(SCENARIO_TIME_MAX, place.run(*scenario)).await.is_err() {
             panic!("{name} takes too long");
         }
         remove(&client, &root).await;

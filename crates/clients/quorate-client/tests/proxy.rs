@@ -46,6 +46,12 @@ impl Proxy {
         self.control.cuts.send_modify(|cuts| *cuts += 1);
     }
 
+    /// Ends all connections, and refuses new ones until `set_open(true)`.
+    pub fn isolate(&self) {
+        self.set_open(false);
+        self.cut();
+    }
+
     /// Sets whether new connections are accepted or closed immediately.
     pub fn set_open(&self, open: bool) {
         self.control.open.send_replace(open);

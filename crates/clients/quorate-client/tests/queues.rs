@@ -1,9 +1,9 @@
 //! Queues: the order of items, and their redelivery and confirmation.
 
 use crate::Fixture;
-use crate::proxy::Proxy;
 use quorate_client::{Client, Error, Layout, Transaction};
 use std::time::Duration;
+use tokio::task::JoinSet;
 
 pub async fn items_are_delivered_in_order_and_redelivered(place: Fixture) {
     let (one, two) = (place.client().await, place.client().await);
@@ -41,15 +41,11 @@ pub async fn items_are_delivered_in_order_and_redelivered(place: Fixture) {
     assert!(matches!(&refused, Error::Unfit { path, .. } if path == "/a/Curator/queue-x"));
     // No lock or mark znodes are left behind.
     while !one.children("/a/Curator-taken").await.unwrap().is_empty() {}
-    one.close().await;
-    two.close().await;
 }
 
 /// A producer's reply is lost, and then the consumer is disconnected.
 pub async fn an_item_survives_its_taker(place: Fixture) {
-    let proxy = Proxy::start(&place.hosts).await;
-    let builder = place.builder_at(&proxy.address()).session_timeout(Duration::from_secs(2));
-    let (client, other) = (builder.connect().await.unwrap(), place.client().await);
+    let (proxy, client, other) = place.behind_proxy_with(Duration::from_secs(2)).await;
     let (queue, same) = (client.queue("/q"), other.queue("/q"));
     same.put("0").await.unwrap();
     queue.take().await.unwrap().confirm().await.unwrap();
@@ -64,8 +60,7 @@ pub async fn an_item_survives_its_taker(place: Fixture) {
     assert_eq!(other.children("/q").await.unwrap().len(), 1);
 
     let taken = queue.take().await.unwrap();
-    proxy.set_open(false);
-    proxy.cut();
+    proxy.isolate();
     let (loss, next) = tokio::join!(taken.lost(), same.take());
     assert_eq!(loss, Error::LockDoubtful);
     let next = next.unwrap();
@@ -73,7 +68,6 @@ pub async fn an_item_survives_its_taker(place: Fixture) {
     proxy.set_open(true);
     assert!(taken.confirm().await.is_err(), "two have confirmed it");
     next.confirm().await.unwrap();
-    other.close().await;
 }
 
 /// Every item is processed by exactly one consumer.
@@ -81,26 +75,19 @@ pub async fn many_takers_share_a_queue(place: Fixture) {
     const ITEMS: usize = 300;
     let base = place.client().await;
     let queue = base.queue("/q");
-    let puts: Vec<_> = (0..ITEMS)
-        .map(|n| {
-            let queue = queue.clone();
-            tokio::spawn(async move { queue.put(n.to_string()).await })
-        })
-        .collect();
-    for put in puts {
-        put.await.unwrap().unwrap();
+    let mut puts = JoinSet::new();
+    for n in 0..ITEMS {
+        let queue = queue.clone();
+        puts.spawn(async move { queue.put(n.to_string()).await.unwrap() });
     }
-    let mut tasks = Vec::new();
+    puts.join_all().await;
+    let mut tasks = JoinSet::new();
     for _ in 0..8 {
-        tasks.push(tokio::spawn(work(place.client().await)));
+        tasks.spawn(work(place.client().await));
     }
-    let mut done = Vec::new();
-    for task in tasks {
-        done.extend(task.await.unwrap());
-    }
+    let mut done = tasks.join_all().await.concat();
     done.sort_unstable();
     assert!(done.into_iter().eq(0..ITEMS), "not every item was done once");
-    base.close().await;
 }
 
 async fn work(client: Client) -> Vec<usize> {

@@ -7,6 +7,7 @@ use quorate_client::{Client, Error};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 use test_env::free_port;
 
@@ -47,14 +48,14 @@ impl Keys {
         Options { key_store, trust_store, ..Options::default() }
     }
 
-    /// The lines of a server's configuration, with this certificate.
-    pub fn lines(&self, port: u16, certificate: &str) -> Vec<String> {
+    /// The lines of a server's configuration.
+    pub fn lines(&self, port: u16) -> Vec<String> {
         let path = |name: &str| Path::display(&self.path(name)).to_string();
         vec![
             format!("secureClientPort={port}"),
             "secureClientPortAddress=127.0.0.1".to_owned(),
             "serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory".to_owned(),
-            format!("ssl.keyStore.location={}", path(certificate)),
+            format!("ssl.keyStore.location={}", path("server")),
             format!("ssl.trustStore.location={}", path("authority")),
             "extendedTypesEnabled=true".to_owned(),
         ]
@@ -74,7 +75,9 @@ async fn refusal(hosts: &str, options: Options) -> String {
 
 /// Checks each way in which a TLS connection fails, then runs the transport-dependent scenarios
 /// over TLS.
-async fn goes_by_tls(server: Server, secure: u16, keys: &Keys) {
+async fn goes_by_tls(command: Command) {
+    let (keys, secure) = (Keys::new(), free_port());
+    let server = Server::start_with(command, &keys.lines(secure)).await;
     let hosts = format!("127.0.0.1:{secure}");
     let others = Keys::new();
     let unknown = Options { trust_store: others.options().trust_store, ..keys.options() };
@@ -97,26 +100,16 @@ async fn goes_by_tls(server: Server, secure: u16, keys: &Keys) {
     builder.connect().await.unwrap().close().await;
     let missing = Options { trust_store: Some(Store::at("/no/such.pem")), ..keys.options() };
     assert!(refusal(&hosts, missing).await.contains("/no/such.pem"));
-    let place = Fixture { hosts, root: String::new(), is_ours: true, tls: Some(keys.options()) };
-    conform_with(&place, SCENARIOS).await;
+    conform_with(&Fixture::new(hosts, true, Some(keys.options())), SCENARIOS).await;
 }
 
 #[test]
 #[ignore = "needs ZooKeeper 3.9"]
 fn the_newest_reference_conforms_over_tls() {
-    run_test(async {
-        let (keys, secure) = (Keys::new(), free_port());
-        let server =
-            Server::start_with(test_env::zookeeper("3.9"), &keys.lines(secure, "server")).await;
-        goes_by_tls(server, secure, &keys).await;
-    });
+    run_test(goes_by_tls(test_env::zookeeper("3.9")));
 }
 
 #[test]
 fn quorate_conforms_over_tls() {
-    run_test(async {
-        let (keys, secure) = (Keys::new(), free_port());
-        let server = Server::start_with(quorate_serve(), &keys.lines(secure, "server")).await;
-        goes_by_tls(server, secure, &keys).await;
-    });
+    run_test(goes_by_tls(quorate_serve()));
 }

@@ -39,6 +39,4 @@ pub async fn leases_are_shared_up_to_the_size(place: Fixture) {
     }
     let refused = one.semaphore("/a/k", 5).layout(Layout::Kazoo).take().await.unwrap_err();
     assert_eq!(refused.to_string(), "/a/k: the semaphore has 3 leases, not 5");
-    one.close().await;
-    two.close().await;
 }

@@ -63,6 +63,4 @@ pub async fn each_task_has_one_owner_and_all_are_done(place: Fixture) {
     let bad = one.tasks("/tasks", ["a/b"]).join("one").await.unwrap_err();
     assert!(matches!(bad, Error::InvalidArgument(_)));
     third.abort();
-    one.close().await;
-    three.close().await;
 }

@@ -8,7 +8,7 @@ pub async fn next(watch: &mut Watch) -> Option<(EventKind, String)> {
     watch.next().await.map(|event| (event.kind, event.path))
 }
 
-fn told(kind: EventKind, path: &str) -> Option<(EventKind, String)> {
+pub fn told(kind: EventKind, path: &str) -> Option<(EventKind, String)> {
     Some((kind, path.to_owned()))
 }
 
@@ -33,8 +33,6 @@ pub async fn one_shot_watches_fire_once(place: Fixture) {
     assert_eq!(next(&mut changed).await, None);
     // A read that fails sets no watch.
     assert!(matches!(client.get_watched("/a").await, Err(Error::NoNode)));
-    client.close().await;
-    other.close().await;
 }
 
 pub async fn lasting_watches_go_on(place: Fixture) {
@@ -66,8 +64,6 @@ pub async fn lasting_watches_go_on(place: Fixture) {
     }
     client.close().await;
     assert_eq!(next(&mut node).await, None);
-    third.close().await;
-    other.close().await;
 }
 
 pub async fn watches_are_shared_and_removed(place: Fixture) {
@@ -96,8 +92,6 @@ pub async fn watches_are_shared_and_removed(place: Fixture) {
     drop(client.watch("/a"));
     other.set("/a", "2", None).await.unwrap();
     assert_eq!(next(&mut kept).await, told(EventKind::DataChanged, "/a"));
-    client.close().await;
-    other.close().await;
 }
 
 pub async fn a_slow_consumer_gets_a_lagged_event(place: Fixture) {

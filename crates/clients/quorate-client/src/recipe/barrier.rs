@@ -168,10 +168,7 @@ impl DoubleBarrier {
     /// # Errors
     /// The errors of [`DoubleBarrier::enter`].
     pub async fn enter_within(&self, time: Duration) -> Result<Option<Inside>, Error> {
-        match tokio::time::timeout(time, self.enter()).await {
-            Ok(inside) => inside.map(Some),
-            Err(_) => Ok(None),
-        }
+        tokio::time::timeout(time, self.enter()).await.ok().transpose()
     }
 }
 

@@ -1,6 +1,6 @@
 //! The holders of a lock or lease, and the clients that wait for it.
 
-use crate::{Bytes, Client, Error};
+use crate::{Bytes, Client, Error, if_there};
 
 /// A client that holds a lock or a lease, or waits for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,18 +31,15 @@ impl Contender {
         let reads: Vec<_> = paths.iter().map(|path| client.get(path)).collect();
         let mut contenders = Vec::new();
         for (at, (path, read)) in paths.into_iter().zip(reads).enumerate() {
-            match read.await {
-                Ok((owner, stat)) => contenders.push(Contender {
-                    holds: at < holders,
-                    path,
-                    owner,
-                    since_ms: stat.ctime,
-                    token: stat.czxid,
-                    session_id: stat.ephemeral_owner,
-                }),
-                Err(Error::NoNode) => {}
-                Err(error) => return Err(error),
-            }
+            let Some((owner, stat)) = if_there(read.await)? else { continue };
+            contenders.push(Contender {
+                holds: at < holders,
+                path,
+                owner,
+                since_ms: stat.ctime,
+                token: stat.czxid,
+                session_id: stat.ephemeral_owner,
+            });
         }
         Ok(contenders)
     }
@@ -50,8 +47,5 @@ impl Contender {
 
 /// The children of a znode; empty if the znode does not exist.
 pub(super) async fn names(client: &Client, folder: &str) -> Result<Vec<String>, Error> {
-    match client.children(folder).await {
-        Err(Error::NoNode) => Ok(Vec::new()),
-        names => names,
-    }
+    Ok(if_there(client.children(folder).await)?.unwrap_or_default())
 }

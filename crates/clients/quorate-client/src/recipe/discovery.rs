@@ -1,6 +1,7 @@
 //! Service discovery that is compatible with Curator and Spring Cloud.
 
 use crate::recipe::cache::Cache;
+use crate::recipe::contender::names;
 use crate::recipe::guard::Turn;
 use crate::recipe::instance::{Instance, ServiceType};
 use crate::{Acl, Client, Error, Guard};
@@ -102,10 +103,7 @@ impl Services {
     /// # Errors
     /// The errors of [`Client::children`].
     pub async fn names(&self) -> Result<Vec<String>, Error> {
-        match self.client.children(if self.path.is_empty() { "/" } else { &self.path }).await {
-            Err(Error::NoNode) => Ok(Vec::new()),
-            names => names,
-        }
+        names(&self.client, if self.path.is_empty() { "/" } else { &self.path }).await
     }
 
     /// Opens a continuously updated cache of a service's instances.

@@ -200,12 +200,10 @@ impl Moves {
                     return Some(Move::Changed(new));
                 }
                 (old, new) => {
-                    let (left, joined) = (old.map(Move::Left), new.map(Move::Joined));
-                    if left.is_some() {
-                        self.next = joined;
-                        return left;
+                    self.next = new.map(Move::Joined);
+                    if let Some(old) = old {
+                        return Some(Move::Left(old));
                     }
-                    self.next = joined;
                 }
             }
         }

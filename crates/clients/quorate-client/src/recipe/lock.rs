@@ -128,10 +128,7 @@ impl Lock {
     /// # Errors
     /// The errors of [`Lock::take`].
     pub async fn take_within(&self, time: Duration) -> Result<Option<Guard>, Error> {
-        match tokio::time::timeout(time, self.take()).await {
-            Ok(taken) => taken.map(Some),
-            Err(_) => Ok(None),
-        }
+        tokio::time::timeout(time, self.take()).await.ok().transpose()
     }
 
     /// Runs `work` while holding the lock. If the lock is lost, the work is dropped at its next

@@ -108,10 +108,7 @@ impl Locks {
     /// # Errors
     /// The errors of [`Locks::take`].
     pub async fn take_within(&self, time: Duration) -> Result<Option<Guards>, Error> {
-        match tokio::time::timeout(time, self.take()).await {
-            Ok(taken) => taken.map(Some),
-            Err(_) => Ok(None),
-        }
+        tokio::time::timeout(time, self.take()).await.ok().transpose()
     }
 
     fn in_callers_order(&self, taken: Guards) -> Guards {

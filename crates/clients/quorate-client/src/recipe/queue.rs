@@ -164,10 +164,7 @@ impl Queue {
     /// # Errors
     /// The errors of [`Queue::take`].
     pub async fn take_within(&self, time: Duration) -> Result<Option<Taken>, Error> {
-        match tokio::time::timeout(time, self.take()).await {
-            Ok(taken) => taken.map(Some),
-            Err(_) => Ok(None),
-        }
+        tokio::time::timeout(time, self.take()).await.ok().transpose()
     }
 
     async fn enter(&self, waits: bool) -> Result<Option<Taken>, Error> {

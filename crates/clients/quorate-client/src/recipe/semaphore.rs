@@ -111,10 +111,7 @@ impl Semaphore {
     /// # Errors
     /// The errors of [`Semaphore::take`].
     pub async fn take_within(&self, time: Duration) -> Result<Option<Guard>, Error> {
-        match tokio::time::timeout(time, self.take()).await {
-            Ok(taken) => taken.map(Some),
-            Err(_) => Ok(None),
-        }
+        tokio::time::timeout(time, self.take()).await.ok().transpose()
     }
 
     /// The holders of leases, followed by the waiters in queue order. A client appears once for

@@ -3,11 +3,6 @@
 use super::{Used, first_of};
 use std::net::SocketAddr;
 use tokio::net::TcpListener;
-use tokio::runtime::Builder;
-
-fn run<T>(work: impl Future<Output = T>) -> T {
-    Builder::new_current_thread().enable_all().build().unwrap().block_on(work)
-}
 
 async fn listen() -> (TcpListener, SocketAddr) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -35,31 +30,27 @@ fn each_attempt_starts_with_the_least_recently_used_address() {
     assert_eq!(attempt(&[a, b, new]), new);
 }
 
-#[test]
-fn an_address_that_refuses_is_followed_by_the_next() {
-    run(async {
-        let (closed, refuses) = listen().await;
-        drop(closed);
-        let (_open, answers) = listen().await;
-        let socket = first_of(vec![refuses, answers]).await.unwrap();
-        assert_eq!(socket.peer_addr().unwrap(), answers);
-        let refused = first_of(vec![refuses, refuses]).await.unwrap_err();
-        assert_eq!(refused.kind(), std::io::ErrorKind::ConnectionRefused);
-        assert_eq!(first_of(vec![]).await.unwrap_err().kind(), std::io::ErrorKind::NotFound);
-    });
+#[tokio::test]
+async fn an_address_that_refuses_is_followed_by_the_next() {
+    let (closed, refuses) = listen().await;
+    drop(closed);
+    let (_open, answers) = listen().await;
+    let socket = first_of(vec![refuses, answers]).await.unwrap();
+    assert_eq!(socket.peer_addr().unwrap(), answers);
+    let refused = first_of(vec![refuses, refuses]).await.unwrap_err();
+    assert_eq!(refused.kind(), std::io::ErrorKind::ConnectionRefused);
+    assert_eq!(first_of(vec![]).await.unwrap_err().kind(), std::io::ErrorKind::NotFound);
 }
 
 /// A listener with a full backlog does not respond, like a machine that is down.
-#[test]
-fn an_unresponsive_address_is_raced_against_the_next() {
-    run(async {
-        let socket = tokio::net::TcpSocket::new_v4().unwrap();
-        socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
-        let full = socket.listen(0).unwrap();
-        let silent = full.local_addr().unwrap();
-        let _first = tokio::net::TcpStream::connect(silent).await.unwrap();
-        let (_open, answers) = listen().await;
-        let socket = first_of(vec![silent, answers]).await.unwrap();
-        assert_eq!(socket.peer_addr().unwrap(), answers);
-    });
+#[tokio::test]
+async fn an_unresponsive_address_is_raced_against_the_next() {
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let full = socket.listen(0).unwrap();
+    let silent = full.local_addr().unwrap();
+    let _first = tokio::net::TcpStream::connect(silent).await.unwrap();
+    let (_open, answers) = listen().await;
+    let socket = first_of(vec![silent, answers]).await.unwrap();
+    assert_eq!(socket.peer_addr().unwrap(), answers);
 }
