@@ -151,20 +151,16 @@ impl Gauges {
     /// Visits the gauges that have no key.
     pub(crate) fn each_single(&self, visit: &mut dyn FnMut(&str, Value<'_>)) {
         self.each_plain(visit);
-        if let Some(size) = self.quorum_size {
-            visit("quorum_size", size.into());
-        }
-        if let Some(count) = self.differing_settings_count {
-            visit("differing_settings_count", count.into());
-        }
-        if let Some(time) = self.client_cert_expiry_timestamp_seconds {
-            visit("client_cert_expiry_timestamp_seconds", time.into());
-        }
-        if let Some(time) = self.quorum_cert_expiry_timestamp_seconds {
-            visit("quorum_cert_expiry_timestamp_seconds", time.into());
-        }
-        if let Some(observers) = self.synced_observers {
-            visit("synced_observers", observers.into());
+        for (name, value) in [
+            ("quorum_size", self.quorum_size),
+            ("differing_settings_count", self.differing_settings_count),
+            ("client_cert_expiry_timestamp_seconds", self.client_cert_expiry_timestamp_seconds),
+            ("quorum_cert_expiry_timestamp_seconds", self.quorum_cert_expiry_timestamp_seconds),
+            ("synced_observers", self.synced_observers),
+        ] {
+            if let Some(value) = value {
+                visit(name, value.into());
+            }
         }
         if let Some(leader) = &self.leader {
             leader.each(visit);

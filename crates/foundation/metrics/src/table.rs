@@ -99,20 +99,13 @@ macro_rules! metrics {
                 visit: &mut dyn FnMut(&'static Declared, &$value, &$value),
             ) {
                 let nothing = <$value>::default();
-                let values = [
-                    $($( (&self.$name, &other.$name), )*)*
-                    $($( nothing_for(stringify!($absent), &nothing), )*)*
-                ];
-                let rows = Self::DECLARED.iter().zip(values);
+                let present = [$($( (&self.$name, &other.$name), )*)*];
+                let absent = std::iter::repeat((&nothing, &nothing));
+                let rows = Self::DECLARED.iter().zip(present.into_iter().chain(absent));
                 rows.for_each(|(row, (value, other))| visit(row, value, other));
             }
         }
     };
-}
-
-/// The pair of empty values for an absent metric.
-fn nothing_for<'a, T>(_name: &str, nothing: &'a T) -> (&'a T, &'a T) {
-    (nothing, nothing)
 }
 
 metrics! {

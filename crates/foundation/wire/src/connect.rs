@@ -124,27 +124,17 @@ impl Encode for ConnectResponse {
 #[cfg(test)]
 mod tests {
     use super::{ConnectRequest, ConnectResponse};
-    use jute::{Encode, Reader};
+    use crate::tests::bytes_of;
+    use jute::Reader;
 
     #[test]
     fn the_old_form_has_44_bytes_and_is_answered_with_36() {
-        let mut bytes = Vec::new();
-        let request = ConnectRequest {
-            protocol_version: 0,
-            last_zxid_seen: 7,
-            timeout_ms: 10_000,
-            session_id: 0,
-            password: &[0; 16],
-            read_only: None,
-        };
-        request.encode(&mut bytes);
+        let new = ConnectRequest::new_session(10_000);
+        let request = ConnectRequest { last_zxid_seen: 7, read_only: None, ..new };
+        let bytes = bytes_of(&request);
         assert_eq!(bytes.len(), 44);
         assert_eq!(ConnectRequest::decode(&mut Reader::new(&bytes)), Ok(request));
-        let mut bytes = Vec::new();
-        ConnectResponse::refused(None).encode(&mut bytes);
-        assert_eq!(bytes.len(), 36);
-        bytes.clear();
-        ConnectResponse::refused(Some(false)).encode(&mut bytes);
-        assert_eq!(bytes.len(), 37);
+        assert_eq!(bytes_of(&ConnectResponse::refused(None)).len(), 36);
+        assert_eq!(bytes_of(&ConnectResponse::refused(Some(false))).len(), 37);
     }
 }

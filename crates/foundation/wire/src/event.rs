@@ -1,6 +1,7 @@
 //! Watch events and the numeric constants of the watch operations.
 
 use crate::header::{ReplyHeader, xid};
+use crate::numbered::numbered;
 use jute::{Encode, put_int, put_string};
 
 /// The kind of change that a watch event reports.
@@ -27,53 +28,30 @@ pub fn encode_event(out: &mut Vec<u8>, zxid: i64, event: EventType, path: &str) 
     put_string(out, path);
 }
 
-/// The type of watch that a checkWatches or removeWatches request applies to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum WatcherType {
-    /// One-shot watches on children.
-    Children = 1,
-    /// One-shot watches on data and existence.
-    Data = 2,
-    /// All watches on a path.
-    Any = 3,
-    /// Persistent watches.
-    Persistent = 4,
-    /// Persistent recursive watches.
-    PersistentRecursive = 5,
-}
-
-impl WatcherType {
-    /// The type with that number.
-    #[must_use]
-    pub const fn from_number(number: i32) -> Option<WatcherType> {
-        Some(match number {
-            1 => WatcherType::Children,
-            2 => WatcherType::Data,
-            3 => WatcherType::Any,
-            4 => WatcherType::Persistent,
-            5 => WatcherType::PersistentRecursive,
-            _ => return None,
-        })
+numbered! {
+    /// The type of watch that a checkWatches or removeWatches request applies to.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum WatcherType {
+        /// One-shot watches on children.
+        Children = 1,
+        /// One-shot watches on data and existence.
+        Data = 2,
+        /// All watches on a path.
+        Any = 3,
+        /// Persistent watches.
+        Persistent = 4,
+        /// Persistent recursive watches.
+        PersistentRecursive = 5,
     }
 }
 
-/// The modes of an addWatch request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AddWatchMode {
-    /// A persistent watch on the znode only.
-    Persistent = 0,
-    /// A persistent watch on the znode and all its descendants.
-    PersistentRecursive = 1,
-}
-
-impl AddWatchMode {
-    /// The mode with that number.
-    #[must_use]
-    pub const fn from_number(number: i32) -> Option<AddWatchMode> {
-        match number {
-            0 => Some(AddWatchMode::Persistent),
-            1 => Some(AddWatchMode::PersistentRecursive),
-            _ => None,
-        }
+numbered! {
+    /// The modes of an addWatch request.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum AddWatchMode {
+        /// A persistent watch on the znode only.
+        Persistent = 0,
+        /// A persistent watch on the znode and all its descendants.
+        PersistentRecursive = 1,
     }
 }

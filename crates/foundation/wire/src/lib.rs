@@ -17,6 +17,7 @@ mod event;
 mod excerpt;
 mod header;
 mod multi;
+mod numbered;
 mod opcode;
 mod owner;
 mod page;

@@ -1,22 +1,16 @@
 //! The opcodes of requests and transactions.
 
+use crate::numbered::numbered;
+
 macro_rules! opcodes {
     ($($(#[$doc:meta])* $name:ident = $number:literal $text:literal,)*) => {
-        /// The operation of a request or transaction.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        pub enum OpCode { $($(#[$doc])* $name = $number,)* }
+        numbered! {
+            /// The operation of a request or transaction.
+            #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+            pub enum OpCode { $($(#[$doc])* $name = $number,)* }
+        }
 
         impl OpCode {
-            /// Every operation.
-            pub const ALL: &[OpCode] = &[$(OpCode::$name,)*];
-
-            /// The operation with that number.
-            #[must_use]
-            #[inline]
-            pub const fn from_number(number: i32) -> Option<OpCode> {
-                match number { $($number => Some(OpCode::$name),)* _ => None }
-            }
-
             /// The name in metrics and logs: lower case with underscores.
             #[must_use]
             pub const fn name(self) -> &'static str {
@@ -91,12 +85,4 @@ opcodes! {
     AddWatch = 106 "add_watch",
     /// Lists the identities of the connection.
     WhoAmI = 107 "who_am_i",
-}
-
-impl OpCode {
-    /// The number on the wire.
-    #[must_use]
-    pub const fn number(self) -> i32 {
-        self as i32
-    }
 }

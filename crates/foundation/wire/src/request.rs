@@ -6,7 +6,7 @@ use std::borrow::Cow;
 
 /// Reads a required path. Null makes the request malformed.
 #[inline]
-fn path<'a>(r: &mut Reader<'a>) -> Result<Cow<'a, str>, Error> {
+pub(crate) fn path<'a>(r: &mut Reader<'a>) -> Result<Cow<'a, str>, Error> {
     r.string()?.ok_or(Error::BadLength(-1))
 }
 
@@ -359,7 +359,8 @@ impl<'a> SetWatchesRequest<'a> {
 mod tests {
     use super::{CreateRequest, DeleteRequest, PathWatchRequest, SetDataRequest};
     use crate::Acls;
-    use jute::{Decode, Encode, Reader};
+    use crate::tests::bytes_of;
+    use jute::{Decode, Reader};
 
     #[test]
     fn a_request_reads_back_and_borrows() {
@@ -378,9 +379,7 @@ mod tests {
     #[test]
     fn null_data_is_kept_apart_from_empty_data() {
         let request = SetDataRequest { path: "/a".into(), data: None, version: -1 };
-        let mut bytes = Vec::new();
-        request.encode(&mut bytes);
-        assert_eq!(SetDataRequest::decode(&mut Reader::new(&bytes)), Ok(request));
+        assert_eq!(SetDataRequest::decode(&mut Reader::new(&bytes_of(&request))), Ok(request));
     }
 
     #[test]

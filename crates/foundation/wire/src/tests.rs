@@ -24,7 +24,7 @@ macro_rules! reads_back {
 
 const TRAILING: &[u8] = &[0xff, 0, 0x7f];
 
-fn bytes_of(value: &impl Encode) -> Vec<u8> {
+pub(crate) fn bytes_of(value: &impl Encode) -> Vec<u8> {
     let mut bytes = Vec::new();
     value.encode(&mut bytes);
     bytes

@@ -4,6 +4,7 @@
 //! digest. The format of the body depends on the type in the header. Everything in a body is final:
 //! sequence numbers are assigned, ACLs are expanded and versions are computed.
 
+use crate::request::path;
 use crate::{Acls, ErrorCode, OpCode, Strings};
 use jute::{Decode, Encode, Error, Reader, Writer, put_buffer, put_int, put_long, put_string};
 use std::borrow::Cow;
@@ -354,11 +355,6 @@ fn skim(op: i32, body: &[u8]) -> Result<(), Error> {
     }
 }
 
-#[inline]
-fn path<'a>(r: &mut Reader<'a>) -> Result<Cow<'a, str>, Error> {
-    r.string()?.ok_or(Error::BadLength(-1))
-}
-
 fn acls<'a>(r: &mut Reader<'a>) -> Result<Acls<'a>, Error> {
     const NO_ENTRIES: &[u8] = &[0, 0, 0, 0];
     match Acls::decode(r)? {
@@ -476,7 +472,8 @@ impl Txn<'_> {
 mod tests {
     use super::{CreateKind, CreateTxn, Txn, TxnDigest, TxnHeader, TxnRecord};
     use crate::Acls;
-    use jute::{Encode, Reader};
+    use crate::tests::bytes_of;
+    use jute::Reader;
 
     fn header(op: i32) -> TxnHeader {
         TxnHeader { client_id: 1, cxid: 2, zxid: 3, time: 4, op }
@@ -484,9 +481,7 @@ mod tests {
 
     fn check(txn: Txn<'_>, digest: Option<TxnDigest>) {
         let record = TxnRecord { header: header(txn.op().number()), txn, digest };
-        let mut bytes = Vec::new();
-        record.encode(&mut bytes);
-        assert_eq!(TxnRecord::decode(&bytes), Ok(record));
+        assert_eq!(TxnRecord::decode(&bytes_of(&record)), Ok(record));
     }
 
     #[test]
@@ -532,8 +527,7 @@ mod tests {
             parent_cversion: -1,
         };
         let record = TxnRecord { header: header(1), txn: Txn::Create(create), digest: None };
-        let mut bytes = Vec::new();
-        record.encode(&mut bytes);
+        let mut bytes = bytes_of(&record);
         bytes.truncate(bytes.len() - 4);
         assert_eq!(TxnRecord::decode(&bytes), Ok(record));
     }

@@ -6,6 +6,7 @@
 
 use super::address::{self, Address, split_host};
 use super::packet::put_sized;
+use crate::numbered::numbered;
 use jute::{Encode, Error, Reader, Writer, put_int, put_long, put_string};
 
 /// The maximum size of the address list in an opening, in bytes.
@@ -160,36 +161,18 @@ pub fn message_len(bytes: &[u8]) -> Result<Option<usize>, Error> {
     }
 }
 
-/// The state that a member reports in notifications.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum ServerState {
-    /// The member is taking part in an election.
-    Looking = 0,
-    /// The member follows a leader and votes.
-    Following = 1,
-    /// The member is the leader.
-    Leading = 2,
-    /// The member follows a leader and does not vote.
-    Observing = 3,
-}
-
-impl ServerState {
-    /// The number on the wire.
-    #[must_use]
-    pub const fn number(self) -> i32 {
-        self as i32
-    }
-
-    /// The state with that number.
-    #[must_use]
-    pub const fn from_number(number: i32) -> Option<ServerState> {
-        match number {
-            0 => Some(ServerState::Looking),
-            1 => Some(ServerState::Following),
-            2 => Some(ServerState::Leading),
-            3 => Some(ServerState::Observing),
-            _ => None,
-        }
+numbered! {
+    /// The state that a member reports in notifications.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    pub enum ServerState {
+        /// The member is taking part in an election.
+        Looking = 0,
+        /// The member follows a leader and votes.
+        Following = 1,
+        /// The member is the leader.
+        Leading = 2,
+        /// The member follows a leader and does not vote.
+        Observing = 3,
     }
 }
 

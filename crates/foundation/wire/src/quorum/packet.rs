@@ -5,122 +5,99 @@
 //! to find the end. Source: `QuorumPacket` of ZooKeeper's `zookeeper.jute`.
 
 use crate::Id;
+use crate::numbered::numbered;
 use jute::{Encode, Error, Reader, put_buffer, put_int, put_long};
 use std::borrow::Cow;
 
-macro_rules! packet_kinds {
-    ($($(#[$doc:meta])* $name:ident = $number:literal,)*) => {
-        /// The type of a packet.
-        ///
-        /// A *learner* is a follower or an observer. It connects to the leader, and joins like
-        /// this:
-        ///
-        /// ```text
-        /// learner                                    leader
-        ///    | -- FOLLOWERINFO: promised epoch 4 ------> |  waits for a quorum of learners
-        ///    | <- LEADERINFO: epoch 5 ------------------ |
-        ///    | -- ACKEPOCH: history ends at (4, 17) ---> |  waits for a quorum of promises
-        ///    | <- DIFF, TRUNC or SNAP ------------------ |
-        ///    | <- PROPOSAL and COMMIT of what it lacks - |
-        ///    | <- NEWLEADER ---------------------------- |
-        ///    | -- ACK of epoch 5 ----------------------> |  waits for a quorum of these
-        ///    | <- UPTODATE ----------------------------- |
-        ///    | <- PROPOSAL (5, 1) ---------------------- |
-        ///    | -- ACK (5, 1) --------------------------> |  decides when a quorum has it
-        ///    | <- COMMIT (5, 1) ------------------------ |
-        /// ```
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        pub enum PacketKind { $($(#[$doc])* $name = $number,)* }
-
-        impl PacketKind {
-            /// Every kind, by its number.
-            pub const ALL: &[PacketKind] = &[$(PacketKind::$name,)*];
-
-            /// The kind with that number.
-            #[must_use]
-            pub const fn from_number(number: i32) -> Option<PacketKind> {
-                match number { $($number => Some(PacketKind::$name),)* _ => None }
-            }
-        }
-    };
-}
-
-packet_kinds! {
-    /// From a learner to the leader: a client's write or sync, as [`super::ForwardedRequest`]. The
-    /// leader proposes the write, and the learner replies to the client once the write is
-    /// committed.
-    Request = 1,
-    /// From the leader to a follower: a transaction in log format. The follower writes it to disk
-    /// but does not apply it yet.
-    Proposal = 2,
-    /// From a follower to the leader: everything up to the zxid is on the follower's disk. This is
-    /// the response to `Proposal`. An `Ack` whose zxid is the start of the epoch responds to
-    /// `NewLeader` or `UpToDate` instead.
-    Ack = 3,
-    /// From the leader to a follower: a quorum has the proposal with this zxid on disk. The
-    /// follower applies it. Commits arrive in proposal order.
-    Commit = 4,
-    /// From the leader to every learner, twice per tick, with the leader's last zxid. The learner
-    /// responds with the same zxid and its recently active sessions ([`super::Touches`]), so that
-    /// the leader does not expire those sessions.
-    Ping = 5,
-    /// From a learner to the leader, when a client has reconnected to that learner: a request to
-    /// validate the session, [`super::Revalidate`]. The leader responds with
-    /// [`super::RevalidateReply`].
-    Revalidate = 6,
-    /// From the leader to a learner: the learner may reply to its oldest pending `sync` request. By
-    /// now the leader has sent the learner every transaction that was proposed before the `sync`
-    /// request.
-    Sync = 7,
-    /// From the leader to an observer: a committed transaction. It combines `Proposal` and
-    /// `Commit`, because observers do not acknowledge proposals.
-    Inform = 8,
-    /// From the leader to a follower, in place of `Commit`: the transaction changes the
-    /// configuration. [`super::Activation`] names the member that leads from then on.
-    CommitAndActivate = 9,
-    /// From the leader to a learner, after all missing history has been sent: the learner's history
-    /// is complete. The data is the text of the leader's latest configuration. The learner writes
-    /// the history and then the epoch to disk, and responds with `Ack`.
-    NewLeader = 10,
-    /// From a follower to the leader, as the first packet of a connection. The data is
-    /// [`super::LearnerInfo`], and the zxid holds the highest epoch that the follower has promised.
-    /// The leader chooses a new epoch that is higher than those promised by the followers in its
-    /// quorum.
-    FollowerInfo = 11,
-    /// From the leader to a learner: a quorum has the leader's history, so the whole history is
-    /// committed. The learner applies the history and starts serving clients.
-    UpToDate = 12,
-    /// From the leader to a learner: the learner's history is a prefix of the leader's. The missing
-    /// transactions follow as proposals, up to this packet's zxid.
-    Diff = 13,
-    /// From the leader to a learner: the learner has entries that were never committed. It
-    /// truncates its log after the zxid, and the rest follows as with `Diff`.
-    Trunc = 14,
-    /// From the leader to a learner that is too far behind, or whose history has diverged too much:
-    /// a snapshot of the whole tree follows on the connection, outside of any packet. Then packets
-    /// resume.
-    Snap = 15,
-    /// From an observer to the leader: as [`PacketKind::FollowerInfo`].
-    ObserverInfo = 16,
-    /// From the leader to a learner, when a quorum of voters has connected. The zxid holds the new
-    /// epoch.
-    LeaderInfo = 17,
-    /// From a learner to the leader: the learner has promised the epoch, and will not follow a
-    /// leader of an older epoch. The zxid is the learner's last zxid, which the leader uses to
-    /// choose `Diff`, `Trunc` or `Snap`. The data is the epoch of the learner's history, or -1 if
-    /// the learner had already promised the leader's epoch.
-    AckEpoch = 18,
-    /// From the leader to an observer, in place of `Inform`: the transaction changes the
-    /// configuration. The data is the same as in [`PacketKind::CommitAndActivate`], followed by the
-    /// transaction itself.
-    InformAndActivate = 19,
-}
-
-impl PacketKind {
-    /// The number on the wire.
-    #[must_use]
-    pub const fn number(self) -> i32 {
-        self as i32
+numbered! {
+    /// The type of a packet.
+    ///
+    /// A *learner* is a follower or an observer. It connects to the leader, and joins like this:
+    ///
+    /// ```text
+    /// learner                                    leader
+    ///    | -- FOLLOWERINFO: promised epoch 4 ------> |  waits for a quorum of learners
+    ///    | <- LEADERINFO: epoch 5 ------------------ |
+    ///    | -- ACKEPOCH: history ends at (4, 17) ---> |  waits for a quorum of promises
+    ///    | <- DIFF, TRUNC or SNAP ------------------ |
+    ///    | <- PROPOSAL and COMMIT of what it lacks - |
+    ///    | <- NEWLEADER ---------------------------- |
+    ///    | -- ACK of epoch 5 ----------------------> |  waits for a quorum of these
+    ///    | <- UPTODATE ----------------------------- |
+    ///    | <- PROPOSAL (5, 1) ---------------------- |
+    ///    | -- ACK (5, 1) --------------------------> |  decides when a quorum has it
+    ///    | <- COMMIT (5, 1) ------------------------ |
+    /// ```
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    pub enum PacketKind {
+        /// From a learner to the leader: a client's write or sync, as [`super::ForwardedRequest`].
+        /// The leader proposes the write, and the learner replies to the client once the write is
+        /// committed.
+        Request = 1,
+        /// From the leader to a follower: a transaction in log format. The follower writes it to
+        /// disk but does not apply it yet.
+        Proposal = 2,
+        /// From a follower to the leader: everything up to the zxid is on the follower's disk. This
+        /// is the response to `Proposal`. An `Ack` whose zxid is the start of the epoch responds to
+        /// `NewLeader` or `UpToDate` instead.
+        Ack = 3,
+        /// From the leader to a follower: a quorum has the proposal with this zxid on disk. The
+        /// follower applies it. Commits arrive in proposal order.
+        Commit = 4,
+        /// From the leader to every learner, twice per tick, with the leader's last zxid. The
+        /// learner responds with the same zxid and its recently active sessions
+        /// ([`super::Touches`]), so that the leader does not expire those sessions.
+        Ping = 5,
+        /// From a learner to the leader, when a client has reconnected to that learner: a request
+        /// to validate the session, [`super::Revalidate`]. The leader responds with
+        /// [`super::RevalidateReply`].
+        Revalidate = 6,
+        /// From the leader to a learner: the learner may reply to its oldest pending `sync`
+        /// request. By now the leader has sent the learner every transaction that was proposed
+        /// before the `sync` request.
+        Sync = 7,
+        /// From the leader to an observer: a committed transaction. It combines `Proposal` and
+        /// `Commit`, because observers do not acknowledge proposals.
+        Inform = 8,
+        /// From the leader to a follower, in place of `Commit`: the transaction changes the
+        /// configuration. [`super::Activation`] names the member that leads from then on.
+        CommitAndActivate = 9,
+        /// From the leader to a learner, after all missing history has been sent: the learner's
+        /// history is complete. The data is the text of the leader's latest configuration. The
+        /// learner writes the history and then the epoch to disk, and responds with `Ack`.
+        NewLeader = 10,
+        /// From a follower to the leader, as the first packet of a connection. The data is
+        /// [`super::LearnerInfo`], and the zxid holds the highest epoch that the follower has
+        /// promised. The leader chooses a new epoch that is higher than those promised by the
+        /// followers in its quorum.
+        FollowerInfo = 11,
+        /// From the leader to a learner: a quorum has the leader's history, so the whole history is
+        /// committed. The learner applies the history and starts serving clients.
+        UpToDate = 12,
+        /// From the leader to a learner: the learner's history is a prefix of the leader's. The
+        /// missing transactions follow as proposals, up to this packet's zxid.
+        Diff = 13,
+        /// From the leader to a learner: the learner has entries that were never committed. It
+        /// truncates its log after the zxid, and the rest follows as with `Diff`.
+        Trunc = 14,
+        /// From the leader to a learner that is too far behind, or whose history has diverged too
+        /// much: a snapshot of the whole tree follows on the connection, outside of any packet.
+        /// Then packets resume.
+        Snap = 15,
+        /// From an observer to the leader: as [`PacketKind::FollowerInfo`].
+        ObserverInfo = 16,
+        /// From the leader to a learner, when a quorum of voters has connected. The zxid holds the
+        /// new epoch.
+        LeaderInfo = 17,
+        /// From a learner to the leader: the learner has promised the epoch, and will not follow a
+        /// leader of an older epoch. The zxid is the learner's last zxid, which the leader uses to
+        /// choose `Diff`, `Trunc` or `Snap`. The data is the epoch of the learner's history, or -1
+        /// if the learner had already promised the leader's epoch.
+        AckEpoch = 18,
+        /// From the leader to an observer, in place of `Inform`: the transaction changes the
+        /// configuration. The data is the same as in [`PacketKind::CommitAndActivate`], followed by
+        /// the transaction itself.
+        InformAndActivate = 19,
     }
 }
 

@@ -5,17 +5,12 @@ mod recorded;
 
 use super::*;
 use crate::Id;
+use crate::tests::bytes_of;
 use jute::{Decode, Encode, Error, Reader};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
 const LIMIT: usize = 1 << 10;
-
-fn bytes_of(value: &impl Encode) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    value.encode(&mut bytes);
-    bytes
-}
 
 fn kind() -> impl Strategy<Value = PacketKind> {
     proptest::sample::select(PacketKind::ALL)

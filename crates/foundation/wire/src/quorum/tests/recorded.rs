@@ -305,25 +305,25 @@ fn votes<'a>(mut stream: &'a [u8], opens: Option<&str>) -> Vec<Notification<'a>>
 
 #[test]
 fn members_open_election_links_and_vote() {
-    let whole = |v: &Notification<'_>| {
-        let Notification { state, leader, zxid, election_epoch, peer_epoch, version, .. } = *v;
-        (state, leader, zxid, election_epoch, peer_epoch, version)
+    let cast = |stream: &[u8], opens: Option<&str>| -> Vec<_> {
+        let fields = |vote: Notification<'_>| {
+            let Notification { state, leader, zxid, election_epoch, peer_epoch, version, .. } =
+                vote;
+            (state, leader, zxid, election_epoch, peer_epoch, version)
+        };
+        votes(stream, opens).into_iter().map(fields).collect()
     };
     let opening = "V1 1 127.0.0.1:31521";
     assert_eq!(votes(recorded!("election-opening-1-to-2"), Some(opening)), []);
 
-    let asks = votes(recorded!("election-3-to-1"), Some("V1 3 127.0.0.1:31523"));
-    let asked: Vec<_> = asks.iter().map(whole).collect();
+    let asked = cast(recorded!("election-3-to-1"), Some("V1 3 127.0.0.1:31523"));
     assert_eq!(asked, [(ServerState::Looking, 3, 0x1_0000_0004, 1, 1, 2)]);
-    let answers = votes(recorded!("election-1-to-3"), None);
-    let answered: Vec<_> = answers.iter().map(whole).collect();
+    let answered = cast(recorded!("election-1-to-3"), None);
     assert_eq!(answered, [(ServerState::Following, 2, 0, 1, 1, 2); 2]);
 
-    let asks = votes(recorded!("election-4-to-2"), Some("V1 4 127.0.0.1:31524"));
-    let asked: Vec<_> = asks.iter().map(whole).collect();
+    let asked = cast(recorded!("election-4-to-2"), Some("V1 4 127.0.0.1:31524"));
     assert_eq!(asked, [(ServerState::Looking, i64::MIN, i64::MIN, 1, i64::MIN, 2)]);
-    let answers = votes(recorded!("election-2-to-4"), None);
-    let answered: Vec<_> = answers.iter().map(whole).collect();
+    let answered = cast(recorded!("election-2-to-4"), None);
     assert_eq!(answered, [(ServerState::Leading, 2, 0, 1, 1, 2)]);
 
     let both = "V2 3 127.0.0.1:31523 127.0.0.2:31523";
