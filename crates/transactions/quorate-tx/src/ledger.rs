@@ -310,11 +310,7 @@ impl Ledger {
     }
 
     /// Deletes the `log` znodes of these epochs, if they have no children.
-    pub(crate) async fn delete_epoch_nodes(
-        &self,
-        client: &Client,
-        epochs: impl Iterator<Item = u64>,
-    ) {
+    pub(crate) async fn delete_epoch_nodes(&self, client: &Client, epochs: &[u64]) {
         for epoch in epochs {
             let _ = client.delete(&format!("{}/log/{epoch}", self.root), None).await;
         }

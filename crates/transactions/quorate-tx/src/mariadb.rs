@@ -17,7 +17,7 @@
 mod dialect;
 
 use crate::error::{SetupError, resource_name};
-use crate::pool::{Driver, Fault, Lease, Pool, Rows, first};
+use crate::pool::{Driver, Fault, Lease, Pool, Rows, first, pairs};
 use crate::resource::LastSeen;
 use crate::trust;
 use crate::{Advice, BranchName, Failure, Found, Listing, Prepared, Resource, Statements};
@@ -392,10 +392,7 @@ impl Resource for MariaDb {
             advice.warnings.push(format!("innodb_flush_log_at_trx_commit: {text}"));
         }
         // The following queries need the PROCESS privilege, so ignore their errors.
-        let waiting = self.pool.query(WAITING).await.unwrap_or_default().into_iter();
-        advice
-            .waiting
-            .extend(waiting.filter_map(|row| <[String; 2]>::try_from(row).ok().map(Into::into)));
+        advice.waiting = pairs(self.pool.query(WAITING).await.unwrap_or_default());
         let listed = self.prepared().await?.len();
         let detached = first(&self.pool.query(DETACHED).await.unwrap_or_default()).parse();
         if detached.is_ok_and(|detached: usize| detached > listed) {

@@ -169,6 +169,11 @@ pub(crate) fn first(rows: &Rows) -> &str {
     rows.first().and_then(|row| row.first()).map_or("", String::as_str)
 }
 
+/// The rows that have two values.
+pub(crate) fn pairs(rows: Rows) -> Vec<(String, String)> {
+    rows.into_iter().filter_map(|row| <[String; 2]>::try_from(row).ok().map(Into::into)).collect()
+}
+
 impl<D: Driver> Deref for Lease<D> {
     type Target = D::Connection;
     fn deref(&self) -> &D::Connection {

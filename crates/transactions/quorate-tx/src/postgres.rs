@@ -4,7 +4,7 @@
 //! PgBouncer may be in transaction mode.
 
 use crate::error::{SetupError, resource_name};
-use crate::pool::{Driver, Fault, Lease, Pool, Rows, first};
+use crate::pool::{Driver, Fault, Lease, Pool, Rows, first, pairs};
 use crate::resource::LastSeen;
 use crate::trust;
 use crate::{Advice, BranchName, Failure, Found, Listing, Prepared, Resource, Statements};
@@ -301,10 +301,7 @@ impl Resource for Postgres {
                 advice.warnings.push(format!("{setting} = {bad}: {text}"));
             }
         }
-        let rows = self.pool.query(WAITING).await?.into_iter();
-        advice
-            .waiting
-            .extend(rows.filter_map(|row| <[String; 2]>::try_from(row).ok().map(Into::into)));
+        advice.waiting = pairs(self.pool.query(WAITING).await?);
         Ok(advice)
     }
 }

@@ -137,7 +137,8 @@ impl Shared {
         let finished = self.finish(steps, &found, &mut last, &mut swept).await;
         let forget = self.verify(finished, &records, &found, &mut swept).await?;
         swept.forgotten = forget.len();
-        self.forget(&seat.client, &forget, &gone).await?;
+        self.ledger.delete(&seat.client, &forget).await?;
+        self.ledger.delete_epoch_nodes(&seat.client, &gone).await;
         let rests =
             if has_work || swept.forgotten > 0 { 0 } else { (last.rests.1 * 2 + 1).min(RESTS_MAX) };
         (last.seen, last.rests) = (Some(sight), (rests, rests));
@@ -196,12 +197,6 @@ impl Shared {
             verified.push(*id);
         }
         Ok(verified)
-    }
-
-    async fn forget(&self, client: &Client, ids: &[Id], gone: &[u64]) -> Result<(), Error> {
-        self.ledger.delete(client, ids).await?;
-        self.ledger.delete_epoch_nodes(client, gone.iter().copied()).await;
-        Ok(())
     }
 
     /// Lists the prepared branches of this domain in all databases.

@@ -93,7 +93,9 @@ impl Writer {
             let seat = self.ledger.seat().await;
             // Failing to write the mark of an abort is tolerable. This process still knows the
             // abort, and other processes can infer it once this process has ended.
-            if let Err(error) = self.abort(&seat.client, &aborts).await {
+            if !aborts.is_empty()
+                && let Err(error) = self.send(&seat.client, Transaction::new(), &aborts).await
+            {
                 tracing::debug!(%error, "cannot record aborts");
             }
             if let Err(error) = self.ledger.delete(&seat.client, &forget).await {
@@ -137,10 +139,6 @@ impl Writer {
         }
         tracing::warn!(root = ledger.root, %refused, "cannot record commits");
         Some(Fact::NotRecorded)
-    }
-
-    async fn abort(&mut self, client: &Client, marks: &[(Id, Mark)]) -> Result<(), Refusal> {
-        if marks.is_empty() { Ok(()) } else { self.send(client, Transaction::new(), marks).await }
     }
 
     /// Sends a request with these marks added to it.

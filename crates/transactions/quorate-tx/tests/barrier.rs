@@ -37,10 +37,7 @@ pub(crate) async fn in_mysql(house: &Fixture) {
 async fn the_barrier_handles_repeated_missing_and_late_calls() {
     let house = Fixture::open();
     in_mysql(&house).await;
-    let parameters = house.postgres.parameters("postgres");
-    let (mut client, connection) =
-        tokio_postgres::connect(&parameters, tokio_postgres::NoTls).await.unwrap();
-    tokio::spawn(connection);
+    let mut client = house.connect_to_bank().await;
     client.batch_execute(POSTGRES_TABLE).await.unwrap();
     for (step, action, verdict) in CALLS {
         let transaction = client.transaction().await.unwrap();

@@ -137,8 +137,7 @@ async fn transactions_work_with_mysql() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn a_branch_that_is_prepared_again_after_the_commit_does_not_commit_twice() {
-    let house = Fixture::open();
-    let coordinator = house.setup().start().await.unwrap();
+    let (house, coordinator) = Fixture::started().await;
     let mut conn = Conn::from_url(house.mariadb.parameters("shop")).await.unwrap();
     for (requests, balance) in [(2, 101), (1, 102)] {
         let mut transaction = coordinator.begin(TIME).await.unwrap();

@@ -28,8 +28,7 @@ async fn many_commits_at_once_share_few_connections() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn dead_connections_abort_no_transaction() {
-    let house = Fixture::open();
-    let coordinator = house.setup().start().await.unwrap();
+    let (house, coordinator) = Fixture::started().await;
     let mut killer = Conn::from_url(house.mariadb.parameters("mysql")).await.unwrap();
     for _ in 0..3 {
         let moved = transfer(&house, &coordinator, 10).await.unwrap();
@@ -71,8 +70,7 @@ async fn pgbouncer_in_transaction_mode_works() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn the_idle_limit_holds_after_a_rollback() {
-    let house = Fixture::open();
-    let coordinator = house.setup().start().await.unwrap();
+    let (house, coordinator) = Fixture::started().await;
     for _ in 0..2 {
         let mut transaction = coordinator.begin(Duration::from_millis(20_900)).await.unwrap();
         let bank = transaction.on(&house.bank).await.unwrap();
@@ -85,8 +83,7 @@ async fn the_idle_limit_holds_after_a_rollback() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn one_database_has_two_branches() {
-    let house = Fixture::open();
-    let coordinator = house.setup().start().await.unwrap();
+    let (house, coordinator) = Fixture::started().await;
     let mut transaction = transfer(&house, &coordinator, 10).await.unwrap();
     let sql = "UPDATE accounts SET balance = 7 WHERE id = 2";
     transaction.branch(&house.bank, "audit").await.unwrap().batch_execute(sql).await.unwrap();

@@ -63,8 +63,7 @@ async fn a_standby_is_no_evidence_until_it_is_promoted() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn a_read_only_mariadb_is_no_evidence() {
-    let house = Fixture::open();
-    let coordinator = house.setup().start().await.unwrap();
+    let (house, coordinator) = Fixture::started().await;
     decided(&house, &coordinator).await;
     house.mariadb.run("SET GLOBAL read_only = 1").unwrap();
     assert_eq!((sweep_twice(&coordinator).await, house.balances(1)), (0, (0, 100)));
@@ -79,8 +78,7 @@ async fn a_read_only_mariadb_is_no_evidence() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn sweep_reports_a_manual_rollback() {
-    let house = Fixture::open();
-    let coordinator = house.setup().start().await.unwrap();
+    let (house, coordinator) = Fixture::started().await;
     let id = decided(&house, &coordinator).await;
     let name = house.postgres.run("SELECT gid FROM pg_prepared_xacts").unwrap();
     house.postgres.run(&format!("ROLLBACK PREPARED '{name}'")).unwrap();
@@ -91,8 +89,7 @@ async fn sweep_reports_a_manual_rollback() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn a_branch_whose_commit_the_database_has_lost_is_committed_again() {
-    let house = Fixture::open();
-    let coordinator = house.setup().start().await.unwrap();
+    let (house, coordinator) = Fixture::started().await;
     let moved = transfer(&house, &coordinator, 10).await.unwrap();
     let name = format!("quorate/{}/{}/0", coordinator.domain().await.unwrap(), moved.id());
     moved.commit().await.unwrap();
@@ -105,8 +102,7 @@ async fn a_branch_whose_commit_the_database_has_lost_is_committed_again() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn branches_from_before_a_reset_are_listed_and_can_be_resolved() {
-    let house = Fixture::open();
-    let before = house.setup().start().await.unwrap();
+    let (house, before) = Fixture::started().await;
     let (id, domain) = (decided(&house, &before).await, before.domain().await.unwrap());
     before.close(TIME).await;
     let after = house.setup().root("/fresh").start().await.unwrap();

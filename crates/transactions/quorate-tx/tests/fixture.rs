@@ -6,6 +6,7 @@ use quorate_client::Client;
 use quorate_tx::{Coordinator, Error, MariaDb, Postgres, Setup, Transaction};
 use std::time::{Duration, Instant};
 use test_env::free_port;
+use tokio_postgres::NoTls;
 
 pub(crate) struct Fixture {
     pub(crate) ensemble: quorate_test::Server,
@@ -20,6 +21,13 @@ pub(crate) const TIME: Duration = Duration::from_secs(20);
 impl Fixture {
     pub(crate) fn open() -> Fixture {
         Fixture::with_shop(Kind::MariaDb, &[])
+    }
+
+    /// The fixture, and a process that uses it.
+    pub(crate) async fn started() -> (Fixture, Coordinator) {
+        let house = Fixture::open();
+        let coordinator = house.setup().start().await.unwrap();
+        (house, coordinator)
     }
 
     pub(crate) fn with_shop(kind: Kind, settings: &[&str]) -> Fixture {
@@ -45,6 +53,14 @@ impl Fixture {
     pub(crate) fn setup(&self) -> Setup {
         let client = Client::builder(self.ensemble.address()).session_timeout(TIME);
         Coordinator::with(client).database(&self.bank).database(&self.shop).sweep_every(None)
+    }
+
+    /// A connection to the bank, outside of the coordinator's pool.
+    pub(crate) async fn connect_to_bank(&self) -> tokio_postgres::Client {
+        let parameters = self.postgres.parameters("postgres");
+        let (client, connection) = tokio_postgres::connect(&parameters, NoTls).await.unwrap();
+        tokio::spawn(connection);
+        client
     }
 
     /// The balances of the account with this id, at the bank and at the shop.

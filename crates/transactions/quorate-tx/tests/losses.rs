@@ -160,8 +160,7 @@ async fn failed_branch_commit_is_retried_until_it_succeeds() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn database_crash_before_the_vote_aborts() {
-    let mut house = Fixture::open();
-    let coordinator = house.setup().start().await.unwrap();
+    let (mut house, coordinator) = Fixture::started().await;
     let transfer = transfer(&house, &coordinator, 10).await.unwrap();
     house.mariadb.kill().unwrap();
     let Err(Error::Aborted(Abort::Database { database, .. })) = transfer.commit().await else {
@@ -196,8 +195,7 @@ async fn meddled(
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn manual_finish_in_postgresql_is_reported_only_if_it_contradicts_the_outcome() {
-    let house = Fixture::open();
-    let coordinator = house.setup().start().await.unwrap();
+    let (house, coordinator) = Fixture::started().await;
     // MariaDB does not report the outcome of a finished branch.
     let at_shop = async || {
         let name = house.shop.prepared().await.unwrap().remove(0).name;

@@ -7,8 +7,7 @@ use quorate_tx::{BranchName, Found, Outcome, Resource, Swept};
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn foreign_prepared_transactions_are_left_alone() {
-    let house = Fixture::open();
-    let coordinator = house.setup().start().await.unwrap();
+    let (house, coordinator) = Fixture::started().await;
     let client = Client::connect(house.ensemble.address()).await.unwrap();
     let (domain, _) = client.get("/quorate/tx").await.unwrap();
     let domain = String::from_utf8(domain.to_vec()).unwrap();

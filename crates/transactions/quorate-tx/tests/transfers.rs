@@ -9,8 +9,7 @@ use quorate_tx::{Abort, Committed, Error, Failure, MariaDb, Postgres};
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn transfer_is_atomic() {
-    let house = Fixture::open();
-    let coordinator = house.setup().start().await.unwrap();
+    let (house, coordinator) = Fixture::started().await;
     let moved = transfer(&house, &coordinator, 10).await.unwrap();
     assert_eq!(moved.commit().await, Ok(Committed::Everywhere));
     assert_eq!(house.balances(1), (90, 110));
@@ -36,8 +35,7 @@ async fn transfer_is_atomic() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn one_failed_branch_rolls_back_all() {
-    let house = Fixture::open();
-    let coordinator = house.setup().start().await.unwrap();
+    let (house, coordinator) = Fixture::started().await;
     // A statement fails, and the client ignores the error.
     let mut careless = transfer(&house, &coordinator, 10).await.unwrap();
     let bank = careless.on(&house.bank).await.unwrap();
@@ -73,8 +71,7 @@ async fn one_failed_branch_rolls_back_all() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn reading_and_one_database_need_no_record() {
-    let house = Fixture::open();
-    let coordinator = house.setup().start().await.unwrap();
+    let (house, coordinator) = Fixture::started().await;
     // The ensemble is unreachable from here on, so nothing can be recorded.
     house.ensemble.network().refuse(true);
     house.ensemble.network().cut();
@@ -111,8 +108,7 @@ fn invalid_url_error_names_the_database_and_hides_the_password() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn database_errors_name_the_database() {
-    let house = Fixture::open();
-    let coordinator = house.setup().start().await.unwrap();
+    let (house, coordinator) = Fixture::started().await;
     let parameters = house.postgres.parameters("nowhere");
     let nowhere = Postgres::new("nowhere", &format!("{parameters} password=s3cret")).unwrap();
     let mut transaction = coordinator.begin(TIME).await.unwrap();

@@ -5,7 +5,6 @@ use crate::fixture::{Fixture, TIME, soon, transfer};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
 use quorate_tx::{BranchName, Committed, Found, Outcome, Postgres, Resource};
-use tokio_postgres::NoTls;
 
 const NAME: &str = "quorate/aaaaaaaa/1-1/0";
 const XID: &str = "'quorate/aaaaaaaa/1-1','0',5338232";
@@ -61,8 +60,7 @@ async fn mariadb_accepts_each_xa_statement_only_in_its_state() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn deadlock_victim_is_rolled_back_everywhere() {
-    let house = Fixture::open();
-    let coordinator = house.setup().start().await.unwrap();
+    let (house, coordinator) = Fixture::started().await;
     let (mut one, mut other) =
         (coordinator.begin(TIME).await.unwrap(), coordinator.begin(TIME).await.unwrap());
     let take = |id: u32| format!("UPDATE accounts SET balance = balance - 1 WHERE id = {id}");
@@ -101,9 +99,7 @@ async fn read_only_branch_can_be_finished_once_by_another_connection() {
 #[ignore = "needs databases"]
 async fn postgresql_rejects_invalid_use_of_prepared_transactions() {
     let mut house = Fixture::open();
-    let parameters = house.postgres.parameters("postgres");
-    let (client, connection) = tokio_postgres::connect(&parameters, NoTls).await.unwrap();
-    tokio::spawn(connection);
+    let client = house.connect_to_bank().await;
     let (prepare, commit) =
         (format!("PREPARE TRANSACTION '{NAME}'"), format!("COMMIT PREPARED '{NAME}'"));
     let (prepare, commit) = (prepare.as_str(), commit.as_str());
@@ -140,9 +136,7 @@ async fn postgresql_rejects_invalid_use_of_prepared_transactions() {
     // A prepared transaction also survives a server crash. In addition, this checks that killing
     // the server also ends the backend process of a busy connection. Otherwise that backend would
     // not notice that the main process is gone, and would prevent the restart.
-    let parameters = house.postgres.parameters("postgres");
-    let (client, connection) = tokio_postgres::connect(&parameters, NoTls).await.unwrap();
-    tokio::spawn(connection);
+    let client = house.connect_to_bank().await;
     let busy = tokio::spawn(async move { client.batch_execute(BUSY).await });
     let running = format!("SELECT count(*) FROM pg_stat_activity WHERE query = '{BUSY}'");
     soon("the statement runs", async || house.postgres.run(&running).unwrap() == "1").await;
