@@ -1,21 +1,7 @@
 //! Field encodings: one module for each type that has no built-in CBOR encoding.
 
-use crate::id::Id;
 use minicbor::decode::Error as Unreadable;
 use minicbor::encode::{Error as Unwritten, Write};
-use minicbor::{Decode, Decoder, Encode, Encoder};
-
-impl<C> Encode<C> for Id {
-    fn encode<W: Write>(&self, e: &mut Encoder<W>, _: &mut C) -> Result<(), Unwritten<W::Error>> {
-        e.u64(self.0)?.ok()
-    }
-}
-
-impl<'b, C> Decode<'b, C> for Id {
-    fn decode(d: &mut Decoder<'b>, _: &mut C) -> Result<Id, Unreadable> {
-        Ok(Id(d.u64()?))
-    }
-}
 
 /// Names as text.
 pub(crate) mod text {

@@ -6,6 +6,7 @@
 //! every machine.
 
 pub(crate) use base::mix;
+use minicbor::{Decode, Encode};
 use std::fmt;
 use std::sync::Arc;
 
@@ -17,8 +18,9 @@ pub type Name = Arc<str>;
 pub const NAME_MAX: usize = 253;
 
 /// The hash of a name.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Id(pub(crate) u64);
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
+#[cbor(transparent)]
+pub(crate) struct Id(#[n(0)] pub(crate) u64);
 
 /// The upper half of an ID. In 1 % of clusters with 10,000 members, two members have the same upper
 /// half; the sender's address then distinguishes them.

@@ -153,11 +153,7 @@ impl Swim {
     }
 
     /// Marks a failed member as having left.
-    pub(crate) fn force_leave(&mut self, now: Time, name: &str, out: &mut Vec<Output>) {
-        self.mark_left(now, Id::of(name), out);
-    }
-
-    fn mark_left(&mut self, now: Time, id: Id, out: &mut Vec<Output>) {
+    pub(crate) fn mark_left(&mut self, now: Time, id: Id, out: &mut Vec<Output>) {
         if let Some(mut claim) = self.claim(id).filter(|claim| claim.state == State::Dead) {
             (claim.state, claim.accusation) = (State::Left, None);
             self.apply_claim(now, id, claim.clone(), out);

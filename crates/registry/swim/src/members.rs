@@ -12,7 +12,6 @@ use base::{Rng, Time};
 use sorted::SortedMap;
 use std::net::SocketAddr;
 use std::ops::Bound::{Excluded, Unbounded};
-use std::ops::RangeBounds;
 use std::sync::Arc;
 
 /// The table's entry for one member. Each member has its own table, so a cluster of n members has
@@ -155,28 +154,26 @@ impl Members {
         self.dead
     }
 
+    /// The other members in ring order, beginning with this member's successor.
+    fn ring(&self) -> impl DoubleEndedIterator<Item = (&Id, &TableEntry)> {
+        self.all.range((Excluded(self.me), Unbounded)).chain(self.all.range(..self.me))
+    }
+
     /// The nearest successors on the ring that are alive and not suspected.
     pub(crate) fn after(&self, count: usize) -> impl Iterator<Item = Id> {
-        let ring = self.all.range((Excluded(self.me), Unbounded)).chain(self.all.range(..self.me));
-        ring.filter(|(_, member)| member.state == State::Alive).map(|(id, _)| *id).take(count)
+        let alive = self.ring().filter(|(_, member)| member.state == State::Alive);
+        alive.map(|(id, _)| *id).take(count)
     }
 
     /// The nearest predecessors that are alive and not suspected, nearest first.
     pub(crate) fn before(&self, count: usize) -> impl Iterator<Item = Id> {
-        let rest = self.all.range((Excluded(self.me), Unbounded)).rev();
-        let ring = self.all.range(..self.me).rev().chain(rest);
-        ring.filter(|(_, member)| member.state == State::Alive).map(|(id, _)| *id).take(count)
+        let alive = self.ring().rev().filter(|(_, member)| member.state == State::Alive);
+        alive.map(|(id, _)| *id).take(count)
     }
 
     /// The nearest live successors on the ring, including suspects.
     pub(crate) fn successors(&self, count: usize) -> impl Iterator<Item = Id> {
-        let living = |range: (std::ops::Bound<Id>, std::ops::Bound<Id>)| {
-            let range = self.all.range((range.start_bound().cloned(), range.end_bound().cloned()));
-            range.filter(|(_, member)| member.state.is_living()).map(|(id, _)| *id)
-        };
-        living((Excluded(self.me), Unbounded))
-            .chain(living((Unbounded, Excluded(self.me))))
-            .take(count)
+        self.ring().filter(|(_, member)| member.state.is_living()).map(|(id, _)| *id).take(count)
     }
 
     /// The next member to probe. The order is reshuffled after each full round.

@@ -328,7 +328,7 @@ impl Machine for Swim {
             Input::Join(seeds) => self.join(now, seeds, out),
             Input::Remember(records) => self.remember(now, records, out),
             Input::Leave => self.leave(now, out),
-            Input::ForceLeave(name) => self.force_leave(now, &name, out),
+            Input::ForceLeave(name) => self.mark_left(now, Id::of(&name), out),
             Input::Describe(meta) => self.describe(now, meta),
             Input::Spread { subject, bytes } => self.spread_rumour(now, subject, bytes),
             Input::Knows(hash) => self.knows = Some(hash),

@@ -80,12 +80,8 @@ fn questions(out: &[Output]) -> Vec<Call> {
 impl TestMember {
     /// Creates a member that knows these peers.
     fn new(others: &[&str]) -> TestMember {
-        TestMember::with(Config::lan("test"), others)
-    }
-
-    fn with(config: Config, others: &[&str]) -> TestMember {
         let now = Time::from_millis(10_000);
-        let swim = Swim::new(config, record("me", 1, 0), Rng::new(1), now);
+        let swim = Swim::new(Config::lan("test"), record("me", 1, 0), Rng::new(1), now);
         let mut lab = TestMember { swim, now, out: Vec::new() };
         others.iter().for_each(|name| lab.receive_claim(claim(name, 0, State::Alive)));
         lab.out.clear();

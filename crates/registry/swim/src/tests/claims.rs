@@ -36,31 +36,24 @@ fn member_keeps_its_own_name_in_a_conflict() {
 
 #[test]
 fn joining_member_learns_no_peers_while_its_name_is_taken() {
-    for (reply, joins) in [(Err(crate::Silence::Refused), true), (Ok(()), false)] {
+    let answer = |lab: &mut TestMember, from: &str, rival: Claim, reply: Result<(), Silence>| {
+        let call = questions(&std::mem::take(&mut lab.out))[0].id;
+        let claims = vec![claim("a", 0, State::Alive), rival];
+        let answer = wire::Answer { from: Id::of(from), parts: vec![0], claims, host: None };
+        lab.give(Input::Answered { call, answer: reply.map(|()| wire::encode(&answer).into()) });
+    };
+    for (reply, joins) in [(Err(Silence::Refused), true), (Ok(()), false)] {
         let mut lab = TestMember::new(&[]);
-        let record = crate::Record { address: super::address(9), ..super::record("me", 1, 0) };
-        let rival = super::Claim { record: record.into(), state: State::Alive, accusation: None };
-        let answer =
-            |lab: &mut TestMember, from: &str, rival: super::Claim, reply: Result<(), _>| {
-                let call = super::questions(&std::mem::take(&mut lab.out))[0].id;
-                let claims = vec![claim("a", 0, State::Alive), rival];
-                let answer = crate::wire::Answer {
-                    from: super::Id::of(from),
-                    parts: vec![0],
-                    claims,
-                    host: None,
-                };
-                let answer = reply.map(|()| crate::wire::encode(&answer).into());
-                lab.give(crate::Input::Answered { call, answer });
-            };
-        lab.give(crate::Input::Join(vec![super::address(b'a')]));
+        let record = Record { address: address(9), ..record("me", 1, 0) };
+        let rival = Claim { record: record.into(), state: State::Alive, accusation: None };
+        lab.give(Input::Join(vec![address(b'a')]));
         answer(&mut lab, "a", rival.clone(), Ok(()));
         assert!(lab.swim.is_name_taken() && lab.swim.living() == 1);
         answer(&mut lab, "me", rival.clone(), reply);
-        assert_eq!(lab.swim.refused_by(), (!joins).then_some(super::address(9)));
+        assert_eq!(lab.swim.refused_by(), (!joins).then_some(address(9)));
         if joins {
             lab.pass(1_300);
-            answer(&mut lab, "a", super::Claim { state: State::Dead, ..rival }, Ok(()));
+            answer(&mut lab, "a", Claim { state: State::Dead, ..rival }, Ok(()));
             assert!(!lab.swim.is_name_taken() && lab.swim.living() == 2);
         }
     }
