@@ -121,19 +121,19 @@ fn pairs(what: &'static str, pairs: &SortedMap<String, String>) -> Result<(), Re
     Ok(())
 }
 
-fn name(what: &'static str, name: &str) -> Result<(), Refused> {
+pub(crate) fn name(what: &'static str, name: &str) -> Result<(), Refused> {
     if name.is_empty() {
         return Err(Refused::Empty(what));
     }
     text(what, name, NAME_MAX)
 }
 
-fn text(what: &'static str, text: &str, max: usize) -> Result<(), Refused> {
+pub(crate) fn text(what: &'static str, text: &str, max: usize) -> Result<(), Refused> {
     let bytes = text.len();
     if bytes > max { Err(Refused::Long { what, bytes, max }) } else { Ok(()) }
 }
 
-fn many(what: &'static str, count: usize, max: usize) -> Result<(), Refused> {
+pub(crate) fn many(what: &'static str, count: usize, max: usize) -> Result<(), Refused> {
     if count > max { Err(Refused::Many { what, count, max }) } else { Ok(()) }
 }
 

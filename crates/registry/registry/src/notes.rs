@@ -15,10 +15,10 @@
 
 use crate::causality::{Actor, Context, Siblings};
 use crate::hash;
-use crate::limits::{NAME_MAX, Refused, VALUE_MAX};
+use crate::limits::{self, Refused, VALUE_MAX};
 use crate::message;
 use crate::model::Weights;
-use crate::owner::Packed;
+use crate::provider::{Write, pack};
 use base::Time;
 use minicbor::{Decode, Encode};
 use sorted::{SortedMap, SortedSet};
@@ -166,22 +166,17 @@ impl NoteStore {
         note: Note,
         seen: &Context,
         session: &Session,
-    ) -> Result<(Packed, Packed), Refused> {
+    ) -> Result<Write, Refused> {
         check(subject, &note)?;
         let mut record = self.subjects.get(subject).map(|e| e.known.clone()).unwrap_or_default();
         record.siblings.put(self.actor, seen, note);
         record.after.join(session);
         record.after.0.remove(subject);
-        let count = record.siblings.values().len();
-        if count > SIBLINGS_MAX {
-            return Err(Refused::Many { what: "conflicting notes", count, max: SIBLINGS_MAX });
+        limits::many("conflicting notes", record.siblings.values().len(), SIBLINGS_MAX)?;
+        if !self.subjects.contains_key(subject) {
+            limits::many("subjects of notes", self.subjects.len() + 1, SUBJECTS_MAX)?;
         }
-        let is_new = !self.subjects.contains_key(subject);
-        if is_new && self.subjects.len() >= SUBJECTS_MAX {
-            let (count, max) = (self.subjects.len() + 1, SUBJECTS_MAX);
-            return Err(Refused::Many { what: "subjects of notes", count, max });
-        }
-        Ok((message::encode(subject).into(), message::encode(&record).into()))
+        Ok((pack(subject), Some(pack(&record)), 0))
     }
 
     /// Applies an owner's record for a subject. Returns the subjects whose visible notes changed.
@@ -239,7 +234,7 @@ impl NoteStore {
     /// The notes that this agent should adopt because no live agent holds a complete copy. The
     /// adopting agent is picked by rendezvous hashing: each agent's name is hashed together with
     /// the subject, and the highest hash wins.
-    pub(crate) fn orphans(&self, me: &str, living: &SortedSet<Arc<str>>) -> Vec<(Packed, Packed)> {
+    pub(crate) fn orphans(&self, me: &str, living: &SortedSet<Arc<str>>) -> Vec<Write> {
         let orphans = self.subjects.iter().filter(|(subject, entry)| {
             let context = entry.known.siblings.context();
             let mut holders = entry.owners.iter().filter(|(_, held)| held.covers(context));
@@ -250,10 +245,7 @@ impl NoteStore {
             let rank = |name: &str| hash::mix(hash::of(name.as_bytes()) ^ subject);
             living.iter().all(|other| rank(other) <= rank(me))
         });
-        let pack = |(subject, entry): (&Subject, &Entry)| {
-            (message::encode(subject).into(), message::encode(&entry.known).into())
-        };
-        orphans.map(pack).collect()
+        orphans.map(|(subject, entry)| (pack(subject), Some(pack(&entry.known)), 0)).collect()
     }
 
     fn covers(&self, subject: &Subject, context: &Context) -> bool {
@@ -320,16 +312,9 @@ fn check(subject: &Subject, note: &Note) -> Result<(), Refused> {
         Subject::Instance(node, id) => vec![node, id],
     };
     for name in names {
-        if name.is_empty() {
-            return Err(Refused::Empty("the subject of a note"));
-        }
-        let (what, bytes) = ("the subject of a note", name.len());
-        if bytes > NAME_MAX {
-            return Err(Refused::Long { what, bytes, max: NAME_MAX });
-        }
+        limits::name("the subject of a note", name)?;
     }
-    let (what, bytes) = ("the text of a note", note.text.len());
-    if bytes > VALUE_MAX { Err(Refused::Long { what, bytes, max: VALUE_MAX }) } else { Ok(()) }
+    limits::text("the text of a note", &note.text, VALUE_MAX)
 }
 
 /// How long a note waits for its dependencies. Anti-entropy delivers them within seconds if any

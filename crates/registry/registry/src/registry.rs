@@ -322,9 +322,7 @@ impl Registry {
 
     /// Adopts notes that would otherwise be lost with their owners.
     fn adopt(&mut self, now: Time, out: &mut Vec<Output>) -> Vec<Topic> {
-        let orphans = self.board.orphans(self.name(), self.replica.alive());
-        let writes: Vec<Write> =
-            orphans.into_iter().map(|(key, value)| (key, Some(value), 0)).collect();
+        let writes = self.board.orphans(self.name(), self.replica.alive());
         if writes.is_empty() {
             return Vec::new();
         }
@@ -358,8 +356,8 @@ impl Registry {
         out: &mut Vec<Output>,
     ) -> Result<(), Refused> {
         self.board.check(session)?;
-        let (key, value) = self.board.write(subject, note, seen, session)?;
-        self.write(now, vec![(key, Some(value), 0)], out);
+        let write = self.board.write(subject, note, seen, session)?;
+        self.write(now, vec![write], out);
         session.wrote(subject, &self.board.get(subject).context);
         Ok(())
     }

@@ -20,7 +20,6 @@ use crate::provider::{Write, pack};
 use base::{Machine, Rng, Time, Timers};
 use comparing::AntiEntropy;
 use dead::Dead;
-use sorted::SortedSet;
 use stable_buckets::StableBuckets;
 use std::sync::Arc;
 use std::time::Duration;
@@ -189,16 +188,6 @@ impl Replica {
 
     pub(crate) fn catalogue(&self) -> &Catalogue {
         &self.catalogue
-    }
-
-    /// Agents that own records but did not appear in the membership in time. Each is returned once.
-    pub(crate) fn missing(&mut self) -> Vec<Arc<str>> {
-        self.dead.take_missing()
-    }
-
-    /// All other agents that the membership considers alive.
-    pub(crate) fn alive(&self) -> &SortedSet<Arc<str>> {
-        self.dead.alive()
     }
 
     /// This agent's own records.

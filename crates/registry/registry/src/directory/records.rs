@@ -208,14 +208,12 @@ impl Directory {
     }
 
     fn lose(&mut self, key: &Key) {
-        if let Key::Service(node, id) = key
-            && let Some((node, _)) = self.hosts.get_key_value(&**node)
-        {
-            let node = Arc::clone(node);
-            let Some(host) = self.hosts.get_mut(&node) else { return };
-            let Some(entry) = host.instances.get_mut(&**id) else { return };
+        let Key::Service(node, id) = key else { return };
+        let place = EntryId { node: node.as_str().into(), id: id.as_str().into() };
+        let host = self.hosts.get_mut(&place.node);
+        if let Some(entry) = host.and_then(|host| host.instances.get_mut(&place.id)) {
             entry.is_vanished = true;
-            self.touched.instances.insert(EntryId { node, id: id.as_str().into() });
+            self.touched.instances.insert(place);
         }
     }
 

@@ -38,7 +38,7 @@ struct Peer {
 }
 
 /// One anti-entropy round, which takes several requests.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 struct Comparison {
     peer: Arc<str>,
     /// Owners for which the peer has newer records, each with the peer's generation and version.
@@ -133,7 +133,7 @@ impl Replica {
     fn ask_differences(&mut self, peer: Arc<str>, is_thorough: bool, out: &mut Vec<Output>) {
         let hashes = self.calm.hashes(&self.catalogue, is_thorough);
         let question = Question::Compare { hashes, is_thorough };
-        self.comparing.ask(Comparison::with(peer), &question, out);
+        self.comparing.ask(Comparison { peer, ..Comparison::default() }, &question, out);
     }
 
     /// Handles a peer's request. The response is empty if the request is malformed.
@@ -319,18 +319,6 @@ impl Replica {
 }
 
 impl Comparison {
-    fn with(peer: Arc<str>) -> Comparison {
-        Comparison {
-            peer,
-            wants: VecDeque::new(),
-            gives: VecDeque::new(),
-            buried: Vec::new(),
-            asked: Vec::new(),
-            has_changed: false,
-            is_whole: false,
-        }
-    }
-
     fn is_done(&self) -> bool {
         self.wants.is_empty() && self.gives.is_empty() && self.buried.is_empty()
     }

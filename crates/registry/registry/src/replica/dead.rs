@@ -67,15 +67,6 @@ impl Dead {
         }));
     }
 
-    pub(super) fn take_missing(&mut self) -> Vec<Arc<str>> {
-        std::mem::take(&mut self.missing)
-    }
-
-    /// All other agents that the membership considers alive.
-    pub(super) fn alive(&self) -> &SortedSet<Arc<str>> {
-        &self.alive
-    }
-
     /// The generation up to which an owner has been purged.
     pub(super) fn buried(&self, name: &str) -> Option<u64> {
         self.buried.get(name).map(|(generation, _)| *generation)
@@ -87,6 +78,16 @@ impl Dead {
 }
 
 impl Replica {
+    /// All other agents that the membership considers alive.
+    pub(crate) fn alive(&self) -> &SortedSet<Arc<str>> {
+        &self.dead.alive
+    }
+
+    /// Agents that own records but did not appear in the membership in time. Each is returned once.
+    pub(crate) fn missing(&mut self) -> Vec<Arc<str>> {
+        std::mem::take(&mut self.dead.missing)
+    }
+
     /// Whether to accept updates from an owner. For an owner that has never been seen alive, this
     /// starts the purge timer.
     pub(super) fn is_wanted(&mut self, now: Time, owner: &str, generation: u64) -> bool {

@@ -1,14 +1,9 @@
 //! Tests of anti-entropy after lost rumours.
 
-use super::network::{Network, check, instance, name};
+use super::network::{MINUTE, Network, SECOND, check, instance, name};
 use crate::model::{Key, Status};
 use crate::{Config, Presence};
 use std::time::Duration;
-
-const SECOND: Duration = Duration::from_secs(1);
-const MINUTE: Duration = Duration::from_secs(60);
-
-fn plain(_: &mut Config) {}
 
 /// The time within which anti-entropy repairs a lost rumour on all agents. It covers the settle
 /// time, the wait for a ping to a peer that has the record, and one anti-entropy round.
@@ -16,7 +11,7 @@ const REPAIR: Duration = Duration::from_secs(15);
 
 #[test]
 fn lost_rumour_is_repaired_by_anti_entropy() {
-    let mut network = Network::new(3, 1, plain);
+    let mut network = Network::new(3, 1);
     network.settle(REPAIR);
     network.cut_link(0, 2, true);
     network.register(0, &[instance("agent-0", "web", "web")]);
@@ -30,7 +25,7 @@ fn lost_rumour_is_repaired_by_anti_entropy() {
 
 #[test]
 fn a_peer_that_is_back_is_asked_at_the_first_difference() {
-    let mut network = Network::new(2, 12, plain);
+    let mut network = Network::new(2, 12);
     network.settle(REPAIR);
     network.run(REPAIR);
     let questions = |network: &mut Network| {
@@ -46,7 +41,7 @@ fn a_peer_that_is_back_is_asked_at_the_first_difference() {
 
 #[test]
 fn idle_cluster_sends_no_requests() {
-    let mut network = Network::new(5, 2, plain);
+    let mut network = Network::new(5, 2);
     network.register(3, &[instance("agent-3", "web", "web")]);
     network.settle(REPAIR);
     let (asked, rumours) = (network.asked, network.rumours);
@@ -56,7 +51,7 @@ fn idle_cluster_sends_no_requests() {
 
 #[test]
 fn rumours_alone_are_enough_if_none_is_lost() {
-    let mut network = Network::new(5, 3, plain);
+    let mut network = Network::new(5, 3);
     network.settle(REPAIR);
     network.run(MINUTE);
     let asked = network.asked;
@@ -76,7 +71,7 @@ fn rumours_alone_are_enough_if_none_is_lost() {
 
 #[test]
 fn small_responses_resume_in_order_and_starve_no_owner() {
-    let mut network = Network::new(12, 4, |config| config.answer_max_bytes = 700);
+    let mut network = Network::configured(12, 4, |config| config.answer_max_bytes = 700);
     network.net.loss = 1000;
     for agent in 0..12 {
         for id in 0..if agent == 0 { 60 } else { 3 } {
@@ -91,7 +86,7 @@ fn small_responses_resume_in_order_and_starve_no_owner() {
 #[test]
 fn reordered_and_duplicated_rumours_are_harmless() {
     for seed in 0..50 {
-        let mut network = Network::new(4, seed, plain);
+        let mut network = Network::new(4, seed);
         (network.net.loss, network.net.doubled) = (100, 500);
         for round in 0..40 {
             let agent = network.rng.below(4) as usize;
@@ -134,7 +129,7 @@ pub(super) fn same_answers(network: &mut Network) {
 
 #[test]
 fn agent_that_missed_a_collected_tombstone_drops_the_record() {
-    let mut network = Network::new(3, 5, plain);
+    let mut network = Network::new(3, 5);
     let records = ["a", "b", "c"].map(|id| instance("agent-0", id, "web"));
     network.register(0, &records);
     network.settle(REPAIR);
@@ -152,7 +147,7 @@ fn agent_that_missed_a_collected_tombstone_drops_the_record() {
 
 #[test]
 fn dead_agents_are_purged_everywhere_and_stay_purged() {
-    let mut network = Network::new(6, 6, |config| config.dead_max = 10 * MINUTE);
+    let mut network = Network::configured(6, 6, |config| config.dead_max = 10 * MINUTE);
     network.register(0, &[instance("agent-0", "old", "web")]);
     network.register(1, &[instance("agent-1", "new", "web")]);
     network.settle(REPAIR);
@@ -175,7 +170,7 @@ fn dead_agents_are_purged_everywhere_and_stay_purged() {
 
 #[test]
 fn restart_replaces_the_previous_generation() {
-    let mut network = Network::new(3, 7, plain);
+    let mut network = Network::new(3, 7);
     network.register(0, &[instance("agent-0", "old", "web"), instance("agent-0", "both", "web")]);
     network.settle(REPAIR);
     network.run(SECOND);
@@ -190,7 +185,7 @@ fn restart_replaces_the_previous_generation() {
 
 #[test]
 fn agent_whose_clock_went_back_still_replicates() {
-    let mut network = Network::new(3, 8, |config| config.generation = 1_000_000);
+    let mut network = Network::configured(3, 8, |config| config.generation = 1_000_000);
     network.register(0, &[instance("agent-0", "old", "web")]);
     network.settle(REPAIR);
     let rng = network.rng.fork();
@@ -204,7 +199,7 @@ fn agent_whose_clock_went_back_still_replicates() {
 
 #[test]
 fn often_overwritten_record_is_sent_once() {
-    let mut network = Network::new(2, 9, plain);
+    let mut network = Network::new(2, 9);
     network.settle(REPAIR);
     network.cut(&[&[0], &[1]], true);
     for round in 0..1000 {
@@ -220,7 +215,7 @@ fn often_overwritten_record_is_sent_once() {
 
 #[test]
 fn record_larger_than_any_message_still_arrives() {
-    let mut network = Network::new(2, 10, |config| {
+    let mut network = Network::configured(2, 10, |config| {
         config.answer_max_bytes = 100;
         config.rumour_max_bytes = 100;
     });
@@ -234,7 +229,7 @@ fn record_larger_than_any_message_still_arrives() {
 fn convergence_time_at_several_sizes_and_loss_rates() {
     for agents in [3, 5, 9, 30] {
         for loss in [0, 10, 50] {
-            let mut network = Network::new(agents, 11, plain);
+            let mut network = Network::new(agents, 11);
             network.settle(MINUTE);
             network.net.loss = loss * 10;
             let mut times: Vec<Duration> = (0..50)

@@ -1,38 +1,25 @@
 //! External records, and agents that an operator forces to leave.
 
-use super::network::{Network, check, instance, name};
-use crate::model::{Key, Node, Status, Value};
+use super::network::{HOUR, Network, check, host, instance, name};
+use crate::model::{Key, Status, Value};
 use crate::{Config, Presence, Registry};
 use base::{Rng, WallTime};
 use std::time::Duration;
 
 const SECONDS: Duration = Duration::from_secs(10);
-const HOUR: Duration = Duration::from_secs(3600);
 
 fn database(status: Status) -> Vec<(Key, Value)> {
-    let node = (Key::Node("db".into()), Value::Node(Node::default()));
-    vec![node, instance("db", "pg-1", "pg"), check("db", "up", Some("pg-1"), status)]
+    vec![host("db"), instance("db", "pg-1", "pg"), check("db", "up", Some("pg-1"), status)]
 }
 
 impl Network {
-    fn with(
-        &mut self,
-        agent: usize,
-        act: impl FnOnce(&mut Registry, base::Time, &mut Vec<crate::Output>),
-    ) {
-        let (now, mut out) = (self.now, Vec::new());
-        act(self.agent(agent), now, &mut out);
-        self.perform(agent, out);
-    }
-
     fn register_database(&mut self, agent: usize, status: Status) {
         self.with(agent, |it, now, out| it.register_external(now, &database(status), out).unwrap());
     }
 
     fn deregister_database(&mut self, agent: usize) {
-        self.with(agent, |it, now, out| {
-            assert!(it.deregister_external(now, &Key::Node("db".into()), out))
-        });
+        let node = Key::Node("db".into());
+        assert!(self.with(agent, |it, now, out| it.deregister_external(now, &node, out)));
     }
 
     /// Stops an agent, and returns the function that restarts it from its saved state.
@@ -48,7 +35,7 @@ impl Network {
 }
 
 fn three() -> Network {
-    let mut network = Network::new(3, 1, |_| {});
+    let mut network = Network::new(3, 1);
     network.run(SECONDS);
     network
 }
@@ -58,9 +45,9 @@ fn leaving_agent_hands_over_a_record_that_is_too_large_for_a_rumour() {
     let (key, mut value) = instance("db", "pg-1", "pg");
     let Value::Service(large) = &mut value else { unreachable!("it is an instance") };
     large.tags = (0..9).map(|tag| format!("{tag:0200}")).collect();
-    let records = [(Key::Node("db".into()), Value::Node(Node::default())), (key, value)];
+    let records = [host("db"), (key, value)];
     for seed in 0..50 {
-        let mut network = Network::new(2, seed, |_| {});
+        let mut network = Network::new(2, seed);
         network.run(SECONDS + Duration::from_millis(37 * seed));
         network.with(0, |it, now, out| {
             it.register_external(now, &records, out).unwrap();

@@ -1,20 +1,14 @@
 //! Tests of which instances are offered when instances fail and hosts become unreachable.
 
-use super::network::{Network, check, instance, name};
+use super::network::{MINUTE, Network, SECOND, check, instance, name};
 use crate::model::{Key, Status, Weights};
 use crate::view::Standing;
-use crate::{Config, Found, Presence, Says, Topic};
+use crate::{Found, Presence, Says, Topic};
 use base::WallTime;
-use std::time::Duration;
-
-const SECOND: Duration = Duration::from_secs(1);
-const MINUTE: Duration = Duration::from_secs(60);
-
-fn plain(_: &mut Config) {}
 
 /// A converged cluster in which each agent has an instance of `web` with a passing check.
-fn web(agents: usize, config: fn(&mut Config)) -> Network {
-    let mut network = Network::new(agents, 1, config);
+fn web(agents: usize) -> Network {
+    let mut network = Network::new(agents, 1);
     for agent in 0..agents {
         let node = name(agent);
         let id = format!("web-{agent}");
@@ -30,11 +24,9 @@ fn report(network: &mut Network, agent: usize, status: Status) {
 }
 
 fn report_with(network: &mut Network, agent: usize, status: Status, output: &str) {
-    let (now, mut out) = (network.now, Vec::new());
     let node = name(agent);
     let found = Found { node: &node, check: "http", status, output, at: WallTime(1) };
-    network.agent(agent).report(now, found, &mut out).unwrap();
-    network.perform(agent, out);
+    network.with(agent, |it, now, out| it.report(now, found, out)).unwrap();
 }
 
 fn standings(network: &mut Network, agent: usize) -> Vec<Standing> {
@@ -43,7 +35,7 @@ fn standings(network: &mut Network, agent: usize) -> Vec<Standing> {
 
 #[test]
 fn critical_instance_on_a_live_host_is_not_offered() {
-    let mut network = web(5, plain);
+    let mut network = web(5);
     report_with(&mut network, 2, Status::Critical, "500 Internal Server Error");
     network.run(SECOND / 2);
     for agent in 0..5 {
@@ -60,7 +52,7 @@ fn critical_instance_on_a_live_host_is_not_offered() {
 
 #[test]
 fn sole_instance_is_not_offered_when_critical() {
-    let mut network = web(1, plain);
+    let mut network = web(1);
     report(&mut network, 0, Status::Critical);
     assert!(network.offered(0, "web").is_empty());
     assert_eq!(network.agent(0).service("web").instances.len(), 1);
@@ -68,7 +60,7 @@ fn sole_instance_is_not_offered_when_critical() {
 
 #[test]
 fn mass_failure_triggers_the_guard_for_a_limited_time() {
-    let mut network = web(10, plain);
+    let mut network = web(10);
     for lost in 4..10 {
         network.tell(0, lost, Presence::Failed);
         let view = network.agent(0).service("web");
@@ -91,7 +83,7 @@ fn mass_failure_triggers_the_guard_for_a_limited_time() {
 
 #[test]
 fn guard_never_offers_instances_whose_own_checks_fail() {
-    let mut network = web(10, plain);
+    let mut network = web(10);
     (1..10).for_each(|agent| report(&mut network, agent, Status::Critical));
     network.run(SECOND);
     assert_eq!(network.offered(0, "web"), ["web-0"]);
@@ -102,7 +94,7 @@ fn guard_never_offers_instances_whose_own_checks_fail() {
 
 #[test]
 fn guarded_instance_is_withdrawn_when_its_check_fails() {
-    let mut network = web(10, plain);
+    let mut network = web(10);
     (2..10).for_each(|lost| network.tell(0, lost, Presence::Failed));
     report(&mut network, 9, Status::Critical);
     network.run(SECOND);
@@ -113,7 +105,7 @@ fn guarded_instance_is_withdrawn_when_its_check_fails() {
 
 #[test]
 fn guard_can_be_switched_off_while_it_is_active() {
-    let mut network = web(10, plain);
+    let mut network = web(10);
     network.deregister(0, &Key::Service("agent-0".into(), "web-0".into()));
     (1..10).for_each(|lost| network.tell(0, lost, Presence::Failed));
     let (now, before) = (network.now, network.agent(0).service("web"));
@@ -127,7 +119,7 @@ fn guard_can_be_switched_off_while_it_is_active() {
 
 #[test]
 fn names_of_services_and_hosts_ignore_case() {
-    let mut network = web(1, plain);
+    let mut network = web(1);
     network.register(0, &[instance("agent-0", "big", "WEB")]);
     assert_eq!(network.offered(0, "Web"), ["big", "web-0"]);
     assert_eq!(network.agent(0).services().1.keys().collect::<Vec<_>>(), ["WEB", "web"]);
@@ -138,7 +130,7 @@ fn names_of_services_and_hosts_ignore_case() {
 
 #[test]
 fn guard_ends_when_lost_instances_return() {
-    let mut network = web(10, plain);
+    let mut network = web(10);
     (4..10).for_each(|lost| network.tell(0, lost, Presence::Failed));
     assert!(network.agent(0).service("web").guard.is_some());
     network.tell(0, 4, Presence::Alive);
@@ -149,7 +141,7 @@ fn guard_ends_when_lost_instances_return() {
 
 #[test]
 fn gradual_losses_do_not_trigger_the_guard() {
-    let mut network = web(10, plain);
+    let mut network = web(10);
     for lost in 1..9 {
         network.tell(0, lost, Presence::Failed);
         network.run(MINUTE);
@@ -159,7 +151,7 @@ fn gradual_losses_do_not_trigger_the_guard() {
 
 #[test]
 fn unreachable_hosts_never_empty_a_result() {
-    let mut network = web(3, plain);
+    let mut network = web(3);
     network.deregister(0, &Key::Service("agent-0".into(), "web-0".into()));
     network.run(SECOND);
     (1..3).for_each(|lost| network.tell(0, lost, Presence::Failed));
@@ -171,7 +163,7 @@ fn unreachable_hosts_never_empty_a_result() {
 
 #[test]
 fn an_answer_is_empty_when_all_have_deregistered_or_left() {
-    let mut network = web(3, plain);
+    let mut network = web(3);
     for agent in 0..2 {
         network.deregister(agent, &Key::Service(name(agent), format!("web-{agent}")));
     }
@@ -185,7 +177,7 @@ fn an_answer_is_empty_when_all_have_deregistered_or_left() {
 
 #[test]
 fn a_flapping_instance_is_avoided_until_it_has_been_good_for_a_while() {
-    let mut network = web(3, plain);
+    let mut network = web(3);
     for _ in 0..4 {
         report(&mut network, 1, Status::Critical);
         network.run(SECOND);
@@ -200,7 +192,7 @@ fn a_flapping_instance_is_avoided_until_it_has_been_good_for_a_while() {
 
 #[test]
 fn rolling_restart_without_disks_never_hides_an_instance() {
-    let mut network = web(10, plain);
+    let mut network = web(10);
     for agent in 0..10 {
         network.start(agent);
         for _ in 0..20 {
@@ -218,7 +210,7 @@ fn rolling_restart_without_disks_never_hides_an_instance() {
 
 #[test]
 fn instance_that_registers_elsewhere_is_listed_once() {
-    let mut network = Network::new(3, 3, plain);
+    let mut network = Network::new(3, 3);
     let moving = |port| {
         let (key, value) = instance("a-host-without-agent", "web", "web");
         let crate::model::Value::Service(mut service) = value else { unreachable!() };
@@ -245,7 +237,7 @@ fn instance_that_registers_elsewhere_is_listed_once() {
 
 #[test]
 fn index_increases_exactly_when_the_result_changes() {
-    let mut network = web(3, plain);
+    let mut network = web(3);
     network.register(0, &[instance("agent-0", "db", "db")]);
     network.settle(MINUTE);
     network.changed.iter_mut().for_each(Vec::clear);
@@ -271,7 +263,7 @@ fn index_increases_exactly_when_the_result_changes() {
 
 #[test]
 fn unchanged_result_is_cached() {
-    let mut network = web(3, plain);
+    let mut network = web(3);
     let first = network.agent(1).service("web");
     assert!(std::sync::Arc::ptr_eq(&first, &network.agent(1).service("web")));
     report(&mut network, 2, Status::Warning);
@@ -285,7 +277,7 @@ fn unchanged_result_is_cached() {
 
 #[test]
 fn all_queries_agree() {
-    let mut network = web(3, plain);
+    let mut network = web(3);
     let (key, value) = instance("agent-0", "db", "db");
     let crate::model::Value::Service(mut service) = value else { unreachable!() };
     (service.tags, service.weights) = (vec!["main".into()], Weights { passing: 3, warning: 1 });
@@ -315,14 +307,14 @@ fn all_queries_agree() {
 
 #[test]
 fn newly_started_agent_reports_partial_state() {
-    let mut network = web(3, plain);
+    let mut network = web(3);
     network.start(1);
     assert!(network.agent(1).is_partial());
     network.run(5 * SECOND);
     assert!(!network.agent(1).is_partial());
     assert_eq!(network.agent(1).service("web").instances.len(), 2, "it knows its own best");
 
-    let mut alone = Network::new(1, 1, plain);
+    let mut alone = Network::new(1, 1);
     alone.run(9 * SECOND);
     assert!(alone.agent(0).is_partial());
     alone.run(SECOND);
@@ -331,7 +323,7 @@ fn newly_started_agent_reports_partial_state() {
 
 #[test]
 fn output_only_changes_are_rate_limited() {
-    let mut network = web(2, plain);
+    let mut network = web(2);
     let before = network.rumours;
     for round in 0..600 {
         report_with(&mut network, 0, Status::Passing, &format!("took {round} ms"));
@@ -345,7 +337,7 @@ fn output_only_changes_are_rate_limited() {
 
 #[test]
 fn why_explains_the_standing_of_an_instance() {
-    let mut network = web(5, plain);
+    let mut network = web(5);
     assert_eq!(network.agent(0).why("agent-1", "web-1"), Some(Vec::new()));
     assert_eq!(network.agent(0).why("agent-1", "web-2"), None);
     report_with(&mut network, 1, Status::Critical, "connection refused");
@@ -365,7 +357,7 @@ fn why_explains_the_standing_of_an_instance() {
 
 #[test]
 fn instances_that_their_agents_forget_are_lost_and_later_removed() {
-    let mut network = web(5, plain);
+    let mut network = web(5);
     network.start(1);
     network.run(29 * SECOND);
     assert_eq!(standings(&mut network, 0), [Standing::Healthy; 5]);

@@ -1,11 +1,9 @@
 //! Tests of registration limits and of unusual names.
 
-use super::network::{Network, check, instance, name};
+use super::network::{MINUTE, Network, check, host, instance, name};
 use crate::model::{Key, Service, Status, Value};
 use crate::{Config, INSTANCES_MAX, RECORD_MAX, Refused};
 use std::time::Duration;
-
-const MINUTE: Duration = Duration::from_secs(60);
 
 fn register(network: &mut Network, records: &[(Key, Value)]) -> Result<(), Refused> {
     let (now, mut out) = (network.now, Vec::new());
@@ -14,7 +12,7 @@ fn register(network: &mut Network, records: &[(Key, Value)]) -> Result<(), Refus
 
 #[test]
 fn instance_limit_affects_only_the_offending_service() {
-    let mut network = Network::new(1, 1, |_| {});
+    let mut network = Network::new(1, 1);
     let mut taken = 0;
     let error = loop {
         match register(&mut network, &[instance("agent-0", &format!("i{taken}"), "faulty")]) {
@@ -37,7 +35,7 @@ fn instance_limit_affects_only_the_offending_service() {
 
 #[test]
 fn registration_is_all_or_nothing() {
-    let mut network = Network::new(1, 1, |_| {});
+    let mut network = Network::new(1, 1);
     let nameless = instance("agent-0", "second", "");
     let error = register(&mut network, &[instance("agent-0", "first", "web"), nameless]);
     assert_eq!(error, Err(Refused::Empty("the name of a service")));
@@ -54,7 +52,7 @@ fn registration_is_all_or_nothing() {
 
 #[test]
 fn any_text_is_found_again_at_all_agents() {
-    let mut network = Network::new(2, 2, |_: &mut Config| {});
+    let mut network = Network::new(2, 2);
     let texts = ["ü", "服务", "a b/c?d=e", "\0", "..", "\"", "%2F", "Ａ", "A", "á"];
     for text in texts {
         let (key, value) = instance("agent-0", text, text);
@@ -78,7 +76,7 @@ fn any_text_is_found_again_at_all_agents() {
 
 #[test]
 fn agent_cannot_deregister_a_record_it_does_not_own() {
-    let mut network = Network::new(2, 3, |_: &mut Config| {});
+    let mut network = Network::new(2, 3);
     network.register(1, &[instance("agent-1", "web", "web")]);
     network.settle(MINUTE);
     let key = Key::Service(name(1), "web".into());
@@ -89,17 +87,14 @@ fn agent_cannot_deregister_a_record_it_does_not_own() {
 
 #[test]
 fn deregistering_a_host_removes_its_instances_and_checks() {
-    let mut network = Network::new(2, 4, |_: &mut Config| {});
-    let node = crate::model::Node::default();
-    network.register(
-        0,
-        &[
-            (Key::Node("printer".into()), Value::Node(node)),
-            instance("printer", "ipp", "print"),
-            check("printer", "paper", Some("ipp"), Status::Warning),
-            check("printer", "ping", None, Status::Passing),
-        ],
-    );
+    let mut network = Network::new(2, 4);
+    let records = [
+        host("printer"),
+        instance("printer", "ipp", "print"),
+        check("printer", "paper", Some("ipp"), Status::Warning),
+        check("printer", "ping", None, Status::Passing),
+    ];
+    network.register(0, &records);
     network.settle(MINUTE);
     assert_eq!(network.agent(1).checks(Status::Warning).1.len(), 1);
     network.deregister(0, &Key::Node("printer".into()));
@@ -113,7 +108,7 @@ fn deregistering_a_host_removes_its_instances_and_checks() {
 
 #[test]
 fn zero_settings_do_not_cause_a_timer_loop() {
-    let mut network = Network::new(3, 5, |config: &mut Config| {
+    let mut network = Network::configured(3, 5, |config: &mut Config| {
         let zero = Duration::ZERO;
         (config.settle, config.start_max, config.tombstone_min) = (zero, zero, zero);
         (config.dead_max, config.left_max, config.output_max) = (zero, zero, zero);
@@ -132,10 +127,8 @@ fn zero_settings_do_not_cause_a_timer_loop() {
 
 #[test]
 fn a_host_without_an_agent_and_without_checks_works() {
-    let mut network = Network::new(1, 6, |_: &mut Config| {});
-    let node = crate::model::Node::default();
-    let printer = (Key::Node("printer".into()), Value::Node(node));
-    network.register(0, &[printer, instance("printer", "ipp", "print")]);
+    let mut network = Network::new(1, 6);
+    network.register(0, &[host("printer"), instance("printer", "ipp", "print")]);
     let (_, host) = network.agent(0).node("printer");
     let host = host.unwrap();
     assert_eq!((host.node.status, host.instances[0].status), (Status::Passing, Status::Passing));

@@ -13,6 +13,10 @@ use sorted::SortedSet;
 use std::time::Duration;
 use swim::CallId;
 
+pub(super) const SECOND: Duration = Duration::from_secs(1);
+pub(super) const MINUTE: Duration = Duration::from_secs(60);
+pub(super) const HOUR: Duration = Duration::from_secs(3600);
+
 pub(super) struct Network {
     pub(super) agents: Vec<Option<Registry>>,
     pub(super) now: Time,
@@ -44,6 +48,10 @@ pub(super) fn name(agent: usize) -> String {
     format!("agent-{agent}")
 }
 
+pub(super) fn host(name: &str) -> (Key, Value) {
+    (Key::Node(name.into()), Value::Node(Node::default()))
+}
+
 pub(super) fn instance(node: &str, id: &str, service: &str) -> (Key, Value) {
     let service = Service { name: service.into(), port: 80, ..Service::default() };
     (Key::Service(node.into(), id.into()), Value::Service(service))
@@ -55,7 +63,11 @@ pub(super) fn check(node: &str, id: &str, of: Option<&str>, status: Status) -> (
 }
 
 impl Network {
-    pub(super) fn new(agents: usize, seed: u64, config: fn(&mut Config)) -> Network {
+    pub(super) fn new(agents: usize, seed: u64) -> Network {
+        Network::configured(agents, seed, |_| {})
+    }
+
+    pub(super) fn configured(agents: usize, seed: u64, config: fn(&mut Config)) -> Network {
         let mut network = Network {
             agents: (0..agents).map(|_| None).collect(),
             now: Time::from_millis(1),
@@ -114,24 +126,30 @@ impl Network {
         self.agents[agent].as_mut().expect("it runs")
     }
 
-    pub(super) fn register(&mut self, agent: usize, records: &[(Key, Value)]) {
+    /// Calls an agent's registry, and performs the outputs.
+    pub(super) fn with<T>(
+        &mut self,
+        agent: usize,
+        act: impl FnOnce(&mut Registry, Time, &mut Vec<Output>) -> T,
+    ) -> T {
         let (now, mut out) = (self.now, Vec::new());
-        self.agent(agent).register(now, records, &mut out).expect("they are within all limits");
+        let result = act(self.agent(agent), now, &mut out);
         self.perform(agent, out);
+        result
+    }
+
+    pub(super) fn register(&mut self, agent: usize, records: &[(Key, Value)]) {
+        self.with(agent, |it, now, out| it.register(now, records, out)).unwrap();
     }
 
     pub(super) fn deregister(&mut self, agent: usize, key: &Key) {
-        let (now, mut out) = (self.now, Vec::new());
-        self.agent(agent).deregister(now, key, &mut out).expect("the record exists");
-        self.perform(agent, out);
+        self.with(agent, |it, now, out| it.deregister(now, key, out)).unwrap();
     }
 
     pub(super) fn give(&mut self, agent: usize, input: Input) {
-        let now = self.now;
-        let Some(registry) = &mut self.agents[agent] else { return };
-        let mut out = Vec::new();
-        registry.handle(now, input, &mut out);
-        self.perform(agent, out);
+        if self.agents[agent].is_some() {
+            self.with(agent, |it, now, out| it.handle(now, input, out));
+        }
     }
 
     /// Tells the agent numbered `to` that the membership state of the agent numbered `about` has
@@ -171,7 +189,7 @@ impl Network {
         self.events.push(self.now + delay, event);
     }
 
-    pub(super) fn perform(&mut self, agent: usize, out: Vec<Output>) {
+    fn perform(&mut self, agent: usize, out: Vec<Output>) {
         for output in out {
             match output {
                 Output::Knows(hash) => self.hashes[agent] = hash,

@@ -1,17 +1,11 @@
 //! Tests of notes written through any agent, and of clients that move between agents.
 
-use super::network::{Network, instance, name};
+use super::network::{MINUTE, Network, SECOND, instance, name};
 use crate::model::Weights;
 use crate::{
     Behind, Config, Context, Note, Presence, Refused, Registry, Session, State, Subject, Topic,
 };
 use base::WallTime;
-use std::time::Duration;
-
-const SECOND: Duration = Duration::from_secs(1);
-const MINUTE: Duration = Duration::from_secs(60);
-
-fn plain(_: &mut Config) {}
 
 fn text(text: &str) -> Note {
     Note { text: text.into(), ..Note::default() }
@@ -22,8 +16,7 @@ fn about(service: &str) -> Subject {
 }
 
 fn write(network: &mut Network, agent: usize, subject: &Subject, note: Note, seen: &Context) {
-    let mut session = Session::default();
-    write_as(network, agent, subject, note, seen, &mut session);
+    write_as(network, agent, subject, note, seen, &mut Session::default());
 }
 
 fn write_as(
@@ -34,9 +27,9 @@ fn write_as(
     seen: &Context,
     session: &mut Session,
 ) {
-    let (now, mut out) = (network.now, Vec::new());
-    network.agent(agent).annotate(now, subject, note, seen, session, &mut out).unwrap();
-    network.perform(agent, out);
+    let written =
+        network.with(agent, |it, now, out| it.annotate(now, subject, note, seen, session, out));
+    written.unwrap();
 }
 
 fn texts(network: &mut Network, agent: usize, subject: &Subject) -> Vec<String> {
@@ -45,7 +38,7 @@ fn texts(network: &mut Network, agent: usize, subject: &Subject) -> Vec<String> 
 
 #[test]
 fn concurrent_notes_are_kept_until_a_write_resolves_them() {
-    let mut network = Network::new(4, 1, plain);
+    let mut network = Network::new(4, 1);
     let web = about("web");
     write(&mut network, 0, &web, text("first"), &Context::default());
     network.settle(MINUTE);
@@ -74,7 +67,7 @@ fn concurrent_notes_are_kept_until_a_write_resolves_them() {
 
 #[test]
 fn notes_survive_a_full_restart_and_the_loss_of_their_writer() {
-    let mut network = Network::new(4, 2, |config| config.dead_max = 10 * MINUTE);
+    let mut network = Network::configured(4, 2, |config| config.dead_max = 10 * MINUTE);
     let web = about("web");
     let weights = Some(Weights { passing: 7, warning: 1 });
     write(&mut network, 0, &web, Note { weights, ..text("heavy") }, &Context::default());
@@ -102,7 +95,7 @@ fn notes_survive_a_full_restart_and_the_loss_of_their_writer() {
 
 #[test]
 fn disabled_instance_is_not_offered_until_enabled() {
-    let mut network = Network::new(2, 3, plain);
+    let mut network = Network::new(2, 3);
     network.register(0, &[instance("agent-0", "a", "web"), instance("agent-0", "b", "web")]);
     network.settle(MINUTE);
     let subject = Subject::Instance("agent-0".into(), "a".into());
@@ -123,7 +116,7 @@ fn disabled_instance_is_not_offered_until_enabled() {
 
 #[test]
 fn weights_in_notes_override_the_providers() {
-    let mut network = Network::new(2, 3, plain);
+    let mut network = Network::new(2, 3);
     network.register(0, &[instance("agent-0", "a", "web"), instance("agent-0", "b", "web")]);
     network.settle(MINUTE);
     let weights = |passing| Some(Weights { passing, warning: 1 });
@@ -146,7 +139,7 @@ fn weights_in_notes_override_the_providers() {
 
 #[test]
 fn lagging_agent_rejects_a_session() {
-    let mut network = Network::new(3, 4, plain);
+    let mut network = Network::new(3, 4);
     network.settle(MINUTE);
     let (web, db) = (about("web"), about("db"));
     network.cut_link(0, 2, true);
@@ -158,15 +151,8 @@ fn lagging_agent_rejects_a_session() {
     let mut session: Session = token.parse().unwrap();
     assert_eq!(network.agent(2).check(&session), Err(Behind(web.clone())), "its own write");
     assert_eq!(network.agent(1).check(&session), Ok(()));
-    let (now, mut out) = (network.now, Vec::new());
-    let second = network.agent(2).annotate(
-        now,
-        &db,
-        text("second"),
-        &Context::default(),
-        &mut session,
-        &mut out,
-    );
+    let (now, seen, out) = (network.now, &Context::default(), &mut Vec::new());
+    let second = network.agent(2).annotate(now, &db, text("second"), seen, &mut session, out);
     assert_eq!(second, Err(Refused::Behind(Behind(web.clone()))), "nor can it write there yet");
 
     // A second client has only read the note, and has written nothing.
@@ -180,7 +166,7 @@ fn lagging_agent_rejects_a_session() {
 
 #[test]
 fn empty_session_is_accepted_and_invalid_token_is_rejected() {
-    let network = &mut Network::new(1, 5, plain);
+    let network = &mut Network::new(1, 5);
     assert_eq!(network.agent(0).check(&Session::default()), Ok(()));
     let error = "no hex".parse::<Session>().unwrap_err().to_string();
     assert!(error.contains("a new session needs no token and can start at any agent"));
@@ -191,7 +177,7 @@ fn empty_session_is_accepted_and_invalid_token_is_rejected() {
 
 #[test]
 fn note_is_not_shown_before_its_dependency() {
-    let mut network = Network::new(3, 6, plain);
+    let mut network = Network::new(3, 6);
     network.settle(MINUTE);
     let (question, answer) = (about("question"), about("answer"));
     // Agent 2 does not receive the note on `question`.
@@ -214,10 +200,10 @@ fn note_is_not_shown_before_its_dependency() {
 
 #[test]
 fn lost_dependency_is_reported_with_the_note() {
-    let mut network = Network::new(3, 7, plain);
+    let mut network = Network::new(3, 7);
     network.settle(MINUTE);
     let (question, answer) = (about("question"), about("answer"));
-    let mut lost = Network::new(1, 8, plain);
+    let mut lost = Network::new(1, 8);
     write(&mut lost, 0, &question, text("which?"), &Context::default());
     let mut session = Session::default();
     write_as(&mut lost, 0, &answer, text("x"), &Context::default(), &mut session);

@@ -1,18 +1,21 @@
 //! Tests of restarts, with and without saved state, and of partitions that heal.
 
 use super::comparisons::same_answers;
-use super::network::{Network, instance, name};
+use super::network::{HOUR, MINUTE, Network, SECOND, instance, name};
 use crate::model::Key;
 use crate::view::Standing;
 use crate::{Config, Presence, Registry, State};
 use base::WallTime;
-use std::time::Duration;
 
-const SECOND: Duration = Duration::from_secs(1);
-const MINUTE: Duration = Duration::from_secs(60);
-const HOUR: Duration = Duration::from_secs(3600);
-
-fn plain(_: &mut Config) {}
+/// A converged cluster in which the first `providers` agents have an instance of `web`.
+fn web(agents: usize, seed: u64, providers: usize) -> Network {
+    let mut network = Network::new(agents, seed);
+    for agent in 0..providers {
+        network.register(agent, &[instance(&name(agent), "web", "web")]);
+    }
+    network.settle(MINUTE);
+    network
+}
 
 fn wall(network: &Network) -> WallTime {
     WallTime(network.now.as_millis().cast_signed())
@@ -32,7 +35,7 @@ fn resume(network: &mut Network, agent: usize, file: &[u8]) {
 
 #[test]
 fn partition_sides_stay_available_and_merge() {
-    let mut network = Network::new(5, 1, plain);
+    let mut network = Network::new(5, 1);
     for agent in 0..5 {
         network.register(agent, &[instance(&name(agent), &format!("old-{agent}"), "web")]);
     }
@@ -65,11 +68,7 @@ fn partition_sides_stay_available_and_merge() {
 
 #[test]
 fn all_agents_restart_from_their_disks() {
-    let mut network = Network::new(9, 2, plain);
-    for agent in 0..9 {
-        network.register(agent, &[instance(&name(agent), "web", "web")]);
-    }
-    network.settle(MINUTE);
+    let mut network = web(9, 2, 9);
     let files: Vec<Vec<u8>> = (0..9).map(|agent| save(&mut network, agent)).collect();
     let saved = wall(&network);
     (0..9).for_each(|agent| network.agents[agent] = None);
@@ -90,7 +89,7 @@ fn all_agents_restart_from_their_disks() {
 
 #[test]
 fn a_restart_from_disk_changes_no_answer() {
-    let mut network = Network::new(3, 3, plain);
+    let mut network = Network::new(3, 3);
     network.register(1, &[instance("agent-1", "web", "web")]);
     network.settle(MINUTE);
     let file = save(&mut network, 1);
@@ -109,11 +108,7 @@ fn a_restart_from_disk_changes_no_answer() {
 
 #[test]
 fn saved_agents_that_do_not_return_are_marked_failed() {
-    let mut network = Network::new(4, 4, plain);
-    for agent in 0..4 {
-        network.register(agent, &[instance(&name(agent), "web", "web")]);
-    }
-    network.settle(MINUTE);
+    let mut network = web(4, 4, 4);
     let file = save(&mut network, 0);
     network.agents[0] = None;
     network.agents[3] = None;
@@ -128,10 +123,7 @@ fn saved_agents_that_do_not_return_are_marked_failed() {
 
 #[test]
 fn expired_state_restores_only_own_records() {
-    let mut network = Network::new(2, 5, plain);
-    network.register(0, &[instance("agent-0", "web", "web")]);
-    network.register(1, &[instance("agent-1", "web", "web")]);
-    network.settle(MINUTE);
+    let mut network = web(2, 5, 2);
     let file = save(&mut network, 0);
     (0..2).for_each(|agent| network.agents[agent] = None);
     network.run(73 * HOUR);
@@ -141,7 +133,7 @@ fn expired_state_restores_only_own_records() {
 
 #[test]
 fn anti_entropy_works_when_only_one_side_can_connect() {
-    let mut network = Network::new(2, 6, plain);
+    let mut network = Network::new(2, 6);
     network.settle(MINUTE);
     network.closed.insert((1, 0));
     network.net.loss = 1000;
@@ -154,11 +146,7 @@ fn anti_entropy_works_when_only_one_side_can_connect() {
 
 #[test]
 fn membership_churn_does_not_affect_other_instances() {
-    let mut network = Network::new(6, 7, plain);
-    for agent in 0..3 {
-        network.register(agent, &[instance(&name(agent), "web", "web")]);
-    }
-    network.settle(MINUTE);
+    let mut network = web(6, 7, 3);
     for round in 0..30 {
         let agent = 3 + round % 3;
         network.stop(agent, if round % 2 == 0 { Presence::Left } else { Presence::Failed });

@@ -5,7 +5,7 @@
 //! `REGISTRY_SEED=7` runs one.
 
 use super::comparisons::same_answers;
-use super::network::{Network, check, instance, name};
+use super::network::{MINUTE, Network, SECOND, check, instance, name};
 use crate::catalogue::Catalogue;
 use crate::model::{Key, Status};
 use crate::{Config, Presence, Registry, State};
@@ -13,9 +13,6 @@ use base::WallTime;
 use sim_kit::seeds;
 use sorted::SortedMap;
 use std::time::Duration;
-
-const SECOND: Duration = Duration::from_secs(1);
-const MINUTE: Duration = Duration::from_secs(60);
 
 /// Uses short-lived tombstones, so that agents miss deletions.
 fn hasty(config: &mut Config) {
@@ -42,7 +39,7 @@ fn a_seed_gives_the_same_run_each_time() {
 
 fn simulate(seed: u64) -> Network {
     let agents = 2 + seed as usize % 5;
-    let mut network = Network::new(agents, seed, hasty);
+    let mut network = Network::configured(agents, seed, hasty);
     network.net.loss = network.rng.below(60) * 10;
     network.net.doubled = network.rng.below(60) * 10;
     let mut seen = SortedMap::new();
