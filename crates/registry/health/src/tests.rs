@@ -58,6 +58,10 @@ impl TestHost {
         all
     }
 
+    fn report(&mut self, check: &str, status: Status, output: &str) -> Vec<Output> {
+        self.give(Input::Reported { check: check.into(), finding: finding(status, output) })
+    }
+
     /// Waits for the next run, ends it with `status`, and returns the check's resulting status.
     fn run(&mut self, status: Status) -> Status {
         let run = loop {
@@ -142,9 +146,8 @@ fn ttl_check_becomes_critical_when_the_ttl_expires() {
     let mut lab = TestHost::new(9);
     lab.define(Definition { initial: Status::Passing, ..ttl("batch") });
     assert_eq!(lab.wait(Duration::from_secs(14)), []);
-    let input =
-        Input::Reported { check: "batch".into(), finding: finding(Status::Warning, "42 left") };
-    assert_eq!(lab.give(input), [found("batch", Status::Warning, "42 left")]);
+    let out = lab.report("batch", Status::Warning, "42 left");
+    assert_eq!(out, [found("batch", Status::Warning, "42 left")]);
     assert_eq!(lab.wait(Duration::from_secs(14)), []);
     let expired = "TTL expired (last output before timeout follows): 42 left";
     let out = lab.wait(Duration::from_secs(60));
@@ -152,8 +155,7 @@ fn ttl_check_becomes_critical_when_the_ttl_expires() {
     lab.define(Definition { kind: Kind::Ttl(Duration::from_secs(20)), ..ttl("batch") });
     assert_eq!(lab.next(), [found("batch", Status::Critical, expired)], "it does not pile up");
     lab.define(ttl("batch"));
-    let input = Input::Reported { check: "batch".into(), finding: finding(Status::Passing, "") };
-    assert_eq!(lab.give(input), [found("batch", Status::Passing, "")]);
+    assert_eq!(lab.report("batch", Status::Passing, ""), [found("batch", Status::Passing, "")]);
     assert_eq!(lab.next(), [found("batch", Status::Critical, "TTL expired")]);
 }
 
@@ -162,9 +164,7 @@ fn only_checks_with_a_ttl_take_reports() {
     let mut lab = TestHost::new(9);
     lab.define(tcp("web"));
     for check in ["web", "nobody"] {
-        let report =
-            Input::Reported { check: check.into(), finding: finding(Status::Passing, "all well") };
-        assert_eq!(lab.give(report), []);
+        assert_eq!(lab.report(check, Status::Passing, "all well"), []);
     }
 }
 
@@ -206,7 +206,7 @@ fn an_instance_that_stays_critical_is_deregistered() {
         assert_eq!(out, std::slice::from_ref(&gone), "once for an instance, until it is gone");
     }
     for check in ["also", "shop"] {
-        lab.give(Input::Reported { check: check.into(), finding: finding(Status::Warning, "") });
+        lab.report(check, Status::Warning, "");
     }
     let out = lab.wait(Duration::from_secs(74));
     assert!(!out.iter().any(|out| matches!(out, Output::Deregister { .. })), "{out:?}");
@@ -229,8 +229,7 @@ fn initial_critical_status_does_not_deregister() {
 fn a_long_output_is_cut_between_two_characters() {
     let mut lab = TestHost::new(9);
     lab.define(ttl("batch"));
-    let finding = finding(Status::Passing, &"ä€".repeat(OUTPUT_MAX));
-    lab.give(Input::Reported { check: "batch".into(), finding });
+    lab.report("batch", Status::Passing, &"ä€".repeat(OUTPUT_MAX));
     let length = lab.checks.finding("batch").expect("it is there").output.len();
     assert!((OUTPUT_MAX - 2..=OUTPUT_MAX).contains(&length), "{length}");
 }

@@ -35,9 +35,9 @@ pub(crate) struct Turns {
 }
 
 impl Turns {
-    /// Sets a check's scheduling state, and returns the previous state.
-    pub(crate) fn set(&mut self, id: &Id, turn: Turn) -> Option<Turn> {
-        let old = self.clear(id);
+    /// Sets a check's scheduling state.
+    pub(crate) fn set(&mut self, id: &Id, turn: Turn) {
+        self.clear(id);
         match turn {
             Turn::Sleeps(until) => {
                 self.alarms.insert((until, Arc::clone(id)));
@@ -51,7 +51,6 @@ impl Turns {
             }
         }
         self.turns.insert(Arc::clone(id), turn);
-        old
     }
 
     /// Removes a check from the schedule, and returns its scheduling state.
