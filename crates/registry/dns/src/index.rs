@@ -17,7 +17,7 @@ pub(crate) struct Index {
     /// The registry data from which the index was built.
     nodes: Arc<Nodes>,
     /// The hosts whose names contain capitals: maps each name in lowercase to the host's position
-    /// in `nodes`.
+    /// in `nodes`. If two names have the same lowercase form, the first wins.
     hosts: SortedMap<String, usize>,
     /// The parent domains of the host names that contain dots. For example, the host `a.b` adds
     /// `b`.
@@ -57,10 +57,13 @@ impl Index {
         if Arc::ptr_eq(&nodes, &self.nodes) {
             return;
         }
-        self.hosts = folded(nodes.iter().enumerate().map(|(at, node)| (&node.name, at)));
+        self.hosts.clear();
         self.above.clear();
         self.addresses.clear();
         for (at, node) in nodes.iter().enumerate() {
+            if node.name.bytes().any(|byte| byte.is_ascii_uppercase()) {
+                self.hosts.entry(node.name.to_ascii_lowercase()).or_insert(at);
+            }
             let dots = node.name.match_indices('.');
             self.above.extend(dots.map(|(dot, _)| node.name[dot + 1..].to_ascii_lowercase()));
             for address in Location::of_node(node).addresses() {
@@ -69,14 +72,4 @@ impl Index {
         }
         self.nodes = nodes;
     }
-}
-
-/// Builds a map from lowercase names to values. Only names that contain capitals are included. If
-/// two names have the same lowercase form, the first wins.
-fn folded<'a, T>(names: impl Iterator<Item = (&'a String, T)>) -> SortedMap<String, T> {
-    let mut folded = SortedMap::new();
-    for (name, value) in names.filter(|(name, _)| name.bytes().any(|b| b.is_ascii_uppercase())) {
-        folded.entry(name.to_ascii_lowercase()).or_insert(value);
-    }
-    folded
 }

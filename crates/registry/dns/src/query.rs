@@ -1,5 +1,7 @@
 //! Parses queries without copying them. The length and count fields in a query are not trusted.
 
+use crate::zone::{LABEL_MAX, NAME_MAX};
+
 /// The result of parsing a message.
 #[derive(Debug)]
 pub(crate) enum Received<'a> {
@@ -165,5 +167,3 @@ const CHECKING_DISABLED: u8 = 0x10;
 /// The type of the EDNS pseudo-record.
 pub(crate) const OPT: u16 = 41;
 const SIGNATURES_WANTED: u8 = 0x80;
-const LABEL_MAX: usize = 63;
-const NAME_MAX: usize = 255;

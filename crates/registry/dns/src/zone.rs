@@ -82,9 +82,9 @@ fn label(text: &str) -> Vec<u8> {
 /// host or an address.
 pub(crate) const KEYWORDS: [&str; 3] = ["service", "node", "addr"];
 /// The maximum length of a name in bytes, including the length prefixes and the final zero.
-const NAME_MAX: usize = 255;
+pub(crate) const NAME_MAX: usize = 255;
 /// The maximum length of a label, in bytes.
-const LABEL_MAX: usize = 63;
+pub(crate) const LABEL_MAX: usize = 63;
 /// The maximum combined length of the domain and the datacenter. It leaves room in a name for an
 /// IPv6 address and the `addr` label.
 const ZONE_MAX: usize = NAME_MAX - 38;

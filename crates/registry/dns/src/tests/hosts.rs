@@ -23,89 +23,53 @@ fn hosts() -> World {
 
 #[test]
 fn a_host_has_addresses_and_metadata() {
-    let mut hosts = hosts();
-    hosts.check(
-        "agent.node.consul A",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? agent.node.consul. A
-            agent.node.consul. 0 A 10.0.0.1
-        "#]],
-    );
-    hosts.check(
-        "agent.node.dc1.consul ANY",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? agent.node.dc1.consul. ANY
-            agent.node.dc1.consul. 0 A 10.0.0.1
-            agent.node.dc1.consul. 0 AAAA 2001:db8::1
-            agent.node.dc1.consul. 0 TXT "a`=b``c="
-            agent.node.dc1.consul. 0 TXT "as it is"
-            agent.node.dc1.consul. 0 TXT "rack=a=7"
-        "#]],
-    );
-    hosts.check(
-        "agent.node.consul TXT",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? agent.node.consul. TXT
-            agent.node.consul. 0 TXT "a`=b``c="
-            agent.node.consul. 0 TXT "as it is"
-            agent.node.consul. 0 TXT "rack=a=7"
-        "#]],
-    );
-    hosts.check(
-        "agent.node.consul MX",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? agent.node.consul. MX
-            authority: consul. 0 SOA ns.consul. hostmaster.consul. 3600 600 86400 0
-        "#]],
-    );
-    hosts.check(
-        "nobody.node.consul A",
-        expect![[r#"
-            NXDOMAIN qr aa rd
-            ? nobody.node.consul. A
-            authority: consul. 0 SOA ns.consul. hostmaster.consul. 3600 600 86400 0
-        "#]],
-    );
-    hosts.check(
-        "router.node.consul A",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? router.node.consul. A
-            router.node.consul. 0 CNAME gw.example.com.
-        "#]],
-    );
-    hosts.check(
-        "agent.node.dc2.consul A",
-        expect![[r#"
-            REFUSED qr rd
-            ? agent.node.dc2.consul. A
-        "#]],
-    );
+    hosts().check(expect![[r#"
+        NOERROR qr aa rd
+        ? agent.node.consul. A
+        agent.node.consul. 0 A 10.0.0.1
+
+        NOERROR qr aa rd
+        ? agent.node.dc1.consul. ANY
+        agent.node.dc1.consul. 0 A 10.0.0.1
+        agent.node.dc1.consul. 0 AAAA 2001:db8::1
+        agent.node.dc1.consul. 0 TXT "a`=b``c="
+        agent.node.dc1.consul. 0 TXT "as it is"
+        agent.node.dc1.consul. 0 TXT "rack=a=7"
+
+        NOERROR qr aa rd
+        ? agent.node.consul. TXT
+        agent.node.consul. 0 TXT "a`=b``c="
+        agent.node.consul. 0 TXT "as it is"
+        agent.node.consul. 0 TXT "rack=a=7"
+
+        NOERROR qr aa rd
+        ? agent.node.consul. MX
+        authority: consul. 0 SOA ns.consul. hostmaster.consul. 3600 600 86400 0
+
+        NXDOMAIN qr aa rd
+        ? nobody.node.consul. A
+        authority: consul. 0 SOA ns.consul. hostmaster.consul. 3600 600 86400 0
+
+        NOERROR qr aa rd
+        ? router.node.consul. A
+        router.node.consul. 0 CNAME gw.example.com.
+
+        REFUSED qr rd
+        ? agent.node.dc2.consul. A
+    "#]]);
 }
 
 #[test]
 fn names_of_hosts_may_have_dots_and_capitals() {
-    let mut hosts = hosts();
-    hosts.check(
-        "db-1.example.com.node.consul A",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? db-1.example.com.node.consul. A
-            db-1.example.com.node.consul. 0 A 10.0.0.2
-        "#]],
-    );
-    hosts.check(
-        "com.node.consul A",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? com.node.consul. A
-            authority: consul. 0 SOA ns.consul. hostmaster.consul. 3600 600 86400 0
-        "#]],
-    );
+    hosts().check(expect![[r#"
+        NOERROR qr aa rd
+        ? db-1.example.com.node.consul. A
+        db-1.example.com.node.consul. 0 A 10.0.0.2
+
+        NOERROR qr aa rd
+        ? com.node.consul. A
+        authority: consul. 0 SOA ns.consul. hostmaster.consul. 3600 600 86400 0
+    "#]]);
 }
 
 #[test]
@@ -121,176 +85,103 @@ fn an_srv_target_is_a_name_that_leads_to_the_instance() {
     let world = hosts().node("TWIN", "10.0.0.8").node("twin", "10.0.0.9");
     let world = world.instance("Db-1.example.com", "db", 1).instance("the printer", "print", 2);
     let mut world = world.instance("TWIN", "twin", 3).instance("router", "route", 4);
-    world.check(
-        "db.service.consul SRV",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? db.service.consul. SRV
-            db.service.consul. 0 SRV 1 1 1 Db-1.example.com.node.dc1.consul.
-            additional: Db-1.example.com.node.dc1.consul. 0 A 10.0.0.2
-        "#]],
-    );
-    world.check(
-        "print.service.consul SRV",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? print.service.consul. SRV
-            print.service.consul. 0 SRV 1 1 2 0a000003.addr.dc1.consul.
-            additional: 0a000003.addr.dc1.consul. 0 A 10.0.0.3
-        "#]],
-    );
-    world.check(
-        "twin.service.consul SRV",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? twin.service.consul. SRV
-            twin.service.consul. 0 SRV 1 1 3 0a000008.addr.dc1.consul.
-            additional: 0a000008.addr.dc1.consul. 0 A 10.0.0.8
-        "#]],
-    );
-    world.check(
-        "route.service.consul SRV",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? route.service.consul. SRV
-            route.service.consul. 0 SRV 1 1 4 gw.example.com.
-        "#]],
-    );
+    world.check(expect![[r#"
+        NOERROR qr aa rd
+        ? db.service.consul. SRV
+        db.service.consul. 0 SRV 1 1 1 Db-1.example.com.node.dc1.consul.
+        additional: Db-1.example.com.node.dc1.consul. 0 A 10.0.0.2
+
+        NOERROR qr aa rd
+        ? print.service.consul. SRV
+        print.service.consul. 0 SRV 1 1 2 0a000003.addr.dc1.consul.
+        additional: 0a000003.addr.dc1.consul. 0 A 10.0.0.3
+
+        NOERROR qr aa rd
+        ? twin.service.consul. SRV
+        twin.service.consul. 0 SRV 1 1 3 0a000008.addr.dc1.consul.
+        additional: 0a000008.addr.dc1.consul. 0 A 10.0.0.8
+
+        NOERROR qr aa rd
+        ? route.service.consul. SRV
+        route.service.consul. 0 SRV 1 1 4 gw.example.com.
+    "#]]);
 }
 
 #[test]
 fn an_addr_name_resolves_to_the_address_it_encodes() {
-    let mut hosts = hosts();
-    hosts.check(
-        "0a000102.addr.consul A",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? 0a000102.addr.consul. A
-            0a000102.addr.consul. 0 A 10.0.1.2
-        "#]],
-    );
-    hosts.check(
-        "20010DB8000000000000000000000001.addr.dc1.consul AAAA",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? 20010DB8000000000000000000000001.addr.dc1.consul. AAAA
-            20010DB8000000000000000000000001.addr.dc1.consul. 0 AAAA 2001:db8::1
-        "#]],
-    );
-    hosts.check(
-        "0a000102.addr.consul AAAA",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? 0a000102.addr.consul. AAAA
-            authority: consul. 0 SOA ns.consul. hostmaster.consul. 3600 600 86400 0
-        "#]],
-    );
-    hosts.check(
-        "0a0001.addr.consul A",
-        expect![[r#"
-            NXDOMAIN qr aa rd
-            ? 0a0001.addr.consul. A
-            authority: consul. 0 SOA ns.consul. hostmaster.consul. 3600 600 86400 0
-        "#]],
-    );
-    hosts.check(
-        "+a000102.addr.consul A",
-        expect![[r#"
-            NXDOMAIN qr aa rd
-            ? +a000102.addr.consul. A
-            authority: consul. 0 SOA ns.consul. hostmaster.consul. 3600 600 86400 0
-        "#]],
-    );
+    hosts().check(expect![[r#"
+        NOERROR qr aa rd
+        ? 0a000102.addr.consul. A
+        0a000102.addr.consul. 0 A 10.0.1.2
+
+        NOERROR qr aa rd
+        ? 20010DB8000000000000000000000001.addr.dc1.consul. AAAA
+        20010DB8000000000000000000000001.addr.dc1.consul. 0 AAAA 2001:db8::1
+
+        NOERROR qr aa rd
+        ? 0a000102.addr.consul. AAAA
+        authority: consul. 0 SOA ns.consul. hostmaster.consul. 3600 600 86400 0
+
+        NXDOMAIN qr aa rd
+        ? 0a0001.addr.consul. A
+        authority: consul. 0 SOA ns.consul. hostmaster.consul. 3600 600 86400 0
+
+        NXDOMAIN qr aa rd
+        ? +a000102.addr.consul. A
+        authority: consul. 0 SOA ns.consul. hostmaster.consul. 3600 600 86400 0
+    "#]]);
 }
 
 #[test]
 fn reverse_lookups_find_hosts() {
-    let mut hosts = hosts();
-    hosts.check(
-        "1.0.0.10.in-addr.arpa PTR",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? 1.0.0.10.in-addr.arpa. PTR
-            1.0.0.10.in-addr.arpa. 0 PTR agent.node.dc1.consul.
-        "#]],
-    );
-    let six = format!("1.{}8.b.d.0.1.0.0.2.ip6.arpa PTR", "0.".repeat(23));
-    hosts.check(&six, expect![[r#"
+    hosts().check(expect![[r#"
+        NOERROR qr aa rd
+        ? 1.0.0.10.in-addr.arpa. PTR
+        1.0.0.10.in-addr.arpa. 0 PTR agent.node.dc1.consul.
+
         NOERROR qr aa rd
         ? 1.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.8.b.d.0.1.0.0.2.ip6.arpa. PTR
         1.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.8.b.d.0.1.0.0.2.ip6.arpa. 0 PTR agent.node.dc1.consul.
+
+        NXDOMAIN qr aa rd
+        ? 9.0.0.10.in-addr.arpa. PTR
+
+        NOERROR qr aa rd
+        ? 0.0.10.in-addr.arpa. NS
+
+        NXDOMAIN qr aa rd
+        ? 01.0.0.10.in-addr.arpa. PTR
     "#]]);
-    hosts.check(
-        "9.0.0.10.in-addr.arpa PTR",
-        expect![[r#"
-            NXDOMAIN qr aa rd
-            ? 9.0.0.10.in-addr.arpa. PTR
-        "#]],
-    );
-    hosts.check(
-        "0.0.10.in-addr.arpa NS",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? 0.0.10.in-addr.arpa. NS
-        "#]],
-    );
-    hosts.check(
-        "01.0.0.10.in-addr.arpa PTR",
-        expect![[r#"
-            NXDOMAIN qr aa rd
-            ? 01.0.0.10.in-addr.arpa. PTR
-        "#]],
-    );
 }
 
 #[test]
 fn the_domain_has_records_of_its_own() {
-    let mut hosts = hosts();
-    hosts.check(
-        "consul SOA",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? consul. SOA
-            consul. 0 SOA ns.consul. hostmaster.consul. 3600 600 86400 0
-        "#]],
-    );
-    hosts.check(
-        "consul NS",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? consul. NS
-            consul. 0 NS ns.consul.
-            additional: ns.consul. 0 A 10.0.0.1
-            additional: ns.consul. 0 AAAA 2001:db8::1
-        "#]],
-    );
-    hosts.check(
-        "consul ANY",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? consul. ANY
-            consul. 0 NS ns.consul.
-            consul. 0 SOA ns.consul. hostmaster.consul. 3600 600 86400 0
-            additional: ns.consul. 0 A 10.0.0.1
-            additional: ns.consul. 0 AAAA 2001:db8::1
-        "#]],
-    );
-    hosts.check(
-        "consul A",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? consul. A
-            authority: consul. 0 SOA ns.consul. hostmaster.consul. 3600 600 86400 0
-        "#]],
-    );
-    hosts.check(
-        "ns.consul A",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? ns.consul. A
-            ns.consul. 0 A 10.0.0.1
-        "#]],
-    );
+    hosts().check(expect![[r#"
+        NOERROR qr aa rd
+        ? consul. SOA
+        consul. 0 SOA ns.consul. hostmaster.consul. 3600 600 86400 0
+
+        NOERROR qr aa rd
+        ? consul. NS
+        consul. 0 NS ns.consul.
+        additional: ns.consul. 0 A 10.0.0.1
+        additional: ns.consul. 0 AAAA 2001:db8::1
+
+        NOERROR qr aa rd
+        ? consul. ANY
+        consul. 0 NS ns.consul.
+        consul. 0 SOA ns.consul. hostmaster.consul. 3600 600 86400 0
+        additional: ns.consul. 0 A 10.0.0.1
+        additional: ns.consul. 0 AAAA 2001:db8::1
+
+        NOERROR qr aa rd
+        ? consul. A
+        authority: consul. 0 SOA ns.consul. hostmaster.consul. 3600 600 86400 0
+
+        NOERROR qr aa rd
+        ? ns.consul. A
+        ns.consul. 0 A 10.0.0.1
+    "#]]);
 }
 
 #[test]
@@ -298,22 +189,15 @@ fn answers_are_in_the_domain_that_was_asked() {
     let alternative = Some("svc.example.com".to_owned());
     let settings = Settings { alternative, ..Settings::new("dc1") };
     let mut world = World::with(settings).node("a", "10.0.0.1").instance("a", "web", 80);
-    world.check(
-        "web.service.svc.example.com SRV",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? web.service.svc.example.com. SRV
-            web.service.svc.example.com. 0 SRV 1 1 80 a.node.dc1.svc.example.com.
-            additional: a.node.dc1.svc.example.com. 0 A 10.0.0.1
-        "#]],
-    );
-    world.check(
-        "example.com A",
-        expect![[r#"
-            REFUSED qr rd
-            ? example.com. A
-        "#]],
-    );
+    world.check(expect![[r#"
+        NOERROR qr aa rd
+        ? web.service.svc.example.com. SRV
+        web.service.svc.example.com. 0 SRV 1 1 80 a.node.dc1.svc.example.com.
+        additional: a.node.dc1.svc.example.com. 0 A 10.0.0.1
+
+        REFUSED qr rd
+        ? example.com. A
+    "#]]);
 }
 
 #[test]

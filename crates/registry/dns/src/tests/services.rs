@@ -25,69 +25,47 @@ fn web() -> World {
 
 #[test]
 fn a_service_has_the_addresses_of_its_instances() {
-    let mut web = web();
-    web.check(
-        "web.service.consul A",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? web.service.consul. A
-            web.service.consul. 0 A 10.0.0.1
-            web.service.consul. 0 A 10.9.0.2
-        "#]],
-    );
-    web.check(
-        "web.service.consul ANY",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? web.service.consul. ANY
-            web.service.consul. 0 A 10.0.0.1
-            web.service.consul. 0 A 10.9.0.2
-        "#]],
-    );
-    web.check(
-        "web.service.consul AAAA",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? web.service.consul. AAAA
-            authority: consul. 0 SOA ns.consul. hostmaster.consul. 3600 600 86400 0
-        "#]],
-    );
-    web.check(
-        "shop.service.consul A",
-        expect![[r#"
-            NXDOMAIN qr aa rd
-            ? shop.service.consul. A
-            authority: consul. 0 SOA ns.consul. hostmaster.consul. 3600 600 86400 0
-        "#]],
-    );
+    web().check(expect![[r#"
+        NOERROR qr aa rd
+        ? web.service.consul. A
+        web.service.consul. 0 A 10.0.0.1
+        web.service.consul. 0 A 10.9.0.2
+
+        NOERROR qr aa rd
+        ? web.service.consul. ANY
+        web.service.consul. 0 A 10.0.0.1
+        web.service.consul. 0 A 10.9.0.2
+
+        NOERROR qr aa rd
+        ? web.service.consul. AAAA
+        authority: consul. 0 SOA ns.consul. hostmaster.consul. 3600 600 86400 0
+
+        NXDOMAIN qr aa rd
+        ? shop.service.consul. A
+        authority: consul. 0 SOA ns.consul. hostmaster.consul. 3600 600 86400 0
+    "#]]);
 }
 
 #[test]
 fn srv_records_say_port_and_weight_and_come_with_addresses() {
     let mut web = web();
-    web.check(
-        "web.service.consul SRV",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? web.service.consul. SRV
-            web.service.consul. 0 SRV 1 1 80 a.node.dc1.consul.
-            web.service.consul. 0 SRV 1 10 8080 0a090002.addr.dc1.consul.
-            additional: 0a090002.addr.dc1.consul. 0 A 10.9.0.2
-            additional: a.node.dc1.consul. 0 A 10.0.0.1
-        "#]],
-    );
+    web.check(expect![[r#"
+        NOERROR qr aa rd
+        ? web.service.consul. SRV
+        web.service.consul. 0 SRV 1 1 80 a.node.dc1.consul.
+        web.service.consul. 0 SRV 1 10 8080 0a090002.addr.dc1.consul.
+        additional: 0a090002.addr.dc1.consul. 0 A 10.9.0.2
+        additional: a.node.dc1.consul. 0 A 10.0.0.1
+    "#]]);
     let mut web = web.is("b", "web-8080", Status::Warning);
-    web.check(
-        "_web._tcp.service.consul SRV",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? _web._tcp.service.consul. SRV
-            _web._tcp.service.consul. 0 SRV 1 1 80 a.node.dc1.consul.
-            _web._tcp.service.consul. 0 SRV 1 3 8080 0a090002.addr.dc1.consul.
-            additional: 0a090002.addr.dc1.consul. 0 A 10.9.0.2
-            additional: a.node.dc1.consul. 0 A 10.0.0.1
-        "#]],
-    );
+    web.check(expect![[r#"
+        NOERROR qr aa rd
+        ? _web._tcp.service.consul. SRV
+        _web._tcp.service.consul. 0 SRV 1 1 80 a.node.dc1.consul.
+        _web._tcp.service.consul. 0 SRV 1 3 8080 0a090002.addr.dc1.consul.
+        additional: 0a090002.addr.dc1.consul. 0 A 10.9.0.2
+        additional: a.node.dc1.consul. 0 A 10.0.0.1
+    "#]]);
 }
 
 #[test]
@@ -112,13 +90,10 @@ fn names_may_have_tags_protocols_and_the_data_centre() {
     for name in ["green.web.service.consul", "web.service.x.y.consul", "a.b.consul"] {
         assert!(web.ask(&format!("{name} A")).starts_with("NXDOMAIN"), "{name}");
     }
-    web.check(
-        "web.service.dc2.consul A",
-        expect![[r#"
-            REFUSED qr rd
-            ? web.service.dc2.consul. A
-        "#]],
-    );
+    web.check(expect![[r#"
+        REFUSED qr rd
+        ? web.service.dc2.consul. A
+    "#]]);
 }
 
 #[test]
@@ -134,22 +109,15 @@ fn empty_non_terminals_exist() {
 #[test]
 fn only_instances_that_callers_should_use_are_named() {
     let mut web = web().is("b", "web-8080", Status::Critical);
-    web.check(
-        "web.service.consul A",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? web.service.consul. A
-            web.service.consul. 0 A 10.0.0.1
-        "#]],
-    );
-    web.check(
-        "blue.web.service.consul A",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? blue.web.service.consul. A
-            authority: consul. 0 SOA ns.consul. hostmaster.consul. 3600 600 86400 0
-        "#]],
-    );
+    web.check(expect![[r#"
+        NOERROR qr aa rd
+        ? web.service.consul. A
+        web.service.consul. 0 A 10.0.0.1
+
+        NOERROR qr aa rd
+        ? blue.web.service.consul. A
+        authority: consul. 0 SOA ns.consul. hostmaster.consul. 3600 600 86400 0
+    "#]]);
 }
 
 #[test]
@@ -164,70 +132,43 @@ fn an_instance_whose_address_is_a_name_is_an_alias() {
         .instance_with("a", at("circle", "circle.service.consul"))
         .instance_with("a", at("wrong", "10.0.0.300"))
         .instance_with("a", at("web", "elsewhere.example.com"));
-    world.check(
-        "mail.service.consul A",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? mail.service.consul. A
-            mail.service.consul. 0 CNAME mx.example.com.
-        "#]],
-    );
-    world.check(
-        "mail.service.consul SRV",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? mail.service.consul. SRV
-            mail.service.consul. 0 SRV 1 1 443 mx.example.com.
-        "#]],
-    );
-    world.check(
-        "shop.service.consul A",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? shop.service.consul. A
-            shop.service.consul. 0 CNAME web.service.consul.
-            web.service.consul. 0 A 10.0.0.1
-            web.service.consul. 0 A 10.9.0.2
-        "#]],
-    );
-    world.check(
-        "shop.service.consul AAAA",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? shop.service.consul. AAAA
-            shop.service.consul. 0 CNAME web.service.consul.
-            authority: consul. 0 SOA ns.consul. hostmaster.consul. 3600 600 86400 0
-        "#]],
-    );
-    world.check(
-        "circle.service.consul A",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? circle.service.consul. A
-            circle.service.consul. 0 CNAME circle.service.consul.
-            circle.service.consul. 0 CNAME circle.service.consul.
-            circle.service.consul. 0 CNAME circle.service.consul.
-            circle.service.consul. 0 CNAME circle.service.consul.
-            circle.service.consul. 0 CNAME circle.service.consul.
-        "#]],
-    );
-    world.check(
-        "wrong.service.consul ANY",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? wrong.service.consul. ANY
-            authority: consul. 0 SOA ns.consul. hostmaster.consul. 3600 600 86400 0
-        "#]],
-    );
-    world.check(
-        "web.service.consul A",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? web.service.consul. A
-            web.service.consul. 0 A 10.0.0.1
-            web.service.consul. 0 A 10.9.0.2
-        "#]],
-    );
+    world.check(expect![[r#"
+        NOERROR qr aa rd
+        ? mail.service.consul. A
+        mail.service.consul. 0 CNAME mx.example.com.
+
+        NOERROR qr aa rd
+        ? mail.service.consul. SRV
+        mail.service.consul. 0 SRV 1 1 443 mx.example.com.
+
+        NOERROR qr aa rd
+        ? shop.service.consul. A
+        shop.service.consul. 0 CNAME web.service.consul.
+        web.service.consul. 0 A 10.0.0.1
+        web.service.consul. 0 A 10.9.0.2
+
+        NOERROR qr aa rd
+        ? shop.service.consul. AAAA
+        shop.service.consul. 0 CNAME web.service.consul.
+        authority: consul. 0 SOA ns.consul. hostmaster.consul. 3600 600 86400 0
+
+        NOERROR qr aa rd
+        ? circle.service.consul. A
+        circle.service.consul. 0 CNAME circle.service.consul.
+        circle.service.consul. 0 CNAME circle.service.consul.
+        circle.service.consul. 0 CNAME circle.service.consul.
+        circle.service.consul. 0 CNAME circle.service.consul.
+        circle.service.consul. 0 CNAME circle.service.consul.
+
+        NOERROR qr aa rd
+        ? wrong.service.consul. ANY
+        authority: consul. 0 SOA ns.consul. hostmaster.consul. 3600 600 86400 0
+
+        NOERROR qr aa rd
+        ? web.service.consul. A
+        web.service.consul. 0 A 10.0.0.1
+        web.service.consul. 0 A 10.9.0.2
+    "#]]);
 }
 
 #[test]
@@ -241,32 +182,22 @@ fn both_families_are_served() {
         ..Service::default()
     };
     let mut world = World::new().node("a", "2001:db8::1").instance("a", "six", 1);
-    world.check(
-        "six.service.consul SRV",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? six.service.consul. SRV
-            six.service.consul. 0 SRV 1 1 1 a.node.dc1.consul.
-            additional: a.node.dc1.consul. 0 AAAA 2001:db8::1
-        "#]],
-    );
+    world.check(expect![[r#"
+        NOERROR qr aa rd
+        ? six.service.consul. SRV
+        six.service.consul. 0 SRV 1 1 1 a.node.dc1.consul.
+        additional: a.node.dc1.consul. 0 AAAA 2001:db8::1
+    "#]]);
     let mut world = world.instance_with("a", service);
-    world.check(
-        "web.service.consul AAAA",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? web.service.consul. AAAA
-            web.service.consul. 0 AAAA 2001:db8::7
-        "#]],
-    );
-    world.check(
-        "web.service.consul A",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? web.service.consul. A
-            web.service.consul. 0 A 10.0.0.7
-        "#]],
-    );
+    world.check(expect![[r#"
+        NOERROR qr aa rd
+        ? web.service.consul. AAAA
+        web.service.consul. 0 AAAA 2001:db8::7
+
+        NOERROR qr aa rd
+        ? web.service.consul. A
+        web.service.consul. 0 A 10.0.0.7
+    "#]]);
 }
 
 #[test]
@@ -294,23 +225,17 @@ fn unusual_names_match_only_their_own_service() {
 
 #[test]
 fn the_case_of_the_question_is_kept() {
-    web().check(
-        "wEB.SErvice.conSUL A",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? wEB.SErvice.conSUL. A
-            wEB.SErvice.conSUL. 0 A 10.0.0.1
-            wEB.SErvice.conSUL. 0 A 10.9.0.2
-        "#]],
-    );
-    web().check(
-        "nO.SErvice.conSUL A",
-        expect![[r#"
-            NXDOMAIN qr aa rd
-            ? nO.SErvice.conSUL. A
-            authority: conSUL. 0 SOA ns.consul. hostmaster.consul. 3600 600 86400 0
-        "#]],
-    );
+    web().check(expect![[r#"
+        NOERROR qr aa rd
+        ? wEB.SErvice.conSUL. A
+        wEB.SErvice.conSUL. 0 A 10.0.0.1
+        wEB.SErvice.conSUL. 0 A 10.9.0.2
+    "#]]);
+    web().check(expect![[r#"
+        NXDOMAIN qr aa rd
+        ? nO.SErvice.conSUL. A
+        authority: conSUL. 0 SOA ns.consul. hostmaster.consul. 3600 600 86400 0
+    "#]]);
 }
 
 #[test]
@@ -333,21 +258,14 @@ fn services_have_times_to_live() {
     let negative_ttl = Duration::from_secs(7);
     let settings = Settings { service_ttl, negative_ttl, ..Settings::new("dc1") };
     let mut world = World::with(settings).node("a", "10.0.0.1").instance("a", "web", 80);
-    world.check(
-        "web.service.consul SRV",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? web.service.consul. SRV
-            web.service.consul. 5 SRV 1 1 80 a.node.dc1.consul.
-            additional: a.node.dc1.consul. 5 A 10.0.0.1
-        "#]],
-    );
-    world.check(
-        "web.service.consul AAAA",
-        expect![[r#"
-            NOERROR qr aa rd
-            ? web.service.consul. AAAA
-            authority: consul. 7 SOA ns.consul. hostmaster.consul. 3600 600 86400 7
-        "#]],
-    );
+    world.check(expect![[r#"
+        NOERROR qr aa rd
+        ? web.service.consul. SRV
+        web.service.consul. 5 SRV 1 1 80 a.node.dc1.consul.
+        additional: a.node.dc1.consul. 5 A 10.0.0.1
+
+        NOERROR qr aa rd
+        ? web.service.consul. AAAA
+        authority: consul. 7 SOA ns.consul. hostmaster.consul. 3600 600 86400 7
+    "#]]);
 }

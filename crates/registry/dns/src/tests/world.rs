@@ -58,8 +58,13 @@ impl World {
         self.send(Transport::Udp, &query(question)).map_or("nothing".into(), |reply| text(&reply))
     }
 
-    pub(super) fn check(&mut self, question: &str, expected: Expect) {
-        expected.assert_eq(&self.ask(question));
+    /// Asks the questions of a transcript, which are its lines that start with `?`, and compares
+    /// the responses with it.
+    pub(super) fn check(&mut self, transcript: Expect) {
+        let lines = transcript.data().lines();
+        let questions = lines.filter_map(|line| line.trim_start().strip_prefix("? "));
+        let responses: Vec<String> = questions.map(|question| self.ask(question)).collect();
+        transcript.assert_eq(&responses.join("\n"));
     }
 
     pub(super) fn send(&mut self, transport: Transport, message: &[u8]) -> Option<Vec<u8>> {
