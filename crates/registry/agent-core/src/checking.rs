@@ -1,6 +1,6 @@
 //! Connects the health checks of this host to their records in the registry.
 
-use crate::machine::{AgentCore, Output};
+use crate::machine::{AgentCore, Output, Pending};
 use crate::saving::{Local, Versions};
 use base::{Machine, Rng, Time};
 use health::{Accepted, Checks, Definition, Finding, Input, Kind, Origin, Refused, RunId, Subject};
@@ -69,23 +69,20 @@ impl Checking {
     }
 }
 
-type Commands = Vec<registry::Output>;
-
 impl AgentCore {
     /// Reports the result of an [`Output::Run`].
     pub fn end_run(&mut self, now: Time, run: RunId, finding: Finding, out: &mut Vec<Output>) {
-        let mut commands = Vec::new();
-        self.check(now, Input::Ended { run, finding }, &mut commands, out);
-        self.settle(now, Vec::new(), commands, out);
+        let mut pending = Pending::new(now, out);
+        self.check(Input::Ended { run, finding }, &mut pending);
+        self.settle(pending);
     }
 
     /// Starts or redefines a check, whose record must already be registered.
     pub(crate) fn start_check(
         &mut self,
-        now: Time,
-        (definition, origin): (Definition, Origin),
-        commands: &mut Commands,
-        out: &mut Vec<Output>,
+        definition: Definition,
+        origin: Origin,
+        pending: &mut Pending<'_>,
     ) -> Result<(), Refused> {
         let accepted = Accepted::new(definition.clone(), origin, self.checking.runs_programs)?;
         let (id, checking) = (accepted.id.clone(), &mut self.checking);
@@ -100,7 +97,7 @@ impl AgentCore {
         }
         let is_new_kind =
             checking.checks.definition(&id).is_none_or(|old| old.kind != accepted.kind);
-        self.check(now, Input::Defined(accepted), commands, out);
+        self.check(Input::Defined(accepted), pending);
         if let Some(mut finding) = self.checking.earlier.remove(&id) {
             let lease = self.checking.local.leases.get(&id).cloned();
             let remaining = lease.map(|(until_ms, output)| {
@@ -109,44 +106,28 @@ impl AgentCore {
                 if finding.status != Status::Critical {
                     finding.output = output;
                 }
-                Duration::from_millis(u64::try_from(until_ms - self.wall(now).0).unwrap_or(0))
+                let remaining_ms = until_ms - self.wall(pending.now).0;
+                Duration::from_millis(u64::try_from(remaining_ms).unwrap_or(0))
             });
-            self.check(
-                now,
-                Input::Restored { check: id.clone(), finding, remaining },
-                commands,
-                out,
-            );
+            self.check(Input::Restored { check: id.clone(), finding, remaining }, pending);
         } else if is_new_kind {
-            self.renew_lease(now, &id, out);
+            self.renew_lease(&id, pending);
         }
         if let Some(finding) = self.checking.checks.finding(&id).cloned() {
-            self.publish(now, &id, &finding, commands, out);
+            self.publish(&id, &finding, pending);
         }
         Ok(())
     }
 
     /// Resumes the checks that clients had defined before the restart. A check whose definition was
     /// lost becomes critical, so that it does not keep reporting success.
-    pub(crate) fn resume_checks(
-        &mut self,
-        now: Time,
-        commands: &mut Commands,
-        out: &mut Vec<Output>,
-    ) {
+    pub(crate) fn resume_checks(&mut self, pending: &mut Pending<'_>) {
         for id in self.checking.earlier.keys().cloned().collect::<Vec<_>>() {
             let saved = self.checking.by_clients.get(&id).cloned();
-            let started =
-                saved.map(|it| self.start_check(now, (it, Origin::Caller), commands, out));
+            let started = saved.map(|it| self.start_check(it, Origin::Caller, pending));
             if started != Some(Ok(())) {
                 let output = "this check stopped when its agent did: register it again".to_owned();
-                self.publish(
-                    now,
-                    &id,
-                    &Finding { status: Status::Critical, output },
-                    commands,
-                    out,
-                );
+                self.publish(&id, &Finding { status: Status::Critical, output }, pending);
             }
         }
         let Checking { checks, by_clients, local, earlier, .. } = &mut self.checking;
@@ -156,18 +137,12 @@ impl AgentCore {
     }
 
     /// Stops a check and forgets its definition.
-    pub(crate) fn stop_check(
-        &mut self,
-        now: Time,
-        id: String,
-        commands: &mut Commands,
-        out: &mut Vec<Output>,
-    ) {
+    pub(crate) fn stop_check(&mut self, id: String, pending: &mut Pending<'_>) {
         let checking = &mut self.checking;
         checking.versions.checks += u64::from(checking.by_clients.remove(&id).is_some());
         checking.local.leases.remove(&id);
         checking.earlier.remove(&id);
-        self.check(now, Input::Removed(id), commands, out);
+        self.check(Input::Removed(id), pending);
         if !self.checking.aliases.is_empty() {
             let subjects = self.checking.checks.subjects();
             self.checking.aliases.retain(|subject, _| subjects.contains(subject));
@@ -176,92 +151,61 @@ impl AgentCore {
 
     /// Records the time at which a TTL check expires, so that a restart neither extends nor
     /// shortens the TTL.
-    pub(crate) fn renew_lease(&mut self, now: Time, id: &str, out: &mut Vec<Output>) {
+    pub(crate) fn renew_lease(&mut self, id: &str, pending: &mut Pending<'_>) {
         let checks = &self.checking.checks;
         let Some((accepted, finding)) = checks.definition(id).zip(checks.finding(id)) else {
             return;
         };
         let Kind::Ttl(ttl) = accepted.kind else { return };
-        let until_ms =
-            self.wall(now).0.saturating_add(i64::try_from(ttl.as_millis()).unwrap_or(i64::MAX));
+        let ttl_ms = i64::try_from(ttl.as_millis()).unwrap_or(i64::MAX);
+        let until_ms = self.wall(pending.now).0.saturating_add(ttl_ms);
         let lease = (until_ms, finding.output.clone());
         self.checking.local.leases.insert(id.to_owned(), lease);
         self.checking.versions.local += 1;
-        out.push(Output::Save);
+        pending.out.push(Output::Save);
     }
 
     /// Feeds an input to the checks, and performs their commands.
-    pub(crate) fn check(
-        &mut self,
-        now: Time,
-        input: Input,
-        commands: &mut Commands,
-        out: &mut Vec<Output>,
-    ) {
+    pub(crate) fn check(&mut self, input: Input, pending: &mut Pending<'_>) {
         let mut outputs = Vec::new();
-        self.checking.checks.handle(now, input, &mut outputs);
+        self.checking.checks.handle(pending.now, input, &mut outputs);
         for output in outputs {
             match output {
-                health::Output::Run { run, check } => out.push(Output::Run(run, check)),
-                health::Output::Cancel(run) => out.push(Output::Cancel(run)),
-                health::Output::Found { check, finding } => {
-                    self.publish(now, &check, &finding, commands, out)
-                }
+                health::Output::Run { run, check } => pending.out.push(Output::Run(run, check)),
+                health::Output::Cancel(run) => pending.out.push(Output::Cancel(run)),
+                health::Output::Found { check, finding } => self.publish(&check, &finding, pending),
                 health::Output::Deregister { service, .. } => {
-                    self.remove(
-                        now,
-                        &Key::Service(self.site.name.clone(), service.clone()),
-                        commands,
-                        out,
-                    );
-                    out.extend([Output::Deregistered(service), Output::Save]);
+                    self.remove(&Key::Service(self.site.name.clone(), service.clone()), pending);
+                    pending.out.extend([Output::Deregistered(service), Output::Save]);
                 }
             }
         }
     }
 
     /// Deregisters an instance or a check of this host, if it exists, and stops the checks.
-    pub(crate) fn remove(
-        &mut self,
-        now: Time,
-        key: &Key,
-        commands: &mut Commands,
-        out: &mut Vec<Output>,
-    ) {
+    pub(crate) fn remove(&mut self, key: &Key, pending: &mut Pending<'_>) {
         let keys = self.registry.with_dependents(key);
         // A client may have deregistered it already.
-        drop(self.registry.deregister(now, key, commands));
+        drop(self.registry.deregister(pending.now, key, &mut pending.commands));
         for key in keys {
             if let Key::Check(_, id) = key {
-                self.stop_check(now, id, commands, out);
+                self.stop_check(id, pending);
             }
         }
     }
 
     /// Writes a check's result into its record.
-    fn publish(
-        &mut self,
-        now: Time,
-        check: &str,
-        finding: &Finding,
-        commands: &mut Commands,
-        out: &mut Vec<Output>,
-    ) {
-        let (Finding { status, output }, at) = (finding, self.wall(now));
+    fn publish(&mut self, check: &str, finding: &Finding, pending: &mut Pending<'_>) {
+        let (Finding { status, output }, at) = (finding, self.wall(pending.now));
         let found = Found { node: &self.site.name, check, status: *status, output, at };
         let before = self.registry.own_version();
         // The record is missing if the check is being removed.
-        drop(self.registry.report(now, found, commands));
-        out.extend((self.registry.own_version() != before).then_some(Output::Save));
+        drop(self.registry.report(pending.now, found, &mut pending.commands));
+        pending.out.extend((self.registry.own_version() != before).then_some(Output::Save));
     }
 
     /// Tells the alias checks about each target whose health has changed.
-    pub(crate) fn mirror_aliases(
-        &mut self,
-        now: Time,
-        commands: &mut Commands,
-        out: &mut Vec<Output>,
-    ) {
+    pub(crate) fn mirror_aliases(&mut self, pending: &mut Pending<'_>) {
         if !std::mem::take(&mut self.checking.is_stale) {
             return;
         }
@@ -270,7 +214,7 @@ impl AgentCore {
             let finding = health_of(&mut self.registry, node, subject.service.as_deref());
             let seen = Some(finding.clone());
             if self.checking.aliases.insert(subject.clone(), seen.clone()) != Some(seen) {
-                self.check(now, Input::Seen { subject, finding }, commands, out);
+                self.check(Input::Seen { subject, finding }, pending);
             }
         }
     }

@@ -1,6 +1,6 @@
 //! The part of an agent's configuration that a reload changes.
 
-use crate::machine::{AgentCore, Output, Setup};
+use crate::machine::{AgentCore, Output, Pending, Setup};
 use crate::saving::Saved;
 use base::{Rng, Time, WallTime};
 use consul::acl::Acl;
@@ -91,23 +91,24 @@ impl AgentCore {
         let own = self.registry.all_own().filter(|(key, _)| matches!(key, Key::Service(..)));
         let by_clients: Vec<_> = own.filter(|(key, _)| !old.contains(key)).collect();
         let keys = configuration.keys(&self.site.name, &by_clients)?;
-        let mut commands = Vec::new();
+        let mut pending = Pending::new(now, out);
         for key in std::mem::replace(&mut self.checking.local.configured, keys) {
             let is_taken_over =
                 matches!(&key, Key::Check(_, id) if self.checking.by_clients.contains_key(id));
             if !self.checking.local.configured.contains(&key) && !is_taken_over {
-                self.remove(now, &key, &mut commands, out);
+                self.remove(&key, &mut pending);
             }
         }
         self.checking.versions.local += 1;
         self.site.acl = Arc::clone(&configuration.acl);
-        self.registry.set_health(now, configuration.health.clone(), &mut commands);
-        self.settle(now, Vec::new(), std::mem::take(&mut commands), out);
+        self.registry.set_health(now, configuration.health.clone(), &mut pending.commands);
+        self.settle(pending);
         let defined = self
             .define(now, configuration, &[], out, |it| it.is_service)
             .and_then(|()| self.define(now, configuration, &[], out, |it| !it.is_service));
-        self.resume_checks(now, &mut commands, out);
-        self.settle(now, Vec::new(), commands, out);
+        let mut pending = Pending::new(now, out);
+        self.resume_checks(&mut pending);
+        self.settle(pending);
         out.push(Output::Save);
         defined
     }

@@ -78,6 +78,20 @@ pub enum Output {
     Gone,
 }
 
+/// The outputs of all layers while one input is handled. [`AgentCore::settle`] performs them.
+pub(crate) struct Pending<'a> {
+    pub(crate) now: Time,
+    pub(crate) gossip: Vec<swim::Output>,
+    pub(crate) commands: Vec<registry::Output>,
+    pub(crate) out: &'a mut Vec<Output>,
+}
+
+impl Pending<'_> {
+    pub(crate) fn new(now: Time, out: &mut Vec<Output>) -> Pending<'_> {
+        Pending { now, gossip: Vec::new(), commands: Vec::new(), out }
+    }
+}
+
 impl AgentCore {
     /// Creates an agent that has not joined any other yet. Its clock starts at [`Time::ZERO`].
     #[must_use]
@@ -138,51 +152,39 @@ impl AgentCore {
         out: &mut Vec<Output>,
         act: impl FnOnce(&mut Registry, &mut Vec<registry::Output>) -> T,
     ) -> T {
-        let mut commands = Vec::new();
-        let result = act(&mut self.registry, &mut commands);
-        self.settle(now, Vec::new(), commands, out);
+        let mut pending = Pending::new(now, out);
+        let result = act(&mut self.registry, &mut pending.commands);
+        self.settle(pending);
         result
     }
 
     /// Passes outputs between the layers until only commands for the host remain.
-    pub(crate) fn settle(
-        &mut self,
-        now: Time,
-        mut gossip: Vec<swim::Output>,
-        mut commands: Vec<registry::Output>,
-        out: &mut Vec<Output>,
-    ) {
-        while !gossip.is_empty() || !commands.is_empty() {
-            for output in std::mem::take(&mut gossip) {
+    pub(crate) fn settle(&mut self, mut pending: Pending<'_>) {
+        while !pending.gossip.is_empty() || !pending.commands.is_empty() {
+            for output in std::mem::take(&mut pending.gossip) {
                 if matches!(output, swim::Output::Event(_)) {
                     self.listed = None;
                 }
-                if let Some(fact) = fact(output, out) {
-                    self.registry.handle(now, fact, &mut commands);
+                if let Some(fact) = fact(output, pending.out) {
+                    self.registry.handle(pending.now, fact, &mut pending.commands);
                 }
             }
-            for command in std::mem::take(&mut commands) {
-                self.command(now, command, &mut gossip, out);
+            for command in std::mem::take(&mut pending.commands) {
+                self.command(command, &mut pending);
             }
-            self.mirror_aliases(now, &mut commands, out);
+            self.mirror_aliases(&mut pending);
         }
     }
 
     /// Performs a command of the registry.
-    fn command(
-        &mut self,
-        now: Time,
-        command: registry::Output,
-        gossip: &mut Vec<swim::Output>,
-        out: &mut Vec<Output>,
-    ) {
+    fn command(&mut self, command: registry::Output, pending: &mut Pending<'_>) {
         let input = match command {
             registry::Output::Spread { subject, bytes } => swim::Input::Spread { subject, bytes },
             registry::Output::Knows(hash) => swim::Input::Knows(hash),
             registry::Output::Answer { call, bytes } => swim::Input::Answer(call, bytes),
             registry::Output::Changed(topics) => {
                 self.checking.notice(&topics);
-                return out.push(Output::Changed(topics));
+                return pending.out.push(Output::Changed(topics));
             }
             registry::Output::Ask { call, to, bytes } => match self.swim.member(&to) {
                 Some(member) => {
@@ -193,11 +195,11 @@ impl AgentCore {
                 // since removed that member.
                 None => {
                     let answer = Err(swim::Silence::Unreachable);
-                    return gossip.push(swim::Output::Answered { call, answer });
+                    return pending.gossip.push(swim::Output::Answered { call, answer });
                 }
             },
         };
-        self.swim.handle(now, input, gossip);
+        self.swim.handle(pending.now, input, &mut pending.gossip);
     }
 }
 
@@ -243,18 +245,18 @@ impl Machine for AgentCore {
     type Output = Output;
 
     fn handle(&mut self, now: Time, input: swim::Input, out: &mut Vec<Output>) {
-        let (mut gossip, mut commands) = (Vec::new(), Vec::new());
+        let mut pending = Pending::new(now, out);
         let is_due = |deadline: Option<Time>| deadline.is_some_and(|deadline| deadline <= now);
         if input != swim::Input::TimerExpired || is_due(self.swim.deadline()) {
-            self.swim.handle(now, input, &mut gossip);
+            self.swim.handle(now, input, &mut pending.gossip);
         }
         if is_due(self.registry.deadline()) {
-            self.registry.handle(now, registry::Input::TimerExpired, &mut commands);
+            self.registry.handle(now, registry::Input::TimerExpired, &mut pending.commands);
         }
         if is_due(self.checking.deadline()) {
-            self.check(now, health::Input::TimerExpired, &mut commands, out);
+            self.check(health::Input::TimerExpired, &mut pending);
         }
-        self.settle(now, gossip, commands, out);
+        self.settle(pending);
     }
 
     fn deadline(&self) -> Option<Time> {

@@ -1,7 +1,7 @@
 //! Answers requests to Consul's API, and applies their side effects to the health checks and to
 //! gossip.
 
-use crate::machine::{AgentCore, Output, tags};
+use crate::machine::{AgentCore, Output, Pending, tags};
 use base::{Machine, Time};
 use consul::{Act, Answer, Api, GossipMember, Reply, Request};
 use health::{Finding, Origin};
@@ -32,32 +32,29 @@ impl AgentCore {
             self.site.distances = wide.chain(distances).collect();
             self.site.members = members;
         }
-        let (wall, mut commands, mut all) = (self.wall(now), Vec::new(), Vec::new());
+        let (wall, mut pending, mut all) = (self.wall(now), Pending::new(now, out), Vec::new());
         let AgentCore { registry, cache, site, .. } = self;
-        let mut api = Api { registry, cache, site, now, wall, out: &mut commands, acts: &mut all };
-        let (mut reply, mut gossip) = (api.answer(request), Vec::new());
+        let out = &mut pending.commands;
+        let mut api = Api { registry, cache, site, now, wall, out, acts: &mut all };
+        let mut reply = api.answer(request);
         let origin = if request.is_operators { Origin::Operator } else { Origin::Caller };
         for act in all {
             match act {
                 Act::Start(check) => {
-                    if let Err(error) = self.start_check(now, (*check, origin), &mut commands, out)
-                    {
+                    if let Err(error) = self.start_check(*check, origin, &mut pending) {
                         reply = Reply::Now(Answer::text(400, &error.to_string()));
                     }
                 }
-                Act::Stop(id) => self.stop_check(now, id, &mut commands, out),
+                Act::Stop(id) => self.stop_check(id, &mut pending),
                 Act::Report { check, status, output } => {
                     let finding = Finding { status, output };
                     let report = health::Input::Reported { check: check.clone(), finding };
-                    self.check(now, report, &mut commands, out);
-                    self.renew_lease(now, &check, out);
+                    self.check(report, &mut pending);
+                    self.renew_lease(&check, &mut pending);
                 }
                 Act::ForceLeave(ref name) => {
-                    self.swim.handle(
-                        now,
-                        swim::Input::ForceLeave(name.as_str().into()),
-                        &mut gossip,
-                    );
+                    let input = swim::Input::ForceLeave(name.as_str().into());
+                    self.swim.handle(now, input, &mut pending.gossip);
                     acts.push(act);
                 }
                 Act::Join(_)
@@ -67,7 +64,7 @@ impl AgentCore {
                 | Act::Reload => acts.push(act),
             }
         }
-        self.settle(now, gossip, commands, out);
+        self.settle(pending);
         reply
     }
 
