@@ -152,12 +152,7 @@ impl Agent {
         let Options { meta, services, runs_programs, config, .. } = options;
         let options = Options { meta, services, runs_programs, config, ..self.options.clone() };
         let Settings { core, names, recursors } = options.settings()?;
-        options
-            .config
-            .watches
-            .iter()
-            .try_for_each(crate::watches::validate)
-            .map_err(StartError::Invalid)?;
+        crate::watches::validate(&options.config.watches)?;
         self.host.configure(&core).await?;
         self.naming.configure(names, recursors);
         self.face.configure(&options.config.http);

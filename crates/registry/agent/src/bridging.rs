@@ -15,8 +15,8 @@ use crate::host::Host;
 use crate::options::Options;
 use base::{boxed, mix};
 use quorate_client::{Builder, Cache, Error, Guard, Mode, Nodes, Transaction};
+use registry::Registry;
 use registry::view::Instance;
-use registry::{Registry, Topic};
 use sorted::SortedSet;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -134,9 +134,10 @@ impl Bridge {
             // Sleep ten times as long as the pass took, so that a large comparison leaves most of
             // the time for other work.
             tokio::time::sleep(PACE.max(begin.elapsed() * 10)).await;
+            let differs = |it: &mut Registry| self::registered(it).digest != registered.digest;
             tokio::select! {
                 _ = changes.next() => {}
-                () = self.registry_changes(registered.digest) => {}
+                () = self.host.watch_services(LOOK_AGAIN, differs) => {}
             }
         }
     }
@@ -167,19 +168,6 @@ impl Bridge {
             tracing::warn!(target = %self.target, "not bridged: {why}");
         }
         self.told = wrong;
-    }
-
-    /// Completes when the registered instances change, or after [`LOOK_AGAIN`].
-    async fn registry_changes(&self, since: u64) {
-        let look = |registry: &mut Registry, is_over: bool| {
-            if is_over || registered(registry).digest != since {
-                return Ok(());
-            }
-            let (_, names) = registry.services();
-            let services = names.keys().cloned().map(Topic::Service);
-            Err(services.chain([Topic::Services]).collect())
-        };
-        self.host.ask(LOOK_AGAIN, look).await;
     }
 }
 

@@ -14,7 +14,7 @@ use crate::host::Host;
 use crate::start::StartError;
 use agent_core::tags;
 use copies::{Catalog, Change, Entry};
-use registry::{Registry, Topic};
+use registry::Registry;
 use serde::de::DeserializeOwned;
 use sorted::{SortedMap, SortedSet};
 use std::time::{Duration, Instant};
@@ -123,19 +123,7 @@ impl Bridge {
             );
             async move { drop(self.send(Method::GET, &target, String::new()).await) }
         };
-        let local = self.host.ask(LOOK_AGAIN, |registry, is_over| {
-            if is_over || digest(registry) != *since {
-                return Ok(());
-            }
-            Err(registry
-                .services()
-                .1
-                .keys()
-                .cloned()
-                .map(Topic::Service)
-                .chain([Topic::Services])
-                .collect())
-        });
+        let local = self.host.watch_services(LOOK_AGAIN, |registry| digest(registry) != *since);
         tokio::select! {
             () = block(0) => {}
             () = block(1) => {}

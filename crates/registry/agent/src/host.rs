@@ -196,10 +196,28 @@ impl Host {
         }
     }
 
-    /// The counts of messages received so far.
-    pub(crate) fn message_counts(&self) -> MessageCounts {
-        let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        MessageCounts { messages: count(&self.0.messages), foreign: count(&self.0.foreign) }
+    /// Waits until a change of any service or instance makes `has_changed` true, at most for
+    /// `within`.
+    pub(crate) async fn watch_services(
+        &self,
+        within: Duration,
+        has_changed: impl Fn(&mut Registry) -> bool,
+    ) {
+        let look = |registry: &mut Registry, is_over: bool| {
+            if is_over || has_changed(registry) {
+                return Ok(());
+            }
+            let (_, names) = registry.services();
+            let services = names.keys().cloned().map(Topic::Service);
+            Err(services.chain([Topic::Services]).collect())
+        };
+        self.ask(within, look).await;
+    }
+
+    /// How many messages were received from other agents, and how many of them no key could
+    /// decrypt.
+    pub(crate) fn message_counts(&self) -> (u64, u64) {
+        (self.0.messages.load(Ordering::Relaxed), self.0.foreign.load(Ordering::Relaxed))
     }
 
     /// The current time on the state machine's clock.
@@ -282,8 +300,7 @@ impl Host {
                 self.0.runtime.spawn(boxed(self.clone().ask_other(question)));
             }
             Output::Answer(call, bytes) => {
-                let mut questions = self.0.questions();
-                if let Some(asker) = questions.open.remove(&call) {
+                if let Some(asker) = self.0.questions().open.remove(&call) {
                     let _ = asker.send(bytes); // the requester may have left
                 }
             }
@@ -416,15 +433,6 @@ impl Host {
             asked.answer(&bytes, &self.0.keys).await;
         }
     }
-}
-
-/// Counts of the messages received from other agents.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct MessageCounts {
-    /// All messages.
-    pub(crate) messages: u64,
-    /// The messages that no key could decrypt.
-    pub(crate) foreign: u64,
 }
 
 impl Shared {

@@ -105,8 +105,8 @@ pub(crate) async fn catch_up(host: &Host, seen: &Session) -> Result<(), Refusal>
 
 /// Parses the request's `seen` token, if it has one.
 pub(crate) fn seen(request: &consul::Request<'_>) -> Result<Option<Session>, Refusal> {
-    let text = request.query.iter().find(|(name, _)| name == "seen").map(|(_, text)| text);
-    text.map(|text| text.parse()).transpose().map_err(|error| (400, format!("?seen: {error}")))
+    let seen = request.parameter("seen").map(str::parse).transpose();
+    seen.map_err(|error| (400, format!("?seen: {error}")))
 }
 
 async fn read(host: &Host, asked: Asked) -> Result<NotesResponse, Refusal> {
@@ -209,10 +209,7 @@ fn others(host: &Host) -> Vec<SocketAddr> {
 
 impl Asked {
     fn read(request: &consul::Request<'_>) -> Result<Asked, Refusal> {
-        let parameter = |wanted: &str| {
-            let mut query = request.query.iter();
-            query.find(|(name, _)| name == wanted).map(|(_, value)| value.to_string())
-        };
+        let parameter = |name: &str| request.parameter(name).map(str::to_owned);
         let subject = match (parameter("service"), parameter("node"), parameter("id")) {
             (Some(service), None, None) => Subject::Service(service),
             (None, Some(node), Some(id)) => Subject::Instance(node, id),

@@ -35,11 +35,7 @@ impl Options {
         self.protection.open()?;
         self.https_server()?;
         consul_bridge::client(&self.config.quorate.consul_bridge)?;
-        self.config
-            .watches
-            .iter()
-            .try_for_each(crate::watches::validate)
-            .map_err(StartError::Invalid)?;
+        crate::watches::validate(&self.config.watches)?;
         match (&self.ensemble, self.bridges.first()) {
             (Some(name), _) => name
                 .parse::<quorate_client::ConnectString>()

@@ -10,7 +10,7 @@ use swim::State;
 struct Metric(&'static str, &'static str, bool, u64);
 
 fn figures(host: &Host) -> [Metric; 11] {
-    let message_counts = host.message_counts();
+    let (messages, foreign) = host.message_counts();
     let (counters, local, [alive, suspect, dead, left]) = host.with_members(|swim| {
         let mut states = [0; 4];
         for seen in swim.members() {
@@ -41,12 +41,12 @@ fn figures(host: &Host) -> [Metric; 11] {
             false,
             partial.into(),
         ),
-        Metric("messages", "Messages received from other agents.", true, message_counts.messages),
+        Metric("messages", "Messages received from other agents.", true, messages),
         Metric(
             "foreign_keys",
             "Messages that could not be decrypted or were incomplete.",
             true,
-            message_counts.foreign,
+            foreign,
         ),
         Metric("strangers", "Messages from other clusters.", true, counters.strangers),
         Metric("damaged", "Malformed messages.", true, counters.damaged),

@@ -8,8 +8,8 @@ use crate::config::{Handler, HttpHandler, Origin, Watch, WatchKind};
 use crate::host::Host;
 use crate::http_api::HttpApi;
 use crate::options::Options;
+use crate::start::StartError;
 use base::boxed;
-use consul::Answer;
 use health::{Accepted, Definition, Kind, Tls};
 use registry::model::Status;
 use std::fmt::Write as _;
@@ -57,10 +57,11 @@ impl Watches {
 }
 
 /// Rejects a watch whose filter does not apply to its type.
-pub(crate) fn validate(watch: &Watch) -> Result<(), String> {
-    let is_of_keys = matches!(watch.kind, WatchKind::Key(_) | WatchKind::KeyPrefix(_));
-    if is_of_keys && watch.filter.is_some() {
-        return Err(format!("{}: a watch of keys cannot have a filter", watch.origin));
+pub(crate) fn validate(watches: &[Watch]) -> Result<(), StartError> {
+    let is_of_keys = |it: &Watch| matches!(it.kind, WatchKind::Key(_) | WatchKind::KeyPrefix(_));
+    if let Some(watch) = watches.iter().find(|it| is_of_keys(it) && it.filter.is_some()) {
+        let text = format!("{}: a watch of keys cannot have a filter", watch.origin);
+        return Err(StartError::Invalid(text));
     }
     Ok(())
 }
@@ -74,7 +75,7 @@ async fn run(face: HttpApi, host: Host, watch: Watch, expects_peers: bool) {
     loop {
         let answer = face.answer("GET", &format!("{target}&index={index}"), token, b"").await;
         let text = String::from_utf8_lossy(&answer.body).into_owned();
-        let Some(new) = header(&answer, "X-Consul-Index") else {
+        let Some(new) = answer.header("X-Consul-Index") else {
             if trouble.replace(text.clone()).as_ref() != Some(&text) {
                 tracing::error!(watch = %watch.origin, "the query of a watch has failed: {text}");
             }
@@ -92,10 +93,6 @@ async fn run(face: HttpApi, host: Host, watch: Watch, expects_peers: bool) {
         }
         tokio::time::sleep(PACE).await;
     }
-}
-
-fn header<'a>(answer: &'a Answer, name: &str) -> Option<&'a str> {
-    answer.headers.iter().find(|(other, _)| *other == name).map(|(_, value)| &**value)
 }
 
 /// The request target of a watch, without an index.

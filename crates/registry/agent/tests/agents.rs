@@ -1,17 +1,17 @@
 //! Tests of agents that gossip over real sockets on this machine.
 
+use crate::client::{any_port, seed};
 use agent::{Host, Keyring, Options};
 use registry::model::{Key, Service, Value};
 use registry::{Presence, Topic};
 use std::time::Duration;
 
 fn options(name: &str, join: &[&Host], keys: &[[u8; 32]]) -> Options {
-    let address = |host: &&Host| host.with_members(|swim| swim.me().address.to_string());
     Options {
         datacenter: "here".to_owned(),
-        join: join.iter().map(address).collect(),
+        join: join.iter().copied().map(seed).collect(),
         keys: Keyring::new(keys),
-        ..Options::new(name, "127.0.0.1:0".parse().expect("an address"))
+        ..Options::new(name, any_port())
     }
 }
 

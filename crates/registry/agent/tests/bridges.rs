@@ -1,6 +1,7 @@
 //! Tests of fleets that migrate between an ensemble and the registry. Agents join and leave during
 //! the migration.
 
+use crate::client::{any_port, seed};
 use agent::{Agent, Options};
 use quorate_client::{Client, Instance, Mode};
 use quorate_test::Server;
@@ -14,12 +15,11 @@ use tokio::time::timeout;
 const PATIENCE: Duration = Duration::from_secs(20);
 
 async fn start(name: &str, join: &[&Agent], server: &Server, bridge: &str) -> Agent {
-    let address = |agent: &&Agent| agent.host().with_members(|swim| swim.me().address.to_string());
     let options = Options {
-        join: join.iter().map(address).collect(),
+        join: join.iter().map(|agent| seed(agent.host())).collect(),
         ensemble: Some(format!("{}/agents", server.address())),
         bridges: vec![bridge.parse().expect("it is good")],
-        ..Options::new(name, "127.0.0.1:0".parse().expect("an address"))
+        ..Options::new(name, any_port())
     };
     Agent::start(options).await.expect("loopback is there")
 }
@@ -155,7 +155,7 @@ async fn a_bridge_requires_a_valid_connect_string() {
     let options = |ensemble: Option<&str>| Options {
         ensemble: ensemble.map(str::to_owned),
         bridges: vec!["curator:/services".parse().expect("it is good")],
-        ..Options::new("a", "127.0.0.1:0".parse().expect("an address"))
+        ..Options::new("a", any_port())
     };
     let none = Agent::start(options(None)).await.expect_err("there is none");
     assert!(none.to_string().contains("needs an ensemble"), "{none}");

@@ -1,15 +1,13 @@
 //! Tests of an agent as its clients see it, over real ports.
 
-use crate::client::{addresses, ask, index};
+use crate::client::{addresses, any_port, ask, good, index, options, seed};
 use agent::{Agent, Options};
-use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 async fn start() -> Agent {
-    let any: SocketAddr = "127.0.0.1:0".parse().expect("an address");
-    let options = Options { http: vec![any], dns: vec![any], ..Options::new("a", any) };
+    let options = Options { dns: vec![any_port()], ..options("a") };
     Agent::start(options).await.expect("loopback is there")
 }
 
@@ -33,8 +31,7 @@ async fn a_service_is_found_while_its_check_passes() {
     let (port, service) = service().await;
     let check = format!(r#"{{"HTTP": "http://127.0.0.1:{port}/", "Interval": "1s"}}"#);
     let body = format!(r#"{{"Name": "shop", "Port": {port}, "Check": {check}}}"#);
-    let (head, answer) = ask(&agent, "PUT", "/v1/agent/service/register", &body).await;
-    assert!(head.starts_with("HTTP/1.1 200"), "{head}\n{answer}");
+    good(&agent, "PUT", "/v1/agent/service/register", &body).await;
 
     let passing = "/v1/health/service/shop?passing";
     let mut seen = ask(&agent, "GET", passing, "").await;
@@ -72,12 +69,11 @@ async fn clients_cannot_register_script_checks() {
 
 #[tokio::test]
 async fn services_from_a_file_are_registered_at_startup() {
-    let any: SocketAddr = "127.0.0.1:0".parse().expect("an address");
     let folder = tempfile::tempdir().expect("there is room");
     let start = async |text: &str| {
         let file = folder.path().join("services.json");
         std::fs::write(&file, text).expect("there is room");
-        let options = Options { http: vec![any], services: vec![file], ..Options::new("a", any) };
+        let options = Options { services: vec![file], ..options("a") };
         Agent::start(options).await
     };
     let text =
@@ -93,18 +89,15 @@ async fn services_from_a_file_are_registered_at_startup() {
 #[tokio::test]
 async fn a_client_can_have_the_agent_leave() {
     let mut agent = start().await;
-    let (head, _) = ask(&agent, "PUT", "/v1/agent/leave", "").await;
-    assert!(head.starts_with("HTTP/1.1 200"), "{head}");
+    good(&agent, "PUT", "/v1/agent/leave", "").await;
     assert!(matches!(agent.wish().await, agent::Wish::Leave));
     agent.leave().await;
 }
 
 #[tokio::test]
 async fn notes_are_written_anywhere_and_change_answers_everywhere() {
-    let any: SocketAddr = "127.0.0.1:0".parse().expect("an address");
     let first = start().await;
-    let join = first.host().with_members(|swim| swim.me().address.to_string());
-    let options = Options { http: vec![any], join: vec![join], ..Options::new("b", any) };
+    let options = Options { join: vec![seed(first.host())], ..options("b") };
     let second = Agent::start(options).await.expect("loopback is there");
     let body = r#"{"Name": "shop", "Port": 7}"#;
     ask(&first, "PUT", "/v1/agent/service/register", body).await;
@@ -149,7 +142,6 @@ async fn notes_are_written_anywhere_and_change_answers_everywhere() {
 
 #[tokio::test]
 async fn a_file_may_define_script_checks_if_the_operator_allows_it() {
-    let any: SocketAddr = "127.0.0.1:0".parse().expect("an address");
     let folder = tempfile::tempdir().expect("there is room");
     let file = folder.path().join("checks.json");
     let text =
@@ -157,8 +149,7 @@ async fn a_file_may_define_script_checks_if_the_operator_allows_it() {
     std::fs::write(&file, text).expect("there is room");
     let start = async |runs_programs: bool| {
         let services = vec![file.clone()];
-        Agent::start(Options { http: vec![any], services, runs_programs, ..Options::new("a", any) })
-            .await
+        Agent::start(Options { services, runs_programs, ..options("a") }).await
     };
     let refused = start(false).await.expect_err("scripts are not enabled").to_string();
     assert!(refused.contains("script checks are disabled"), "{refused}");
@@ -193,11 +184,10 @@ async fn invalid_datagrams_are_counted() {
 
 #[tokio::test]
 async fn a_registration_survives_a_crash_right_after_the_response() {
-    let any: SocketAddr = "127.0.0.1:0".parse().expect("an address");
     let (folder, copy) = [(); 2].map(|()| tempfile::tempdir().expect("there is room")).into();
     let start = async |data: &std::path::Path| {
         let data = Some(data.to_owned());
-        Agent::start(Options { http: vec![any], data, ..Options::new("a", any) }).await
+        Agent::start(Options { data, ..options("a") }).await
     };
     let agent = start(folder.path()).await.expect("loopback is there");
     let body = r#"{"Name": "shop", "Port": 7}"#;

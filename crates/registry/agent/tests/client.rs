@@ -1,8 +1,31 @@
-//! A minimal HTTP and DNS client for an agent's real ports.
+//! Options for test agents, and a minimal HTTP and DNS client for their real ports.
 
-use agent::Agent;
+use agent::{Agent, Host, Options};
+use std::net::SocketAddr;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
+
+/// Any free port on the loopback interface.
+pub(crate) fn any_port() -> SocketAddr {
+    SocketAddr::from(([127, 0, 0, 1], 0))
+}
+
+/// The options of an agent that serves HTTP.
+pub(crate) fn options(name: &str) -> Options {
+    Options { http: vec![any_port()], ..Options::new(name, any_port()) }
+}
+
+/// The address through which other agents join this one.
+pub(crate) fn seed(host: &Host) -> String {
+    host.with_members(|swim| swim.me().address.to_string())
+}
+
+/// Sends a request that must succeed, and returns the response body.
+pub(crate) async fn good(agent: &Agent, method: &str, target: &str, body: &str) -> String {
+    let (head, answer) = ask(agent, method, target, body).await;
+    assert!(head.starts_with("HTTP/1.1 200"), "{method} {target}: {head}\n{answer}");
+    answer
+}
 
 /// Sends an HTTP request, and returns the head and the body of the response.
 pub(crate) async fn ask(agent: &Agent, method: &str, target: &str, body: &str) -> (String, String) {

@@ -1,8 +1,7 @@
 //! Tests of two datacenters, each with one agent in the WAN pool.
 
-use crate::client::{addresses, ask};
+use crate::client::{addresses, any_port, ask, good, index, options, seed};
 use agent::{Agent, Keyring, Options, Wide};
-use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -24,24 +23,20 @@ async fn start_with(
     join: &[&Agent],
     keys: Keyring,
 ) -> Agent {
-    let any: SocketAddr = "127.0.0.1:0".parse().expect("an address");
-    let address = |agent: &&Agent| agent.host().with_members(|swim| swim.me().address.to_string());
     let options = Options {
         datacenter: datacenter.to_owned(),
         wide,
-        join: join.iter().map(address).collect(),
+        join: join.iter().map(|agent| seed(agent.host())).collect(),
         keys,
-        http: vec![any],
-        dns: vec![any],
-        ..Options::new(name, any)
+        dns: vec![any_port()],
+        ..options(name)
     };
     Agent::start(options).await.expect("loopback is there")
 }
 
 /// WAN settings with which another agent joins the WAN pool through `agent`.
 fn beside(agent: &Agent) -> Option<Wide> {
-    let address = agent.wide()?.with_members(|swim| swim.me().address.to_string());
-    Some(Wide { port: 0, join: vec![address] })
+    Some(Wide { port: 0, join: vec![seed(agent.wide()?)] })
 }
 
 /// Repeats a request until the response satisfies `is_right`.
@@ -71,8 +66,7 @@ impl World {
 
 async fn register(agent: &Agent, id: &str) {
     let body = format!(r#"{{"Name": "shop", "ID": "{id}", "Port": 7}}"#);
-    let (head, why) = ask(agent, "PUT", "/v1/agent/service/register", &body).await;
-    assert!(head.starts_with("HTTP/1.1 200"), "{why}");
+    good(agent, "PUT", "/v1/agent/service/register", &body).await;
 }
 
 #[tokio::test]
@@ -89,8 +83,7 @@ async fn services_of_another_data_centre_are_found_from_any_agent() {
         assert!(head.starts_with("HTTP/1.1 500") && why.contains("No path"), "{head}\n{why}");
     }
     let (head, _) = ask(&inner, "GET", "/v1/health/service/shop?dc=west", "").await;
-    let index = head.lines().find_map(|line| line.strip_prefix("x-consul-index: "));
-    let waits = format!("/v1/health/service/shop?dc=west&index={}", index.expect("an index"));
+    let waits = format!("/v1/health/service/shop?dc=west&index={}", index(&head));
     let (changed, ()) = tokio::join!(ask(&inner, "GET", &waits, ""), async {
         tokio::time::sleep(Duration::from_millis(100)).await; // passes whether or not it blocks yet
         register(&far, "two").await;

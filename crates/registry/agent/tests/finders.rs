@@ -1,8 +1,8 @@
 //! Tests of Rust programs that register and discover services, while agents start and stop.
 
+use crate::client::{any_port, seed};
 use agent::{Agent, Options};
 use quorate_client::registry::{Error, Instances, Offer, Registry, Service};
-use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -10,10 +10,9 @@ const PATIENCE: Duration = Duration::from_secs(20);
 
 /// Starts an agent without a data directory, with its API at `http`.
 async fn start(http: &str, join: Vec<String>) -> (Agent, String) {
-    let any: SocketAddr = "127.0.0.1:0".parse().expect("an address");
     let http = vec![http.parse().expect("an address")];
     let name = if join.is_empty() { "a" } else { "b" };
-    let agent = Agent::start(Options { http, join, ..Options::new(name, any) }).await;
+    let agent = Agent::start(Options { http, join, ..Options::new(name, any_port()) }).await;
     let agent = agent.expect("loopback is there");
     let address = agent.http[0].to_string();
     (agent, address)
@@ -36,8 +35,7 @@ async fn ports(service: &mut Service, holds: impl Fn(&Instances) -> bool) -> Vec
 async fn a_program_discovers_registered_instances() {
     let (agent, address) = start("127.0.0.1:0", Vec::new()).await;
     // An agent reports an instance as removed only after anti-entropy with a peer.
-    let other = agent.host().with_members(|swim| swim.me().address.to_string());
-    let (other, _) = start("127.0.0.1:0", vec![other]).await;
+    let (other, _) = start("127.0.0.1:0", vec![seed(agent.host())]).await;
     // The first address has no agent, so the client fails over to the second.
     let registry = Registry::new(["127.0.0.1:1", &address]).expect("two addresses");
     let mut shop = registry.watch("shop/süß");

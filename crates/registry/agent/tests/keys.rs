@@ -1,24 +1,14 @@
 //! Tests of the agents' keys, sessions and locks against a real ensemble.
 
-use crate::client::{ask, index};
+use crate::client::{ask, good, index, options};
 use agent::{Agent, Options};
 use quorate_client::Client;
 use quorate_test::Server;
-use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 async fn start(name: &str, ensemble: &str) -> Agent {
-    let any: SocketAddr = "127.0.0.1:0".parse().expect("an address");
-    let ensemble = Some(ensemble.to_owned());
-    let options = Options { http: vec![any], ensemble, ..Options::new(name, any) };
+    let options = Options { ensemble: Some(ensemble.to_owned()), ..options(name) };
     Agent::start(options).await.expect("loopback is there")
-}
-
-/// Sends a request that must succeed, and returns the response body.
-async fn good(agent: &Agent, method: &str, target: &str, body: &str) -> String {
-    let (head, answer) = ask(agent, method, target, body).await;
-    assert!(head.starts_with("HTTP/1.1 200"), "{method} {target}: {head}\n{answer}");
-    answer
 }
 
 async fn session(agent: &Agent, body: &str) -> String {

@@ -26,19 +26,7 @@ fn main() {
     let records: Vec<(Key, Value)> = [node].into_iter().chain(instances).collect();
     let (mut out, mut acts, mut cache) = (Vec::new(), Vec::new(), Cache::default());
     registry.register(now, &records, &mut out).unwrap();
-    let site = Site {
-        wide: Vec::new(),
-        others: Vec::new(),
-        distances: Default::default(),
-        datacenter: "east".into(),
-        name: "a1".into(),
-        id: String::new(),
-        address: "10.0.0.1".into(),
-        port: 8301,
-        version: "0.1.0".into(),
-        acl: std::sync::Arc::default(),
-        members: Vec::new(),
-    };
+    let site = Site { datacenter: "east".into(), name: "a1".into(), ..Site::default() };
     let mut ask = |target: &str| {
         let (registry, cache) = (&mut registry, &mut cache);
         let (site, wall, out, acts) = (&site, WallTime(0), &mut out, &mut acts);

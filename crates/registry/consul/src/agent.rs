@@ -31,13 +31,11 @@ pub(crate) fn checks(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusa
     let (_, host) = own(api);
     let mut shapes = Vec::new();
     if let Some(host) = host.as_ref().filter(|host| call.sees(&host.node, None)) {
-        let checks = host.node.checks.iter().filter(|check| check.id != MEMBER_CHECK);
-        shapes.extend(checks.map(|check| CheckShape::new(&host.node, None, check)));
+        shapes.extend(CheckShape::of_host(&host.node).filter(|it| it.check_id != MEMBER_CHECK));
     }
     let instances = own_instances(&host, &api.site.name);
     for instance in instances.filter(|it| call.reads(Resource::Service, &it.service.name)) {
-        let checks = instance.checks.iter();
-        shapes.extend(checks.map(|check| CheckShape::new(&instance.node, Some(instance), check)));
+        shapes.extend(CheckShape::of_instance(instance));
     }
     update(api, &mut shapes);
     let shapes = select(shapes.into_iter(), filter.as_ref(), &call.effort).into_iter();

@@ -153,11 +153,8 @@ impl Fields {
 
     /// Removes all fields with this name and returns the last one.
     fn take(&mut self, name: &str) -> Option<Value> {
-        let mut found = None;
-        for (_, value) in self.rest.extract_if(.., |(other, _)| is_same(other, name)) {
-            found = Some(value);
-        }
-        found
+        let found = self.rest.extract_if(.., |(other, _)| is_same(other, name));
+        found.last().map(|(_, value)| value)
     }
 }
 

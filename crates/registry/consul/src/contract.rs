@@ -115,6 +115,12 @@ impl Answer {
         answer
     }
 
+    /// The value of the header with exactly this name.
+    #[must_use]
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.headers.iter().find(|(other, _)| *other == name).map(|(_, value)| &**value)
+    }
+
     /// A JSON response.
     #[must_use]
     pub fn json(status: u16, body: Bytes) -> Answer {
@@ -156,7 +162,7 @@ pub enum Act {
 }
 
 /// Percent-decodes a part of a URL. `None` if an escape is malformed or the result is not UTF-8.
-fn decoded(text: &str, is_query: bool) -> Option<Cow<'_, str>> {
+pub(crate) fn decoded(text: &str, is_query: bool) -> Option<Cow<'_, str>> {
     if !text.bytes().any(|byte| byte == b'%' || (is_query && byte == b'+')) {
         return Some(Cow::Borrowed(text));
     }

@@ -2,7 +2,7 @@
 
 use crate::body::Fields;
 use crate::refusal::Refusal;
-use health::{Definition, Kind, Tls};
+use health::{DEREGISTER_MIN, Definition, INTERVAL_MIN, Kind, Tls};
 use registry::model::{Check, Status};
 use std::time::Duration;
 
@@ -160,9 +160,5 @@ fn some(text: String) -> Option<String> {
     Some(text).filter(|text| !text.is_empty())
 }
 
-/// The shortest interval between runs, as in Consul.
-const INTERVAL_MIN: Duration = Duration::from_secs(1);
-/// The shortest time before a critical instance is deregistered, as in Consul.
-const DEREGISTER_MIN: Duration = Duration::from_secs(60);
 /// The default timeout of one run.
 const TIMEOUT: Duration = Duration::from_secs(10);

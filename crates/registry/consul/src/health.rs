@@ -58,11 +58,9 @@ pub(crate) fn node(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal>
     }
     let mut shapes = Vec::new();
     if let Some(host) = host.as_ref().filter(|host| call.sees(&host.node, None)) {
-        let checks = host.node.checks.iter();
-        shapes.extend(checks.map(|check| CheckShape::new(&host.node, None, check)));
+        shapes.extend(CheckShape::of_host(&host.node));
         for instance in host.instances.iter().filter(|it| call.sees(&host.node, Some(it))) {
-            let checks = instance.checks.iter();
-            shapes.extend(checks.map(|check| CheckShape::new(&host.node, Some(instance), check)));
+            shapes.extend(CheckShape::of_instance(instance));
         }
     }
     let shapes = select(shapes.into_iter(), filter.as_ref(), &call.effort);
@@ -80,10 +78,7 @@ pub(crate) fn checks(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusa
     let instances = view.instances.iter().map(|listed| &*listed.instance);
     let instances = instances.filter(|instance| call.options.takes(&instance.node));
     let instances = instances.filter(|instance| call.sees(&instance.node, Some(instance)));
-    let shapes = instances.flat_map(|instance| {
-        let checks = instance.checks.iter();
-        checks.map(move |check| CheckShape::new(&instance.node, Some(instance), check))
-    });
+    let shapes = instances.flat_map(CheckShape::of_instance);
     let mut shapes = select(shapes, filter.as_ref(), &call.effort);
     call.options.sort(&mut shapes, |shape| shape.node);
     Ok(Reply::Now(api.indexed(call, view.index, call.json(&shapes))))

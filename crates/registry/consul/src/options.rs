@@ -102,11 +102,8 @@ impl<'r> Options<'r> {
     /// Sorts the items by their distance from the `near` host, if the client named one.
     pub(crate) fn sort<T>(&self, items: &mut [T], node: impl Fn(&T) -> &str) {
         let Some(near) = self.near else { return };
-        let distance = |node: &str| {
-            self.distances.map_or(Duration::MAX, |distances| {
-                distances.get(node).copied().unwrap_or(Duration::MAX)
-            })
-        };
+        let measured = |node: &str| self.distances?.get(node).copied();
+        let distance = |node: &str| measured(node).unwrap_or(Duration::MAX);
         items.sort_by_key(|item| (!node(item).eq_ignore_ascii_case(near), distance(node(item))));
     }
 }

@@ -179,10 +179,7 @@ impl<'a> EntryShape<'a> {
 
 /// The checks of an instance's host, followed by the instance's own checks.
 pub(crate) fn checks_of(instance: &Instance) -> Vec<CheckShape<'_>> {
-    let host =
-        instance.node.checks.iter().map(|check| CheckShape::new(&instance.node, None, check));
-    let own = |check| CheckShape::new(&instance.node, Some(instance), check);
-    host.chain(instance.checks.iter().map(own)).collect()
+    CheckShape::of_host(&instance.node).chain(CheckShape::of_instance(instance)).collect()
 }
 
 /// A check.
@@ -236,6 +233,17 @@ impl<'a> CheckShape<'a> {
             create_index: view.created,
             modify_index: view.modified,
         }
+    }
+
+    /// The checks of a host as a whole.
+    pub(crate) fn of_host(node: &'a NodeView) -> impl Iterator<Item = CheckShape<'a>> {
+        node.checks.iter().map(move |check| CheckShape::new(node, None, check))
+    }
+
+    /// An instance's own checks.
+    pub(crate) fn of_instance(instance: &'a Instance) -> impl Iterator<Item = CheckShape<'a>> {
+        let checks = instance.checks.iter();
+        checks.map(move |check| CheckShape::new(&instance.node, Some(instance), check))
     }
 
     fn doubt(&mut self) {

@@ -17,7 +17,6 @@ use crate::options::Options;
 use crate::refusal::Refusal;
 use crate::site::Site;
 use base::Time;
-use bytes::Bytes;
 use serde::Serialize;
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -104,12 +103,6 @@ impl Stored {
         })?;
         let rest = &request.path[route.path.len()..];
         Some(read(request, route, rest, site, now))
-    }
-
-    /// The response for a task that the ensemble could not execute. Clients retry after status 500.
-    #[must_use]
-    pub fn failed(status: u16, why: &str) -> Answer {
-        Answer::text(status, why)
     }
 
     fn json<T: Serialize + ?Sized>(&self, status: u16, value: &T) -> Answer {
@@ -237,10 +230,6 @@ fn usable(key: &str) -> Result<String, Answer> {
 
 fn bad(text: &str) -> Answer {
     Refusal::bad(text).answer()
-}
-
-fn empty() -> Bytes {
-    Bytes::new()
 }
 
 /// The maximum size of a value, in bytes, as in Consul.

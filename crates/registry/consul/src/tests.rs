@@ -42,8 +42,6 @@ impl Agent {
             tags: [("dc".to_owned(), "east".to_owned())].into(),
         };
         let site = Site {
-            wide: Vec::new(),
-            others: Vec::new(),
             distances: [("a1", 0), ("a2", 3)]
                 .map(|(name, ms)| (name.to_owned(), Duration::from_millis(ms)))
                 .into(),
@@ -53,11 +51,11 @@ impl Agent {
             address: "10.0.0.1".into(),
             port: 8301,
             version: "0.1.0".into(),
-            acl: std::sync::Arc::default(),
             members: vec![
                 member("a1", "10.0.0.1", Presence::Alive),
                 member("a2", "10.0.0.2", Presence::Failed),
             ],
+            ..Site::default()
         };
         Agent { registry, cache: Cache::default(), site, now, out, acts: Vec::new() }
     }
@@ -105,25 +103,22 @@ impl Agent {
         let answer = self.ask("PUT", target, body);
         assert_eq!(answer.status, 200, "{target}: {}", text(&answer));
     }
+
+    /// Sends the requests of a transcript, which are its lines of the form `METHOD TARGET [BODY]`,
+    /// and compares the statuses and bodies of the responses with it.
+    fn check(&mut self, transcript: Expect) {
+        let mut all = String::new();
+        let lines = transcript.data().lines().map(str::trim_start);
+        for request in lines.filter(|line| line.starts_with(char::is_uppercase)) {
+            let (method, rest) = request.split_once(' ').unwrap();
+            let (target, body) = rest.split_once(' ').unwrap_or((rest, ""));
+            let answer = self.ask(method, target, body);
+            writeln!(all, "{request}\n{} {}\n", answer.status, text(&answer).trim_end()).unwrap();
+        }
+        transcript.assert_eq(&all.replace(" \n", "\n"));
+    }
 }
 
 fn text(answer: &Answer) -> String {
     String::from_utf8(answer.body.to_vec()).unwrap()
-}
-
-fn header<'a>(answer: &'a Answer, name: &str) -> Option<&'a str> {
-    answer.headers.iter().find(|(other, _)| *other == name).map(|(_, value)| &**value)
-}
-
-/// Sends each request, and compares the statuses and bodies with `expected`.
-fn check(agent: &mut Agent, targets: &[&str], expected: Expect) {
-    let mut all = String::new();
-    for target in targets {
-        let (method, rest) = target.split_once(' ').unwrap_or(("GET", target));
-        let (target, body) = rest.split_once(' ').unwrap_or((rest, ""));
-        let answer = agent.ask(method, target, body);
-        writeln!(all, "{method} {target} {body}\n{} {}\n", answer.status, text(&answer).trim_end())
-            .unwrap();
-    }
-    expected.assert_eq(&all.replace(" \n", "\n"));
 }

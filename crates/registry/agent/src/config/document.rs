@@ -7,7 +7,6 @@
 mod hcl;
 mod json;
 
-use std::fmt;
 use std::path::Path;
 
 /// The maximum size of a document.
@@ -76,21 +75,14 @@ pub enum Value {
 }
 
 /// Why a document cannot be read. Displays as `line:column: reason`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}:{}: {reason}", .position.line, .position.column)]
 pub struct SyntaxError {
     /// Where the reader stopped.
     pub position: Position,
     /// What is wrong. It quotes no value from the document.
     pub reason: String,
 }
-
-impl fmt::Display for SyntaxError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}: {}", self.position.line, self.position.column, self.reason)
-    }
-}
-
-impl std::error::Error for SyntaxError {}
 
 /// Parses a document. The result is always an object; a blank document is an empty object.
 ///

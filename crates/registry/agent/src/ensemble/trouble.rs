@@ -1,6 +1,6 @@
 //! Errors of requests to the ensemble, worded as Consul's clients expect them.
 
-use consul::{Answer, Stored};
+use consul::Answer;
 use quorate_client::Error;
 
 #[derive(Clone, Debug, thiserror::Error)]
@@ -28,18 +28,18 @@ impl EnsembleError {
         match self {
             EnsembleError::Denied(answer) => answer.clone(),
             EnsembleError::Client(error @ (Error::NoAuth | Error::AuthFailed)) => {
-                Stored::failed(403, &format!("Permission denied: the ensemble {servers}: {error}"))
+                Answer::text(403, &format!("Permission denied: the ensemble {servers}: {error}"))
             }
             EnsembleError::Client(error) if error.outcome_unknown() => {
-                Stored::failed(500, &format!("the ensemble {servers}: {error}"))
+                Answer::text(500, &format!("the ensemble {servers}: {error}"))
             }
             EnsembleError::Client(error) => {
-                Stored::failed(500, &format!("No cluster leader: the ensemble {servers}: {error}"))
+                Answer::text(500, &format!("No cluster leader: the ensemble {servers}: {error}"))
             }
             EnsembleError::TooMuch(_) | EnsembleError::TooLarge(_) => {
-                Stored::failed(413, &self.to_string())
+                Answer::text(413, &self.to_string())
             }
-            EnsembleError::Busy | EnsembleError::Check(_) => Stored::failed(500, &self.to_string()),
+            EnsembleError::Busy | EnsembleError::Check(_) => Answer::text(500, &self.to_string()),
         }
     }
 }

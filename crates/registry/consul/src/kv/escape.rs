@@ -4,6 +4,7 @@
 //! two hex digits per byte. So are the few characters that have a special meaning in this layout.
 //! Most names are unchanged.
 
+use crate::contract::decoded;
 use std::fmt::Write;
 
 /// The znode name for a string. The string may be empty.
@@ -31,20 +32,8 @@ pub(crate) fn unescape(name: &str) -> Option<String> {
     if name == EMPTY {
         return Some(String::new());
     }
-    let mut bytes = Vec::with_capacity(name.len());
-    let mut rest = name.bytes();
-    while let Some(byte) = rest.next() {
-        bytes.push(match byte {
-            b'%' => 16 * digit(rest.next()?)? + digit(rest.next()?)?,
-            _ => byte,
-        });
-    }
-    let text = String::from_utf8(bytes).ok()?;
+    let text = decoded(name, false)?.into_owned();
     (escape(&text) == name).then_some(text)
-}
-
-fn digit(byte: u8) -> Option<u8> {
-    char::from(byte).to_digit(16).and_then(|digit| u8::try_from(digit).ok())
 }
 
 /// Whether a character needs no escape: ZooKeeper accepts it in names, and it has no special

@@ -1,6 +1,6 @@
 //! `/v1/kv`.
 
-use super::{Form, Stored, Task, VALUE_MAX, bad, empty, indexed, too_large, usable};
+use super::{Form, Stored, Task, VALUE_MAX, bad, indexed, too_large, usable};
 use crate::acl::{Access, Resource};
 use crate::contract::{Answer, Request};
 use crate::kv::{Failure, Operation, Outcome};
@@ -84,8 +84,8 @@ impl Stored {
         outcome.entries.retain(|entry| is_visible(&entry.key));
         outcome.names.retain(|name| is_visible(name));
         let outcome = &outcome;
-        let missing =
-            || indexed(Answer { status: 404, headers: Vec::new(), body: empty() }, outcome.index);
+        let not_found = || Answer { status: 404, headers: Vec::new(), body: Bytes::new() };
+        let missing = || indexed(not_found(), outcome.index);
         match &self.form {
             Form::Entries if outcome.entries.is_empty() => missing(),
             Form::Entries => {

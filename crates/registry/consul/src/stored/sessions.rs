@@ -10,14 +10,8 @@ use crate::site::Site;
 use crate::span;
 use crate::stored::shapes::SessionShape;
 use registry::view::MEMBER_CHECK;
-use serde::Serialize;
+use serde_json::json;
 use std::time::Duration;
-
-#[derive(Clone, Debug, Serialize)]
-struct Created<'a> {
-    #[serde(rename = "ID")]
-    id: &'a str,
-}
 
 type Read = Result<(Task, Form), Answer>;
 
@@ -136,7 +130,7 @@ impl Stored {
     /// The response with the id of a new session.
     #[must_use]
     pub fn created(&self, id: &str) -> Answer {
-        self.json(200, &Created { id })
+        self.json(200, &json!({ "ID": id }))
     }
 
     /// The response to a request to end a session. The response is the same even if the session had

@@ -1,6 +1,6 @@
 //! Tokens and policies.
 
-use super::{Agent, header, text};
+use super::{Agent, text};
 use crate::acl::{Access, Acl, Policy, Resource};
 use crate::kv::{Entry, Outcome};
 use crate::{Request, Stored};
@@ -204,7 +204,7 @@ fn lists_contain_only_what_the_token_may_read() {
     for _ in 0..2 {
         let answer = get(&mut agent, "catalog/services");
         assert!(text(&answer).contains("web"));
-        assert_eq!(header(&answer, "X-Consul-Results-Filtered-By-ACLs"), Some("true"));
+        assert_eq!(answer.header("X-Consul-Results-Filtered-By-ACLs"), Some("true"));
     }
     allow(&mut agent, "node x read, service_prefix - read");
     for target in [

@@ -1,193 +1,17 @@
 //! Tests of the read endpoints: their JSON and their errors.
 
-use super::{Agent, check, header, text};
+use super::{Agent, text};
 use crate::absent::ABSENT;
 use expect_test::expect;
 use registry::Presence;
 
 #[test]
 fn instances_of_a_service_with_their_checks() {
-    check(
-        &mut Agent::with_services(),
-        &["/v1/health/service/web?passing&pretty"],
-        expect![[r#"
-            GET /v1/health/service/web?passing&pretty
-            200 [
-                {
-                    "Node": {
-                        "ID": "n-1",
-                        "Node": "a1",
-                        "Address": "10.0.0.1",
-                        "Datacenter": "east",
-                        "TaggedAddresses": {
-                            "lan": "10.0.0.1"
-                        },
-                        "Meta": {
-                            "rack": "r7"
-                        },
-                        "CreateIndex": 3,
-                        "ModifyIndex": 3
-                    },
-                    "Service": {
-                        "ID": "web-1",
-                        "Service": "web",
-                        "Tags": [
-                            "blue",
-                            "v2"
-                        ],
-                        "Address": "",
-                        "TaggedAddresses": {
-                            "lan": {
-                                "Address": "10.0.0.1",
-                                "Port": 8080
-                            }
-                        },
-                        "Meta": {
-                            "version": "2.1"
-                        },
-                        "Port": 8080,
-                        "Weights": {
-                            "Passing": 1,
-                            "Warning": 1
-                        },
-                        "EnableTagOverride": false,
-                        "CreateIndex": 4,
-                        "ModifyIndex": 4
-                    },
-                    "Checks": [
-                        {
-                            "Node": "a1",
-                            "CheckID": "serfHealth",
-                            "Name": "Serf Health Status",
-                            "Status": "passing",
-                            "Notes": "",
-                            "Output": "Agent alive and reachable",
-                            "ServiceID": "",
-                            "ServiceName": "",
-                            "ServiceTags": [],
-                            "Type": "",
-                            "Interval": "",
-                            "Timeout": "",
-                            "Definition": {},
-                            "CreateIndex": 3,
-                            "ModifyIndex": 3
-                        },
-                        {
-                            "Node": "a1",
-                            "CheckID": "service:web-1",
-                            "Name": "Service 'web' check",
-                            "Status": "passing",
-                            "Notes": "by hand",
-                            "Output": "",
-                            "ServiceID": "web-1",
-                            "ServiceName": "web",
-                            "ServiceTags": [
-                                "blue",
-                                "v2"
-                            ],
-                            "Type": "ttl",
-                            "Interval": "",
-                            "Timeout": "",
-                            "Definition": {},
-                            "CreateIndex": 4,
-                            "ModifyIndex": 4
-                        }
-                    ]
-                },
-                {
-                    "Node": {
-                        "ID": "n-1",
-                        "Node": "a1",
-                        "Address": "10.0.0.1",
-                        "Datacenter": "east",
-                        "TaggedAddresses": {
-                            "lan": "10.0.0.1"
-                        },
-                        "Meta": {
-                            "rack": "r7"
-                        },
-                        "CreateIndex": 3,
-                        "ModifyIndex": 3
-                    },
-                    "Service": {
-                        "ID": "web-2",
-                        "Service": "web",
-                        "Tags": [
-                            "green"
-                        ],
-                        "Address": "10.0.0.9",
-                        "TaggedAddresses": {
-                            "lan_ipv4": {
-                                "Address": "10.0.0.9",
-                                "Port": 81
-                            },
-                            "wan_ipv4": {
-                                "Address": "10.0.0.9",
-                                "Port": 81
-                            }
-                        },
-                        "Meta": {},
-                        "Port": 81,
-                        "Weights": {
-                            "Passing": 1,
-                            "Warning": 1
-                        },
-                        "EnableTagOverride": false,
-                        "CreateIndex": 5,
-                        "ModifyIndex": 5
-                    },
-                    "Checks": [
-                        {
-                            "Node": "a1",
-                            "CheckID": "serfHealth",
-                            "Name": "Serf Health Status",
-                            "Status": "passing",
-                            "Notes": "",
-                            "Output": "Agent alive and reachable",
-                            "ServiceID": "",
-                            "ServiceName": "",
-                            "ServiceTags": [],
-                            "Type": "",
-                            "Interval": "",
-                            "Timeout": "",
-                            "Definition": {},
-                            "CreateIndex": 3,
-                            "ModifyIndex": 3
-                        }
-                    ]
-                }
-            ]
-
-        "#]],
-    );
-}
-
-#[test]
-fn catalog() {
-    let targets = [
-        "/v1/catalog/datacenters",
-        "/v1/catalog/services",
-        "/v1/catalog/nodes?pretty",
-        "/v1/catalog/service/web?tag=BLUE&pretty",
-        "/v1/catalog/node/a1",
-        "/v1/catalog/node-services/a1",
-        "/v1/catalog/node/nobody",
-        "/v1/catalog/node-services/nobody",
-        "/v1/catalog/service/nothing",
-    ];
-    check(
-        &mut Agent::with_services(),
-        &targets,
-        expect![[r#"
-            GET /v1/catalog/datacenters
-            200 ["east"]
-
-            GET /v1/catalog/services
-            200 {"web":["blue","green","v2"]}
-
-            GET /v1/catalog/nodes?pretty
-            200 [
-                {
+    Agent::with_services().check(expect![[r#"
+        GET /v1/health/service/web?passing&pretty
+        200 [
+            {
+                "Node": {
                     "ID": "n-1",
                     "Node": "a1",
                     "Address": "10.0.0.1",
@@ -200,12 +24,75 @@ fn catalog() {
                     },
                     "CreateIndex": 3,
                     "ModifyIndex": 3
-                }
-            ]
-
-            GET /v1/catalog/service/web?tag=BLUE&pretty
-            200 [
-                {
+                },
+                "Service": {
+                    "ID": "web-1",
+                    "Service": "web",
+                    "Tags": [
+                        "blue",
+                        "v2"
+                    ],
+                    "Address": "",
+                    "TaggedAddresses": {
+                        "lan": {
+                            "Address": "10.0.0.1",
+                            "Port": 8080
+                        }
+                    },
+                    "Meta": {
+                        "version": "2.1"
+                    },
+                    "Port": 8080,
+                    "Weights": {
+                        "Passing": 1,
+                        "Warning": 1
+                    },
+                    "EnableTagOverride": false,
+                    "CreateIndex": 4,
+                    "ModifyIndex": 4
+                },
+                "Checks": [
+                    {
+                        "Node": "a1",
+                        "CheckID": "serfHealth",
+                        "Name": "Serf Health Status",
+                        "Status": "passing",
+                        "Notes": "",
+                        "Output": "Agent alive and reachable",
+                        "ServiceID": "",
+                        "ServiceName": "",
+                        "ServiceTags": [],
+                        "Type": "",
+                        "Interval": "",
+                        "Timeout": "",
+                        "Definition": {},
+                        "CreateIndex": 3,
+                        "ModifyIndex": 3
+                    },
+                    {
+                        "Node": "a1",
+                        "CheckID": "service:web-1",
+                        "Name": "Service 'web' check",
+                        "Status": "passing",
+                        "Notes": "by hand",
+                        "Output": "",
+                        "ServiceID": "web-1",
+                        "ServiceName": "web",
+                        "ServiceTags": [
+                            "blue",
+                            "v2"
+                        ],
+                        "Type": "ttl",
+                        "Interval": "",
+                        "Timeout": "",
+                        "Definition": {},
+                        "CreateIndex": 4,
+                        "ModifyIndex": 4
+                    }
+                ]
+            },
+            {
+                "Node": {
                     "ID": "n-1",
                     "Node": "a1",
                     "Address": "10.0.0.1",
@@ -213,146 +100,218 @@ fn catalog() {
                     "TaggedAddresses": {
                         "lan": "10.0.0.1"
                     },
-                    "NodeMeta": {
+                    "Meta": {
                         "rack": "r7"
                     },
-                    "ServiceKind": "",
-                    "ServiceID": "web-1",
-                    "ServiceName": "web",
-                    "ServiceTags": [
-                        "blue",
-                        "v2"
+                    "CreateIndex": 3,
+                    "ModifyIndex": 3
+                },
+                "Service": {
+                    "ID": "web-2",
+                    "Service": "web",
+                    "Tags": [
+                        "green"
                     ],
-                    "ServiceAddress": "",
-                    "ServiceTaggedAddresses": {
-                        "lan": {
-                            "Address": "10.0.0.1",
-                            "Port": 8080
+                    "Address": "10.0.0.9",
+                    "TaggedAddresses": {
+                        "lan_ipv4": {
+                            "Address": "10.0.0.9",
+                            "Port": 81
+                        },
+                        "wan_ipv4": {
+                            "Address": "10.0.0.9",
+                            "Port": 81
                         }
                     },
-                    "ServiceWeights": {
+                    "Meta": {},
+                    "Port": 81,
+                    "Weights": {
                         "Passing": 1,
                         "Warning": 1
                     },
-                    "ServiceMeta": {
-                        "version": "2.1"
-                    },
-                    "ServicePort": 8080,
-                    "ServiceSocketPath": "",
-                    "ServiceEnableTagOverride": false,
-                    "CreateIndex": 4,
-                    "ModifyIndex": 4
-                }
-            ]
+                    "EnableTagOverride": false,
+                    "CreateIndex": 5,
+                    "ModifyIndex": 5
+                },
+                "Checks": [
+                    {
+                        "Node": "a1",
+                        "CheckID": "serfHealth",
+                        "Name": "Serf Health Status",
+                        "Status": "passing",
+                        "Notes": "",
+                        "Output": "Agent alive and reachable",
+                        "ServiceID": "",
+                        "ServiceName": "",
+                        "ServiceTags": [],
+                        "Type": "",
+                        "Interval": "",
+                        "Timeout": "",
+                        "Definition": {},
+                        "CreateIndex": 3,
+                        "ModifyIndex": 3
+                    }
+                ]
+            }
+        ]
 
-            GET /v1/catalog/node/a1
-            200 {"Node":{"ID":"n-1","Node":"a1","Address":"10.0.0.1","Datacenter":"east","TaggedAddresses":{"lan":"10.0.0.1"},"Meta":{"rack":"r7"},"CreateIndex":3,"ModifyIndex":3},"Services":{"web-1":{"ID":"web-1","Service":"web","Tags":["blue","v2"],"Address":"","TaggedAddresses":{"lan":{"Address":"10.0.0.1","Port":8080}},"Meta":{"version":"2.1"},"Port":8080,"Weights":{"Passing":1,"Warning":1},"EnableTagOverride":false,"CreateIndex":4,"ModifyIndex":4},"web-2":{"ID":"web-2","Service":"web","Tags":["green"],"Address":"10.0.0.9","TaggedAddresses":{"lan_ipv4":{"Address":"10.0.0.9","Port":81},"wan_ipv4":{"Address":"10.0.0.9","Port":81}},"Meta":{},"Port":81,"Weights":{"Passing":1,"Warning":1},"EnableTagOverride":false,"CreateIndex":5,"ModifyIndex":5}}}
-
-            GET /v1/catalog/node-services/a1
-            200 {"Node":{"ID":"n-1","Node":"a1","Address":"10.0.0.1","Datacenter":"east","TaggedAddresses":{"lan":"10.0.0.1"},"Meta":{"rack":"r7"},"CreateIndex":3,"ModifyIndex":3},"Services":[{"ID":"web-1","Service":"web","Tags":["blue","v2"],"Address":"","TaggedAddresses":{"lan":{"Address":"10.0.0.1","Port":8080}},"Meta":{"version":"2.1"},"Port":8080,"Weights":{"Passing":1,"Warning":1},"EnableTagOverride":false,"CreateIndex":4,"ModifyIndex":4},{"ID":"web-2","Service":"web","Tags":["green"],"Address":"10.0.0.9","TaggedAddresses":{"lan_ipv4":{"Address":"10.0.0.9","Port":81},"wan_ipv4":{"Address":"10.0.0.9","Port":81}},"Meta":{},"Port":81,"Weights":{"Passing":1,"Warning":1},"EnableTagOverride":false,"CreateIndex":5,"ModifyIndex":5}]}
-
-            GET /v1/catalog/node/nobody
-            200 null
-
-            GET /v1/catalog/node-services/nobody
-            200 {"Node":null,"Services":[]}
-
-            GET /v1/catalog/service/nothing
-            200 []
-
-        "#]],
-    );
+    "#]]);
 }
 
 #[test]
-fn health() {
-    let targets = [
-        "/v1/health/node/a1",
-        "/v1/health/checks/web",
-        "/v1/health/state/any",
-        "/v1/health/state/critical",
-        "/v1/health/state/nonsense",
-        "/v1/health/service/nothing",
-    ];
-    check(
-        &mut Agent::with_services(),
-        &targets,
-        expect![[r#"
-            GET /v1/health/node/a1
-            200 [{"Node":"a1","CheckID":"serfHealth","Name":"Serf Health Status","Status":"passing","Notes":"","Output":"Agent alive and reachable","ServiceID":"","ServiceName":"","ServiceTags":[],"Type":"","Interval":"","Timeout":"","Definition":{},"CreateIndex":3,"ModifyIndex":3},{"Node":"a1","CheckID":"service:web-1","Name":"Service 'web' check","Status":"passing","Notes":"by hand","Output":"","ServiceID":"web-1","ServiceName":"web","ServiceTags":["blue","v2"],"Type":"ttl","Interval":"","Timeout":"","Definition":{},"CreateIndex":4,"ModifyIndex":4}]
+fn catalog() {
+    Agent::with_services().check(expect![[r#"
+        GET /v1/catalog/datacenters
+        200 ["east"]
 
-            GET /v1/health/checks/web
-            200 [{"Node":"a1","CheckID":"service:web-1","Name":"Service 'web' check","Status":"passing","Notes":"by hand","Output":"","ServiceID":"web-1","ServiceName":"web","ServiceTags":["blue","v2"],"Type":"ttl","Interval":"","Timeout":"","Definition":{},"CreateIndex":4,"ModifyIndex":4}]
+        GET /v1/catalog/services
+        200 {"web":["blue","green","v2"]}
 
-            GET /v1/health/state/any
-            200 [{"Node":"a1","CheckID":"serfHealth","Name":"Serf Health Status","Status":"passing","Notes":"","Output":"Agent alive and reachable","ServiceID":"","ServiceName":"","ServiceTags":[],"Type":"","Interval":"","Timeout":"","Definition":{},"CreateIndex":3,"ModifyIndex":3},{"Node":"a1","CheckID":"service:web-1","Name":"Service 'web' check","Status":"passing","Notes":"by hand","Output":"","ServiceID":"web-1","ServiceName":"web","ServiceTags":["blue","v2"],"Type":"ttl","Interval":"","Timeout":"","Definition":{},"CreateIndex":4,"ModifyIndex":4}]
+        GET /v1/catalog/nodes?pretty
+        200 [
+            {
+                "ID": "n-1",
+                "Node": "a1",
+                "Address": "10.0.0.1",
+                "Datacenter": "east",
+                "TaggedAddresses": {
+                    "lan": "10.0.0.1"
+                },
+                "Meta": {
+                    "rack": "r7"
+                },
+                "CreateIndex": 3,
+                "ModifyIndex": 3
+            }
+        ]
 
-            GET /v1/health/state/critical
-            200 []
-
-            GET /v1/health/state/nonsense
-            200 []
-
-            GET /v1/health/service/nothing
-            200 []
-
-        "#]],
-    );
-}
-
-#[test]
-fn own_services_and_checks() {
-    let targets = [
-        "/v1/agent/services",
-        "/v1/agent/checks",
-        "/v1/agent/service/web-1?pretty",
-        "/v1/agent/service/web",
-    ];
-    check(
-        &mut Agent::with_services(),
-        &targets,
-        expect![[r#"
-            GET /v1/agent/services
-            200 {"web-1":{"ID":"web-1","Service":"web","Tags":["blue","v2"],"Address":"","TaggedAddresses":{"lan":{"Address":"10.0.0.1","Port":8080}},"Meta":{"version":"2.1"},"Port":8080,"Weights":{"Passing":1,"Warning":1},"EnableTagOverride":false,"CreateIndex":4,"ModifyIndex":4,"Datacenter":"east"},"web-2":{"ID":"web-2","Service":"web","Tags":["green"],"Address":"10.0.0.9","TaggedAddresses":{"lan_ipv4":{"Address":"10.0.0.9","Port":81},"wan_ipv4":{"Address":"10.0.0.9","Port":81}},"Meta":{},"Port":81,"Weights":{"Passing":1,"Warning":1},"EnableTagOverride":false,"CreateIndex":5,"ModifyIndex":5,"Datacenter":"east"}}
-
-            GET /v1/agent/checks
-            200 {"service:web-1":{"Node":"a1","CheckID":"service:web-1","Name":"Service 'web' check","Status":"passing","Notes":"by hand","Output":"","ServiceID":"web-1","ServiceName":"web","ServiceTags":["blue","v2"],"Type":"ttl","Interval":"","Timeout":"","Definition":{},"CreateIndex":4,"ModifyIndex":4}}
-
-            GET /v1/agent/service/web-1?pretty
-            200 {
-                "ID": "web-1",
-                "Service": "web",
-                "Tags": [
+        GET /v1/catalog/service/web?tag=BLUE&pretty
+        200 [
+            {
+                "ID": "n-1",
+                "Node": "a1",
+                "Address": "10.0.0.1",
+                "Datacenter": "east",
+                "TaggedAddresses": {
+                    "lan": "10.0.0.1"
+                },
+                "NodeMeta": {
+                    "rack": "r7"
+                },
+                "ServiceKind": "",
+                "ServiceID": "web-1",
+                "ServiceName": "web",
+                "ServiceTags": [
                     "blue",
                     "v2"
                 ],
-                "Address": "",
-                "TaggedAddresses": {
+                "ServiceAddress": "",
+                "ServiceTaggedAddresses": {
                     "lan": {
                         "Address": "10.0.0.1",
                         "Port": 8080
                     }
                 },
-                "Meta": {
-                    "version": "2.1"
-                },
-                "Port": 8080,
-                "Weights": {
+                "ServiceWeights": {
                     "Passing": 1,
                     "Warning": 1
                 },
-                "EnableTagOverride": false,
+                "ServiceMeta": {
+                    "version": "2.1"
+                },
+                "ServicePort": 8080,
+                "ServiceSocketPath": "",
+                "ServiceEnableTagOverride": false,
                 "CreateIndex": 4,
-                "ModifyIndex": 4,
-                "Datacenter": "east",
-                "ContentHash": "4"
+                "ModifyIndex": 4
             }
+        ]
 
-            GET /v1/agent/service/web
-            404 unknown service ID: web
+        GET /v1/catalog/node/a1
+        200 {"Node":{"ID":"n-1","Node":"a1","Address":"10.0.0.1","Datacenter":"east","TaggedAddresses":{"lan":"10.0.0.1"},"Meta":{"rack":"r7"},"CreateIndex":3,"ModifyIndex":3},"Services":{"web-1":{"ID":"web-1","Service":"web","Tags":["blue","v2"],"Address":"","TaggedAddresses":{"lan":{"Address":"10.0.0.1","Port":8080}},"Meta":{"version":"2.1"},"Port":8080,"Weights":{"Passing":1,"Warning":1},"EnableTagOverride":false,"CreateIndex":4,"ModifyIndex":4},"web-2":{"ID":"web-2","Service":"web","Tags":["green"],"Address":"10.0.0.9","TaggedAddresses":{"lan_ipv4":{"Address":"10.0.0.9","Port":81},"wan_ipv4":{"Address":"10.0.0.9","Port":81}},"Meta":{},"Port":81,"Weights":{"Passing":1,"Warning":1},"EnableTagOverride":false,"CreateIndex":5,"ModifyIndex":5}}}
 
-        "#]],
-    );
+        GET /v1/catalog/node-services/a1
+        200 {"Node":{"ID":"n-1","Node":"a1","Address":"10.0.0.1","Datacenter":"east","TaggedAddresses":{"lan":"10.0.0.1"},"Meta":{"rack":"r7"},"CreateIndex":3,"ModifyIndex":3},"Services":[{"ID":"web-1","Service":"web","Tags":["blue","v2"],"Address":"","TaggedAddresses":{"lan":{"Address":"10.0.0.1","Port":8080}},"Meta":{"version":"2.1"},"Port":8080,"Weights":{"Passing":1,"Warning":1},"EnableTagOverride":false,"CreateIndex":4,"ModifyIndex":4},{"ID":"web-2","Service":"web","Tags":["green"],"Address":"10.0.0.9","TaggedAddresses":{"lan_ipv4":{"Address":"10.0.0.9","Port":81},"wan_ipv4":{"Address":"10.0.0.9","Port":81}},"Meta":{},"Port":81,"Weights":{"Passing":1,"Warning":1},"EnableTagOverride":false,"CreateIndex":5,"ModifyIndex":5}]}
+
+        GET /v1/catalog/node/nobody
+        200 null
+
+        GET /v1/catalog/node-services/nobody
+        200 {"Node":null,"Services":[]}
+
+        GET /v1/catalog/service/nothing
+        200 []
+
+    "#]]);
+}
+
+#[test]
+fn health() {
+    Agent::with_services().check(expect![[r#"
+        GET /v1/health/node/a1
+        200 [{"Node":"a1","CheckID":"serfHealth","Name":"Serf Health Status","Status":"passing","Notes":"","Output":"Agent alive and reachable","ServiceID":"","ServiceName":"","ServiceTags":[],"Type":"","Interval":"","Timeout":"","Definition":{},"CreateIndex":3,"ModifyIndex":3},{"Node":"a1","CheckID":"service:web-1","Name":"Service 'web' check","Status":"passing","Notes":"by hand","Output":"","ServiceID":"web-1","ServiceName":"web","ServiceTags":["blue","v2"],"Type":"ttl","Interval":"","Timeout":"","Definition":{},"CreateIndex":4,"ModifyIndex":4}]
+
+        GET /v1/health/checks/web
+        200 [{"Node":"a1","CheckID":"service:web-1","Name":"Service 'web' check","Status":"passing","Notes":"by hand","Output":"","ServiceID":"web-1","ServiceName":"web","ServiceTags":["blue","v2"],"Type":"ttl","Interval":"","Timeout":"","Definition":{},"CreateIndex":4,"ModifyIndex":4}]
+
+        GET /v1/health/state/any
+        200 [{"Node":"a1","CheckID":"serfHealth","Name":"Serf Health Status","Status":"passing","Notes":"","Output":"Agent alive and reachable","ServiceID":"","ServiceName":"","ServiceTags":[],"Type":"","Interval":"","Timeout":"","Definition":{},"CreateIndex":3,"ModifyIndex":3},{"Node":"a1","CheckID":"service:web-1","Name":"Service 'web' check","Status":"passing","Notes":"by hand","Output":"","ServiceID":"web-1","ServiceName":"web","ServiceTags":["blue","v2"],"Type":"ttl","Interval":"","Timeout":"","Definition":{},"CreateIndex":4,"ModifyIndex":4}]
+
+        GET /v1/health/state/critical
+        200 []
+
+        GET /v1/health/state/nonsense
+        200 []
+
+        GET /v1/health/service/nothing
+        200 []
+
+    "#]]);
+}
+
+#[test]
+fn own_services_and_checks() {
+    Agent::with_services().check(expect![[r#"
+        GET /v1/agent/services
+        200 {"web-1":{"ID":"web-1","Service":"web","Tags":["blue","v2"],"Address":"","TaggedAddresses":{"lan":{"Address":"10.0.0.1","Port":8080}},"Meta":{"version":"2.1"},"Port":8080,"Weights":{"Passing":1,"Warning":1},"EnableTagOverride":false,"CreateIndex":4,"ModifyIndex":4,"Datacenter":"east"},"web-2":{"ID":"web-2","Service":"web","Tags":["green"],"Address":"10.0.0.9","TaggedAddresses":{"lan_ipv4":{"Address":"10.0.0.9","Port":81},"wan_ipv4":{"Address":"10.0.0.9","Port":81}},"Meta":{},"Port":81,"Weights":{"Passing":1,"Warning":1},"EnableTagOverride":false,"CreateIndex":5,"ModifyIndex":5,"Datacenter":"east"}}
+
+        GET /v1/agent/checks
+        200 {"service:web-1":{"Node":"a1","CheckID":"service:web-1","Name":"Service 'web' check","Status":"passing","Notes":"by hand","Output":"","ServiceID":"web-1","ServiceName":"web","ServiceTags":["blue","v2"],"Type":"ttl","Interval":"","Timeout":"","Definition":{},"CreateIndex":4,"ModifyIndex":4}}
+
+        GET /v1/agent/service/web-1?pretty
+        200 {
+            "ID": "web-1",
+            "Service": "web",
+            "Tags": [
+                "blue",
+                "v2"
+            ],
+            "Address": "",
+            "TaggedAddresses": {
+                "lan": {
+                    "Address": "10.0.0.1",
+                    "Port": 8080
+                }
+            },
+            "Meta": {
+                "version": "2.1"
+            },
+            "Port": 8080,
+            "Weights": {
+                "Passing": 1,
+                "Warning": 1
+            },
+            "EnableTagOverride": false,
+            "CreateIndex": 4,
+            "ModifyIndex": 4,
+            "Datacenter": "east",
+            "ContentHash": "4"
+        }
+
+        GET /v1/agent/service/web
+        404 unknown service ID: web
+
+    "#]]);
 }
 
 #[test]
@@ -376,24 +335,7 @@ fn selections() {
 
 #[test]
 fn wrong_requests() {
-    let targets = [
-        "/v1/catalog/service/",
-        "/v1/health/service/",
-        "/v1/health/service/web?passing=perhaps",
-        "/v1/health/service/web?index=-1",
-        "/v1/health/service/web?wait=soon",
-        "/v1/health/service/web?dc=west",
-        "/v1/health/service/web?ns=other",
-        "/v1/health/service/web?stale&consistent",
-        "/v1/nothing",
-        "/v1/catalog/nodes/more",
-        "POST /v1/catalog/nodes",
-        "OPTIONS /v1/catalog/nodes",
-    ];
-    check(
-        &mut Agent::with_services(),
-        &targets,
-        expect![[r#"
+    Agent::with_services().check(expect![[r#"
         GET /v1/catalog/service/
         400 Missing service name
 
@@ -430,15 +372,14 @@ fn wrong_requests() {
         OPTIONS /v1/catalog/nodes
         200
 
-    "#]],
-    );
+    "#]]);
 }
 
 #[test]
 fn responses_have_the_headers_that_clients_expect() {
     let mut agent = Agent::with_services();
     let answer = agent.get("/v1/health/service/web?cached");
-    let header = |name| header(&answer, name);
+    let header = |name| answer.header(name);
     assert_eq!(header("Content-Type"), Some("application/json"));
     assert_eq!(header("X-Consul-KnownLeader"), Some("true"));
     assert_eq!(header("X-Consul-LastContact"), Some("0"));
@@ -476,105 +417,90 @@ fn filters() {
 fn an_expression_that_takes_long_is_refused() {
     let mut agent = Agent::new();
     let meta: Vec<String> = (0..20).map(|n| format!("\"{n}\":\"{}\"", "a".repeat(500))).collect();
-    for id in 0..300 {
+    let register = |agent: &mut Agent, id: u32| {
         let body = format!(r#"{{"Name":"web","ID":"{id}","Meta":{{{}}}}}"#, meta.join(","));
         agent.put("/v1/agent/service/register", &body);
-    }
+    };
+    (0..300).for_each(|id| register(&mut agent, id));
     let ask = |agent: &mut Agent, count: usize| {
         let tests: Vec<String> =
             (0..count).map(|n| format!("ServiceMeta[\"{n}\"]+matches+`a[ab]{{50}}$b`")).collect();
         agent.get(&format!("/v1/catalog/service/web?filter={}", tests.join("+or+"))).status
     };
     assert_eq!(ask(&mut agent, 1), 200);
-    for id in 300..600 {
-        let body = format!(r#"{{"Name":"web","ID":"{id}","Meta":{{{}}}}}"#, meta.join(","));
-        agent.put("/v1/agent/service/register", &body);
-    }
+    (300..600).for_each(|id| register(&mut agent, id));
     assert_eq!(ask(&mut agent, 8), 400);
     assert_eq!(ask(&mut agent, 8), 400, "half an answer is not kept");
 }
 
 #[test]
 fn agents() {
-    let targets = [
-        "/v1/agent/self?pretty",
-        "/v1/agent/members",
-        "/v1/agent/members?wan=1",
-        "/v1/status/leader",
-        "/v1/status/peers",
-        "/v1/coordinate/datacenters",
-        "/v1/coordinate/nodes",
-    ];
-    check(
-        &mut Agent::with_services(),
-        &targets,
-        expect![[r#"
-            GET /v1/agent/self?pretty
-            200 {
-                "Config": {
-                    "BuildDate": "1970-01-01T00:00:00Z",
-                    "Datacenter": "east",
-                    "NodeID": "n-1",
-                    "NodeName": "a1",
-                    "PrimaryDatacenter": "east",
-                    "Revision": "",
-                    "Server": false,
-                    "Version": "1.20.0+quorate.0.1.0"
+    Agent::with_services().check(expect![[r#"
+        GET /v1/agent/self?pretty
+        200 {
+            "Config": {
+                "BuildDate": "1970-01-01T00:00:00Z",
+                "Datacenter": "east",
+                "NodeID": "n-1",
+                "NodeName": "a1",
+                "PrimaryDatacenter": "east",
+                "Revision": "",
+                "Server": false,
+                "Version": "1.20.0+quorate.0.1.0"
+            },
+            "Coord": null,
+            "DebugConfig": {
+                "ACLsEnabled": false
+            },
+            "Member": {
+                "Addr": "10.0.0.1",
+                "DelegateCur": 4,
+                "DelegateMax": 5,
+                "DelegateMin": 2,
+                "Name": "a1",
+                "Port": 8301,
+                "ProtocolCur": 2,
+                "ProtocolMax": 5,
+                "ProtocolMin": 1,
+                "Status": 1,
+                "Tags": {
+                    "dc": "east",
+                    "role": "node"
+                }
+            },
+            "Meta": {
+                "rack": "r7"
+            },
+            "Stats": {
+                "agent": {
+                    "checks": "2",
+                    "services": "2"
                 },
-                "Coord": null,
-                "DebugConfig": {
-                    "ACLsEnabled": false
-                },
-                "Member": {
-                    "Addr": "10.0.0.1",
-                    "DelegateCur": 4,
-                    "DelegateMax": 5,
-                    "DelegateMin": 2,
-                    "Name": "a1",
-                    "Port": 8301,
-                    "ProtocolCur": 2,
-                    "ProtocolMax": 5,
-                    "ProtocolMin": 1,
-                    "Status": 1,
-                    "Tags": {
-                        "dc": "east",
-                        "role": "node"
-                    }
-                },
-                "Meta": {
-                    "rack": "r7"
-                },
-                "Stats": {
-                    "agent": {
-                        "checks": "2",
-                        "services": "2"
-                    },
-                    "serf_lan": {
-                        "members": "2"
-                    }
+                "serf_lan": {
+                    "members": "2"
                 }
             }
+        }
 
-            GET /v1/agent/members
-            200 [{"Name":"a1","Addr":"10.0.0.1","Port":8301,"Tags":{"dc":"east","role":"node"},"Status":1,"ProtocolMin":1,"ProtocolMax":5,"ProtocolCur":2,"DelegateMin":2,"DelegateMax":5,"DelegateCur":4},{"Name":"a2","Addr":"10.0.0.2","Port":8301,"Tags":{"dc":"east","role":"node"},"Status":4,"ProtocolMin":1,"ProtocolMax":5,"ProtocolCur":2,"DelegateMin":2,"DelegateMax":5,"DelegateCur":4}]
+        GET /v1/agent/members
+        200 [{"Name":"a1","Addr":"10.0.0.1","Port":8301,"Tags":{"dc":"east","role":"node"},"Status":1,"ProtocolMin":1,"ProtocolMax":5,"ProtocolCur":2,"DelegateMin":2,"DelegateMax":5,"DelegateCur":4},{"Name":"a2","Addr":"10.0.0.2","Port":8301,"Tags":{"dc":"east","role":"node"},"Status":4,"ProtocolMin":1,"ProtocolMax":5,"ProtocolCur":2,"DelegateMin":2,"DelegateMax":5,"DelegateCur":4}]
 
-            GET /v1/agent/members?wan=1
-            200 []
+        GET /v1/agent/members?wan=1
+        200 []
 
-            GET /v1/status/leader
-            200 "10.0.0.1:8301"
+        GET /v1/status/leader
+        200 "10.0.0.1:8301"
 
-            GET /v1/status/peers
-            200 ["10.0.0.1:8301"]
+        GET /v1/status/peers
+        200 ["10.0.0.1:8301"]
 
-            GET /v1/coordinate/datacenters
-            200 [{"AreaID":"WAN","Coordinates":[],"Datacenter":"east"}]
+        GET /v1/coordinate/datacenters
+        200 [{"AreaID":"WAN","Coordinates":[],"Datacenter":"east"}]
 
-            GET /v1/coordinate/nodes
-            200 [{"Coord":{"Adjustment":0.0,"Error":0.0,"Height":0.0,"Vec":[0.0,0.0,0.0,0.0,0.0,0.0,0.0,0.0]},"Node":"a1","Segment":""},{"Coord":{"Adjustment":0.0,"Error":0.0,"Height":0.003,"Vec":[0.0,0.0,0.0,0.0,0.0,0.0,0.0,0.0]},"Node":"a2","Segment":""}]
+        GET /v1/coordinate/nodes
+        200 [{"Coord":{"Adjustment":0.0,"Error":0.0,"Height":0.0,"Vec":[0.0,0.0,0.0,0.0,0.0,0.0,0.0,0.0]},"Node":"a1","Segment":""},{"Coord":{"Adjustment":0.0,"Error":0.0,"Height":0.003,"Vec":[0.0,0.0,0.0,0.0,0.0,0.0,0.0,0.0]},"Node":"a2","Segment":""}]
 
-        "#]],
-    );
+    "#]]);
 }
 
 #[test]
@@ -596,50 +522,35 @@ fn health_of_own_instances() {
     let mut agent = Agent::with_services();
     let body = r#"{"Name":"web","ID":"web-3","Check":{"TTL":"1s","Status":"warning"}}"#;
     agent.put("/v1/agent/service/register", body);
-    let targets = [
-        "/v1/agent/health/service/id/web-2",
-        "/v1/agent/health/service/id/web-3?format=text",
-        "/v1/agent/health/service/name/web?format=text",
-        "/v1/agent/health/service/id/nothing",
-        "/v1/agent/health/service/id/nothing?format=text",
-        "/v1/agent/health/service/name/nothing",
-        "PUT /v1/agent/service/maintenance/web-2?enable=true&reason=new+disk",
-        "/v1/agent/health/service/name/web?format=text",
-        "/v1/agent/health/service/id/web-2?format=text",
-    ];
-    check(
-        &mut agent,
-        &targets,
-        expect![[r#"
-            GET /v1/agent/health/service/id/web-2
-            200 {"AggregatedStatus":"passing","Service":{"ID":"web-2","Service":"web","Tags":["green"],"Address":"10.0.0.9","TaggedAddresses":{"lan_ipv4":{"Address":"10.0.0.9","Port":81},"wan_ipv4":{"Address":"10.0.0.9","Port":81}},"Meta":{},"Port":81,"Weights":{"Passing":1,"Warning":1},"EnableTagOverride":false,"CreateIndex":5,"ModifyIndex":5,"Datacenter":"east"},"Checks":[]}
+    agent.check(expect![[r#"
+        GET /v1/agent/health/service/id/web-2
+        200 {"AggregatedStatus":"passing","Service":{"ID":"web-2","Service":"web","Tags":["green"],"Address":"10.0.0.9","TaggedAddresses":{"lan_ipv4":{"Address":"10.0.0.9","Port":81},"wan_ipv4":{"Address":"10.0.0.9","Port":81}},"Meta":{},"Port":81,"Weights":{"Passing":1,"Warning":1},"EnableTagOverride":false,"CreateIndex":5,"ModifyIndex":5,"Datacenter":"east"},"Checks":[]}
 
-            GET /v1/agent/health/service/id/web-3?format=text
-            429 warning
+        GET /v1/agent/health/service/id/web-3?format=text
+        429 warning
 
-            GET /v1/agent/health/service/name/web?format=text
-            429 warning
+        GET /v1/agent/health/service/name/web?format=text
+        429 warning
 
-            GET /v1/agent/health/service/id/nothing
-            404 {"AggregatedStatus":"critical","Service":null,"Checks":null}
+        GET /v1/agent/health/service/id/nothing
+        404 {"AggregatedStatus":"critical","Service":null,"Checks":null}
 
-            GET /v1/agent/health/service/id/nothing?format=text
-            404 ServiceId nothing not found
+        GET /v1/agent/health/service/id/nothing?format=text
+        404 ServiceId nothing not found
 
-            GET /v1/agent/health/service/name/nothing
-            404 []
+        GET /v1/agent/health/service/name/nothing
+        404 []
 
-            PUT /v1/agent/service/maintenance/web-2?enable=true&reason=new+disk
-            200
+        PUT /v1/agent/service/maintenance/web-2?enable=true&reason=new+disk
+        200
 
-            GET /v1/agent/health/service/name/web?format=text
-            503 maintenance
+        GET /v1/agent/health/service/name/web?format=text
+        503 maintenance
 
-            GET /v1/agent/health/service/id/web-2?format=text
-            503 maintenance
+        GET /v1/agent/health/service/id/web-2?format=text
+        503 maintenance
 
-        "#]],
-    );
+    "#]]);
 }
 
 /// If most hosts of a service appear to fail at once, the fault probably lies with this agent. The
@@ -659,7 +570,7 @@ fn guarded_instances_are_offered_as_passing() {
     }
     let answer = agent.get("/v1/health/service/db?passing&filter=Node.Node+==+h2");
     let guard = "3 of 4 instances appear to have failed; they are still offered";
-    assert_eq!(header(&answer, "X-Quorate-Guard"), Some(guard));
+    assert_eq!(answer.header("X-Quorate-Guard"), Some(guard));
     let all: serde_json::Value = serde_json::from_slice(&answer.body).unwrap();
     assert_eq!(all[0]["Checks"][0]["Status"], "passing");
     let output = "critical, but still offered: Agent not live or unreachable";
@@ -715,7 +626,7 @@ fn each_path_has_its_own_methods() {
         ("POST", "/v1/catalog/nodes", "OPTIONS,GET"),
     ] {
         let answer = agent.ask(method, target, "");
-        assert_eq!((answer.status, header(&answer, "Allow")), (405, Some(allow)), "{target}");
+        assert_eq!((answer.status, answer.header("Allow")), (405, Some(allow)), "{target}");
     }
     let answer = agent.ask("OPTIONS", "/v1/catalog/nodes", "");
     assert_eq!((answer.status, &*answer.headers), (200, &[("Allow", "OPTIONS,GET".into())][..]));
@@ -731,7 +642,7 @@ fn a_header_reports_the_health_of_an_instance() {
         ("name/shop", "ServiceName shop Not Found"),
     ] {
         let answer = agent.get(&format!("/v1/agent/health/service/{target}"));
-        assert_eq!(header(&answer, "X-Consul-Reason"), Some(reason), "{target}");
+        assert_eq!(answer.header("X-Consul-Reason"), Some(reason), "{target}");
     }
 }
 

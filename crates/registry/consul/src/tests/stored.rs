@@ -1,7 +1,7 @@
 //! Tests of requests for keys, sessions and locks. They check which task each request is parsed
 //! into, and the response.
 
-use super::{Agent, header, text};
+use super::{Agent, text};
 use crate::kv::{Entry, Failure, Operation, Outcome, Session};
 use crate::{Answer, Request, Stored, Task, Wait, Which};
 use base::Time;
@@ -126,7 +126,7 @@ fn outcome(keys: &[&str]) -> Outcome {
 fn answer(method: &str, target: &str, outcome: &Outcome) -> (u16, String) {
     let answer = read(method, target, "[]").unwrap().outcome(outcome.clone());
     if method == "GET" {
-        assert_eq!(header(&answer, "X-Consul-Index"), Some("9"));
+        assert_eq!(answer.header("X-Consul-Index"), Some("9"));
     }
     (answer.status, text(&answer))
 }

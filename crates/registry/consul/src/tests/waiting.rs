@@ -1,6 +1,6 @@
 //! Tests of blocking queries.
 
-use super::{Agent, header};
+use super::Agent;
 use crate::{Reply, Request};
 use base::Time;
 use registry::{Output, Topic};
@@ -8,7 +8,7 @@ use std::time::Duration;
 
 fn index(agent: &mut Agent, target: &str) -> u64 {
     let answer = agent.get(target);
-    header(&answer, "X-Consul-Index").unwrap().parse().unwrap()
+    answer.header("X-Consul-Index").unwrap().parse().unwrap()
 }
 
 #[test]
@@ -34,7 +34,7 @@ fn a_query_with_the_current_index_blocks_until_a_change() {
     let is_named = |out: &Output| matches!(out, Output::Changed(all) if all.contains(&topics[0]));
     assert!(agent.out.iter().any(is_named));
     let Reply::Now(answer) = agent.reply(&request) else { panic!("it has changed") };
-    assert!(header(&answer, "X-Consul-Index").unwrap().parse::<u64>().unwrap() > index);
+    assert!(answer.header("X-Consul-Index").unwrap().parse::<u64>().unwrap() > index);
 }
 
 #[test]
@@ -68,7 +68,7 @@ fn a_query_for_one_instance_blocks_on_its_hash() {
     let answer = agent.get("/v1/agent/service/web-1");
     let target = format!(
         "/v1/agent/service/web-1?hash={}&wait=1h",
-        header(&answer, "X-Consul-ContentHash").unwrap()
+        answer.header("X-Consul-ContentHash").unwrap()
     );
     let request = Request::new("GET", &target, b"").unwrap();
     let Reply::Wait { topics, until } = agent.reply(&request) else { panic!("nothing changed") };

@@ -1,6 +1,6 @@
 //! Tests of the write endpoints: their effects, and the requests that they reject.
 
-use super::{Agent, check, text};
+use super::{Agent, text};
 use crate::Act;
 use expect_test::expect;
 
@@ -89,96 +89,69 @@ fn checks_are_started_and_stopped() {
 
 #[test]
 fn refused_services() {
-    let bodies = [
-        "",
-        "[]",
-        "{",
-        r#"{"Name":""}"#,
-        r#"{"Name":"a","Colour":"red"}"#,
-        r#"{"Name":"a","Port":"80"}"#,
-        r#"{"Name":"a","Port":65536}"#,
-        r#"{"Name":"a","Tags":"b"}"#,
-        r#"{"Name":"a","Address":"0.0.0.0"}"#,
-        r#"{"Name":"a","Meta":{"a.b":"c"}}"#,
-        r#"{"Name":"a","Weights":{"Passing":0,"Warning":1}}"#,
-        r#"{"Name":"a","Connect":{"SidecarService":{"Port":1}}}"#,
-        r#"{"Name":"a","Check":{"HTTP":"http://a"}}"#,
-        r#"{"Name":"a","Check":{"Interval":"10s"}}"#,
-        r#"{"Name":"a","Check":{"TTL":"10s","Interval":"10s"}}"#,
-        r#"{"Name":"a","Check":{"TTL":"10"}}"#,
-        r#"{"Name":"a","Check":{"TTL":"10s","Status":"fine"}}"#,
-        r#"{"Name":"a","Check":{"TCP":"a:1","Interval":"1s","FailuresBeforeWarning":2}}"#,
-        r#"{"Name":"a","Check":{"Args":["true"],"Interval":"1s"}}"#,
-        r#"{"Name":"a","Check":{"DockerContainerID":"x","Args":["true"],"Interval":"1s"}}"#,
-    ];
-    let requests = bodies.map(|body| format!("PUT /v1/agent/service/register {body}"));
     let mut agent = Agent::new();
-    check(
-        &mut agent,
-        &requests.each_ref().map(|request| &**request),
-        expect![[r#"
-            PUT /v1/agent/service/register
-            400 Request decode failed: the body is empty
+    agent.check(expect![[r#"
+        PUT /v1/agent/service/register
+        400 Request decode failed: the body is empty
 
-            PUT /v1/agent/service/register []
-            400 Request decode failed: the body is not an object
+        PUT /v1/agent/service/register []
+        400 Request decode failed: the body is not an object
 
-            PUT /v1/agent/service/register {
-            400 Request decode failed: EOF while parsing an object at line 1 column 1
+        PUT /v1/agent/service/register {
+        400 Request decode failed: EOF while parsing an object at line 1 column 1
 
-            PUT /v1/agent/service/register {"Name":""}
-            400 Missing service name
+        PUT /v1/agent/service/register {"Name":""}
+        400 Missing service name
 
-            PUT /v1/agent/service/register {"Name":"a","Colour":"red"}
-            400 Request decode failed: unknown field "Colour"
+        PUT /v1/agent/service/register {"Name":"a","Colour":"red"}
+        400 Request decode failed: unknown field "Colour"
 
-            PUT /v1/agent/service/register {"Name":"a","Port":"80"}
-            400 Request decode failed: Port must be an integer within its range
+        PUT /v1/agent/service/register {"Name":"a","Port":"80"}
+        400 Request decode failed: Port must be an integer within its range
 
-            PUT /v1/agent/service/register {"Name":"a","Port":65536}
-            400 Request decode failed: Port must be an integer within its range
+        PUT /v1/agent/service/register {"Name":"a","Port":65536}
+        400 Request decode failed: Port must be an integer within its range
 
-            PUT /v1/agent/service/register {"Name":"a","Tags":"b"}
-            400 Request decode failed: Tags must be a list of strings
+        PUT /v1/agent/service/register {"Name":"a","Tags":"b"}
+        400 Request decode failed: Tags must be a list of strings
 
-            PUT /v1/agent/service/register {"Name":"a","Address":"0.0.0.0"}
-            400 Invalid service address: clients cannot connect to a wildcard address
+        PUT /v1/agent/service/register {"Name":"a","Address":"0.0.0.0"}
+        400 Invalid service address: clients cannot connect to a wildcard address
 
-            PUT /v1/agent/service/register {"Name":"a","Meta":{"a.b":"c"}}
-            400 Invalid Meta: key "a.b" may only contain letters, digits, _ and -
+        PUT /v1/agent/service/register {"Name":"a","Meta":{"a.b":"c"}}
+        400 Invalid Meta: key "a.b" may only contain letters, digits, _ and -
 
-            PUT /v1/agent/service/register {"Name":"a","Weights":{"Passing":0,"Warning":1}}
-            400 Invalid Weights: Passing must be greater than 0
+        PUT /v1/agent/service/register {"Name":"a","Weights":{"Passing":0,"Warning":1}}
+        400 Invalid Weights: Passing must be greater than 0
 
-            PUT /v1/agent/service/register {"Name":"a","Connect":{"SidecarService":{"Port":1}}}
-            400 Connect is not supported: Quorate has no service mesh
+        PUT /v1/agent/service/register {"Name":"a","Connect":{"SidecarService":{"Port":1}}}
+        400 Connect is not supported: Quorate has no service mesh
 
-            PUT /v1/agent/service/register {"Name":"a","Check":{"HTTP":"http://a"}}
-            400 Invalid check: Interval must be greater than 0
+        PUT /v1/agent/service/register {"Name":"a","Check":{"HTTP":"http://a"}}
+        400 Invalid check: Interval must be greater than 0
 
-            PUT /v1/agent/service/register {"Name":"a","Check":{"Interval":"10s"}}
-            400 Invalid check: it needs a TTL, or an Interval with HTTP, TCP, UDP, GRPC or Args, or AliasNode or AliasService
+        PUT /v1/agent/service/register {"Name":"a","Check":{"Interval":"10s"}}
+        400 Invalid check: it needs a TTL, or an Interval with HTTP, TCP, UDP, GRPC or Args, or AliasNode or AliasService
 
-            PUT /v1/agent/service/register {"Name":"a","Check":{"TTL":"10s","Interval":"10s"}}
-            400 Invalid check: Interval and TTL are mutually exclusive
+        PUT /v1/agent/service/register {"Name":"a","Check":{"TTL":"10s","Interval":"10s"}}
+        400 Invalid check: Interval and TTL are mutually exclusive
 
-            PUT /v1/agent/service/register {"Name":"a","Check":{"TTL":"10"}}
-            400 Request decode failed: TTL must be a duration such as "10s"
+        PUT /v1/agent/service/register {"Name":"a","Check":{"TTL":"10"}}
+        400 Request decode failed: TTL must be a duration such as "10s"
 
-            PUT /v1/agent/service/register {"Name":"a","Check":{"TTL":"10s","Status":"fine"}}
-            400 Invalid check status: "fine" is not passing, warning or critical
+        PUT /v1/agent/service/register {"Name":"a","Check":{"TTL":"10s","Status":"fine"}}
+        400 Invalid check status: "fine" is not passing, warning or critical
 
-            PUT /v1/agent/service/register {"Name":"a","Check":{"TCP":"a:1","Interval":"1s","FailuresBeforeWarning":2}}
-            400 Invalid check: FailuresBeforeWarning must not be above FailuresBeforeCritical
+        PUT /v1/agent/service/register {"Name":"a","Check":{"TCP":"a:1","Interval":"1s","FailuresBeforeWarning":2}}
+        400 Invalid check: FailuresBeforeWarning must not be above FailuresBeforeCritical
 
-            PUT /v1/agent/service/register {"Name":"a","Check":{"Args":["true"],"Interval":"1s"}}
-            500 Invalid check: Args runs a command, which is only allowed in the agent's configuration files: use a TTL check and update it
+        PUT /v1/agent/service/register {"Name":"a","Check":{"Args":["true"],"Interval":"1s"}}
+        500 Invalid check: Args runs a command, which is only allowed in the agent's configuration files: use a TTL check and update it
 
-            PUT /v1/agent/service/register {"Name":"a","Check":{"DockerContainerID":"x","Args":["true"],"Interval":"1s"}}
-            400 Invalid check: DockerContainerID is not supported: use Args
+        PUT /v1/agent/service/register {"Name":"a","Check":{"DockerContainerID":"x","Args":["true"],"Interval":"1s"}}
+        400 Invalid check: DockerContainerID is not supported: use Args
 
-        "#]],
-    );
+    "#]]);
     assert_eq!(text(&agent.get("/v1/agent/services")), "{}");
     assert!(agent.acts.is_empty());
 }
@@ -199,86 +172,62 @@ fn bodies_that_consul_accepts_are_accepted() {
 #[test]
 fn single_checks_and_reports() {
     let mut agent = Agent::with_services();
-    let requests = [
-        r#"PUT /v1/agent/check/register {"Name":"disk","id":"d","ttl":"10s","notes":"free space"}"#,
-        r#"PUT /v1/agent/check/register {"Name":"load","TTL":"10s","service_id":"web-2"}"#,
-        r#"PUT /v1/agent/check/register {"Name":"tcp","TCP":"a:1","Interval":"10s"}"#,
-        "PUT /v1/agent/check/pass/d?note=all+well",
-        "PUT /v1/agent/check/warn/load",
-        "PUT /v1/agent/check/fail/d?note=full",
-        r#"PUT /v1/agent/check/update/d {"Status":"passing","Output":"42 %"}"#,
-        "PUT /v1/agent/check/deregister/d",
-        "PUT /v1/agent/check/deregister/d",
-        "PUT /v1/agent/check/pass/d",
-        "PUT /v1/agent/check/pass/tcp",
-        "PUT /v1/agent/check/pass/",
-        "GET /v1/agent/check/pass/load",
-        r#"PUT /v1/agent/check/update/load {"Status":"fine"}"#,
-        r#"PUT /v1/agent/check/update/load {"Output":"?"}"#,
-        r#"PUT /v1/agent/check/register {"Name":"a","TTL":"10s","ServiceID":"nothing"}"#,
-        r#"PUT /v1/agent/check/register {"TTL":"10s"}"#,
-        r#"PUT /v1/agent/check/register {"Name":"a"}"#,
-    ];
-    check(
-        &mut agent,
-        &requests,
-        expect![[r#"
-            PUT /v1/agent/check/register {"Name":"disk","id":"d","ttl":"10s","notes":"free space"}
-            200
+    agent.check(expect![[r#"
+        PUT /v1/agent/check/register {"Name":"disk","id":"d","ttl":"10s","notes":"free space"}
+        200
 
-            PUT /v1/agent/check/register {"Name":"load","TTL":"10s","service_id":"web-2"}
-            200
+        PUT /v1/agent/check/register {"Name":"load","TTL":"10s","service_id":"web-2"}
+        200
 
-            PUT /v1/agent/check/register {"Name":"tcp","TCP":"a:1","Interval":"10s"}
-            200
+        PUT /v1/agent/check/register {"Name":"tcp","TCP":"a:1","Interval":"10s"}
+        200
 
-            PUT /v1/agent/check/pass/d?note=all+well
-            200
+        PUT /v1/agent/check/pass/d?note=all+well
+        200
 
-            PUT /v1/agent/check/warn/load
-            200
+        PUT /v1/agent/check/warn/load
+        200
 
-            PUT /v1/agent/check/fail/d?note=full
-            200
+        PUT /v1/agent/check/fail/d?note=full
+        200
 
-            PUT /v1/agent/check/update/d {"Status":"passing","Output":"42 %"}
-            200
+        PUT /v1/agent/check/update/d {"Status":"passing","Output":"42 %"}
+        200
 
-            PUT /v1/agent/check/deregister/d
-            200
+        PUT /v1/agent/check/deregister/d
+        200
 
-            PUT /v1/agent/check/deregister/d
-            404 Unknown check ID "d". Ensure that the check ID is passed, not the check name.
+        PUT /v1/agent/check/deregister/d
+        404 Unknown check ID "d". Ensure that the check ID is passed, not the check name.
 
-            PUT /v1/agent/check/pass/d
-            404 Unknown check ID "d". Ensure that the check ID is passed, not the check name. CheckID "d" does not have associated TTL
+        PUT /v1/agent/check/pass/d
+        404 Unknown check ID "d". Ensure that the check ID is passed, not the check name. CheckID "d" does not have associated TTL
 
-            PUT /v1/agent/check/pass/tcp
-            500 CheckID "tcp" does not have associated TTL
+        PUT /v1/agent/check/pass/tcp
+        500 CheckID "tcp" does not have associated TTL
 
-            PUT /v1/agent/check/pass/
-            400 Missing check ID
+        PUT /v1/agent/check/pass/
+        400 Missing check ID
 
-            GET /v1/agent/check/pass/load
-            405 method GET not allowed
+        GET /v1/agent/check/pass/load
+        405 method GET not allowed
 
-            PUT /v1/agent/check/update/load {"Status":"fine"}
-            400 Invalid check status: "fine" is not passing, warning or critical
+        PUT /v1/agent/check/update/load {"Status":"fine"}
+        400 Invalid check status: "fine" is not passing, warning or critical
 
-            PUT /v1/agent/check/update/load {"Output":"?"}
-            400 Invalid check status: it is missing
+        PUT /v1/agent/check/update/load {"Output":"?"}
+        400 Invalid check status: it is missing
 
-            PUT /v1/agent/check/register {"Name":"a","TTL":"10s","ServiceID":"nothing"}
-            404 ServiceID "nothing" does not exist
+        PUT /v1/agent/check/register {"Name":"a","TTL":"10s","ServiceID":"nothing"}
+        404 ServiceID "nothing" does not exist
 
-            PUT /v1/agent/check/register {"TTL":"10s"}
-            400 Missing check name
+        PUT /v1/agent/check/register {"TTL":"10s"}
+        400 Missing check name
 
-            PUT /v1/agent/check/register {"Name":"a"}
-            400 Invalid check: it needs a TTL, or an Interval with HTTP, TCP, UDP, GRPC or Args, or AliasNode or AliasService
+        PUT /v1/agent/check/register {"Name":"a"}
+        400 Invalid check: it needs a TTL, or an Interval with HTTP, TCP, UDP, GRPC or Args, or AliasNode or AliasService
 
-        "#]],
-    );
+    "#]]);
     let acts = agent.acts.iter().map(|act| {
         if let Act::Start(check) = act { format!("start {}", check.id) } else { format!("{act:?}") }
     });
@@ -318,30 +267,20 @@ fn maintenance() {
     assert_eq!(offered(&mut agent), 0);
     agent.put("/v1/agent/maintenance?enable=0", "");
     assert_eq!(offered(&mut agent), 2);
-    let requests = [
-        "PUT /v1/agent/maintenance",
-        "PUT /v1/agent/maintenance?enable=maybe",
-        "PUT /v1/agent/service/maintenance/?enable=true",
-        "PUT /v1/agent/service/maintenance/nothing?enable=true",
-    ];
-    check(
-        &mut agent,
-        &requests,
-        expect![[r#"
-            PUT /v1/agent/maintenance
-            400 Missing value for enable
+    agent.check(expect![[r#"
+        PUT /v1/agent/maintenance
+        400 Missing value for enable
 
-            PUT /v1/agent/maintenance?enable=maybe
-            400 Invalid value for ?enable: "maybe"
+        PUT /v1/agent/maintenance?enable=maybe
+        400 Invalid value for ?enable: "maybe"
 
-            PUT /v1/agent/service/maintenance/?enable=true
-            400 Missing service ID
+        PUT /v1/agent/service/maintenance/?enable=true
+        400 Missing service ID
 
-            PUT /v1/agent/service/maintenance/nothing?enable=true
-            404 Unknown service ID "nothing". Ensure that the service ID is passed, not the service name.
+        PUT /v1/agent/service/maintenance/nothing?enable=true
+        404 Unknown service ID "nothing". Ensure that the service ID is passed, not the service name.
 
-        "#]],
-    );
+    "#]]);
 }
 
 #[test]
@@ -371,94 +310,68 @@ fn instances_in_maintenance_are_never_offered() {
 #[test]
 fn other_hosts() {
     let mut agent = Agent::new();
-    let requests = [
-        r#"PUT /v1/catalog/register {"Node":"printer","Address":"10.2.0.1","NodeMeta":{"floor":"2"},"Service":{"Service":"print","Port":631,"Tags":["a4"]},"Check":{"Name":"ink","ServiceID":"print","Status":"warning"}}"#,
-        r#"PUT /v1/catalog/register {"node":"printer","SkipNodeUpdate":true,"service":{"Service":"scan"}}"#,
-        "/v1/catalog/node/printer",
-        "/v1/health/node/printer",
-        "/v1/agent/services",
-        r#"PUT /v1/catalog/deregister {"Node":"printer","ServiceID":"scan"}"#,
-        r#"PUT /v1/catalog/deregister {"Node":"printer","CheckID":"ink"}"#,
-        "/v1/catalog/services",
-        r#"PUT /v1/catalog/deregister {"Node":"printer"}"#,
-        r#"PUT /v1/catalog/deregister {"Node":"printer"}"#,
-        "/v1/catalog/node/printer",
-        r#"PUT /v1/catalog/register {"Address":"10.2.0.1"}"#,
-        r#"PUT /v1/catalog/register {"Node":"a"}"#,
-        r#"PUT /v1/catalog/register {"Node":"a","SkipNodeUpdate":true}"#,
-        r#"PUT /v1/catalog/register {"Node":"a","Address":"b","Datacenter":"west"}"#,
-        r#"PUT /v1/catalog/register {"Node":"a","Address":"b","Service":{"ID":"c"}}"#,
-        r#"PUT /v1/catalog/register {"Node":"a","Address":"b","Check":{"Node":"c","Name":"d"}}"#,
-        r#"PUT /v1/catalog/register {"Node":"a","Address":"b","Colour":"red"}"#,
-        r#"PUT /v1/catalog/deregister {}"#,
-        r#"PUT /v1/catalog/deregister {"Node":"a1"}"#,
-    ];
-    check(
-        &mut agent,
-        &requests,
-        expect![[r#"
-            PUT /v1/catalog/register {"Node":"printer","Address":"10.2.0.1","NodeMeta":{"floor":"2"},"Service":{"Service":"print","Port":631,"Tags":["a4"]},"Check":{"Name":"ink","ServiceID":"print","Status":"warning"}}
-            200 true
+    agent.check(expect![[r#"
+        PUT /v1/catalog/register {"Node":"printer","Address":"10.2.0.1","NodeMeta":{"floor":"2"},"Service":{"Service":"print","Port":631,"Tags":["a4"]},"Check":{"Name":"ink","ServiceID":"print","Status":"warning"}}
+        200 true
 
-            PUT /v1/catalog/register {"node":"printer","SkipNodeUpdate":true,"service":{"Service":"scan"}}
-            200 true
+        PUT /v1/catalog/register {"node":"printer","SkipNodeUpdate":true,"service":{"Service":"scan"}}
+        200 true
 
-            GET /v1/catalog/node/printer
-            200 {"Node":{"ID":"","Node":"printer","Address":"10.2.0.1","Datacenter":"east","TaggedAddresses":{},"Meta":{"floor":"2"},"CreateIndex":4,"ModifyIndex":4},"Services":{"print":{"ID":"print","Service":"print","Tags":["a4"],"Address":"","Meta":{},"Port":631,"Weights":{"Passing":1,"Warning":1},"EnableTagOverride":false,"CreateIndex":4,"ModifyIndex":4},"scan":{"ID":"scan","Service":"scan","Tags":[],"Address":"","Meta":{},"Port":0,"Weights":{"Passing":1,"Warning":1},"EnableTagOverride":false,"CreateIndex":5,"ModifyIndex":5}}}
+        GET /v1/catalog/node/printer
+        200 {"Node":{"ID":"","Node":"printer","Address":"10.2.0.1","Datacenter":"east","TaggedAddresses":{},"Meta":{"floor":"2"},"CreateIndex":4,"ModifyIndex":4},"Services":{"print":{"ID":"print","Service":"print","Tags":["a4"],"Address":"","Meta":{},"Port":631,"Weights":{"Passing":1,"Warning":1},"EnableTagOverride":false,"CreateIndex":4,"ModifyIndex":4},"scan":{"ID":"scan","Service":"scan","Tags":[],"Address":"","Meta":{},"Port":0,"Weights":{"Passing":1,"Warning":1},"EnableTagOverride":false,"CreateIndex":5,"ModifyIndex":5}}}
 
-            GET /v1/health/node/printer
-            200 [{"Node":"printer","CheckID":"ink","Name":"ink","Status":"warning","Notes":"","Output":"","ServiceID":"print","ServiceName":"print","ServiceTags":["a4"],"Type":"","Interval":"","Timeout":"","Definition":{},"CreateIndex":4,"ModifyIndex":4}]
+        GET /v1/health/node/printer
+        200 [{"Node":"printer","CheckID":"ink","Name":"ink","Status":"warning","Notes":"","Output":"","ServiceID":"print","ServiceName":"print","ServiceTags":["a4"],"Type":"","Interval":"","Timeout":"","Definition":{},"CreateIndex":4,"ModifyIndex":4}]
 
-            GET /v1/agent/services
-            200 {}
+        GET /v1/agent/services
+        200 {}
 
-            PUT /v1/catalog/deregister {"Node":"printer","ServiceID":"scan"}
-            200 true
+        PUT /v1/catalog/deregister {"Node":"printer","ServiceID":"scan"}
+        200 true
 
-            PUT /v1/catalog/deregister {"Node":"printer","CheckID":"ink"}
-            200 true
+        PUT /v1/catalog/deregister {"Node":"printer","CheckID":"ink"}
+        200 true
 
-            GET /v1/catalog/services
-            200 {"print":["a4"]}
+        GET /v1/catalog/services
+        200 {"print":["a4"]}
 
-            PUT /v1/catalog/deregister {"Node":"printer"}
-            200 true
+        PUT /v1/catalog/deregister {"Node":"printer"}
+        200 true
 
-            PUT /v1/catalog/deregister {"Node":"printer"}
-            200 true
+        PUT /v1/catalog/deregister {"Node":"printer"}
+        200 true
 
-            GET /v1/catalog/node/printer
-            200 null
+        GET /v1/catalog/node/printer
+        200 null
 
-            PUT /v1/catalog/register {"Address":"10.2.0.1"}
-            400 Must provide node
+        PUT /v1/catalog/register {"Address":"10.2.0.1"}
+        400 Must provide node
 
-            PUT /v1/catalog/register {"Node":"a"}
-            400 Must provide address if SkipNodeUpdate is not set
+        PUT /v1/catalog/register {"Node":"a"}
+        400 Must provide address if SkipNodeUpdate is not set
 
-            PUT /v1/catalog/register {"Node":"a","SkipNodeUpdate":true}
-            500 node "a" is not registered
+        PUT /v1/catalog/register {"Node":"a","SkipNodeUpdate":true}
+        500 node "a" is not registered
 
-            PUT /v1/catalog/register {"Node":"a","Address":"b","Datacenter":"west"}
-            500 No path to datacenter "west" from "east"
+        PUT /v1/catalog/register {"Node":"a","Address":"b","Datacenter":"west"}
+        500 No path to datacenter "west" from "east"
 
-            PUT /v1/catalog/register {"Node":"a","Address":"b","Service":{"ID":"c"}}
-            400 Must provide service name (Service.Service)
+        PUT /v1/catalog/register {"Node":"a","Address":"b","Service":{"ID":"c"}}
+        400 Must provide service name (Service.Service)
 
-            PUT /v1/catalog/register {"Node":"a","Address":"b","Check":{"Node":"c","Name":"d"}}
-            400 node "c" of check "" does not match the node being registered, "a"
+        PUT /v1/catalog/register {"Node":"a","Address":"b","Check":{"Node":"c","Name":"d"}}
+        400 node "c" of check "" does not match the node being registered, "a"
 
-            PUT /v1/catalog/register {"Node":"a","Address":"b","Colour":"red"}
-            400 Request decode failed: unknown field "Colour"
+        PUT /v1/catalog/register {"Node":"a","Address":"b","Colour":"red"}
+        400 Request decode failed: unknown field "Colour"
 
-            PUT /v1/catalog/deregister {}
-            400 Must provide node
+        PUT /v1/catalog/deregister {}
+        400 Must provide node
 
-            PUT /v1/catalog/deregister {"Node":"a1"}
-            400 this is the agent's own node: use /v1/agent/leave to remove it
+        PUT /v1/catalog/deregister {"Node":"a1"}
+        400 this is the agent's own node: use /v1/agent/leave to remove it
 
-        "#]],
-    );
+    "#]]);
     assert!(agent.acts.is_empty(), "the agent does not run other hosts' checks");
 }
 
@@ -480,20 +393,7 @@ fn a_host_as_go_sends_it() {
 #[test]
 fn membership() {
     let mut agent = Agent::new();
-    let requests = [
-        "PUT /v1/agent/join/10.0.0.7",
-        "PUT /v1/agent/join/10.0.0.7?wan=1",
-        "PUT /v1/agent/join/",
-        "PUT /v1/agent/force-leave/a2",
-        "PUT /v1/agent/force-leave/nobody",
-        "PUT /v1/agent/reload",
-        "PUT /v1/agent/leave",
-        "GET /v1/agent/leave",
-    ];
-    check(
-        &mut agent,
-        &requests,
-        expect![[r#"
+    agent.check(expect![[r#"
         PUT /v1/agent/join/10.0.0.7
         200
 
@@ -518,8 +418,7 @@ fn membership() {
         GET /v1/agent/leave
         405 method GET not allowed
 
-    "#]],
-    );
+    "#]]);
     let expected =
         [Act::Join("10.0.0.7".into()), Act::ForceLeave("a2".into()), Act::Reload, Act::Leave];
     assert_eq!(agent.acts, expected);
