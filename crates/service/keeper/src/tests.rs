@@ -18,23 +18,37 @@ mod sequences;
 
 use crate::OUTBOX_MAX_BYTES;
 use base::{ConnectionId, SessionId, Time, WallTime, Zxid};
-use harness::{Fixture, Got, create, request};
+use harness::{Fixture, Got, create, create_with, multi, request};
+use jute::{Encode, Writer};
 use std::time::Duration;
-use wire::{ErrorCode, EventType, OpCode, perms};
+use wire::{
+    Acl, ConnectRequest, DeleteRequest, ErrorCode, EventType, OpCode, PathWatchRequest,
+    SetDataRequest, perms,
+};
 
 /// getData, with or without a watch.
 fn get(path: &str, watch: bool) -> impl FnOnce(&mut Vec<u8>) {
-    move |out| {
-        jute::put_string(out, path);
-        jute::put_bool(out, watch);
-    }
+    move |out| PathWatchRequest { path: path.into(), watch }.encode(out)
 }
 
 fn set(path: &str, data: &[u8]) -> impl FnOnce(&mut Vec<u8>) {
+    move |out| SetDataRequest { path: path.into(), data: Some(data), version: -1 }.encode(out)
+}
+
+fn delete(path: &str, version: i32) -> impl FnOnce(&mut Vec<u8>) {
+    move |out| DeleteRequest { path: path.into(), version }.encode(out)
+}
+
+fn set_acl(path: &str, acl: &[Acl]) -> impl FnOnce(&mut Vec<u8>) {
     move |out| {
-        jute::put_string(out, path);
-        jute::put_buffer(out, Some(data));
-        jute::put_int(out, -1);
+        Writer::new(out).string(path).vector(acl).int(-1);
+    }
+}
+
+fn create_ttl(path: &str, data: &[u8], flags: i32, ttl_ms: i64) -> impl FnOnce(&mut Vec<u8>) {
+    move |out| {
+        create(path, data, flags)(out);
+        jute::put_long(out, ttl_ms);
     }
 }
 
@@ -45,8 +59,7 @@ fn path(path: &str) -> impl FnOnce(&mut Vec<u8>) {
 #[test]
 fn session_opens_when_its_transaction_is_delivered() {
     let mut fixture = Fixture::new();
-    let a = fixture.accept();
-    fixture.connect(a, SessionId::NONE, &[0; 16]);
+    let a = fixture.connect(SessionId::NONE, &[0; 16]);
     assert_eq!(fixture.got(a), []);
     fixture.deliver_all();
     let (session, password) = fixture.established(a);
@@ -119,11 +132,8 @@ fn watch_on_an_unreadable_znode_is_consumed_without_an_event() {
     let mut fixture = Fixture::new();
     let (a, b) = (fixture.session(), fixture.session());
     fixture.send(a, request(1, OpCode::Exists, get("/x", true)));
-    let acl = wire::Acl { perms: perms::ALL, id: wire::Id::new("ip", "10.0.0.9") };
-    fixture.send(
-        b,
-        request(1, OpCode::Create, harness::create_with("/x", b"", 0, std::slice::from_ref(&acl))),
-    );
+    let acl = [Acl { perms: perms::ALL, id: wire::Id::new("ip", "10.0.0.9") }];
+    fixture.send(b, request(1, OpCode::Create, create_with("/x", b"", 0, &acl)));
     fixture.deliver_all();
     fixture.got(a);
     assert_eq!(fixture.got(a), []);
@@ -133,27 +143,24 @@ fn watch_on_an_unreadable_znode_is_consumed_without_an_event() {
 #[test]
 fn wrong_password_does_not_close_the_owners_connection() {
     let mut fixture = Fixture::new();
-    let a = fixture.accept();
-    fixture.connect(a, SessionId::NONE, &[0; 16]);
+    let a = fixture.connect(SessionId::NONE, &[0; 16]);
     fixture.deliver_all();
     let (session, password) = fixture.established(a);
-    let b = fixture.accept();
-    fixture.connect(b, session, &[7; 16]);
+    let b = fixture.connect(session, &[7; 16]);
     assert!(fixture.is_refused(b));
     assert!(fixture.closed(b));
     assert!(!fixture.closed(a));
-    let c = fixture.accept();
-    fixture.connect(c, session, &password);
+    let c = fixture.connect(session, &password);
     assert_eq!(fixture.established(c).0, session);
     assert!(fixture.closed(a));
-    assert_eq!(fixture.order_length(), 1, "a renewal takes no place in the order");
+    assert_eq!(fixture.delivered, 1, "a renewal takes no place in the order");
 }
 
 #[test]
 fn client_ahead_of_the_server_is_disconnected_without_a_response() {
     let mut fixture = Fixture::new();
-    let a = fixture.accept();
-    fixture.connect_having_seen(a, 1000);
+    let ahead = ConnectRequest { last_zxid_seen: 1000, ..ConnectRequest::new_session(1) };
+    let a = fixture.handshake(&ahead);
     assert!(fixture.closed(a));
     assert_eq!(fixture.got(a), []);
 }
@@ -195,7 +202,7 @@ fn an_unknown_operation_is_answered_and_ends_the_connection() {
     for op in [0, 10, 13, 20, -10, -1, 9999] {
         let mut fixture = Fixture::new();
         let a = fixture.session();
-        fixture.send_raw(a, &harness::frame(5, op, |_| {}));
+        fixture.send(a, harness::frame(5, op, |_| {}));
         let got = fixture.got(a);
         assert_eq!((got[0].zxid(), got[0].err()), (-1, ErrorCode::Unimplemented.number()), "{op}");
         assert!(fixture.closed(a));
@@ -207,13 +214,7 @@ fn contradicting_create_flags_make_no_record_that_cannot_be_applied() {
     let mut fixture = Fixture::new();
     let a = fixture.session();
     fixture.send(a, request(1, OpCode::Create, create("/c", b"", 4)));
-    fixture.send(
-        a,
-        request(2, OpCode::CreateTtl, |out: &mut Vec<u8>| {
-            create("/t", b"", 0)(out);
-            jute::put_long(out, -1);
-        }),
-    );
+    fixture.send(a, request(2, OpCode::CreateTtl, create_ttl("/t", b"", 0, -1)));
     fixture.deliver_all();
     let got = fixture.got(a);
     assert_eq!(got[0].err(), 0);
@@ -232,17 +233,10 @@ fn every_prepared_digest_is_the_one_after_the_apply() {
     fixture.send(a, request(3, OpCode::Create, create("/a/s-", b"", 2)));
     fixture.send(a, request(4, OpCode::SetData, set("/a", b"other")));
     fixture.send(a, request(5, OpCode::SetData, set("/", b"root")));
-    fixture
-        .send(a, request(6, OpCode::Multi, harness::multi(&[("/m", 0), ("/m/n", 0), ("/a", 0)])));
-    fixture.send(a, request(7, OpCode::Multi, harness::multi(&[("/m", 0), ("/m/n", 2)])));
+    fixture.send(a, request(6, OpCode::Multi, multi(&[("/m", 0), ("/m/n", 0), ("/a", 0)])));
+    fixture.send(a, request(7, OpCode::Multi, multi(&[("/m", 0), ("/m/n", 2)])));
     fixture.send(a, request(8, OpCode::Create, create("/m/n", b"", 0)));
-    fixture.send(
-        a,
-        request(9, OpCode::Delete, |out: &mut Vec<u8>| {
-            path("/a/s-0000000001")(out);
-            jute::put_int(out, 0);
-        }),
-    );
+    fixture.send(a, request(9, OpCode::Delete, delete("/a/s-0000000001", 0)));
     fixture.send(a, request(10, OpCode::CloseSession, |_| {}));
     fixture.deliver_all();
     let errors: Vec<i32> = fixture.got(a).iter().map(Got::err).collect();
@@ -264,8 +258,7 @@ fn after_a_disk_failure_writes_fail_and_reads_continue() {
     let got = fixture.got(b);
     assert_eq!((got[0].xid(), got[0].err()), (1, ErrorCode::SystemError.number()));
     assert_eq!((got[1].xid(), got[1].err()), (2, 0));
-    let c = fixture.accept();
-    fixture.connect(c, SessionId::NONE, &[0; 16]);
+    let c = fixture.connect(SessionId::NONE, &[0; 16]);
     assert!(fixture.closed(c));
     assert_eq!(fixture.keeper.deadline(), None, "no session can be ended any more");
 }
@@ -282,8 +275,7 @@ fn throttled_write_is_rejected_in_request_order() {
     fixture.hold = false;
     fixture.send(a, request(3, OpCode::Create, create("/z", b"", 0)));
     fixture.deliver_all();
-    let got: Vec<(i32, i32)> = fixture.got(a).iter().map(|got| (got.xid(), got.err())).collect();
-    assert_eq!(got, [(1, 0), (2, ErrorCode::ThrottledOp.number()), (3, 0)]);
+    assert_eq!(fixture.replies(a), [(1, 0), (2, ErrorCode::ThrottledOp.number()), (3, 0)]);
 }
 
 #[test]
@@ -299,13 +291,7 @@ fn an_empty_container_is_reaped_and_a_used_one_is_not() {
     fixture.expire();
     fixture.deliver_all();
     assert!(fixture.tree.find("/c").is_some());
-    fixture.send(
-        a,
-        request(4, OpCode::Delete, |out: &mut Vec<u8>| {
-            path("/c/x")(out);
-            jute::put_int(out, -1);
-        }),
-    );
+    fixture.send(a, request(4, OpCode::Delete, delete("/c/x", -1)));
     fixture.deliver_all();
     fixture.now = Time::from_millis(120_000);
     fixture.wall = WallTime(120_000);
@@ -323,7 +309,6 @@ fn client_that_reads_no_replies_is_paused() {
     fixture.send(a, request(1, OpCode::Create, create("/big", &vec![7; 1 << 20], 0)));
     fixture.deliver_all();
     fixture.got(a);
-    fixture.keep_output = true;
     assert!(fixture.wants_more(a));
     fixture.send(a, request(2, OpCode::GetData, get("/big", false)));
     assert!(!fixture.wants_more(a), "no more requests are read while replies pile up");
@@ -357,13 +342,7 @@ fn recreated_znode_survives_the_session_of_its_former_owner() {
     let (a, b) = (fixture.session(), fixture.session());
     fixture.send(a, request(1, OpCode::Create, create("/x", b"", 1)));
     fixture.deliver_all();
-    fixture.send(
-        b,
-        request(1, OpCode::Delete, |out: &mut Vec<u8>| {
-            path("/x")(out);
-            jute::put_int(out, -1);
-        }),
-    );
+    fixture.send(b, request(1, OpCode::Delete, delete("/x", -1)));
     fixture.send(b, request(2, OpCode::Create, create("/x", b"", 0)));
     fixture.send(a, request(2, OpCode::CloseSession, |_| {}));
     fixture.deliver_all();

@@ -1,21 +1,19 @@
 //! Tests of audit records that the comparison with ZooKeeper does not cover.
 
 use super::harness::{Fixture, create, request};
-use super::{path, set};
+use super::{path, set, set_acl};
 use base::Time;
 use trace::Event;
 use wire::{Acl, Id, OpCode, perms};
 
 /// The records since the last call, each starting at its `operation=` field.
 pub(super) fn recorded(fixture: &mut Fixture) -> Vec<String> {
-    let mut events = Vec::new();
-    fixture.keeper.take_events(&mut events);
     let line = |event| {
         let Event::Audit(record) = event else { return None };
         let line = record.line("zk");
         Some(line[line.find("operation=").unwrap()..].replace('\t', " "))
     };
-    events.into_iter().filter_map(line).collect()
+    fixture.events().into_iter().filter_map(line).collect()
 }
 
 fn audited() -> Fixture {
@@ -46,12 +44,7 @@ fn acls_are_recorded_without_password_hashes() {
     let mut fixture = audited();
     let a = fixture.session();
     let acl = Acl { perms: perms::READ | perms::ADMIN, id: Id::new("digest", "bob:c2VjcmV0") };
-    let set_acl = |out: &mut Vec<u8>| {
-        jute::put_string(out, "/");
-        jute::Writer::new(out).vector(&[acl]);
-        jute::put_int(out, -1);
-    };
-    fixture.send(a, request(1, OpCode::SetAcl, set_acl));
+    fixture.send(a, request(1, OpCode::SetAcl, set_acl("/", &[acl])));
     fixture.deliver_all();
     assert_eq!(
         recorded(&mut fixture),

@@ -33,14 +33,7 @@ impl Ensemble {
     }
 
     pub(super) fn with(change: impl Fn(&mut Config)) -> Ensemble {
-        let fixture = |id: u8| {
-            Fixture::without_quorum(|config| {
-                config.alone = false;
-                config.server_id = id;
-                change(config);
-            })
-        };
-        let members = vec![fixture(1), fixture(2), fixture(3)];
+        let members: Vec<_> = (1..=3).map(|id| Fixture::member(id, &change)).collect();
         let mail = vec![VecDeque::new(); members.len()];
         let mut ensemble =
             Ensemble { members, primary: 0, epoch: -1, mail, reads: VecDeque::new() };
@@ -111,6 +104,12 @@ impl Ensemble {
         self.carry_freed();
         self.members[primary].forwarded(&messages);
         self.collect();
+    }
+
+    /// Passes a member this packet, as if it had arrived on the link of member 1.
+    pub(super) fn inject(&mut self, to: usize, packet: Vec<u8>) {
+        let message = Message { from: self.link(1), node: NodeId(1), bytes: packet.into() };
+        self.members[to].forwarded(&[message]);
     }
 
     /// Passes the primary the messages that it had held back until a `sync` was answered.
@@ -192,8 +191,23 @@ impl Ensemble {
                 .all(|fixture| fixture.order.is_empty() && fixture.outgoing.is_empty())
     }
 
-    /// Runs until nothing is in flight.
-    pub(super) fn run(&mut self) {
+    pub(super) fn pass_to(&mut self, now: Time) {
+        self.members.iter_mut().for_each(|fixture| fixture.now = now);
+    }
+
+    /// Asserts that all members have the same tree.
+    pub(super) fn check_agreement(&self) {
+        for fixture in &self.members {
+            assert_eq!(fixture.tree.digest(), self.members[0].tree.digest());
+            assert_eq!(fixture.tree.last_zxid(), self.members[0].tree.last_zxid());
+            assert_eq!(fixture.tree.digest_mismatches(), 0);
+            assert_eq!(fixture.keeper.outstanding(), 0);
+        }
+    }
+}
+
+impl Cluster for Ensemble {
+    fn run(&mut self) {
         loop {
             self.carry_freed();
             self.collect();
@@ -206,49 +220,52 @@ impl Ensemble {
             self.replicas().for_each(|of| self.receive(of));
         }
     }
+}
 
-    pub(super) fn pass_to(&mut self, now: Time) {
-        self.members.iter_mut().for_each(|fixture| fixture.now = now);
-    }
+/// Several members, as their clients use them.
+pub(super) trait Cluster: IndexMut<usize, Output = Fixture> {
+    /// Runs until nothing is in flight.
+    fn run(&mut self);
 
     /// A connection with an open session.
-    pub(super) fn session(&mut self, of: usize) -> Client {
-        let slot = self.members[of].accept();
-        self.members[of].connect(slot, SessionId::NONE, &[0; 16]);
+    fn session(&mut self, of: usize) -> Client {
+        let slot = self[of].connect(SessionId::NONE, &[0; 16]);
         self.run();
-        let (id, password) = self.members[of].established(slot);
+        let (id, password) = self[of].established(slot);
         Client { of, slot, id, password }
     }
 
     /// Reconnects the client to another member, asking to resume its session.
-    pub(super) fn reconnect(&mut self, client: Client, of: usize) -> Client {
-        let slot = self.members[of].accept();
-        self.members[of].connect(slot, client.id, &client.password);
+    fn reconnect(&mut self, client: Client, of: usize) -> Client {
+        let slot = self[of].connect(client.id, &client.password);
         Client { of, slot, ..client }
     }
 
-    pub(super) fn send(&mut self, client: Client, frame: Vec<u8>) {
-        self.members[client.of].send(client.slot, frame);
+    /// Reconnects the client, and runs until it has the response.
+    fn resume(&mut self, client: Client, of: usize) -> Client {
+        let client = self.reconnect(client, of);
+        self.run();
+        client
+    }
+
+    /// Sends a request, runs, and returns what the client received.
+    fn call(&mut self, client: Client, frame: Vec<u8>) -> Vec<(i32, i32)> {
+        self.send(client, frame);
+        self.run();
+        self.got(client)
+    }
+
+    fn send(&mut self, client: Client, frame: Vec<u8>) {
+        self[client.of].send(client.slot, frame);
     }
 
     /// The xids and errors that the client received.
-    pub(super) fn got(&mut self, client: Client) -> Vec<(i32, i32)> {
-        let got = self.members[client.of].got(client.slot);
-        got.iter().map(|got| (got.xid(), got.err())).collect()
+    fn got(&mut self, client: Client) -> Vec<(i32, i32)> {
+        self[client.of].replies(client.slot)
     }
 
-    pub(super) fn is_closed(&self, client: Client) -> bool {
-        self.members[client.of].closed(client.slot)
-    }
-
-    /// Asserts that all members have the same tree.
-    pub(super) fn check_agreement(&self) {
-        for fixture in &self.members {
-            assert_eq!(fixture.tree.digest(), self.members[0].tree.digest());
-            assert_eq!(fixture.tree.last_zxid(), self.members[0].tree.last_zxid());
-            assert_eq!(fixture.tree.digest_mismatches(), 0);
-            assert_eq!(fixture.keeper.outstanding(), 0);
-        }
+    fn is_closed(&self, client: Client) -> bool {
+        self[client.of].closed(client.slot)
     }
 }
 

@@ -5,11 +5,15 @@ use crate::keeper::{Keeper, Section};
 use crate::{Access, Clients, Config, Message, Outgoing, Submissions, Watches};
 use base::{ConnectionId, SessionId, Time, WallTime, Zxid};
 use broadcast::Proposal;
-use jute::{Decode, Reader, put_buffer, put_int, put_string};
+use jute::{Decode, Encode, Reader, Writer, put_int};
 use std::collections::VecDeque;
 use std::sync::Arc;
+use trace::Event;
 use tree::Tree;
-use wire::{Acl, ConnectRequest, ConnectResponse, Id, OpCode, ReplyHeader};
+use wire::{
+    Acl, Acls, ConnectRequest, ConnectResponse, CreateKind, CreateTxn, Id, MULTI_END, MultiHeader,
+    OpCode, ReplyHeader, Txn, TxnHeader, TxnRecord,
+};
 
 pub(super) struct Fixture {
     pub(super) config: Arc<Config>,
@@ -20,8 +24,6 @@ pub(super) struct Fixture {
     pub(super) wall: WallTime,
     /// If true, submissions stay in the inbox instead of being prepared.
     pub(super) hold: bool,
-    /// Whether clients stop reading their output.
-    pub(super) keep_output: bool,
     /// The service's output for the engine, except proposals.
     pub(super) outgoing: Outgoing,
     /// The membership that the engine reports.
@@ -30,7 +32,8 @@ pub(super) struct Fixture {
     inbox: Submissions,
     /// Proposals that are not delivered yet.
     pub(super) order: VecDeque<Proposal>,
-    delivered: usize,
+    /// How many transactions were applied.
+    pub(super) delivered: usize,
 }
 
 struct Table<'a>(&'a mut Vec<Connection>);
@@ -98,6 +101,14 @@ impl Fixture {
         fixture
     }
 
+    /// A member of an ensemble, without a role.
+    pub(super) fn member(id: u8, change: impl FnOnce(&mut Config)) -> Fixture {
+        Fixture::without_quorum(|config| {
+            (config.alone, config.server_id) = (false, id);
+            change(config);
+        })
+    }
+
     /// A fixture whose keeper has no role yet.
     pub(super) fn without_quorum(change: impl FnOnce(&mut Config)) -> Fixture {
         let mut config = Config::standalone();
@@ -113,7 +124,6 @@ impl Fixture {
             now: Time::ZERO,
             wall: WallTime(0),
             hold: false,
-            keep_output: false,
             outgoing: Outgoing::default(),
             members: None,
             connections: Vec::new(),
@@ -133,58 +143,36 @@ impl Fixture {
 
     /// A connection with an open session.
     pub(super) fn session(&mut self) -> usize {
-        let slot = self.accept();
-        self.connect(slot, SessionId::NONE, &[0; 16]);
+        let slot = self.connect(SessionId::NONE, &[0; 16]);
         self.deliver_all();
         self.established(slot);
         slot
     }
 
-    pub(super) fn connect(&mut self, slot: usize, session: SessionId, password: &[u8]) {
-        self.connect_with(slot, session, password, Some(false));
+    /// A new connection that has asked for this session.
+    pub(super) fn connect(&mut self, session: SessionId, password: &[u8]) -> usize {
+        self.connect_with(session, password, Some(false))
     }
 
     /// Connects, stating whether the client accepts a read-only server.
     pub(super) fn connect_with(
         &mut self,
-        slot: usize,
         session: SessionId,
         password: &[u8],
         read_only: Option<bool>,
-    ) {
-        self.handshake(slot, session, password, 0, read_only);
+    ) -> usize {
+        let request = ConnectRequest::new_session(1);
+        self.handshake(&ConnectRequest { session_id: session.0, password, read_only, ..request })
     }
 
-    pub(super) fn connect_having_seen(&mut self, slot: usize, last_zxid_seen: i64) {
-        self.handshake(slot, SessionId::NONE, &[0; 16], last_zxid_seen, Some(false));
-    }
-
-    fn handshake(
-        &mut self,
-        slot: usize,
-        session: SessionId,
-        password: &[u8],
-        seen: i64,
-        read_only: Option<bool>,
-    ) {
-        let mut frame = Vec::new();
-        let request = ConnectRequest {
-            protocol_version: 0,
-            last_zxid_seen: seen,
-            timeout_ms: 1,
-            session_id: session.0,
-            password,
-            read_only,
-        };
-        jute::Encode::encode(&request, &mut frame);
-        self.send_raw(slot, &frame);
+    pub(super) fn handshake(&mut self, request: &ConnectRequest<'_>) -> usize {
+        let (slot, mut frame) = (self.accept(), Vec::new());
+        request.encode(&mut frame);
+        self.send(slot, frame);
+        slot
     }
 
     pub(super) fn send(&mut self, slot: usize, frame: Vec<u8>) {
-        self.send_raw(slot, &frame);
-    }
-
-    pub(super) fn send_raw(&mut self, slot: usize, frame: &[u8]) {
         let connection = &mut self.connections[slot];
         if connection.wants_more() {
             let mut desk = Desk {
@@ -194,7 +182,7 @@ impl Fixture {
                 watches: &mut self.watches,
                 submissions: &mut self.inbox,
             };
-            connection.receive(frame, &mut desk);
+            connection.receive(&frame, &mut desk);
         }
         self.prepare();
     }
@@ -254,7 +242,7 @@ impl Fixture {
     pub(super) fn fail_disk(&mut self) {
         self.order.clear();
         self.keeper.become_silent();
-        self.in_section(|keeper, section| keeper.answer_ready(section));
+        self.answer_ready();
     }
 
     pub(super) fn deliver_all(&mut self) {
@@ -288,10 +276,6 @@ impl Fixture {
         act(&mut self.keeper, &mut section);
     }
 
-    pub(super) fn order_length(&self) -> usize {
-        self.delivered
-    }
-
     pub(super) fn pending(&self) -> usize {
         self.order.len()
     }
@@ -305,9 +289,6 @@ impl Fixture {
     }
 
     pub(super) fn frames(&mut self, slot: usize) -> Vec<Vec<u8>> {
-        if self.keep_output {
-            return Vec::new();
-        }
         let mut bytes = Vec::new();
         self.connections[slot].take_output(&mut bytes);
         let mut r = Reader::new(&bytes);
@@ -320,6 +301,27 @@ impl Fixture {
 
     pub(super) fn got(&mut self, slot: usize) -> Vec<Got> {
         self.frames(slot).into_iter().map(Got).collect()
+    }
+
+    /// The xids and errors that the client received.
+    pub(super) fn replies(&mut self, slot: usize) -> Vec<(i32, i32)> {
+        self.got(slot).iter().map(|got| (got.xid(), got.err())).collect()
+    }
+
+    /// The trace events since the last call.
+    pub(super) fn events(&mut self) -> Vec<Event> {
+        let mut events = Vec::new();
+        self.keeper.take_events(&mut events);
+        events
+    }
+
+    /// Creates a znode in this fixture's tree, bypassing the keeper.
+    pub(super) fn plant(&mut self, zxid: i64, path: &str, parent_cversion: i32) {
+        let (kind, path, acl) = (CreateKind::Create, path.into(), Acls::OPEN);
+        let create = CreateTxn { kind, path, data: None, acl, ephemeral: false, parent_cversion };
+        let header =
+            TxnHeader { client_id: 0, cxid: 0, zxid, time: 0, op: OpCode::Create.number() };
+        self.tree.replay(&TxnRecord { header, txn: Txn::Create(create), digest: None });
     }
 
     fn response(&mut self, slot: usize) -> ConnectResponse {
@@ -385,11 +387,7 @@ pub(super) fn create_with<'a>(
     acl: &'a [Acl],
 ) -> impl FnOnce(&mut Vec<u8>) + 'a {
     move |out| {
-        put_string(out, path);
-        put_buffer(out, Some(data));
-        put_int(out, i32::try_from(acl.len()).unwrap());
-        acl.iter().for_each(|acl| jute::Encode::encode(acl, out));
-        put_int(out, flags);
+        Writer::new(out).string(path).buffer(Some(data)).vector(acl).int(flags);
     }
 }
 
@@ -397,13 +395,9 @@ pub(super) fn create_with<'a>(
 pub(super) fn multi<'a>(creates: &'a [(&'a str, i32)]) -> impl FnOnce(&mut Vec<u8>) + 'a {
     move |out| {
         for (path, flags) in creates {
-            put_int(out, OpCode::Create.number());
-            out.push(0);
-            put_int(out, -1);
+            MultiHeader { op: OpCode::Create.number(), done: false, err: -1 }.encode(out);
             create(path, b"m", *flags)(out);
         }
-        put_int(out, -1);
-        out.push(1);
-        put_int(out, -1);
+        MULTI_END.encode(out);
     }
 }

@@ -1,7 +1,7 @@
 //! Tests of linearizable reads: what they wait for on the primary and on replicas, and what they
 //! return.
 
-use super::ensemble::{Client, Downstream, Ensemble};
+use super::ensemble::{Client, Cluster, Downstream, Ensemble};
 use super::harness::{Fixture, Got, create, frame, request};
 use super::{get, path, set};
 use base::Zxid;
@@ -14,9 +14,7 @@ use wire::{ErrorCode, EventType, OpCode, TxnHeader, xid};
 /// An addAuth request.
 pub(super) fn auth(scheme: &str, data: &[u8]) -> Vec<u8> {
     frame(xid::AUTH, OpCode::Auth.number(), |out| {
-        put_int(out, 0);
-        jute::put_string(out, scheme);
-        jute::put_buffer(out, Some(data));
+        jute::Writer::new(out).int(0).string(scheme).buffer(Some(data));
     })
 }
 
@@ -39,6 +37,21 @@ fn lagging() -> Ensemble {
     ensemble.decide();
     assert_eq!(ensemble.got(writer), [(1, 0), (2, 0)]);
     ensemble
+}
+
+/// The ensemble from `lagging`, with a session on this member whose reads are linearizable.
+fn with_reader(of: usize) -> (Ensemble, Client) {
+    let mut ensemble = lagging();
+    let client = session(&mut ensemble, of, "linearizable");
+    (ensemble, client)
+}
+
+/// Commits an update of `/x`, which only the primary applies. Returns the writer.
+fn write_newest(ensemble: &mut Ensemble) -> Client {
+    let writer = ensemble.session(0);
+    ensemble.send(writer, request(1, OpCode::SetData, set("/x", b"newest")));
+    ensemble.decide();
+    writer
 }
 
 fn data(got: &[Got]) -> Vec<&[u8]> {
@@ -65,9 +78,7 @@ fn a_replica_that_lags_shows_old_data_unless_the_read_is_linearizable() {
     let local = session(&mut ensemble, 1, "local");
     // Opening the sessions brings the member up to date, so make it lag again.
     let linearizable = session(&mut ensemble, 1, "linearizable");
-    let writer = ensemble.session(0);
-    ensemble.send(writer, request(1, OpCode::SetData, set("/x", b"newest")));
-    ensemble.decide();
+    let writer = write_newest(&mut ensemble);
     assert_eq!(ensemble.got(writer), [(1, 0)], "acknowledged");
 
     ensemble.send(local, request(1, OpCode::GetData, get("/x", false)));
@@ -84,11 +95,8 @@ fn a_replica_that_lags_shows_old_data_unless_the_read_is_linearizable() {
 
 #[test]
 fn replica_read_waits_until_the_read_index_is_applied() {
-    let mut ensemble = lagging();
-    let client = session(&mut ensemble, 1, "linearizable");
-    let writer = ensemble.session(0);
-    ensemble.send(writer, request(1, OpCode::SetData, set("/x", b"newest")));
-    ensemble.decide();
+    let (mut ensemble, client) = with_reader(1);
+    write_newest(&mut ensemble);
     ensemble.send(client, request(1, OpCode::GetData, get("/x", false)));
     ensemble.carry_from(1);
     ensemble.answer_read();
@@ -103,8 +111,7 @@ fn replica_read_waits_until_the_read_index_is_applied() {
 
 #[test]
 fn a_read_at_the_primary_waits_for_its_engine_and_is_not_prepared() {
-    let mut ensemble = lagging();
-    let client = session(&mut ensemble, 0, "linearizable");
+    let (mut ensemble, client) = with_reader(0);
     ensemble.send(client, request(1, OpCode::GetData, get("/x", false)));
     assert_eq!(ensemble[0].got(client.slot), []);
     let levels: Vec<_> = ensemble[0].outgoing.reads.iter().map(|(_, level)| *level).collect();
@@ -116,8 +123,7 @@ fn a_read_at_the_primary_waits_for_its_engine_and_is_not_prepared() {
 
 #[test]
 fn primary_read_waits_until_the_read_index_is_applied() {
-    let mut ensemble = lagging();
-    let client = session(&mut ensemble, 0, "linearizable");
+    let (mut ensemble, client) = with_reader(0);
     let writer = ensemble.session(0);
     ensemble.send(writer, request(1, OpCode::SetData, set("/x", b"newest")));
     ensemble.send(client, request(1, OpCode::GetData, get("/x", false)));
@@ -170,8 +176,7 @@ fn reads_arriving_during_a_round_share_the_next_round() {
 
 #[test]
 fn pipelined_reads_share_one_read_index_request() {
-    let mut ensemble = lagging();
-    let client = session(&mut ensemble, 1, "linearizable");
+    let (mut ensemble, client) = with_reader(1);
     ensemble[1].hold = true;
     for xid in 1..=50 {
         ensemble.send(client, request(xid, OpCode::Exists, get("/x", false)));
@@ -187,8 +192,7 @@ fn pipelined_reads_share_one_read_index_request() {
 #[test]
 fn a_session_keeps_its_order_around_linearizable_reads() {
     for of in 0..3 {
-        let mut ensemble = lagging();
-        let client = session(&mut ensemble, of, "linearizable");
+        let (mut ensemble, client) = with_reader(of);
         ensemble.send(client, request(1, OpCode::SetData, set("/x", b"one")));
         ensemble.send(client, request(2, OpCode::GetData, get("/x", false)));
         ensemble.send(client, request(3, OpCode::SetData, set("/x", b"two")));
@@ -206,8 +210,7 @@ fn a_session_keeps_its_order_around_linearizable_reads() {
 
 #[test]
 fn a_write_does_not_overtake_a_read_that_waits_for_its_round() {
-    let mut ensemble = lagging();
-    let client = session(&mut ensemble, 0, "linearizable");
+    let (mut ensemble, client) = with_reader(0);
     ensemble.send(client, request(1, OpCode::GetData, get("/x", false)));
     ensemble.send(client, request(2, OpCode::SetData, set("/x", b"own")));
     assert!(ensemble[0].order.is_empty());
@@ -219,8 +222,7 @@ fn a_write_does_not_overtake_a_read_that_waits_for_its_round() {
 
 #[test]
 fn every_read_that_shows_nodes_waits_and_no_other_does() {
-    let mut ensemble = lagging();
-    let client = session(&mut ensemble, 1, "linearizable");
+    let (mut ensemble, client) = with_reader(1);
     let multi_read = |out: &mut Vec<u8>| {
         wire::MultiHeader { op: OpCode::GetData.number(), done: false, err: -1 }.encode(out);
         get("/x", false)(out);
@@ -261,11 +263,8 @@ fn every_read_that_shows_nodes_waits_and_no_other_does() {
 
 #[test]
 fn a_linearizable_read_sets_its_watch_where_it_reads() {
-    let mut ensemble = lagging();
-    let client = session(&mut ensemble, 1, "linearizable");
-    let writer = ensemble.session(0);
-    ensemble.send(writer, request(1, OpCode::SetData, set("/x", b"newest")));
-    ensemble.decide();
+    let (mut ensemble, client) = with_reader(1);
+    let writer = write_newest(&mut ensemble);
     ensemble.send(client, request(1, OpCode::GetData, get("/x", true)));
     ensemble.run();
     let got = ensemble[1].got(client.slot);
@@ -279,11 +278,8 @@ fn a_linearizable_read_sets_its_watch_where_it_reads() {
 /// A leader that is not Quorate turns the read index request into an error transaction.
 #[test]
 fn error_transaction_completes_a_read_index_request() {
-    let mut ensemble = lagging();
-    let client = session(&mut ensemble, 1, "linearizable");
-    let writer = ensemble.session(0);
-    ensemble.send(writer, request(1, OpCode::SetData, set("/x", b"newest")));
-    ensemble.decide();
+    let (mut ensemble, client) = with_reader(1);
+    write_newest(&mut ensemble);
     ensemble.send(client, request(1, OpCode::GetData, get("/x", false)));
     let message = std::mem::take(&mut ensemble[1].outgoing.messages);
     let packet = Packet::decode(&message).unwrap();
@@ -315,8 +311,7 @@ fn error_transaction_completes_a_read_index_request() {
 
 #[test]
 fn unrecognized_read_index_request_is_ordered_as_a_failure() {
-    let mut ensemble = lagging();
-    let client = session(&mut ensemble, 1, "linearizable");
+    let (mut ensemble, client) = with_reader(1);
     ensemble.send(client, request(1, OpCode::GetData, get("/x", false)));
     let message = std::mem::take(&mut ensemble[1].outgoing.messages);
     let packet = Packet::decode(&message).unwrap();
@@ -333,8 +328,7 @@ fn unrecognized_read_index_request_is_ordered_as_a_failure() {
 
 #[test]
 fn read_index_request_relayed_by_an_observer_master_goes_through_the_log() {
-    let mut ensemble = lagging();
-    let client = session(&mut ensemble, 1, "linearizable");
+    let (mut ensemble, client) = with_reader(1);
     ensemble.send(client, request(1, OpCode::GetData, get("/x", false)));
     ensemble.carry_by(1, 2);
     assert_eq!(ensemble[0].order.len(), 1, "it has a place in the order");
@@ -346,8 +340,7 @@ fn read_index_request_relayed_by_an_observer_master_goes_through_the_log() {
 
 #[test]
 fn unsolicited_read_index_response_is_reported() {
-    let mut ensemble = lagging();
-    let client = session(&mut ensemble, 1, "linearizable");
+    let (mut ensemble, client) = with_reader(1);
     ensemble.send(client, request(1, OpCode::GetData, get("/x", false)));
     ensemble.carry_from(1);
     ensemble.answer_read();
@@ -358,16 +351,14 @@ fn unsolicited_read_index_response_is_reported() {
     assert_eq!(ensemble[1].got(client.slot).len(), 1);
     ensemble.mail[1].push_back(Downstream::Message(message));
     ensemble.run();
-    let mut events = Vec::new();
-    ensemble[1].keeper.take_events(&mut events);
+    let events = ensemble[1].events();
     assert!(events.iter().any(|event| matches!(event, trace::Event::MessageRefused { .. })));
 }
 
 #[test]
 fn reads_that_wait_when_the_role_ends_are_never_answered() {
     for of in 0..3 {
-        let mut ensemble = lagging();
-        let client = session(&mut ensemble, of, "linearizable");
+        let (mut ensemble, client) = with_reader(of);
         ensemble.send(client, request(1, OpCode::GetData, get("/x", false)));
         if of != 0 {
             ensemble.carry_from(of);
@@ -377,8 +368,7 @@ fn reads_that_wait_when_the_role_ends_are_never_answered() {
         assert!(ensemble.is_closed(client), "member {of}");
         ensemble.run();
         assert_eq!(ensemble.got(client), [], "member {of}");
-        let again = ensemble.reconnect(client, 1);
-        ensemble.run();
+        let again = ensemble.resume(client, 1);
         ensemble[1].established(again.slot);
         ensemble.send(again, auth("reads", b"linearizable"));
         ensemble.send(again, request(1, OpCode::GetData, get("/x", false)));

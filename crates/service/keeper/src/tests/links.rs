@@ -1,7 +1,7 @@
 //! Tests of messages between members: invalid messages, messages that are held until a `sync` is
 //! answered, and lost links.
 
-use super::ensemble::{Downstream, Ensemble};
+use super::ensemble::{Cluster, Downstream, Ensemble};
 use super::harness::{create, request};
 use crate::Message;
 use base::{NodeId, SessionId};
@@ -10,7 +10,7 @@ use jute::Encode;
 use wire::OpCode;
 use wire::quorum::{ForwardedRequest, PacketKind, put_packet, put_packet_with_data, put_request};
 
-fn forwarded(session_id: i64, op: i32, body: &[u8]) -> Vec<u8> {
+pub(super) fn forwarded(session_id: i64, op: i32, body: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::new();
     put_request(&mut bytes, &ForwardedRequest { session_id, cxid: 1, op, body }, None);
     bytes
@@ -91,9 +91,7 @@ fn invalid_client_request_fails_without_closing_the_link() {
     for op in [OpCode::Check, OpCode::DeleteContainer, OpCode::SetData, OpCode::Multi] {
         let mut ensemble = Ensemble::new();
         let client = ensemble.session(1);
-        let from = ensemble.link(1);
-        let bytes = Bytes::from(forwarded(client.id.0, op.number(), b"not a request"));
-        ensemble[0].forwarded(&[Message { from, node: NodeId(1), bytes }]);
+        ensemble.inject(0, forwarded(client.id.0, op.number(), b"not a request"));
         assert!(ensemble[0].outgoing.refused.is_empty());
         assert_eq!(ensemble[0].pending(), 1, "its failure has a place in the order");
         ensemble.run();
@@ -119,22 +117,16 @@ fn replica_rejects_unsolicited_messages() {
     for message in &messages {
         ensemble[1].in_section(|keeper, section| keeper.answered(section, message));
     }
-    let mut events = Vec::new();
-    ensemble[1].keeper.take_events(&mut events);
+    let events = ensemble[1].events();
     let refused = events.iter().filter(|e| matches!(e, trace::Event::MessageRefused { .. }));
     assert_eq!(refused.count(), messages.len());
-    ensemble.send(client, request(1, OpCode::Create, create("/x", b"", 0)));
-    ensemble.run();
-    assert_eq!(ensemble.got(client), [(1, 0)]);
+    assert_eq!(ensemble.call(client, request(1, OpCode::Create, create("/x", b"", 0))), [(1, 0)]);
 }
 
 #[test]
 fn non_primary_ignores_forwarded_messages() {
     let mut ensemble = Ensemble::new();
-    let from = ensemble.link(1);
-    let bytes = Bytes::from(forwarded(77, OpCode::CreateSession.number(), &[0; 4]));
-    let message = Message { from, node: NodeId(1), bytes };
-    ensemble[2].forwarded(std::slice::from_ref(&message));
+    ensemble.inject(2, forwarded(77, OpCode::CreateSession.number(), &[0; 4]));
     assert!(ensemble[2].outgoing.is_empty() && ensemble[2].pending() == 0);
 }
 
@@ -154,8 +146,7 @@ fn sessions_survive_the_loss_of_their_link() {
     ensemble.answer_read();
     ensemble.decide();
     assert!(ensemble.mail[1].iter().all(|mail| matches!(mail, Downstream::Delivery(..))));
-    let again = ensemble.reconnect(client, 2);
-    ensemble.run();
+    let again = ensemble.resume(client, 2);
     assert_eq!(ensemble[2].established(again.slot).0, client.id);
     assert!(ensemble[2].tree.find("/x").is_some());
 }

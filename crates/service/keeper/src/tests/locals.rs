@@ -1,14 +1,13 @@
 //! Tests of local sessions: what they can do, what they cost, and how they are upgraded to global
 //! sessions.
 
-use super::ensemble::{Client, Ensemble};
+use super::ensemble::{Client, Cluster, Ensemble};
 use super::harness::{self, create, request};
+use super::links::forwarded;
 use super::{get, set};
-use crate::{LocalSessions, Message};
-use base::{NodeId, SessionId, Time};
-use bytes::Bytes;
+use crate::LocalSessions;
+use base::{SessionId, Time};
 use jute::Reader;
-use wire::quorum::{ForwardedRequest, put_request};
 use wire::{ErrorCode, OpCode};
 
 const EPHEMERAL_ON_LOCAL: i32 = ErrorCode::EphemeralOnLocalSession.number();
@@ -21,7 +20,7 @@ fn ensemble(locals: LocalSessions) -> Ensemble {
 /// The total number of transactions ordered so far.
 fn ordered(ensemble: &Ensemble) -> usize {
     assert_eq!(ensemble[0].pending(), 0);
-    ensemble[0].order_length()
+    ensemble[0].delivered
 }
 
 fn close(xid: i32) -> Vec<u8> {
@@ -50,9 +49,7 @@ fn local_session_needs_no_transactions() {
         ensemble.send(client, request(-2, OpCode::Ping, |_| {}));
         assert!(ensemble[of].heartbeat().is_empty(), "only its own member keeps its time");
         ensemble.got(client);
-        ensemble.send(client, close(1));
-        ensemble.run();
-        assert_eq!(ensemble.got(client), [(1, 0)]);
+        assert_eq!(ensemble.call(client, close(1)), [(1, 0)]);
         assert!(ensemble.is_closed(client));
         assert!(ensemble[of].keeper.local_sessions().is_empty());
         assert_eq!(ordered(&ensemble), before);
@@ -113,13 +110,10 @@ fn ephemeral_znode_upgrades_its_session() {
             if of > 0 {
                 assert_eq!(ensemble[of].heartbeat().len(), 12, "the primary keeps its time now");
             }
-            let moved = ensemble.reconnect(client, (of + 1) % 3);
-            ensemble.run();
+            let moved = ensemble.resume(client, (of + 1) % 3);
             let established = ensemble[moved.of].established(moved.slot);
             assert_eq!(established, (client.id, client.password));
-            ensemble.send(moved, close(4));
-            ensemble.run();
-            assert_eq!(ensemble.got(moved), [(4, 0)]);
+            assert_eq!(ensemble.call(moved, close(4)), [(4, 0)]);
             assert!(ensemble[0].tree.find("/f").is_none());
             assert!(!is_known(&ensemble, of, client.id));
             ensemble.check_agreement();
@@ -183,8 +177,7 @@ fn local_session_resumes_only_on_its_own_member() {
         let client = ensemble.session(of);
         let thief = ensemble.reconnect(Client { password: [7; 16], ..client }, of);
         assert!(ensemble[of].is_refused(thief.slot) && !ensemble.is_closed(client));
-        let again = ensemble.reconnect(client, to);
-        ensemble.run();
+        let again = ensemble.resume(client, to);
         if of == to {
             assert_eq!(ensemble[to].established(again.slot), (client.id, client.password));
             assert!(ensemble.is_closed(client));
@@ -217,11 +210,9 @@ fn a_silent_local_session_is_ended_by_its_own_member() {
             ensemble[at].answer_ready();
         }
         assert!(ensemble.is_closed(silent) && !ensemble.is_closed(heard));
-        let again = ensemble.reconnect(silent, of);
-        ensemble.run();
+        let again = ensemble.resume(silent, of);
         assert!(ensemble[of].is_refused(again.slot));
-        let again = ensemble.reconnect(left, of);
-        ensemble.run();
+        let again = ensemble.resume(left, of);
         assert_eq!(ensemble[of].established(again.slot).0, left.id, "heard of before it left");
         assert_eq!(ordered(&ensemble), before);
     }
@@ -291,15 +282,10 @@ fn ended_global_session_is_not_mistaken_for_a_local_one() {
 /// Forwards a create for this session from member 1 to the primary. Returns whether the primary
 /// creates the znode.
 fn is_taken(ensemble: &mut Ensemble, session: i64) -> bool {
-    let from = ensemble.link(1);
     let mut body = Vec::new();
     let path = format!("/of-{session:x}");
     create(&path, b"", 0)(&mut body);
-    let op = OpCode::Create.number();
-    let mut bytes = Vec::new();
-    let request = ForwardedRequest { session_id: session, cxid: 1, op, body: &body };
-    put_request(&mut bytes, &request, None);
-    ensemble[0].forwarded(&[Message { from, node: NodeId(1), bytes: Bytes::from(bytes) }]);
+    ensemble.inject(0, forwarded(session, OpCode::Create.number(), &body));
     ensemble.run();
     ensemble[0].tree.find(&path).is_some()
 }

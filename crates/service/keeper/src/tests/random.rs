@@ -1,9 +1,9 @@
 //! Randomized test with clients on all members: messages, deliveries, reconnects and elections
 //! interleave in any order.
 
-use super::ensemble::{Client, Ensemble};
-use super::harness::{Got, create, request};
-use super::{get, path, set};
+use super::ensemble::{Client, Cluster, Ensemble};
+use super::harness::{Got, create, multi, request};
+use super::{delete, get, path, set};
 use crate::LocalSessions;
 use base::Rng;
 use wire::{ErrorCode, OpCode};
@@ -24,19 +24,16 @@ impl Asker {
             return;
         }
         let node = format!("/{}", rng.below(4));
-        let frame = |op, body: &dyn Fn(&mut Vec<u8>)| request(self.next, op, |out| body(out));
+        let xid = self.next;
         let frame = match rng.below(8) {
-            6 => frame(OpCode::Create, &|out| create(&node, b"", 1)(out)),
-            7 => frame(OpCode::Multi, &|out| super::harness::multi(&[(&node, 1)])(out)),
-            0 => frame(OpCode::Create, &|out| create(&node, b"", 0)(out)),
-            1 => frame(OpCode::SetData, &|out| set(&node, b"data")(out)),
-            2 => frame(OpCode::Sync, &|out| path(&node)(out)),
-            3 => frame(OpCode::Multi, &|out| super::harness::multi(&[(&node, 0)])(out)),
-            4 => frame(OpCode::Delete, &|out| {
-                path(&node)(out);
-                jute::put_int(out, -1);
-            }),
-            _ => frame(OpCode::Exists, &|out| get(&node, false)(out)),
+            6 => request(xid, OpCode::Create, create(&node, b"", 1)),
+            7 => request(xid, OpCode::Multi, multi(&[(&node, 1)])),
+            0 => request(xid, OpCode::Create, create(&node, b"", 0)),
+            1 => request(xid, OpCode::SetData, set(&node, b"data")),
+            2 => request(xid, OpCode::Sync, path(&node)),
+            3 => request(xid, OpCode::Multi, multi(&[(&node, 0)])),
+            4 => request(xid, OpCode::Delete, delete(&node, -1)),
+            _ => request(xid, OpCode::Exists, get(&node, false)),
         };
         ensemble.send(self.client, frame);
         self.waits_for.push((self.next, if self.reads_linearizably { told } else { 0 }));
@@ -69,8 +66,7 @@ impl Asker {
 
     /// Reconnects, with a new session if the old one was local to another member.
     fn come_back(&mut self, ensemble: &mut Ensemble, of: usize) {
-        let client = ensemble.reconnect(self.client, of);
-        ensemble.run();
+        let client = ensemble.resume(self.client, of);
         let is_renewed = ensemble[of].is_renewed(client.slot);
         self.client = if is_renewed { client } else { ensemble.session(of) };
         self.waits_for.clear();

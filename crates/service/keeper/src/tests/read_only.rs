@@ -1,6 +1,6 @@
 //! Tests of read-only mode: which clients and requests a member without a quorum serves.
 
-use super::ensemble::Ensemble;
+use super::ensemble::{Cluster, Ensemble};
 use super::harness::{Got, create, request};
 use super::{get, set};
 use crate::{Access, LocalSessions};
@@ -33,8 +33,7 @@ fn read_only() -> Ensemble {
 }
 
 fn open(ensemble: &mut Ensemble) -> (usize, SessionId, [u8; 16]) {
-    let slot = ensemble[1].accept();
-    ensemble[1].connect_with(slot, SessionId::NONE, &[0; 16], Some(true));
+    let slot = ensemble[1].connect_with(SessionId::NONE, &[0; 16], Some(true));
     let (id, password) = ensemble[1].established_with(slot, Access::ReadOnly);
     (slot, id, password)
 }
@@ -45,8 +44,7 @@ fn read_only_mode_begins_after_the_delay_without_a_leader() {
     ensemble.pass_to(Time::from_millis(2999));
     ensemble[1].expire();
     assert!(!ensemble[1].keeper.is_read_only());
-    let slot = ensemble[1].accept();
-    ensemble[1].connect_with(slot, SessionId::NONE, &[0; 16], Some(true));
+    let slot = ensemble[1].connect_with(SessionId::NONE, &[0; 16], Some(true));
     assert!(ensemble[1].closed(slot), "too early");
     // A leader is found briefly and lost again, which restarts the delay.
     ensemble[1].keeper.has_found_others();
@@ -70,8 +68,7 @@ fn client_that_needs_writes_is_disconnected_without_a_response() {
     let mut ensemble = read_only();
     for wants in [Some(false), None] {
         for session in [SessionId::NONE, SessionId(77)] {
-            let slot = ensemble[1].accept();
-            ensemble[1].connect_with(slot, session, &[0; 16], wants);
+            let slot = ensemble[1].connect_with(session, &[0; 16], wants);
             assert!(ensemble[1].closed(slot));
             assert_eq!(ensemble[1].got(slot), []);
         }
@@ -117,20 +114,15 @@ fn read_only_sessions_are_local() {
     let (first, id, password) = open(&mut ensemble);
     assert_eq!((id.0 >> 56, password), (2, crate::password(id)));
     let fixture = &mut ensemble[1];
-    let again = fixture.accept();
-    fixture.connect_with(again, id, &password, Some(true));
+    let again = fixture.connect_with(id, &password, Some(true));
     assert_eq!(fixture.established_with(again, Access::ReadOnly).0, id);
     assert!(fixture.closed(first));
     for (session, given) in [(id, [7; 16]), (SessionId(77), crate::password(SessionId(77)))] {
-        let slot = fixture.accept();
-        fixture.connect_with(slot, session, &given, Some(true));
+        let slot = fixture.connect_with(session, &given, Some(true));
         assert!(fixture.is_refused_with(slot, Access::ReadOnly) && fixture.closed(slot));
     }
     fixture.send(again, request(1, OpCode::CloseSession, |_| {}));
-    assert_eq!(
-        fixture.got(again).iter().map(|got| (got.xid(), got.err())).collect::<Vec<_>>(),
-        [(1, 0)]
-    );
+    assert_eq!(fixture.replies(again), [(1, 0)]);
     assert!(fixture.closed(again) && fixture.keeper.local_sessions().is_empty());
     let (silent, ..) = open(&mut ensemble);
     let end = ensemble[1].now + Duration::from_secs(9);
@@ -148,8 +140,7 @@ fn global_session_is_not_resumed_in_read_only_mode() {
     ensemble[1].keeper.looks_for_others(Time::ZERO);
     ensemble.pass_to(Time::ZERO + AFTER);
     ensemble[1].expire();
-    let slot = ensemble[1].accept();
-    ensemble[1].connect_with(slot, client.id, &client.password, Some(true));
+    let slot = ensemble[1].connect_with(client.id, &client.password, Some(true));
     assert!(ensemble[1].closed(slot), "it lives on elsewhere: this must not look like its end");
     assert_eq!(ensemble[1].got(slot), []);
 }
@@ -171,11 +162,9 @@ fn finding_a_leader_ends_read_only_mode_and_its_connections() {
         assert!(ensemble[1].closed(slot) && !ensemble[1].keeper.is_read_only());
         assert_eq!(ensemble[1].keeper.deadline(), None);
         ensemble.elect(1);
-        let again = ensemble[1].accept();
-        ensemble[1].connect_with(again, id, &password, Some(true));
+        let again = ensemble[1].connect_with(id, &password, Some(true));
         assert!(ensemble[1].is_refused(again), "it ended with the mode");
-        let fresh = ensemble[1].accept();
-        ensemble[1].connect_with(fresh, SessionId::NONE, &[0; 16], Some(true));
+        let fresh = ensemble[1].connect_with(SessionId::NONE, &[0; 16], Some(true));
         ensemble.run();
         ensemble[1].established(fresh);
         ensemble[1].send(fresh, request(1, OpCode::Create, create("/y", b"", 0)));

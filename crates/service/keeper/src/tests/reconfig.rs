@@ -1,6 +1,6 @@
 //! Tests of reconfiguration: the order of checks, the transaction, and the reply.
 
-use super::ensemble::Ensemble;
+use super::ensemble::{Cluster, Ensemble};
 use super::get;
 use super::harness::{Fixture, Got, request};
 use crate::{Config, Members};

@@ -1,46 +1,26 @@
 //! Tests of clients on replicas: writes, reads, watches and syncs.
 
-use super::ensemble::Ensemble;
+use super::ensemble::{Cluster, Ensemble};
 use super::harness::{self, Fixture, Got, create, request};
-use super::{get, path, set};
+use super::{create_ttl, delete, get, path, set, set_acl};
 use base::SessionId;
 use std::time::Duration;
 use wire::{ErrorCode, EventType, OpCode};
 
-fn delete(node: &str) -> impl FnOnce(&mut Vec<u8>) {
-    move |out| {
-        path(node)(out);
-        jute::put_int(out, -1);
-    }
-}
-
-fn set_acl(node: &str) -> impl FnOnce(&mut Vec<u8>) {
-    move |out| {
-        path(node)(out);
-        jute::put_int(out, 1);
-        jute::Encode::encode(&wire::Acl::open()[0], out);
-        jute::put_int(out, -1);
-    }
-}
-
 /// Requests of every kind, valid and invalid.
 fn program() -> Vec<Vec<u8>> {
-    let ttl = |out: &mut Vec<u8>| {
-        create("/ttl", b"t", 5)(out);
-        jute::put_long(out, 60_000);
-    };
     vec![
         request(1, OpCode::Create, create("/a", b"one", 0)),
         request(2, OpCode::Create2, create("/a/e", b"two", 1)),
         request(3, OpCode::Create, create("/a/s-", b"", 2)),
         request(4, OpCode::CreateContainer, create("/c", b"", 4)),
-        request(5, OpCode::CreateTtl, ttl),
+        request(5, OpCode::CreateTtl, create_ttl("/ttl", b"t", 5, 60_000)),
         request(6, OpCode::SetData, set("/a", b"three")),
-        request(7, OpCode::SetAcl, set_acl("/a")),
+        request(7, OpCode::SetAcl, set_acl("/a", &wire::Acl::open())),
         request(8, OpCode::GetData, get("/a", false)),
         request(9, OpCode::Create, create("/a", b"", 0)),
-        request(10, OpCode::Delete, delete("/a")),
-        request(11, OpCode::Delete, delete("/none")),
+        request(10, OpCode::Delete, delete("/a", -1)),
+        request(11, OpCode::Delete, delete("/none", -1)),
         request(12, OpCode::SetData, |out: &mut Vec<u8>| out.push(7)),
         request(13, OpCode::Multi, harness::multi(&[("/m", 0), ("/m/s-", 2)])),
         request(14, OpCode::Multi, harness::multi(&[("/n", 0), ("/a", 0), ("/o", 0)])),
@@ -50,7 +30,7 @@ fn program() -> Vec<Vec<u8>> {
         request(18, OpCode::Reconfig, |out: &mut Vec<u8>| out.extend_from_slice(&[0xff; 20])),
         request(19, OpCode::Create2, create("/a/e/no", b"", 0)),
         request(20, OpCode::GetChildren2, get("/a", false)),
-        request(21, OpCode::Delete, delete("/a/s-0000000001")),
+        request(21, OpCode::Delete, delete("/a/s-0000000001", -1)),
         request(22, OpCode::CloseSession, |_| {}),
     ]
 }
@@ -258,12 +238,7 @@ fn a_write_that_waited_too_long_is_not_forwarded_and_refused_in_its_turn() {
 fn identities_travel_with_the_request() {
     let mut ensemble = Ensemble::new();
     let (owner, other) = (ensemble.session(1), ensemble.session(2));
-    let auth = |out: &mut Vec<u8>| {
-        jute::put_int(out, 0);
-        jute::put_string(out, "digest");
-        jute::put_buffer(out, Some(b"me:secret"));
-    };
-    ensemble.send(owner, request(-4, OpCode::Auth, auth));
+    ensemble.send(owner, super::linearizable::auth("digest", b"me:secret"));
     let creator = wire::Acl { perms: wire::perms::ALL, id: wire::Id::new("auth", "") };
     let acl = std::slice::from_ref(&creator);
     ensemble.send(owner, request(1, OpCode::Create, harness::create_with("/mine", b"", 0, acl)));

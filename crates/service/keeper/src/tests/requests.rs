@@ -4,25 +4,25 @@
 mod settings;
 
 use super::audit::recorded;
-use super::ensemble::Client;
+use super::ensemble::{Client, Cluster};
 use super::harness::{Fixture, create, frame, multi, request};
-use super::{get, path, set};
+use super::{delete, get, path, set};
 use crate::{Config, LocalSessions, Members, ReaperConfig};
-use base::{Rng, SessionId, Time, WallTime, Zxid};
+use base::{Rng, Time, WallTime, Zxid};
 use broadcast::{Context, Proposal};
 use bytes::Bytes;
-use jute::Reader;
+use std::ops::{Index, IndexMut};
 use std::time::Duration;
 use trace::Event;
 use tree::CONFIG_PATH;
 use wire::quorum::{Membership, Rules};
-use wire::{Acls, CreateKind, CreateTxn, ErrorCode, OpCode, Txn, TxnHeader, TxnRecord};
+use wire::{ErrorCode, OpCode};
 
 const OK: i32 = 0;
 
 /// The members, and the total order of their requests.
 struct Ring {
-    houses: Vec<Fixture>,
+    members: Vec<Fixture>,
     /// The ordered requests with their proposers. The first request has zxid 1.
     order: Vec<(usize, Context, Bytes)>,
 }
@@ -34,43 +34,38 @@ impl Ring {
 
     /// Three members, the first of which is responsible for expiry.
     fn with(change: impl Fn(&mut Config)) -> Ring {
-        let fixture = |id: u8| {
-            Fixture::without_quorum(|config| {
-                (config.alone, config.server_id) = (false, id);
-                change(config);
-            })
-        };
-        let mut ring = Ring { houses: vec![fixture(1), fixture(2), fixture(3)], order: Vec::new() };
+        let members = (1..=3).map(|id| Fixture::member(id, &change)).collect();
+        let mut ring = Ring { members, order: Vec::new() };
         ring.begin_view();
         ring.keep_time(0);
         ring
     }
 
     fn keep_time(&mut self, by: usize) {
-        for (of, fixture) in self.houses.iter_mut().enumerate() {
+        for (of, fixture) in self.members.iter_mut().enumerate() {
             fixture.keeper.keep_time(of == by, fixture.now);
         }
     }
 
     /// Begins a new view, which voids the proposals that are not ordered yet.
     fn begin_view(&mut self) {
-        for fixture in &mut self.houses {
+        for fixture in &mut self.members {
             fixture.order.clear();
             fixture.keeper.await_view(&mut fixture.outgoing);
         }
-        for of in 0..self.houses.len() {
+        for of in 0..self.members.len() {
             while self.deliver(of) {}
-            let Fixture { keeper, tree, now, outgoing, order, .. } = &mut self.houses[of];
+            let Fixture { keeper, tree, now, outgoing, order, .. } = &mut self.members[of];
             outgoing.reads.clear();
             keeper.become_active(tree, *now, outgoing);
             order.extend(outgoing.proposals.drain(..));
-            self.houses[of].answer_ready();
+            self.members[of].answer_ready();
         }
     }
 
     /// Orders a member's next proposal. Returns whether there was one.
     fn take(&mut self, of: usize) -> bool {
-        let Some(Proposal { context, at, item }) = self.houses[of].order.pop_front() else {
+        let Some(Proposal { context, at, item }) = self.members[of].order.pop_front() else {
             return false;
         };
         assert_eq!(at, Zxid::ZERO, "no member knows the position");
@@ -80,40 +75,29 @@ impl Ring {
 
     /// Delivers the next request to a member. Returns whether there was one.
     fn deliver(&mut self, to: usize) -> bool {
-        let last = self.houses[to].tree.last_zxid().0;
+        let last = self.members[to].tree.last_zxid().0;
         let Some((of, context, item)) = self.order.get(usize::try_from(last).unwrap()) else {
             return false;
         };
         let (own, item) = (Some(*context).filter(|_| *of == to), item.clone());
-        self.houses[to].told(|keeper, section| keeper.deliver(section, Zxid(last + 1), own, &item));
+        self.members[to]
+            .told(|keeper, section| keeper.deliver(section, Zxid(last + 1), own, &item));
         true
     }
 
     /// Answers a member's read index requests, as the engine would.
     fn answer_reads(&mut self, of: usize) -> bool {
         let at_least = Zxid(i64::try_from(self.order.len()).unwrap());
-        let asked = std::mem::take(&mut self.houses[of].outgoing.reads);
+        let asked = std::mem::take(&mut self.members[of].outgoing.reads);
         for (context, _) in &asked {
-            self.houses[of].told(|keeper, section| keeper.read_ready(section, *context, at_least));
+            self.members[of].told(|keeper, section| keeper.read_ready(section, *context, at_least));
         }
         !asked.is_empty()
     }
 
-    /// Runs until nothing is in flight.
-    fn run(&mut self) {
-        let mut is_busy = true;
-        while is_busy {
-            is_busy = false;
-            for of in 0..self.houses.len() {
-                is_busy |= self.take(of) | self.answer_reads(of) | self.deliver(of);
-            }
-        }
-        self.check_agreement();
-    }
-
     fn check_agreement(&self) {
-        let tree = &self.houses[0].tree;
-        for fixture in &self.houses {
+        let tree = &self.members[0].tree;
+        for fixture in &self.members {
             assert_eq!(fixture.tree.last_zxid(), tree.last_zxid());
             assert_eq!(fixture.tree.digest(), tree.digest());
             assert!(fixture.tree.sessions().eq(tree.sessions()));
@@ -122,37 +106,8 @@ impl Ring {
         }
     }
 
-    fn session(&mut self, of: usize) -> Client {
-        let slot = self.houses[of].accept();
-        self.houses[of].connect(slot, SessionId::NONE, &[0; 16]);
-        self.run();
-        let (id, password) = self.houses[of].established(slot);
-        Client { of, slot, id, password }
-    }
-
-    /// Reconnects the client, asking to resume its session.
-    fn reconnect(&mut self, client: Client, of: usize) -> Client {
-        let slot = self.houses[of].accept();
-        self.houses[of].connect(slot, client.id, &client.password);
-        Client { of, slot, ..client }
-    }
-
-    fn send(&mut self, client: Client, frame: Vec<u8>) {
-        self.houses[client.of].send(client.slot, frame);
-    }
-
-    /// The xids and errors that the client received.
-    fn got(&mut self, client: Client) -> Vec<(i32, i32)> {
-        let got = self.houses[client.of].got(client.slot);
-        got.iter().map(|got| (got.xid(), got.err())).collect()
-    }
-
-    fn is_closed(&self, client: Client) -> bool {
-        self.houses[client.of].closed(client.slot)
-    }
-
     fn pass_to(&mut self, ms: u64) {
-        for fixture in &mut self.houses {
+        for fixture in &mut self.members {
             fixture.now = Time::from_millis(ms);
             fixture.wall = WallTime(i64::try_from(ms).unwrap());
         }
@@ -161,12 +116,39 @@ impl Ring {
     /// Advances the time, and runs expiry on all members.
     fn expire_at(&mut self, ms: u64) {
         self.pass_to(ms);
-        self.houses.iter_mut().for_each(Fixture::expire);
+        self.members.iter_mut().for_each(Fixture::expire);
         self.run();
     }
 
     fn exists(&self, path: &str) -> bool {
-        self.houses[2].tree.find(path).is_some()
+        self.members[2].tree.find(path).is_some()
+    }
+}
+
+impl Cluster for Ring {
+    fn run(&mut self) {
+        let mut is_busy = true;
+        while is_busy {
+            is_busy = false;
+            for of in 0..self.members.len() {
+                is_busy |= self.take(of) | self.answer_reads(of) | self.deliver(of);
+            }
+        }
+        self.check_agreement();
+    }
+}
+
+impl Index<usize> for Ring {
+    type Output = Fixture;
+
+    fn index(&self, of: usize) -> &Fixture {
+        &self.members[of]
+    }
+}
+
+impl IndexMut<usize> for Ring {
+    fn index_mut(&mut self, of: usize) -> &mut Fixture {
+        &mut self.members[of]
     }
 }
 
@@ -193,12 +175,12 @@ fn every_member_proposes_requests_and_all_reach_the_same_state() {
 fn timestamps_are_from_the_proposing_member() {
     let mut ring = Ring::new();
     let client = ring.session(1);
-    for (fixture, ms) in ring.houses.iter_mut().zip([1000, 5000, 9000]) {
+    for (fixture, ms) in ring.members.iter_mut().zip([1000, 5000, 9000]) {
         fixture.wall = WallTime(ms);
     }
     ring.send(client, request(1, OpCode::Create, create("/x", b"one", 0)));
     ring.run();
-    for fixture in &ring.houses {
+    for fixture in &ring.members {
         let stat = fixture.tree.stat(fixture.tree.find("/x").unwrap());
         assert_eq!((stat.ctime, stat.mtime), (5000, 5000));
     }
@@ -214,18 +196,18 @@ fn voided_proposals_are_retried_once_and_in_order() {
     ring.take(0);
     ring.take(0);
     ring.begin_view();
-    assert_eq!(ring.houses[0].pending(), 3, "two had a position");
+    assert_eq!(ring[0].pending(), 3, "two had a position");
     ring.begin_view();
     assert!(!ring.is_closed(client), "a client notices nothing");
     ring.run();
-    let paths: Vec<Vec<u8>> = ring.houses[0]
+    let paths: Vec<Vec<u8>> = ring[0]
         .got(client.slot)
         .iter()
         .map(|got| jute::Reader::new(got.body()).buffer().unwrap().unwrap().to_vec())
         .collect();
     let expected = (0..5).map(|n| format!("/n-{n:010}").into_bytes());
     assert_eq!(paths, expected.collect::<Vec<_>>());
-    assert_eq!(ring.houses[1].tree.num_children(ring.houses[1].tree.find("/").unwrap()), 6);
+    assert_eq!(ring[1].tree.num_children(ring[1].tree.find("/").unwrap()), 6);
 }
 
 /// The engine is in the new view while this member is still applying earlier deliveries.
@@ -234,14 +216,14 @@ fn nothing_is_proposed_between_two_views() {
     let mut ring = Ring::new();
     let client = ring.session(0);
     ring.send(client, request(1, OpCode::Create, create("/x", b"", 0)));
-    ring.houses[0].order.clear();
-    let Fixture { keeper, outgoing, .. } = &mut ring.houses[0];
+    ring[0].order.clear();
+    let Fixture { keeper, outgoing, .. } = &mut ring[0];
     keeper.await_view(outgoing);
     ring.send(client, request(2, OpCode::Create, create("/x/y", b"", 0)));
     ring.send(client, request(3, OpCode::Sync, path("/")));
-    assert_eq!(ring.houses[0].pending(), 0);
+    assert_eq!(ring[0].pending(), 0);
     ring.begin_view();
-    assert_eq!(ring.houses[0].pending(), 2, "in the order in which the client asked");
+    assert_eq!(ring[0].pending(), 2, "in the order in which the client asked");
     ring.run();
     assert_eq!(ring.got(client), [(1, OK), (2, OK), (3, OK)]);
 }
@@ -254,19 +236,14 @@ fn a_session_moves_and_what_its_old_member_still_proposes_fails_everywhere() {
     ring.send(old, request(1, OpCode::Create, create("/old", b"", 0)));
     ring.take(1); // the move is ordered first
     ring.run();
-    assert!(ring.houses[1].is_renewed(new.slot));
+    assert!(ring[1].is_renewed(new.slot));
     assert!(ring.is_closed(old) && !ring.exists("/old"));
-    ring.send(new, request(2, OpCode::Create, create("/new", b"", 1)));
-    ring.run();
-    assert_eq!(ring.got(new), [(2, OK)]);
+    assert_eq!(ring.call(new, request(2, OpCode::Create, create("/new", b"", 1))), [(2, OK)]);
     // The session moves back, and then to another connection on the same member.
     for of in [0, 0] {
-        let again = ring.reconnect(new, of);
-        ring.run();
-        assert!(ring.houses[of].is_renewed(again.slot));
-        ring.send(again, request(3, OpCode::SetData, set("/new", b"again")));
-        ring.run();
-        assert_eq!(ring.got(again), [(3, OK)]);
+        let again = ring.resume(new, of);
+        assert!(ring[of].is_renewed(again.slot));
+        assert_eq!(ring.call(again, request(3, OpCode::SetData, set("/new", b"again"))), [(3, OK)]);
     }
     assert!(ring.is_closed(new));
 }
@@ -279,9 +256,9 @@ fn requests_of_a_moved_client_are_not_proposed_again() {
     let new = ring.reconnect(old, 1);
     ring.take(1);
     ring.begin_view();
-    assert_eq!(ring.houses[0].pending(), 0);
+    assert_eq!(ring[0].pending(), 0);
     ring.run();
-    assert!(ring.houses[1].is_renewed(new.slot) && ring.is_closed(old));
+    assert!(ring[1].is_renewed(new.slot) && ring.is_closed(old));
     assert!(!ring.exists("/old"));
 }
 
@@ -289,16 +266,13 @@ fn requests_of_a_moved_client_are_not_proposed_again() {
 fn a_session_that_is_over_or_unknown_is_refused() {
     let mut ring = Ring::new();
     let client = ring.session(0);
-    ring.send(client, request(1, OpCode::CloseSession, |_| {}));
-    ring.run();
-    assert_eq!(ring.got(client), [(1, OK)]);
+    assert_eq!(ring.call(client, request(1, OpCode::CloseSession, |_| {})), [(1, OK)]);
     assert!(ring.is_closed(client));
-    let again = ring.reconnect(client, 1);
-    ring.run();
-    assert!(ring.houses[1].is_refused(again.slot));
+    let again = ring.resume(client, 1);
+    assert!(ring[1].is_refused(again.slot));
     let wrong = ring.reconnect(Client { password: [7; 16], ..client }, 2);
-    assert_eq!(ring.houses[2].pending(), 0, "a wrong password is not worth a request");
-    assert!(ring.houses[2].is_refused(wrong.slot));
+    assert_eq!(ring[2].pending(), 0, "a wrong password is not worth a request");
+    assert!(ring[2].is_refused(wrong.slot));
 }
 
 #[test]
@@ -313,8 +287,8 @@ fn one_member_expires_sessions_inactive_on_all_members() {
     for ms in [1, 5000] {
         ring.pass_to(ms);
         for of in [1, 2] {
-            let (touches, now) = (ring.houses[of].heartbeat(), ring.houses[of].now);
-            let Fixture { keeper, outgoing, .. } = &mut ring.houses[0];
+            let (touches, now) = (ring[of].heartbeat(), ring[of].now);
+            let Fixture { keeper, outgoing, .. } = &mut ring[0];
             keeper.heard(broadcast::LinkId(of as u64), &touches, now, outgoing);
         }
         ring.pass_to(ms + 1);
@@ -344,16 +318,14 @@ fn client_that_reconnects_in_time_keeps_its_session() {
         let mut ring = Ring::new();
         let client = ring.session(1);
         ring.pass_to(30_000);
-        ring.houses[0].expire();
-        assert_eq!(ring.houses[0].pending(), 1);
+        ring[0].expire();
+        assert_eq!(ring[0].pending(), 1);
         let again = ring.reconnect(client, of);
         ring.take(of);
         ring.run();
-        assert!(ring.houses[of].is_renewed(again.slot));
+        assert!(ring[of].is_renewed(again.slot));
         assert!(!ring.is_closed(again));
-        ring.send(again, request(1, OpCode::Create, create("/x", b"", 1)));
-        ring.run();
-        assert_eq!(ring.got(again), [(1, OK)]);
+        assert_eq!(ring.call(again, request(1, OpCode::Create, create("/x", b"", 1))), [(1, OK)]);
         ring.expire_at(60_000);
         assert!(ring.is_closed(again) && !ring.exists("/x"), "it can still expire");
     }
@@ -368,13 +340,7 @@ fn empty_containers_are_deleted_by_one_member_for_all() {
     let client = ring.session(1);
     ring.send(client, request(1, OpCode::CreateContainer, create("/c", b"", 4)));
     ring.send(client, request(2, OpCode::Create, create("/c/x", b"", 0)));
-    ring.send(
-        client,
-        request(3, OpCode::Delete, |out| {
-            path("/c/x")(out);
-            jute::put_int(out, -1);
-        }),
-    );
+    ring.send(client, request(3, OpCode::Delete, delete("/c/x", -1)));
     ring.run();
     assert_eq!(ring.got(client), [(1, OK), (2, OK), (3, OK)]);
     ring.expire_at(2000);
@@ -406,7 +372,7 @@ fn linearizable_reads_are_asked_for_again_in_a_new_view() {
     ring.send(reader, request(1, OpCode::GetData, get("/x", false)));
     assert_eq!(ring.got(reader), []);
     ring.begin_view(); // the engine drops the read index request
-    assert_eq!(ring.houses[2].outgoing.reads.len(), 1);
+    assert_eq!(ring[2].outgoing.reads.len(), 1);
     ring.run();
     assert_eq!(ring.got(reader), [(1, OK)]);
 }
@@ -443,7 +409,7 @@ fn changing() -> Ring {
         config.auth.skip_acl = true;
     });
     let known = membership(&[1, 2, 3, 4], 0);
-    for fixture in &mut ring.houses {
+    for fixture in &mut ring.members {
         let synced = [1, 2, 3, 4].into();
         let last_seen = known.clone();
         fixture.members = Some(Members { committed: 0, last_seen, synced, knows_groups: false });
@@ -468,7 +434,7 @@ fn concurrent_reconfigurations_both_take_effect() {
         ring.send(client, remove(leaving));
     }
     ring.run();
-    for fixture in &mut ring.houses {
+    for fixture in &mut ring.members {
         let (at, members) = fixture.keeper.take_reconfigured().unwrap();
         assert_eq!(members, membership(&[1, 2], at.0));
         let text = fixture.tree.data(fixture.tree.find(CONFIG_PATH).unwrap()).unwrap();
@@ -490,13 +456,13 @@ fn reconfiguration_is_answered_when_it_completes() {
     ring.send(other, request(3, OpCode::Exists, get("/a", false)));
     assert_eq!(ring.got(asks), [(7, OK)]);
     assert_eq!(ring.got(other), [(3, OK)]);
-    assert!(ring.houses[0].keeper.awaits_members() && !ring.houses[2].keeper.awaits_members());
-    ring.houses[0].keeper.members_changed();
-    ring.houses[0].answer_ready();
+    assert!(ring[0].keeper.awaits_members() && !ring[2].keeper.awaits_members());
+    ring[0].keeper.members_changed();
+    ring[0].answer_ready();
     assert_eq!(ring.got(asks), [(1, OK), (2, OK)]);
-    assert!(!ring.houses[0].keeper.awaits_members());
-    ring.houses[1].keeper.lose_quorum();
-    ring.houses[1].answer_ready();
+    assert!(!ring[0].keeper.awaits_members());
+    ring[1].keeper.lose_quorum();
+    ring[1].answer_ready();
     assert!(ring.is_closed(lost));
     assert_eq!(ring.got(lost), [], "it must find out what has become of it");
 }
@@ -509,8 +475,8 @@ fn a_write_is_recorded_for_the_audit_on_the_member_of_its_client() {
     ring.begin_view();
     ring.run();
     let lines = ["operation=create znode=/x znode_type=persistent result=success"];
-    assert_eq!(recorded(&mut ring.houses[1]), lines);
-    assert!(recorded(&mut ring.houses[0]).is_empty());
+    assert_eq!(recorded(&mut ring[1]), lines);
+    assert!(recorded(&mut ring[0]).is_empty());
 }
 
 #[test]
@@ -519,10 +485,10 @@ fn a_write_that_has_waited_too_long_is_refused_in_its_turn() {
     let mut ring = Ring::with(|config| config.throttled_op_wait = Some(limit));
     let client = ring.session(1);
     ring.send(client, request(1, OpCode::Create, create("/x", b"", 0)));
-    ring.houses[1].hold = true;
+    ring[1].hold = true;
     ring.send(client, request(2, OpCode::Create, create("/y", b"", 0)));
     ring.pass_to(6);
-    ring.houses[1].hold = false;
+    ring[1].hold = false;
     ring.send(client, request(3, OpCode::Create, create("/z", b"", 0)));
     assert_eq!(ring.got(client), []);
     ring.run();
@@ -537,16 +503,13 @@ fn deliveries_continue_while_a_member_has_no_role() {
     let [client, other] = [ring.session(1), ring.session(0)];
     ring.send(client, request(1, OpCode::Create, create("/x", b"", 1)));
     ring.take(1);
-    ring.houses[1].keeper.lose_quorum();
-    ring.houses[1].answer_ready();
+    ring[1].keeper.lose_quorum();
+    ring[1].answer_ready();
     assert!(ring.is_closed(client), "the outcome of its request is still unknown");
-    ring.send(other, request(1, OpCode::SetData, set("/x", b"seen")));
-    ring.run();
-    assert_eq!(ring.got(other), [(1, OK)]);
+    assert_eq!(ring.call(other, request(1, OpCode::SetData, set("/x", b"seen"))), [(1, OK)]);
     ring.begin_view();
-    let again = ring.reconnect(client, 1);
-    ring.run();
-    assert!(ring.houses[1].is_renewed(again.slot));
+    let again = ring.resume(client, 1);
+    assert!(ring[1].is_renewed(again.slot));
 }
 
 /// Only one member has a client, so the other members send their digests only in digest reports,
@@ -559,32 +522,21 @@ fn only_the_diverged_member_stops_whichever_member_writes() {
 fn only_member_1_stops(writer: usize) {
     let mut ring = Ring::new();
     let client = ring.session(writer);
-    let header = TxnHeader { client_id: 0, cxid: 0, zxid: 0, time: 0, op: 0 };
-    let data = CreateTxn {
-        kind: CreateKind::Create,
-        path: "/only-here".into(),
-        data: None,
-        acl: Acls::decode(&mut Reader::new(&[0, 0, 0, 0])).unwrap().unwrap(),
-        ephemeral: false,
-        parent_cversion: 0,
-    };
-    let record = TxnRecord { header, txn: Txn::Create(data), digest: None };
-    ring.houses[1].tree.replay(&record);
+    ring[1].plant(0, "/only-here", 0);
     for xid in 1..150 {
-        if ring.houses[writer].keeper.is_serving() {
+        if ring[writer].keeper.is_serving() {
             ring.send(client, request(xid, OpCode::Create, create("/x", b"", 0)));
         }
         for of in 0..3 {
             while ring.take(of) {}
-            while ring.houses[of].keeper.diverged_at().is_none() && ring.deliver(of) {
+            while ring[of].keeper.diverged_at().is_none() && ring.deliver(of) {
                 let is_quorum = |members: &std::collections::BTreeSet<u8>| members.len() >= 2;
-                ring.houses[of].told(|keeper, section| keeper.check_dissent(section, is_quorum));
+                ring[of].told(|keeper, section| keeper.check_dissent(section, is_quorum));
             }
         }
     }
-    for (of, fixture) in ring.houses.iter_mut().enumerate() {
-        let mut events = Vec::new();
-        fixture.keeper.take_events(&mut events);
+    for (of, fixture) in ring.members.iter_mut().enumerate() {
+        let events = fixture.events();
         assert!(events.contains(&Event::DigestMismatch { zxid: Zxid(128) }), "member {of}");
         assert_eq!(fixture.keeper.diverged_at(), (of == 1).then_some(Zxid(128)), "member {of}");
         assert_eq!(fixture.keeper.is_serving(), of != 1);

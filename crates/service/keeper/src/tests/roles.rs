@@ -1,6 +1,6 @@
 //! Tests of sessions that move and end, and of members that change roles.
 
-use super::ensemble::{Client, Ensemble};
+use super::ensemble::{Client, Cluster, Ensemble};
 use super::harness::{Got, create, request};
 use super::{get, path, set};
 use base::{SessionId, Time};
@@ -11,11 +11,8 @@ fn moved_session_works_only_on_its_new_member() {
     for (from, to) in [(1, 2), (0, 1), (1, 0), (1, 1), (0, 0)] {
         let mut ensemble = Ensemble::new();
         let old = ensemble.session(from);
-        ensemble.send(old, request(1, OpCode::Create, create("/e", b"", 1)));
-        ensemble.run();
-        ensemble.got(old);
-        let new = ensemble.reconnect(old, to);
-        ensemble.run();
+        ensemble.call(old, request(1, OpCode::Create, create("/e", b"", 1)));
+        let new = ensemble.resume(old, to);
         assert_eq!(ensemble[to].established(new.slot), (old.id, old.password), "{from} to {to}");
         assert!(ensemble.is_closed(old) || from != 0, "the primary knows at once");
         if !ensemble.is_closed(old) {
@@ -71,8 +68,7 @@ fn closing_session_cannot_be_resumed() {
 fn a_multi_of_a_session_that_moved_closes_the_connection() {
     let mut ensemble = Ensemble::new();
     let old = ensemble.session(1);
-    let new = ensemble.reconnect(old, 2);
-    ensemble.run();
+    let new = ensemble.resume(old, 2);
     assert!(ensemble[2].established(new.slot).0 == old.id);
     let multi = super::harness::multi(&[("/m", 0)]);
     ensemble.send(old, request(1, OpCode::Multi, multi));
@@ -113,15 +109,10 @@ fn the_end_of_a_session_closes_its_connections_everywhere() {
     for end_at in 0..3 {
         let mut ensemble = Ensemble::new();
         let old = ensemble.session(1);
-        ensemble.send(old, request(1, OpCode::Create, create("/e", b"", 1)));
-        ensemble.run();
-        ensemble.got(old);
-        let new = ensemble.reconnect(old, end_at);
-        ensemble.run();
+        ensemble.call(old, request(1, OpCode::Create, create("/e", b"", 1)));
+        let new = ensemble.resume(old, end_at);
         ensemble[end_at].established(new.slot);
-        ensemble.send(new, request(2, OpCode::CloseSession, |_| {}));
-        ensemble.run();
-        assert_eq!(ensemble.got(new), [(2, 0)]);
+        assert_eq!(ensemble.call(new, request(2, OpCode::CloseSession, |_| {})), [(2, 0)]);
         assert!(ensemble.is_closed(new) && ensemble.is_closed(old), "{end_at}");
         assert_eq!(ensemble.got(old), []);
         assert!((0..3).all(|of| ensemble[of].tree.find("/e").is_none()));
@@ -231,8 +222,7 @@ fn requests_in_flight_at_a_role_change_are_never_answered() {
     let found = |path| ensemble[2].tree.find(path).is_some();
     assert!(found("/0") && !found("/1") && !found("/2"));
     for client in clients {
-        let again = ensemble.reconnect(client, (client.of + 1) % 3);
-        ensemble.run();
+        let again = ensemble.resume(client, (client.of + 1) % 3);
         ensemble[again.of].established(again.slot);
         let node = format!("/again{}", client.of);
         ensemble.send(again, request(1, OpCode::Create, create(&node, b"", 0)));
@@ -249,8 +239,7 @@ fn member_without_a_quorum_serves_no_clients() {
     ensemble.part();
     assert!(ensemble.is_closed(client));
     for (session, password) in [(SessionId::NONE, [0; 16]), (client.id, client.password)] {
-        let slot = ensemble[1].accept();
-        ensemble[1].connect(slot, session, &password);
+        let slot = ensemble[1].connect(session, &password);
         assert!(ensemble[1].closed(slot));
         assert_eq!(ensemble[1].got(slot), []);
     }

@@ -1,47 +1,27 @@
 //! Tests of sequence number exhaustion.
 
+use super::delete;
 use super::harness::{self, Fixture, Got, create, request};
-use super::path;
 use std::time::Duration;
 use trace::Event;
-use wire::{Acls, CreateKind, CreateTxn, ErrorCode, OpCode, Txn, TxnHeader, TxnRecord};
+use wire::{ErrorCode, OpCode};
 
 /// A fixture with a znode `/q` whose next child gets this sequence number.
 fn fixture_at(number: i32) -> Fixture {
     let mut fixture = Fixture::without_quorum(|_| {});
-    for (zxid, path, parent_cversion) in [(1, "/q", 1), (2, "/q/x", number)] {
-        let op = OpCode::Create.number();
-        let header = TxnHeader { client_id: 0, cxid: 0, zxid, time: 0, op };
-        let txn = Txn::Create(CreateTxn {
-            kind: CreateKind::Create,
-            path: path.into(),
-            data: None,
-            acl: Acls::OPEN,
-            ephemeral: false,
-            parent_cversion,
-        });
-        fixture.tree.replay(&TxnRecord { header, txn, digest: None });
-    }
+    fixture.plant(1, "/q", 1);
+    fixture.plant(2, "/q/x", number);
     fixture.keeper.become_primary(&fixture.tree, fixture.tree.last_zxid(), fixture.now);
     fixture
 }
 
-fn delete(at: &str) -> impl FnOnce(&mut Vec<u8>) {
-    move |out| {
-        path(at)(out);
-        jute::put_int(out, -1);
-    }
-}
-
 /// The parent paths in the `SequenceExhausted` events since the last call.
 fn exhausted(fixture: &mut Fixture) -> Vec<String> {
-    let mut events = Vec::new();
-    fixture.keeper.take_events(&mut events);
     let parent = |event| {
         let Event::SequenceExhausted { path } = event else { return None };
         Some(path)
     };
-    events.into_iter().filter_map(parent).collect()
+    fixture.events().into_iter().filter_map(parent).collect()
 }
 
 #[test]
@@ -58,7 +38,7 @@ fn exhausted_sequence_numbers_are_never_reused() {
     assert_eq!(exhausted(&mut fixture), ["/q"]);
     // No number is reused: not after the last znode is deleted, not with another prefix, and not in
     // a multi.
-    fixture.send(a, request(3, OpCode::Delete, delete("/q/n-2147483646")));
+    fixture.send(a, request(3, OpCode::Delete, delete("/q/n-2147483646", -1)));
     fixture.send(a, request(4, OpCode::Create, create("/q/m-", b"", 3)));
     fixture.send(a, request(5, OpCode::Multi, harness::multi(&[("/q/n-", 2)])));
     // Non-sequential znodes need no number.

@@ -1,7 +1,9 @@
 //! Tests that members take their settings from the log and the tree, and that all members agree on
 //! the settings when every member executes requests.
 
-use super::super::harness::{Fixture, create, request};
+use super::super::create_ttl;
+use super::super::ensemble::Cluster;
+use super::super::harness::{Fixture, request};
 use super::{OK, Ring, changing, remove};
 use crate::{Config, Files, Recorded, replay};
 use base::{NodeId, WallTime, Zxid};
@@ -17,11 +19,11 @@ const UNIMPLEMENTED: i32 = ErrorCode::Unimplemented.number();
 impl Ring {
     /// Begins a view of these members, as a real member does.
     fn begin_view_of(&mut self, members: &[usize]) {
-        let file = |of: &usize| (NodeId(*of as u64 + 1), Some(self.houses[*of].config.rules()));
+        let file = |of: &usize| (NodeId(*of as u64 + 1), Some(self.members[*of].config.rules()));
         let files: Files = members.iter().map(file).collect();
-        self.houses.iter_mut().for_each(|fixture| fixture.keeper.set_files(Some(files.clone())));
+        self.members.iter_mut().for_each(|fixture| fixture.keeper.set_files(Some(files.clone())));
         self.begin_view();
-        for Fixture { keeper, tree, now, wall, outgoing, order, .. } in &mut self.houses {
+        for Fixture { keeper, tree, now, wall, outgoing, order, .. } in &mut self.members {
             keeper.review_settings(tree, *now, *wall, outgoing);
             order.extend(outgoing.proposals.drain(..));
         }
@@ -30,13 +32,11 @@ impl Ring {
     /// Restarts a member from a snapshot of its tree, with TTL znodes enabled or disabled in its
     /// file.
     fn restart(&mut self, of: usize, has_ttls: bool) {
-        let mut fixture = Fixture::without_quorum(|config| {
-            (config.alone, config.server_id) = (false, of as u8 + 1);
-            config.owners.extended_types = has_ttls;
-        });
-        fixture.tree = snapshot(&self.houses[of].tree, &fixture.config);
+        let mut fixture =
+            Fixture::member(of as u8 + 1, |config| config.owners.extended_types = has_ttls);
+        fixture.tree = snapshot(&self.members[of].tree, &fixture.config);
         fixture.keeper.load_settings(&mut fixture.tree, &fixture.config.rules());
-        self.houses[of] = fixture;
+        self.members[of] = fixture;
         self.begin_view();
         self.keep_time(0);
         self.begin_view_of(&[0, 1, 2]);
@@ -45,13 +45,7 @@ impl Ring {
     /// Creates a znode with a TTL of one minute on this member, and returns the error code.
     fn create_ttl(&mut self, of: usize, path: &str) -> i32 {
         let client = self.session(of);
-        let body = |out: &mut Vec<u8>| {
-            create(path, b"", 5)(out);
-            jute::put_long(out, 60_000);
-        };
-        self.send(client, request(1, OpCode::CreateTtl, body));
-        self.run();
-        self.got(client)[0].1
+        self.call(client, request(1, OpCode::CreateTtl, create_ttl(path, b"", 5, 60_000)))[0].1
     }
 }
 
@@ -77,7 +71,7 @@ fn a_setting_takes_effect_when_the_last_member_has_it() {
     for of in 0..2 {
         ring.restart(of, true);
         assert_eq!(ring.create_ttl(of, "/t"), UNIMPLEMENTED);
-        let (level, warning) = ring.houses[of].keeper.take_notice().unwrap();
+        let (level, warning) = ring[of].keeper.take_notice().unwrap();
         assert_eq!(level, Level::Warn);
         assert!(
             warning.contains("extendedTypesEnabled=true") && warning.ends_with('3'),
@@ -86,7 +80,7 @@ fn a_setting_takes_effect_when_the_last_member_has_it() {
     }
     ring.restart(2, true);
     assert_eq!(ring.create_ttl(2, "/t"), OK);
-    assert!(ring.houses.iter().all(|fixture| fixture.keeper.settings_not_in_force().is_empty()));
+    assert!(ring.members.iter().all(|fixture| fixture.keeper.settings_not_in_force().is_empty()));
 }
 
 #[test]
@@ -94,7 +88,7 @@ fn a_member_whose_file_differs_reads_its_snapshot_as_the_others_do() {
     let mut ring = recorded(true);
     assert_eq!(ring.create_ttl(0, "/t"), OK);
     ring.restart(1, false);
-    let tree = &ring.houses[1].tree;
+    let tree = &ring[1].tree;
     assert_eq!(tree.owner(tree.find("/t").unwrap()), OwnerKind::Ttl(60_000));
     assert_eq!(ring.create_ttl(1, "/u"), OK);
 }
@@ -104,7 +98,7 @@ fn a_change_that_a_view_voids_is_not_proposed_to_members_that_do_not_want_it() {
     let mut ring = recorded(false);
     (0..2).for_each(|of| ring.restart(of, true));
     ring.begin_view_of(&[0, 1]);
-    assert_eq!(ring.houses[0].pending(), 1);
+    assert_eq!(ring[0].pending(), 1);
     ring.begin_view_of(&[0, 1, 2]);
     assert_eq!(ring.create_ttl(0, "/t"), UNIMPLEMENTED);
 }
@@ -124,7 +118,7 @@ fn a_replay_gives_the_same_tree_whatever_the_file_says() {
         let mut tree = Tree::new(tree::Config { digest: true, owners: config.owners });
         let items = (1..).map(Zxid).zip(ring.order.iter().map(|(_, _, item)| item.clone()));
         replay(&Arc::new(config), &mut tree, items).unwrap();
-        assert_eq!(tree.digest(), ring.houses[0].tree.digest());
+        assert_eq!(tree.digest(), ring[0].tree.digest());
         assert!(tree.find("/before").is_some() && tree.settings().is_empty());
     }
 }
@@ -132,18 +126,17 @@ fn a_replay_gives_the_same_tree_whatever_the_file_says() {
 #[test]
 fn a_member_executes_nothing_after_settings_of_a_later_release() {
     let mut ring = recorded(false);
-    let (at, first) = (ring.houses[0].tree.last_zxid(), ring.order[0].2.clone());
+    let (at, first) = (ring[0].tree.last_zxid(), ring.order[0].2.clone());
     let mut later = Recorded::of_item(&first).unwrap();
     later.changed = Some(vec!["requests=2".to_owned()]);
     let (mut item, (request, _)) = (Vec::new(), OrderedRequest::decode(&first).unwrap());
     OrderedRequest { body: &[], ..request }.encode(&[], &mut item);
     later.encode(&mut item);
     for (next, item) in [(1, &item[..]), (2, &first[..])] {
-        ring.houses[0]
-            .told(|keeper, section| keeper.deliver(section, Zxid(at.0 + next), None, item));
+        ring[0].told(|keeper, section| keeper.deliver(section, Zxid(at.0 + next), None, item));
     }
-    assert_eq!(ring.houses[0].keeper.unknown_setting(), Some("requests=2"));
-    assert_eq!(ring.houses[0].tree.last_zxid(), at);
+    assert_eq!(ring[0].keeper.unknown_setting(), Some("requests=2"));
+    assert_eq!(ring[0].tree.last_zxid(), at);
 }
 
 #[test]
@@ -159,10 +152,12 @@ fn a_reconfiguration_is_refused_unless_the_running_members_are_a_quorum_of_it() 
         }
         ring.run();
         assert_eq!(ring.got(client), [(1, no_quorum)]);
-        assert!(ring.houses.iter_mut().all(|fixture| fixture.keeper.take_reconfigured().is_none()));
+        assert!(
+            ring.members.iter_mut().all(|fixture| fixture.keeper.take_reconfigured().is_none())
+        );
         ring.send(client, remove(b"4"));
         ring.run();
-        assert!(ring.houses[1].keeper.take_reconfigured().is_some());
+        assert!(ring[1].keeper.take_reconfigured().is_some());
     }
 }
 
@@ -173,9 +168,7 @@ fn a_reconfiguration_is_refused_while_a_running_member_has_disabled_it() {
     ring.run();
     ring.restart(2, false);
     let client = ring.session(0);
-    ring.send(client, remove(b"4"));
-    ring.run();
-    assert_eq!(ring.got(client), [(1, ErrorCode::ReconfigDisabled.number())]);
+    assert_eq!(ring.call(client, remove(b"4")), [(1, ErrorCode::ReconfigDisabled.number())]);
 }
 
 #[test]
@@ -185,7 +178,7 @@ fn a_node_lives_for_its_ttl_although_the_clock_of_its_member_is_wrong() {
             config.owners.extended_types = true;
             config.reaper.interval = Duration::from_secs(1);
         });
-        ring.houses[1].wall = WallTime(skew_ms);
+        ring[1].wall = WallTime(skew_ms);
         assert_eq!(ring.create_ttl(1, "/t"), OK);
         (0..=60).for_each(|second| ring.expire_at(second * 1000));
         assert!(ring.exists("/t"));
