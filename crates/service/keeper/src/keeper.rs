@@ -244,7 +244,7 @@ impl Keeper {
     pub fn outstanding(&self) -> usize {
         match &self.role {
             Serving::Primary(primary) => primary.inflight.len(),
-            Serving::Replica(replica) => replica.outstanding(),
+            Serving::Replica(replica) => replica.queues.len(),
             Serving::Active(active) => active.inflight.len(),
             Serving::WithoutQuorum { .. } | Serving::ReadOnly | Serving::Silent => 0,
         }
@@ -436,7 +436,7 @@ impl Keeper {
         match &self.role {
             Serving::Primary(primary) => {
                 let globals = self.service.sessions.deadline();
-                locals.into_iter().chain(globals).chain([primary.reaper_deadline()]).min()
+                locals.into_iter().chain(globals).chain([primary.reaper.deadline()]).min()
             }
             Serving::Active(active) => {
                 locals.into_iter().chain(active.deadline(&self.service)).min()
@@ -447,7 +447,7 @@ impl Keeper {
     }
 }
 
-fn millis(ms: i32) -> Duration {
+pub(crate) fn millis(ms: i32) -> Duration {
     Duration::from_millis(u64::try_from(ms).unwrap_or(0))
 }
 

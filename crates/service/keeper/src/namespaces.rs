@@ -47,10 +47,7 @@ fn part(set: &mut Keyed<Summary>, op: i32, body: &[u8]) {
 
 fn write(set: &mut Keyed<Summary>, txn: &Txn<'_>) {
     match txn {
-        Txn::Create(CreateTxn { path, data, .. }) => {
-            count(set, path.as_bytes(), data.map_or(0, |data| data.len()));
-        }
-        Txn::SetData { path, data, .. } => {
+        Txn::Create(CreateTxn { path, data, .. }) | Txn::SetData { path, data, .. } => {
             count(set, path.as_bytes(), data.map_or(0, |data| data.len()));
         }
         Txn::Delete { path, .. } => count(set, path.as_bytes(), 0),

@@ -214,7 +214,7 @@ impl Connection {
         match &waiting.kind {
             Kind::Read { ids, .. } => {
                 self.gate.reads_weight -= weight(waiting.op);
-                self.serve(waiting, body, ids, desk);
+                self.read(waiting.op, waiting.xid, body, ids, waiting.arrived, desk);
             }
             Kind::Held(ids) => {
                 self.gate.held -= 1;
@@ -234,11 +234,6 @@ impl Connection {
             }
             Kind::Submitted => {}
         }
-    }
-
-    /// Runs a waiting read.
-    fn serve(&mut self, waiting: &Waiting, body: &[u8], ids: &Ids, desk: &mut Desk<'_>) {
-        self.read(waiting.op, waiting.xid, body, ids, waiting.arrived, desk);
     }
 }
 

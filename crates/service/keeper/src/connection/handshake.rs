@@ -1,12 +1,12 @@
 //! The handshake: a connection's connect request and its response.
 
-use super::{Access, Connection, Desk, Phase};
+use super::{Access, Connection, Desk, Phase, Reply};
+use crate::keeper::millis;
 use crate::session::password;
 use crate::submission::{Ask, Origin};
 use base::{SessionId, Time, Zxid};
 use jute::{Encode, Reader};
-use std::time::Duration;
-use wire::{ConnectRequest, ConnectResponse};
+use wire::{ConnectRequest, ConnectResponse, OpCode};
 
 impl Connection {
     /// True until the first frame is received. That frame either opens a session or causes the
@@ -61,8 +61,8 @@ impl Connection {
     /// that created the session.
     pub(crate) fn count_opening(&mut self, zxid: Zxid, now: Time) {
         let latency = now.since(self.last_heard); // nothing was read since the connect request
-        self.tally.answered(latency);
-        self.stats.opened(zxid, latency, now);
+        self.tally.writes.record(latency);
+        self.stats.answered(OpCode::CreateSession, Reply::new(0, zxid, 0), latency, now);
     }
 
     /// Rejects the handshake: the session has ended, or the password is wrong.
@@ -78,8 +78,4 @@ impl Connection {
         response.encode(&mut self.outbox);
         self.end_frame(start);
     }
-}
-
-fn millis(ms: i32) -> Duration {
-    Duration::from_millis(u64::try_from(ms).unwrap_or(0))
 }

@@ -302,7 +302,7 @@ impl Connection {
             Ok(())
         });
         let latency = desk.now.since(submitted.arrived);
-        self.tally.answered(latency);
+        self.tally.writes.record(latency);
         self.stats.answered(submitted.op, reply, latency, desk.now);
         match reply.then {
             Then::GoOn => self.drain_gate(desk),

@@ -2,13 +2,11 @@
 
 use super::reads::Asker;
 use super::{Connection, Desk, Reply};
-use crate::prepare::{decode_create_in_multi, decode_set_data_in_multi};
+use crate::prepare::SubRequest;
 use base::Zxid;
-use jute::{Decode, Encode, Error, Reader, put_int};
+use jute::{Encode, Error, Reader, put_int};
 use std::borrow::Cow;
-use wire::{
-    CheckVersionRequest, CreateRequest, ErrorCode, MULTI_END, MultiHeader, MultiIter, OpCode,
-};
+use wire::{ErrorCode, MULTI_END, MultiHeader, MultiIter, OpCode};
 
 /// The decoded operations of a multiRead.
 enum MultiReadOps<'a> {
@@ -83,23 +81,10 @@ fn decode(request: Reader<'_>) -> Result<MultiReadOps<'_>, Error> {
                 reads.push((op, r.string()?));
                 r.bool()?;
             }
-            Some(OpCode::Create | OpCode::Create2 | OpCode::CreateContainer) => {
-                decode_create_in_multi(r)?;
+            _ => {
+                SubRequest::decode(number, r)?;
                 writes = true;
             }
-            Some(OpCode::CreateTtl) => {
-                CreateRequest::decode_ttl(r)?;
-                writes = true;
-            }
-            Some(OpCode::Delete | OpCode::Check) => {
-                CheckVersionRequest::decode(r)?;
-                writes = true;
-            }
-            Some(OpCode::SetData) => {
-                decode_set_data_in_multi(r)?;
-                writes = true;
-            }
-            _ => return Err(Error::BadValue(number)),
         }
     }
     match (writes, reads.is_empty()) {

@@ -56,11 +56,6 @@ pub struct Tally {
 }
 
 impl Tally {
-    /// Records an answered write.
-    pub(super) fn answered(&mut self, latency: Duration) {
-        self.writes.record(latency);
-    }
-
     /// Records a served read.
     pub(super) fn served(&mut self, latency: Duration) {
         if latency.is_zero() {
@@ -125,12 +120,6 @@ impl Stats {
     /// Resets the statistics (`crst`).
     pub fn reset(&mut self) {
         *self = Stats { last_zxid: Zxid(-1), ..Stats::new(self.established) };
-    }
-
-    /// Records that the transaction at `zxid` opened the session.
-    pub(super) fn opened(&mut self, zxid: Zxid, latency: Duration, now: Time) {
-        self.writes.record(latency);
-        self.note(OpCode::CreateSession, 0, zxid, latency, now);
     }
 
     /// Records an answered write.

@@ -134,7 +134,7 @@ impl Keeper {
             }
             Serving::Replica(replica) => {
                 let (session, cxid) = (SessionId(record.header.client_id), record.header.cxid);
-                replica.take(session, cxid, &record.txn, ready)
+                replica.queues.take(session, cxid, &record.txn, ready)
             }
             Serving::Active(_) // it tracks requests, not transactions
             | Serving::WithoutQuorum { .. }

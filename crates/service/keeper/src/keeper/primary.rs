@@ -28,7 +28,7 @@ pub(super) struct Primary {
     /// The changes that are proposed and not yet applied. The next request is checked against the
     /// tree plus these changes.
     changes: Changes,
-    reaper: Reaper,
+    pub(super) reaper: Reaper,
     /// The last zxid assigned to a transaction.
     last: Zxid,
     /// The zxid of the last reconfiguration. No other reconfiguration can start until this one is
@@ -73,10 +73,6 @@ impl Primary {
             reports: Reports::default(),
             no_ids: Ids::default(),
         }
-    }
-
-    pub(super) fn reaper_deadline(&self) -> Time {
-        self.reaper.deadline()
     }
 
     /// Turns the connections' submissions into transactions, in order.
@@ -159,10 +155,9 @@ impl Primary {
         batch: &mut Batch,
     ) {
         let Submission { connection, session, xid, .. } = *submission;
+        let origin = ReplyTarget { connection, xid, op };
         if service.is_throttled(op, submission, moment.now) {
-            return self
-                .inflight
-                .answer(ReplyTarget { connection, xid, op }, ErrorCode::ThrottledOp);
+            return self.inflight.answer(origin, ErrorCode::ThrottledOp);
         }
         if let Some(trail) = &mut service.trail {
             trail.asked(submission, op, body, service.config.field_size_max);
@@ -174,9 +169,7 @@ impl Primary {
             Some(Local::Upgrade { timeout_ms }) => {
                 self.upgrade(service, session, timeout_ms, moment, batch);
             }
-            Some(Local::Closed) => {
-                return self.inflight.answer(ReplyTarget { connection, xid, op }, ErrorCode::Ok);
-            }
+            Some(Local::Closed) => return self.inflight.answer(origin, ErrorCode::Ok),
         }
         let head = Head { connection, session, xid, op, owner: Owner::Here };
         let ids = &submission.ids;

@@ -20,13 +20,13 @@ use wire::quorum::{
     ForwardedRequest, Packet, PacketKind, Revalidate, RevalidateReply, put_packet_with_data,
     put_request,
 };
-use wire::{ErrorCode, OpCode, Txn, TxnHeader};
+use wire::{ErrorCode, OpCode, TxnHeader};
 
 /// The state of a member that is not the leader: its outstanding requests to the primary.
 #[derive(Debug, Default)]
 pub(super) struct Replica {
     /// The requests that its clients wait for, by session.
-    queues: Queues,
+    pub(super) queues: Queues,
     /// The sessions whose `sync` requests the primary has not answered yet, in the order in which
     /// the requests were sent.
     syncs: VecDeque<SessionId>,
@@ -52,10 +52,6 @@ struct Renewal {
 }
 
 impl Replica {
-    pub(super) fn outstanding(&self) -> usize {
-        self.queues.len()
-    }
-
     /// Forwards the connections' submissions, in order.
     pub(super) fn forward(
         &mut self,
@@ -286,18 +282,6 @@ impl Replica {
             service.refuse_session(session, connection);
         }
         Ok(())
-    }
-
-    /// Finds the write that this transaction answers; `None` if it is not from a client of this
-    /// member.
-    pub(super) fn take(
-        &mut self,
-        session: SessionId,
-        cxid: i32,
-        txn: &Txn<'_>,
-        ready: &mut Vec<Ready>,
-    ) -> Option<ReplyTarget> {
-        self.queues.take(session, cxid, txn, ready)
     }
 
     /// Releases the session's replies that are now due.

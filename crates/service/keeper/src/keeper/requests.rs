@@ -79,15 +79,10 @@ impl Keeper {
             return;
         }
         self.worked_out.asked_by(ids);
-        let origin = match &mut self.role {
-            Serving::Active(active) => {
-                context.and_then(|context| active.take(context, &mut self.service.ready))
-            }
-            Serving::Primary(_)
-            | Serving::Replica(_)
-            | Serving::WithoutQuorum { .. }
-            | Serving::ReadOnly
-            | Serving::Silent => None,
+        let origin = if let Serving::Active(active) = &mut self.role {
+            context.and_then(|context| active.take(context, &mut self.service.ready))
+        } else {
+            None
         };
         self.compare_digest(section, &request);
         self.worked_out.changes.swap_near(section.tree);

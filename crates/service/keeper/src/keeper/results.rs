@@ -8,22 +8,18 @@ use wire::{
 
 /// The body of a successful write's reply.
 pub(super) fn put_result(op: OpCode, txn: &Txn<'_>, result: Option<&OpResult>, out: &mut Vec<u8>) {
-    let put_stat = |out: &mut Vec<u8>| match result {
-        Some(result) => put_stat(result, out),
-        None => Stat::default().encode(out),
-    };
     match txn {
         Txn::Create(CreateTxn { path, .. }) => {
             put_string(out, path);
             if op != OpCode::Create {
-                put_stat(out);
+                put_stat(result, out);
             }
         }
         Txn::SetData { data, reconfig: true, .. } => {
             put_buffer(out, *data);
-            put_stat(out);
+            put_stat(result, out);
         }
-        Txn::SetData { .. } | Txn::SetAcl { .. } => put_stat(out),
+        Txn::SetData { .. } | Txn::SetAcl { .. } => put_stat(result, out),
         Txn::Delete { .. }
         | Txn::Check { .. }
         | Txn::CreateSession { .. }
@@ -65,11 +61,11 @@ fn put_sub_result(op: i32, body: &[u8], result: &OpResult, out: &mut Vec<u8>) {
         Some(OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl) => {
             header(OpCode::Create2, out);
             put_path_of(body, out);
-            put_stat(result, out);
+            put_stat(Some(result), out);
         }
         Some(OpCode::SetData) => {
             header(OpCode::SetData, out);
-            put_stat(result, out);
+            put_stat(Some(result), out);
         }
         Some(OpCode::Delete) => header(OpCode::Delete, out),
         Some(OpCode::Check) => header(OpCode::Check, out),
@@ -78,8 +74,8 @@ fn put_sub_result(op: i32, body: &[u8], result: &OpResult, out: &mut Vec<u8>) {
     }
 }
 
-fn put_stat(result: &OpResult, out: &mut Vec<u8>) {
-    match &result.stat {
+fn put_stat(result: Option<&OpResult>, out: &mut Vec<u8>) {
+    match result.and_then(|result| result.stat.as_ref()) {
         Some(stat) => stat.encode(out),
         None => Stat::default().encode(out),
     }

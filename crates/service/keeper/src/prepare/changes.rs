@@ -8,6 +8,7 @@
 //! entry, the tree is authoritative.
 
 use crate::Config;
+use auth::Fixed;
 use base::Zxid;
 use hashbrown::HashTable;
 use rustc_hash::FxHasher;
@@ -45,6 +46,19 @@ pub(crate) enum AclState {
     InTree(NodeIndex),
     /// An ACL that the tree does not have yet.
     New(Arc<[Acl]>),
+}
+
+impl AclState {
+    #[inline]
+    pub(super) fn of(acl: &Fixed<'_>) -> AclState {
+        if acl.is_open() {
+            return AclState::Open;
+        }
+        match acl {
+            Fixed::Unchanged(acls) => AclState::New(acls.to_vec().into()),
+            Fixed::Owned(list) => AclState::New(list.as_slice().into()),
+        }
+    }
 }
 
 /// The part of a znode's digest that covers its path and data.

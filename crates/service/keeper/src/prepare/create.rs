@@ -2,12 +2,12 @@
 
 use super::{AclState, Outcome, Pending, Prefix, Preparation, parent_of, put, size};
 use auth::Fixed;
-use jute::{Encode, Reader};
+use jute::{Reader, Writer};
 use std::borrow::Cow;
 use std::fmt::Write;
 use trace::Event;
 use wire::{
-    Acl, Acls, CreateKind, CreateMode, CreateRequest, CreateTxn, ErrorCode, OpCode, OwnerKind,
+    Acls, CreateKind, CreateMode, CreateRequest, CreateTxn, ErrorCode, OpCode, OwnerKind,
     OwnerRules, StatPersisted, TTL_MAX_MS, Txn, perms,
 };
 
@@ -57,10 +57,7 @@ impl Preparation<'_> {
         });
         let child = self.child(&path, request.data, mode, request.ttl_ms, &acl);
         let mut raw = Vec::new();
-        let acl = match acl {
-            Fixed::Unchanged(acls) => acls,
-            Fixed::Owned(list) => raw_list(&list, &mut raw),
-        };
+        let acl = raw_list(acl, &mut raw);
         let at = (parent_path, parent_place);
         self.changes.put(self.tree, self.zxid, at, old_digest, Some(parent));
         self.changes.put(self.tree, self.zxid, (&path, place), 0, Some(child));
@@ -127,14 +124,6 @@ impl Preparation<'_> {
         ttl_ms: i64,
         acl: &Fixed<'_>,
     ) -> Pending {
-        let acl = if acl.is_open() {
-            AclState::Open
-        } else {
-            AclState::New(match acl {
-                Fixed::Unchanged(acls) => acls.to_vec().into(),
-                Fixed::Owned(list) => list.as_slice().into(),
-            })
-        };
         let (zxid, time) = (self.zxid.0, self.time.0);
         let mut child = Pending {
             stat: StatPersisted {
@@ -150,7 +139,7 @@ impl Preparation<'_> {
             },
             children: 0,
             data_size: size(data),
-            acl,
+            acl: AclState::of(acl),
             digest: 0,
             prefix: if self.config.digest { Prefix::Behind } else { Prefix::Off },
             hint: None,
@@ -160,10 +149,14 @@ impl Preparation<'_> {
     }
 }
 
-/// Encodes the ACL into `raw` in the format that records use.
-pub(super) fn raw_list<'a>(list: &[Acl], raw: &'a mut Vec<u8>) -> Acls<'a> {
-    jute::put_int(raw, i32::try_from(list.len()).expect("counts are bounded by frames"));
-    list.iter().for_each(|acl| acl.encode(raw));
-    let list = Acls::decode(&mut Reader::new(raw)).expect("written above");
-    list.expect("not null")
+/// The ACL in the format that records use. A modified ACL is encoded into `raw`.
+#[inline]
+pub(super) fn raw_list<'a>(acl: Fixed<'a>, raw: &'a mut Vec<u8>) -> Acls<'a> {
+    match acl {
+        Fixed::Unchanged(acls) => acls,
+        Fixed::Owned(list) => {
+            Writer::new(raw).vector(&list);
+            Acls::decode(&mut Reader::new(raw)).expect("written above").expect("not null")
+        }
+    }
 }

@@ -15,7 +15,7 @@ mod reconfig;
 mod session;
 
 pub(crate) use changes::Changes;
-pub(crate) use multi::{decode_create_in_multi, decode_set_data_in_multi, makes_ephemeral};
+pub(crate) use multi::{SubRequest, makes_ephemeral};
 pub(crate) use reconfig::next_members;
 
 use crate::{AskMembers, Config, Ids};
@@ -25,7 +25,7 @@ use changes::{AclState, IndexSlot, Pending, Prefix};
 use jute::{Encode, put_int};
 use trace::Event;
 use tree::Tree;
-use wire::{Acls, ErrorCode, Id, OpCode, Txn, TxnDigest, TxnHeader, perms, validate_path};
+use wire::{Acls, ErrorCode, Id, OpCode, Txn, TxnDigest, TxnHeader, validate_path};
 
 /// Everything that one request is checked against.
 pub(crate) struct Preparation<'a> {
@@ -197,6 +197,3 @@ fn parent_of(path: &str) -> Outcome<&str> {
         _ => Err(ErrorCode::BadArguments),
     }
 }
-
-const READ: i32 = perms::READ;
-const WRITE: i32 = perms::WRITE;

@@ -8,11 +8,37 @@ use wire::{
 };
 
 /// A decoded operation of a multi.
-enum SubRequest<'a> {
+pub(crate) enum SubRequest<'a> {
     Create(OpCode, CreateRequest<'a>),
     Delete(DeleteRequest<'a>),
     SetData(SetDataRequest<'a>),
     Check(CheckVersionRequest<'a>),
+}
+
+impl<'a> SubRequest<'a> {
+    /// Decodes the operation with this number. Fails if it is not allowed in a multi.
+    #[inline]
+    pub(crate) fn decode(number: i32, r: &mut Reader<'a>) -> Result<SubRequest<'a>, Error> {
+        Ok(match OpCode::from_number(number) {
+            Some(op @ (OpCode::Create | OpCode::Create2 | OpCode::CreateContainer)) => {
+                // Inside a multi the flags are validated during decoding.
+                let request = CreateRequest::decode(r)?;
+                if CreateMode::from_flags(request.flags).is_none_or(|mode| mode.ttl) {
+                    return Err(Error::BadValue(request.flags));
+                }
+                SubRequest::Create(op, request)
+            }
+            Some(op @ OpCode::CreateTtl) => SubRequest::Create(op, CreateRequest::decode_ttl(r)?),
+            Some(OpCode::Delete) => SubRequest::Delete(DeleteRequest::decode(r)?),
+            Some(OpCode::SetData) => {
+                // Inside a multi the path must not be null.
+                let path = r.string()?.ok_or(Error::BadLength(-1))?;
+                SubRequest::SetData(SetDataRequest { path, data: r.buffer()?, version: r.int()? })
+            }
+            Some(OpCode::Check) => SubRequest::Check(CheckVersionRequest::decode(r)?),
+            _ => return Err(Error::BadValue(number)),
+        })
+    }
 }
 
 impl Preparation<'_> {
@@ -132,42 +158,14 @@ pub(crate) fn makes_ephemeral(op: OpCode, body: &[u8], length_max: usize) -> boo
     is_create(op) && CreateRequest::decode(&mut r).is_ok_and(|request| is_ephemeral(&request))
 }
 
-/// Decodes all operations. An operation that is not allowed in a multi makes the whole request
-/// malformed.
+/// Decodes all operations. One that cannot be decoded makes the whole request malformed.
 fn read_multi(request: Reader<'_>) -> Result<Vec<SubRequest<'_>>, Error> {
     let mut ops = MultiIter::new(request);
     let mut requests = Vec::with_capacity(REQUESTS_EXPECTED);
     while let Some(number) = ops.next_op()? {
-        let r = &mut ops.reader;
-        requests.push(match OpCode::from_number(number) {
-            Some(op @ (OpCode::Create | OpCode::Create2 | OpCode::CreateContainer)) => {
-                SubRequest::Create(op, decode_create_in_multi(r)?)
-            }
-            Some(op @ OpCode::CreateTtl) => SubRequest::Create(op, CreateRequest::decode_ttl(r)?),
-            Some(OpCode::Delete) => SubRequest::Delete(DeleteRequest::decode(r)?),
-            Some(OpCode::SetData) => SubRequest::SetData(decode_set_data_in_multi(r)?),
-            Some(OpCode::Check) => SubRequest::Check(CheckVersionRequest::decode(r)?),
-            _ => return Err(Error::BadValue(number)),
-        });
+        requests.push(SubRequest::decode(number, &mut ops.reader)?);
     }
     Ok(requests)
-}
-
-/// Decodes a create without a TTL. Inside a multi its flags are validated during decoding.
-pub(crate) fn decode_create_in_multi<'a>(r: &mut Reader<'a>) -> Result<CreateRequest<'a>, Error> {
-    let request = CreateRequest::decode(r)?;
-    if CreateMode::from_flags(request.flags).is_none_or(|mode| mode.ttl) {
-        return Err(Error::BadValue(request.flags));
-    }
-    Ok(request)
-}
-
-/// Decodes a setData. Inside a multi its path must not be null.
-pub(crate) fn decode_set_data_in_multi<'a>(
-    r: &mut Reader<'a>,
-) -> Result<SetDataRequest<'a>, Error> {
-    let path = r.string()?.ok_or(Error::BadLength(-1))?;
-    Ok(SetDataRequest { path, data: r.buffer()?, version: r.int()? })
 }
 
 /// The expected number of operations in a multi. Most multis have no more than this.

@@ -2,10 +2,8 @@
 
 use super::create::raw_list;
 use super::{
-    AclState, IndexSlot, Outcome, Pending, Preparation, READ, WRITE, next_version, parent_of, put,
-    size,
+    AclState, IndexSlot, Outcome, Pending, Preparation, next_version, parent_of, put, size,
 };
-use auth::Fixed;
 use wire::{
     CheckVersionRequest, DeleteRequest, ErrorCode, OpCode, OwnerKind, SetAclRequest,
     SetDataRequest, Txn, perms,
@@ -72,7 +70,7 @@ impl Preparation<'_> {
         self.check_session()?;
         let path = &*request.path;
         let (mut node, place) = self.named(path)?;
-        self.may(&node.acl, WRITE)?;
+        self.may(&node.acl, perms::WRITE)?;
         self.check_quota(path, size(request.data) - node.data_size, 0)?;
         let version = next_version(node.stat.version, request.version)?;
         let old_digest = node.digest;
@@ -100,17 +98,10 @@ impl Preparation<'_> {
         let version = next_version(node.stat.aversion, request.version)?;
         let old_digest = node.digest;
         node.restate(self.tree, path, |stat| stat.aversion = version);
-        node.acl = if acl.is_open() {
-            AclState::Open
-        } else {
-            AclState::New(acl.clone().into_vec().into())
-        };
+        node.acl = AclState::of(&acl);
         self.changes.put(self.tree, self.zxid, (path, place), old_digest, Some(node));
         let mut raw = Vec::new();
-        let acl = match acl {
-            Fixed::Unchanged(acls) => acls,
-            Fixed::Owned(list) => raw_list(&list, &mut raw),
-        };
+        let acl = raw_list(acl, &mut raw);
         Ok(put(out, &Txn::SetAcl { path: path.into(), acl, version }, false))
     }
 
@@ -123,7 +114,7 @@ impl Preparation<'_> {
         self.check_session()?;
         let path = &*request.path;
         let (node, _) = self.named(path)?;
-        self.may(&node.acl, READ)?;
+        self.may(&node.acl, perms::READ)?;
         let version = next_version(node.stat.version, request.version)?;
         Ok(put(out, &Txn::Check { path: path.into(), version }, true))
     }

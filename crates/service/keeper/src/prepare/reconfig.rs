@@ -3,10 +3,10 @@
 //! The zxid of the transaction is the configuration's version. As in ZooKeeper, the data version of
 //! the configuration znode is not incremented: it stays -1.
 
-use super::{Outcome, Preparation, WRITE, put, size};
+use super::{Outcome, Preparation, put, size};
 use tree::CONFIG_PATH;
 use wire::quorum::{Membership, Rules};
-use wire::{ErrorCode, OpCode, ReconfigRequest, Txn};
+use wire::{ErrorCode, OpCode, ReconfigRequest, Txn, perms};
 
 /// The constant version of the configuration znode.
 const VERSION: i32 = -1;
@@ -37,7 +37,7 @@ impl Preparation<'_> {
             return Err(ErrorCode::NewConfigNoQuorum);
         }
         let (mut node, place) = self.node(CONFIG_PATH)?;
-        self.may(&node.acl, WRITE)?;
+        self.may(&node.acl, perms::WRITE)?;
         let text = next.with_version(self.zxid.0).to_string();
         let old_digest = node.digest;
         let data = Some(text.as_bytes());
